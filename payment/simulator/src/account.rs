@@ -7,7 +7,7 @@ use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use subtle::ConstantTimeEq;
 
-use crate::object::error::{ApiError, ErrorType};
+use crate::object::{ApiError, ErrorType};
 
 /// A provider account.
 #[derive(Clone)]
@@ -57,8 +57,6 @@ pub(crate) struct Caller {
     /// Index into the list of accounts.
     pub(crate) account: usize,
     pub(crate) key_kind: ApiKeyKind,
-    /// Whether a platform is acting for this connected account.
-    pub(crate) is_connected: bool,
 }
 
 /// Authenticates a request by its API key and `Stripe-Account` header.
@@ -67,25 +65,21 @@ pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<
     let found = accounts.iter().enumerate().find_map(|(index, account)| {
         let matches_key = |known: &str| bool::from(known.as_bytes().ct_eq(key.as_bytes()));
         if matches_key(&account.secret_key) {
-            Some((index, ApiKeyKind::Secret))
+            Some((index, account, ApiKeyKind::Secret))
         } else {
-            matches_key(&account.publishable_key).then_some((index, ApiKeyKind::Publishable))
+            matches_key(&account.publishable_key).then_some((index, account, ApiKeyKind::Publishable))
         }
     });
-    let (index, key_kind) = found.ok_or_else(|| invalid_key_error(&key))?;
+    let (index, own, key_kind) = found.ok_or_else(|| invalid_key_error(&key))?;
     let Some(acting_for) = headers.get("stripe-account") else {
-        return Ok(Caller { account: index, key_kind, is_connected: false });
+        return Ok(Caller { account: index, key_kind });
     };
     let acting_for = acting_for.to_str().unwrap_or_default();
-    let own = accounts.get(index);
     let target = accounts.iter().position(|account| {
-        account.id == acting_for
-            && own.is_some_and(|own| {
-                account.id == own.id || account.platform.as_deref() == Some(own.id.as_str())
-            })
+        account.id == acting_for && (account.id == own.id || account.platform.as_ref() == Some(&own.id))
     });
     match target {
-        Some(account) => Ok(Caller { account, key_kind, is_connected: account != index }),
+        Some(account) => Ok(Caller { account, key_kind }),
         None => Err(ApiError::new(
             403,
             ErrorType::InvalidRequest,
@@ -134,7 +128,7 @@ fn mask_key(key: &str) -> String {
     let prefix: String = key.chars().take(8).collect();
     let length = key.chars().count();
     if length < 16 {
-        return "*".repeat(length.min(16));
+        return "*".repeat(length);
     }
     let suffix: String = key.chars().skip(length - 4).collect();
     format!("{prefix}{}{suffix}", "*".repeat((length - 12).min(32)))
@@ -156,7 +150,7 @@ mod tests {
 
     #[test]
     fn accepts_bearer_and_basic_auth() {
-        let own = Caller { account: 1, key_kind: ApiKeyKind::Secret, is_connected: false };
+        let own = Caller { account: 1, key_kind: ApiKeyKind::Secret };
         assert_eq!(authenticate_with(&[("authorization", "Bearer sk_test_flashsale_0002")]), Ok(own));
         // Base64 of "sk_test_flashsale_0002:".
         assert_eq!(
@@ -178,7 +172,7 @@ mod tests {
     #[test]
     fn only_platform_can_act_for_connected_account() {
         let platform = ("authorization", "Bearer sk_test_flashsale_0001");
-        let connected = Caller { account: 2, key_kind: ApiKeyKind::Secret, is_connected: true };
+        let connected = Caller { account: 2, key_kind: ApiKeyKind::Secret };
         assert_eq!(authenticate_with(&[platform, ("stripe-account", "acct_1flashsale0003")]), Ok(connected));
         assert_eq!(authenticate_with(&[platform, ("stripe-account", "acct_1flashsale0002")]), Err(403));
         assert_eq!(authenticate_with(&[platform, ("stripe-account", "acct_unknown")]), Err(403));

@@ -5,9 +5,7 @@ use std::collections::HashMap;
 
 use serde::Serialize;
 
-use crate::object::charge::{Charge, ChargeStatus};
-use crate::object::intent::{Intent, IntentStatus, Metadata};
-use crate::object::refund::{Refund, RefundStatus};
+use crate::object::{Charge, ChargeStatus, Intent, IntentStatus, Metadata, Refund, RefundStatus};
 use crate::store::AccountStore;
 
 /// The audit of all accounts.

@@ -1,5 +1,7 @@
 //! Test cards and their behavior, following Stripe's testing documentation.
 
+use serde::{Deserialize, Serialize};
+
 /// The codes and message of a card decline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Decline {
@@ -51,6 +53,18 @@ impl TestCard {
     pub(crate) fn last4(&self) -> &'static str {
         self.number.get(self.number.len().saturating_sub(4)..).unwrap_or(self.number)
     }
+}
+
+/// A tokenized test card. It belongs to one account.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct PaymentMethod {
+    pub(crate) id: String,
+    pub(crate) serial: u64,
+    pub(crate) created: i64,
+    /// Name of the underlying test card (`pm_card_…`).
+    pub(crate) card: String,
+    pub(crate) exp_month: i64,
+    pub(crate) exp_year: i64,
 }
 
 /// Looks up a decline by the `decline_code` that fault scripts use.

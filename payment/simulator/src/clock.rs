@@ -59,7 +59,7 @@ impl Clock {
         if !self.is_virtual() {
             return None;
         }
-        let by = i64::try_from(by.as_millis()).unwrap_or(i64::MAX / 4).min(i64::MAX / 4);
+        let by = millis(by);
         let before = self.current_ms.fetch_add(by, Ordering::Relaxed);
         self.advanced.notify_waiters();
         Some(before + by)
@@ -83,4 +83,9 @@ impl Clock {
 pub(crate) fn system_time_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// Converts a duration to milliseconds, capped so that adding it to a time cannot overflow.
+pub(crate) fn millis(duration: Duration) -> i64 {
+    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX / 4).min(i64::MAX / 4)
 }

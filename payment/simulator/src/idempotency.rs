@@ -8,10 +8,10 @@ use std::collections::{HashMap, HashSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::object::error::{ApiError, ErrorType};
+use crate::object::{ApiError, ErrorType};
 
 /// How long a key is retained.
-pub(crate) const RETENTION_MS: i64 = 24 * 60 * 60 * 1_000;
+const RETENTION_MS: i64 = 24 * 60 * 60 * 1_000;
 /// Maximum key length in characters.
 pub(crate) const KEY_LENGTH_MAX: usize = 255;
 
@@ -30,15 +30,6 @@ pub(crate) struct StoredResponse {
     pub(crate) at: i64,
 }
 
-/// How to handle a request that has an idempotency key.
-#[derive(Debug)]
-pub(crate) enum KeyStatus {
-    /// The key is new and is now marked in flight. Execute the request.
-    New,
-    /// The request was already executed. Return the stored response.
-    Replay(StoredResponse),
-}
-
 /// The idempotency keys of one account.
 #[derive(Debug, Default)]
 pub(crate) struct IdempotencyKeys {
@@ -48,15 +39,15 @@ pub(crate) struct IdempotencyKeys {
 }
 
 impl IdempotencyKeys {
-    /// Starts a request under `key`. Fails if the key is in flight, or was used with another path or other
-    /// parameters.
+    /// Returns the response to replay for `key`, or marks a new key as in flight and returns `None`. Fails if
+    /// the key is already in flight, or was used with another path or other parameters.
     pub(crate) fn acquire(
         &mut self,
         key: &str,
         path: &str,
         digest: &str,
         now: i64,
-    ) -> Result<KeyStatus, ApiError> {
+    ) -> Result<Option<StoredResponse>, ApiError> {
         self.remove_expired(now);
         if let Some(record) = self.records.get(key) {
             if record.path != path {
@@ -73,12 +64,12 @@ impl IdempotencyKeys {
                      with. Try using a key other than '{key}' if you meant to execute a different request."
                 )));
             }
-            return Ok(KeyStatus::Replay(record.clone()));
+            return Ok(Some(record.clone()));
         }
         if !self.in_flight.insert(key.to_owned()) {
             return Err(key_in_use_error(key));
         }
-        Ok(KeyStatus::New)
+        Ok(None)
     }
 
     /// Clears the in-flight mark of a key.
@@ -149,12 +140,12 @@ mod tests {
     #[test]
     fn reused_key_conflicts_replays_or_mismatches() {
         let mut keys = IdempotencyKeys::default();
-        assert!(matches!(keys.acquire("k", "/v1/refunds", "d", 0), Ok(KeyStatus::New)));
+        assert!(matches!(keys.acquire("k", "/v1/refunds", "d", 0), Ok(None)));
         let duplicate = keys.acquire("k", "/v1/refunds", "d", 0).expect_err("key is in flight");
         assert_eq!((duplicate.status, duplicate.code.as_deref()), (409, Some("idempotency_key_in_use")));
         keys.insert(record("k", 0));
         keys.release("k");
-        assert!(matches!(keys.acquire("k", "/v1/refunds", "d", 1), Ok(KeyStatus::Replay(_))));
+        assert!(matches!(keys.acquire("k", "/v1/refunds", "d", 1), Ok(Some(_))));
         for (path, digest) in [("/v1/refunds", "other"), ("/v1/other", "d")] {
             let other = keys.acquire("k", path, digest, 1).expect_err("key was used for a different request");
             assert_eq!((other.status, other.kind), (400, ErrorType::Idempotency));
@@ -165,8 +156,8 @@ mod tests {
     fn key_expires_after_retention() {
         let mut keys = IdempotencyKeys::default();
         keys.insert(record("k", 0));
-        assert!(matches!(keys.acquire("k", "/v1/refunds", "d", RETENTION_MS - 1), Ok(KeyStatus::Replay(_))));
-        assert!(matches!(keys.acquire("k", "/v1/refunds", "other", RETENTION_MS), Ok(KeyStatus::New)));
+        assert!(matches!(keys.acquire("k", "/v1/refunds", "d", RETENTION_MS - 1), Ok(Some(_))));
+        assert!(matches!(keys.acquire("k", "/v1/refunds", "other", RETENTION_MS), Ok(None)));
         keys.insert(record("k", RETENTION_MS));
         assert_eq!(keys.records().count(), 1);
     }

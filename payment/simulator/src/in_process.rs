@@ -8,11 +8,11 @@ use http::{Request, Response};
 
 use crate::audit::Audit;
 use crate::error::Error;
-use crate::initial_state::InitialState;
 use crate::ledger::Ledger;
+use crate::message::{IncomingRequest, Reply};
 use crate::options::Options;
-use crate::provider::Provider;
-use crate::server::{IncomingRequest, Reply, handle};
+use crate::provider::{InitialState, Provider};
+use crate::server::handle;
 
 /// A simulator that is called directly instead of over a network, for deterministic simulation.
 ///

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use tokio::time::Instant;
 
-use crate::object::error::{ApiError, ErrorType};
+use crate::object::{ApiError, ErrorType};
 
 /// Rate limits in requests per second. `None` means unlimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,24 +90,17 @@ impl RateLimiter {
 
 /// Returns a 429 error: a rate limit error if `reason` is set, otherwise a lock timeout.
 pub(crate) fn too_many_requests_error(reason: Option<&'static str>) -> ApiError {
-    let mut error = match reason {
-        Some(_) => ApiError::new(
-            429,
-            ErrorType::InvalidRequest,
-            "Request rate limit exceeded. Learn more about rate limits here https://stripe.com/docs/rate-limits.",
-        )
-        .code("rate_limit"),
-        None => ApiError::new(
-            429,
-            ErrorType::InvalidRequest,
-            "This object cannot be accessed right now because another API request or Stripe process is currently \
-             accessing it. If you see this error intermittently, retry the request.",
-        )
-        .code("lock_timeout")
-        .should_retry(true),
-    };
-    error.rate_limit_reason = reason;
-    error
+    if reason.is_none() {
+        let message = "This object cannot be accessed right now because another API request or Stripe process \
+            is currently accessing it. If you see this error intermittently, retry the request.";
+        return ApiError::new(429, ErrorType::InvalidRequest, message)
+            .code("lock_timeout")
+            .should_retry(true);
+    }
+    let message =
+        "Request rate limit exceeded. Learn more about rate limits here https://stripe.com/docs/rate-limits.";
+    let error = ApiError::new(429, ErrorType::InvalidRequest, message).code("rate_limit");
+    ApiError { rate_limit_reason: reason, ..error }
 }
 
 #[cfg(test)]

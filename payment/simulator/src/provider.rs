@@ -11,11 +11,12 @@ use crate::account::Account;
 use crate::audit::{AccountAudit, Audit};
 use crate::clock::Clock;
 use crate::faults::FaultInjector;
-use crate::initial_state::InitialState;
-use crate::ledger::Ledger;
+use crate::ledger::{self, Ledger, LedgerError};
 use crate::limits::RateLimiter;
 use crate::options::{Options, WebhookOptions};
-use crate::store::{AccountStore, Counters, Timer, Transaction, TransactionContext, fire_timer};
+use crate::store::{
+    AccountStore, Counters, LedgerEntry, OrderNumbers, Timer, Transaction, TransactionContext, fire_timer,
+};
 
 /// The mutable state of the provider.
 pub(crate) struct ProviderState {
@@ -56,7 +57,7 @@ impl Provider {
             state: Mutex::new(ProviderState {
                 stores,
                 counters,
-                faults: FaultInjector::new(options.faults, options.seed),
+                faults: options.faults.into_injector(options.seed),
                 limits: RateLimiter::new(options.rates),
             }),
             wakeup: Notify::new(),
@@ -138,4 +139,42 @@ fn pop_due_timer(state: &mut ProviderState, account: usize, now: i64) -> Option<
         return None;
     }
     timers.pop_first()
+}
+
+/// The state replayed from the ledger, and the ledger itself, open for appending.
+pub(crate) struct InitialState {
+    pub(crate) stores: Vec<AccountStore>,
+    pub(crate) counters: Counters,
+    /// The latest time in the ledger.
+    pub(crate) latest_ms: i64,
+    pub(crate) ledger: Ledger,
+}
+
+impl InitialState {
+    /// Returns an empty state for `accounts`.
+    pub(crate) fn empty(accounts: &[Account], ledger: Ledger) -> InitialState {
+        let stores = accounts.iter().map(|account| AccountStore::new(&account.id)).collect();
+        InitialState { stores, counters: Counters::default(), latest_ms: 0, ledger }
+    }
+
+    /// Opens or creates the ledger in the data directory and replays it.
+    ///
+    /// # Errors
+    /// Returns [`LedgerError`] if the ledger cannot be opened or replayed.
+    pub(crate) fn replay(options: &Options) -> Result<InitialState, LedgerError> {
+        let mut initial = InitialState::empty(&options.accounts, Ledger::discarding());
+        let InitialState { stores, counters, latest_ms, .. } = &mut initial;
+        let ledger = ledger::open(&options.data, |entry: LedgerEntry| {
+            let unknown =
+                || LedgerError::UnknownAccount { path: options.data.clone(), account: entry.account.clone() };
+            let store = stores.iter_mut().find(|store| store.id == entry.account).ok_or_else(unknown)?;
+            *counters = Counters { serial: entry.serial, orders: OrderNumbers::after(entry.orders) };
+            *latest_ms = entry.at.max(*latest_ms);
+            for change in entry.changes {
+                store.apply(change);
+            }
+            Ok(())
+        })?;
+        Ok(InitialState { ledger, ..initial })
+    }
 }

@@ -10,9 +10,8 @@ use tokio::task::JoinHandle;
 use crate::account::Account;
 use crate::audit::Audit;
 use crate::error::Error;
-use crate::initial_state::InitialState;
 use crate::options::Options;
-use crate::provider::Provider;
+use crate::provider::{InitialState, Provider};
 use crate::{api, server, webhooks};
 
 /// The payment provider simulator.

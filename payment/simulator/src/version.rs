@@ -4,7 +4,7 @@
 //! payment method types. Earlier releases created a refund when an authorization was canceled. Sources:
 //! Stripe's changelog and the release list in the changelog of its Node client.
 
-use crate::object::error::ApiError;
+use crate::object::ApiError;
 
 /// The default API version of all accounts. It applies to requests and webhook endpoints that specify none.
 pub const API_VERSION: &str = DEFAULT.0;

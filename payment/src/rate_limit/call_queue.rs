@@ -6,8 +6,7 @@ use std::time::Duration;
 use engine::types::text::AccountName;
 
 use super::endpoint_queues::{DEADLINE_SHARE, EndpointQueues, QueueKey, has_deadline};
-use super::expected_arrivals::ExpectedArrivals;
-use super::start_queue::StartQueue;
+use super::start_queue::{ExpectedArrivals, StartQueue};
 use crate::client::{Endpoint, RateLimitScope};
 use crate::config::Accounts;
 

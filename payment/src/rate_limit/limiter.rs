@@ -1,4 +1,5 @@
-//! Async rate limiter that drives the call queue.
+//! Async rate limiter that drives the call queue, and admission control, which refuses a payment up front if
+//! it cannot be authorized in time.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,31 +10,29 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::admission::Admission;
-pub use super::call_queue::PermitError;
-use super::call_queue::{CallQueue, PermitRequest};
+use super::call_queue::{CallQueue, PermitError, PermitRequest};
 use super::endpoint_queues::QueueKey;
 use crate::client::{Endpoint, RateLimitScope};
 use crate::config::Accounts;
 
 /// State shared by the limiter task, its callers and admission control.
 #[derive(Debug)]
-pub(super) struct Shared {
+struct Shared {
     queue: Mutex<CallQueue<oneshot::Sender<()>>>,
     changed: Notify,
     epoch: Instant,
 }
 
 impl Shared {
-    pub(super) fn queue(&self) -> MutexGuard<'_, CallQueue<oneshot::Sender<()>>> {
+    fn queue(&self) -> MutexGuard<'_, CallQueue<oneshot::Sender<()>>> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn now(&self) -> Duration {
+    fn now(&self) -> Duration {
         self.since_epoch(Instant::now())
     }
 
-    pub(super) fn since_epoch(&self, instant: Instant) -> Duration {
+    fn since_epoch(&self, instant: Instant) -> Duration {
         instant.saturating_duration_since(self.epoch)
     }
 
@@ -182,5 +181,38 @@ struct QueueGuard<'a> {
 impl Drop for QueueGuard<'_> {
     fn drop(&mut self) {
         self.shared.queue().remove(self.account, self.request, self.key);
+    }
+}
+
+/// The payment would miss its deadline by the given duration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the payment would miss its deadline by {} s; retry after that delay", .0.as_secs_f64())]
+pub struct RetryAfter(pub Duration);
+
+/// Handle that admits payments based on this node's call queue. It is cheap to clone, and a check holds a
+/// lock for about a microsecond.
+#[derive(Clone, Debug)]
+pub struct Admission {
+    shared: Arc<Shared>,
+}
+
+impl Admission {
+    /// Admits a payment if it can be created and confirmed by `deadline`, after all queued and previously
+    /// admitted payments.
+    ///
+    /// An admitted payment reserves capacity until it joins the queue or is released, for at most five
+    /// seconds.
+    ///
+    /// # Errors
+    /// Returns [`RetryAfter`] with the delay after which the same payment would be in time.
+    pub fn try_admit(&self, account: &str, deadline: Instant) -> Result<(), RetryAfter> {
+        let now = self.shared.now();
+        let deadline = self.shared.since_epoch(deadline);
+        self.shared.queue().try_admit(account, now, deadline).map_err(RetryAfter)
+    }
+
+    /// Releases the capacity of an admitted payment that will not be made.
+    pub fn release(&self, account: &str) {
+        self.shared.queue().release(account);
     }
 }

@@ -3,15 +3,13 @@
 //! The call queue holds the scheduling logic and uses no clock or tasks; [`CallRateLimiter`] drives it.
 //! Limits apply per account, so all shards that a node leads share one queue for each account.
 
-mod admission;
 mod bucket;
 mod call_queue;
 mod endpoint_queues;
-mod expected_arrivals;
 mod limiter;
 mod start_queue;
 #[cfg(test)]
 mod tests;
 
-pub use admission::{Admission, RetryAfter};
-pub use limiter::{CallRateLimiter, PermitError};
+pub use call_queue::PermitError;
+pub use limiter::{Admission, CallRateLimiter, RetryAfter};

@@ -1,10 +1,9 @@
 //! Queue of payments waiting to start.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::endpoint_queues::QueueKey;
-use super::expected_arrivals::ExpectedArrivals;
 
 /// How many seconds' worth of payments may start ahead of their first call. This keeps every permit in use
 /// while the log records the starts.
@@ -60,5 +59,45 @@ impl<W> StartQueue<W> {
     /// Returns when the oldest started payment stops being counted, which lets a waiting one start.
     pub(super) fn next_grant_at(&self) -> Option<Duration> {
         if self.waiting.is_empty() { None } else { self.started.next_expiry() }
+    }
+}
+
+/// How long a payment is counted if it neither arrives nor is released. By then, the log write between the
+/// two stages has completed or its outcome is unknown to the proposer.
+const ENTRY_TTL: Duration = Duration::from_secs(5);
+
+/// Times at which payments passed a stage without having reached the next queue yet, oldest first. Without
+/// this record, every payment in a burst would find the next queue empty.
+#[derive(Debug, Default)]
+pub(super) struct ExpectedArrivals(VecDeque<Duration>);
+
+impl ExpectedArrivals {
+    /// Records a payment that passed at `now`.
+    pub(super) fn push(&mut self, now: Duration) {
+        self.expire(now);
+        self.0.push_back(now);
+    }
+
+    /// Records that a payment arrived or was abandoned. Always removes the oldest entry, which errs towards
+    /// counting the others for longer.
+    pub(super) fn pop(&mut self) {
+        self.0.pop_front();
+    }
+
+    /// Returns the number of payments that are still expected.
+    pub(super) fn count(&mut self, now: Duration) -> usize {
+        self.expire(now);
+        self.0.len()
+    }
+
+    /// Returns when the oldest entry expires.
+    fn next_expiry(&self) -> Option<Duration> {
+        self.0.front().map(|passed_at| *passed_at + ENTRY_TTL)
+    }
+
+    fn expire(&mut self, now: Duration) {
+        while self.0.front().is_some_and(|passed_at| *passed_at + ENTRY_TTL <= now) {
+            self.0.pop_front();
+        }
     }
 }

@@ -9,6 +9,7 @@ use engine::types::text::AccountName;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, advance, sleep};
 
+use super::call_queue::{CallQueue, PermitRequest};
 use super::*;
 use crate::client::{Endpoint, RateLimitScope};
 use crate::config::{Account, AccountRateLimits, Accounts, Secret};
@@ -28,6 +29,15 @@ fn accounts(names: &[&str]) -> Accounts {
         retired: false,
     };
     Accounts::new(names.iter().map(account).collect()).expect("valid accounts")
+}
+
+fn new_limiter(names: &[&str]) -> Arc<CallRateLimiter> {
+    Arc::new(CallRateLimiter::new(&accounts(names)))
+}
+
+/// Waits for a permit without a deadline at account "a".
+async fn permit(limiter: &CallRateLimiter, endpoint: Endpoint) {
+    limiter.acquire(&name("a"), endpoint, None).await.expect("a permit");
 }
 
 type PermitLog = Arc<Mutex<BTreeMap<(AccountName, Endpoint), Vec<Duration>>>>;
@@ -70,7 +80,7 @@ fn busiest_second(times: &[Duration]) -> usize {
 #[tokio::test(start_paused = true)]
 async fn orders_drain_at_rate_limit_and_meet_deadlines() {
     let names = ["a", "b", "c", "d", "e"];
-    let limiter = Arc::new(CallRateLimiter::new(&accounts(&names)));
+    let limiter = new_limiter(&names);
     let (admission, log, started_at) = (limiter.admission(), PermitLog::default(), Instant::now());
     let mut orders = JoinSet::new();
     for n in 0..10_000_u64 {
@@ -83,9 +93,7 @@ async fn orders_drain_at_rate_limit_and_meet_deadlines() {
         admission.try_admit(&account, release_by).expect("every order is admitted");
         orders.spawn(run_order(Arc::clone(&limiter), Arc::clone(&log), account, release_by, started_at));
     }
-    while let Some(result) = orders.join_next().await {
-        result.expect("an order");
-    }
+    orders.join_all().await;
     let seconds = started_at.elapsed().as_secs_f64();
     // 2,000 orders per account at 25 per second and endpoint take 80 s, plus filling and draining the
     // pipeline.
@@ -101,13 +109,13 @@ async fn orders_drain_at_rate_limit_and_meet_deadlines() {
 
 #[tokio::test(start_paused = true)]
 async fn account_limit_spans_all_endpoints() {
-    let limiter = Arc::new(CallRateLimiter::new(&accounts(&["a"])));
+    let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
     let mut calls = JoinSet::new();
     for n in 0..9 * 25 {
         let (limiter, endpoint) = (Arc::clone(&limiter), Endpoint::ALL[n % 9]);
         calls.spawn(async move {
-            limiter.acquire(&name("a"), endpoint, None).await.expect("a permit");
+            permit(&limiter, endpoint).await;
             started_at.elapsed()
         });
     }
@@ -119,9 +127,9 @@ async fn account_limit_spans_all_endpoints() {
 
 #[tokio::test(start_paused = true)]
 async fn earliest_deadline_first_and_dropped_waiter_leaves_queue() {
-    let limiter = Arc::new(CallRateLimiter::new(&accounts(&["a"])));
+    let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
-    limiter.acquire(&name("a"), Endpoint::CreateIntent, None).await.expect("the first permit");
+    permit(&limiter, Endpoint::CreateIntent).await;
     let order = Arc::new(Mutex::new(Vec::new()));
     let mut calls = JoinSet::new();
     for deadline in [None, Some(30), Some(10), Some(20)] {
@@ -145,7 +153,7 @@ async fn earliest_deadline_first_and_dropped_waiter_leaves_queue() {
 
 #[tokio::test(start_paused = true)]
 async fn throttling_affects_only_one_account() {
-    let limiter = CallRateLimiter::new(&accounts(&["a", "b"]));
+    let limiter = new_limiter(&["a", "b"]);
     let time_twenty_calls = async |account: &str| {
         let started_at = Instant::now();
         for _ in 0..20 {
@@ -169,7 +177,7 @@ async fn throttling_affects_only_one_account() {
 
 #[tokio::test(start_paused = true)]
 async fn admission_refuses_late_payment() {
-    let limiter = CallRateLimiter::new(&accounts(&["a", "b"]));
+    let limiter = new_limiter(&["a", "b"]);
     let admission = limiter.admission();
     let deadline = Instant::now() + Duration::from_secs(120);
     let admitted = (0..10_000).filter(|_| admission.try_admit("a", deadline).is_ok()).count();
@@ -186,7 +194,7 @@ async fn admission_refuses_late_payment() {
 
 #[tokio::test(start_paused = true)]
 async fn release_frees_capacity_for_one_payment() {
-    let limiter = CallRateLimiter::new(&accounts(&["a", "b"]));
+    let limiter = new_limiter(&["a", "b"]);
     let admission = limiter.admission();
     let deadline = Instant::now() + Duration::from_secs(10);
     let admit = |account| admission.try_admit(account, deadline).is_ok();
@@ -197,7 +205,7 @@ async fn release_frees_capacity_for_one_payment() {
     }
     assert_eq!((0..10).filter(|_| admit("a")).count(), 3);
     // Releasing without an admitted payment has no effect.
-    let empty = CallRateLimiter::new(&accounts(&["a"]));
+    let empty = new_limiter(&["a"]);
     ["a", "none"].iter().for_each(|account| empty.admission().release(account));
     assert!(empty.admission().try_admit("a", deadline).is_ok());
     limiter.shutdown().await;
@@ -206,7 +214,7 @@ async fn release_frees_capacity_for_one_payment() {
 
 #[tokio::test(start_paused = true)]
 async fn admitted_payments_meet_deadline() {
-    let limiter = Arc::new(CallRateLimiter::new(&accounts(&["a"])));
+    let limiter = new_limiter(&["a"]);
     let (admission, log, started_at) = (limiter.admission(), PermitLog::default(), Instant::now());
     let deadline = started_at + Duration::from_secs(40);
     let mut orders = JoinSet::new();
@@ -214,20 +222,13 @@ async fn admitted_payments_meet_deadline() {
     // For 30 s, 40 payments per second arrive against a capacity of 25.
     for _ in 0..30 * 40 {
         sleep(Duration::from_millis(25)).await;
-        match admission.try_admit("a", deadline) {
-            Ok(()) => {
-                orders.spawn(run_order(
-                    Arc::clone(&limiter),
-                    Arc::clone(&log),
-                    name("a"),
-                    deadline,
-                    started_at,
-                ));
-            }
-            Err(_) => refused += 1,
+        if admission.try_admit("a", deadline).is_ok() {
+            orders.spawn(run_order(Arc::clone(&limiter), Arc::clone(&log), name("a"), deadline, started_at));
+        } else {
+            refused += 1;
         }
     }
-    let _result = orders.join_all().await;
+    orders.join_all().await;
     limiter.shutdown().await;
     let log = log.lock().expect("the log");
     let confirmed = &log[&(name("a"), Endpoint::ConfirmIntent)];
@@ -238,7 +239,7 @@ async fn admitted_payments_meet_deadline() {
 
 #[tokio::test(start_paused = true)]
 async fn payment_starts_shortly_before_first_call() {
-    let limiter = Arc::new(CallRateLimiter::new(&accounts(&["a"])));
+    let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
     let mut orders = JoinSet::new();
     for n in 0..5_000 {
@@ -249,11 +250,9 @@ async fn payment_starts_shortly_before_first_call() {
             // Simulate the log commit that records the start.
             sleep(Duration::from_millis(200)).await;
             let payment_started_at = Instant::now();
+            let pay_by = payment_started_at + Duration::from_secs(120);
             for endpoint in &STEPS[..2] {
-                limiter
-                    .acquire(&name("a"), *endpoint, Some(payment_started_at + Duration::from_secs(120)))
-                    .await
-                    .expect("a permit");
+                limiter.acquire(&name("a"), *endpoint, Some(pay_by)).await.expect("a permit");
             }
             payment_started_at.elapsed()
         });
@@ -268,23 +267,20 @@ async fn payment_starts_shortly_before_first_call() {
 
 #[tokio::test(start_paused = true)]
 async fn started_payments_that_never_call_expire() {
-    let limiter = CallRateLimiter::new(&accounts(&["a"]));
+    let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
     for _ in 0..100 {
         limiter.acquire_start(&name("a"), None).await.expect("a start permit");
     }
-    assert!(
-        started_at.elapsed() >= Duration::from_secs(5),
-        "payments started faster than they could call: {:?}",
-        started_at.elapsed()
-    );
-    assert!(started_at.elapsed() <= Duration::from_secs(11), "{:?}", started_at.elapsed());
+    let elapsed = started_at.elapsed();
+    assert!(elapsed >= Duration::from_secs(5), "payments started faster than they could call: {elapsed:?}");
+    assert!(elapsed <= Duration::from_secs(11), "{elapsed:?}");
     limiter.shutdown().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn calls_without_deadline_are_not_starved() {
-    let limiter = Arc::new(CallRateLimiter::new(&accounts(&["a"])));
+    let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
     let mut busy = JoinSet::new();
     // Four saturated endpoints use up the account's limit.
@@ -301,7 +297,7 @@ async fn calls_without_deadline_are_not_starved() {
     {
         let from = Instant::now();
         for _ in 0..25 {
-            limiter.acquire(&name("a"), endpoint, None).await.expect("a permit");
+            permit(&limiter, endpoint).await;
         }
         assert!(from.elapsed() <= Duration::from_secs(3), "{endpoint:?}: {:?}", from.elapsed());
     }
@@ -312,13 +308,12 @@ async fn calls_without_deadline_are_not_starved() {
 
 #[test]
 fn capacity_is_separate_with_and_without_deadline() {
-    let mut queue = call_queue::CallQueue::new(&accounts(&["a"]));
+    let mut queue = CallQueue::new(&accounts(&["a"]));
     let (second, never) = (Duration::from_secs(1), Duration::MAX);
-    let mut fill = |wish, deadline| {
-        (0..).find_map(|_| queue.enqueue("a", wish, deadline, ()).err().map(|e| (e, queue.waiting("a"))))
+    let mut fill = |request, deadline| {
+        (0..).find_map(|_| queue.enqueue("a", request, deadline, ()).err().map(|e| (e, queue.waiting("a"))))
     };
-    let (calls, start) =
-        (call_queue::PermitRequest::Call(Endpoint::CancelIntent), call_queue::PermitRequest::Start);
+    let (calls, start) = (PermitRequest::Call(Endpoint::CancelIntent), PermitRequest::Start);
     assert_eq!(fill(calls, second), Some((PermitError::QueueFull, 50_000)));
     assert_eq!(fill(calls, never), Some((PermitError::QueueFull, 100_000)));
     assert_eq!(fill(start, second), Some((PermitError::QueueFull, 100_000)));
@@ -326,8 +321,8 @@ fn capacity_is_separate_with_and_without_deadline() {
 
 #[tokio::test(start_paused = true)]
 async fn shutdown_fails_waiters() {
-    let limiter = Arc::new(CallRateLimiter::new(&accounts(&["a"])));
-    limiter.acquire(&name("a"), Endpoint::GetIntent, None).await.expect("the first permit");
+    let limiter = new_limiter(&["a"]);
+    permit(&limiter, Endpoint::GetIntent).await;
     let waiter = Arc::clone(&limiter);
     let waiting = tokio::spawn(async move { waiter.acquire(&name("a"), Endpoint::GetIntent, None).await });
     tokio::task::yield_now().await;
@@ -335,7 +330,7 @@ async fn shutdown_fails_waiters() {
     assert_eq!(waiting.await.expect("no panic"), Err(PermitError::ShutDown));
     assert_eq!(limiter.acquire(&name("a"), Endpoint::GetIntent, None).await, Err(PermitError::ShutDown));
     assert_eq!(limiter.waiting("a"), 0);
-    let unknown = CallRateLimiter::new(&accounts(&["a"]));
+    let unknown = new_limiter(&["a"]);
     assert_eq!(
         unknown.acquire(&name("x"), Endpoint::GetIntent, None).await,
         Err(PermitError::UnknownAccount)
@@ -345,13 +340,13 @@ async fn shutdown_fails_waiters() {
 
 #[tokio::test(start_paused = true)]
 async fn adapts_to_lower_provider_limit() {
-    let limiter = CallRateLimiter::new(&accounts(&["a"]));
+    let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
     let (mut accepted, mut refused) = (Vec::<Duration>::new(), 0_u32);
     // The provider accepts 10 calls per second although 25 are configured, as if another node were also
     // calling it.
     while started_at.elapsed() < Duration::from_secs(120) {
-        limiter.acquire(&name("a"), Endpoint::ConfirmIntent, None).await.expect("a permit");
+        permit(&limiter, Endpoint::ConfirmIntent).await;
         let now = started_at.elapsed();
         let recent = accepted.iter().rev().take_while(|at| **at + Duration::from_secs(1) > now).count();
         if recent < 10 {

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use engine::OrderId;
 use engine::types::text::AccountName;
 
-use super::check;
+use super::check::{self, RefundTotals, held, kept};
 use super::difference::{Difference, Reconciliation};
-use super::money::{RefundTotals, held, kept};
-use super::order_source::{CaptureState, SaleRecord};
-use super::suspected::{OrphanIntent, SuspectedDifference};
+use super::order_source::{CaptureState, ReservationProgress, SaleRecord};
 use crate::client::Intent;
 
 /// State of a running reconciliation. Memory use is proportional to the number of sales not yet seen in the
@@ -72,13 +71,58 @@ impl Comparison {
     }
 }
 
+/// An apparent difference that must be verified against current state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum SuspectedDifference {
+    /// The intent does not match its order, which was read earlier.
+    Sale(Box<SaleRecord>),
+    /// The intent keeps or holds funds but matches no listed order.
+    Orphan(OrphanIntent),
+}
+
+/// An intent with funds that no listed sale accounts for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct OrphanIntent {
+    /// Reservation that the intent was created for.
+    pub(super) reservation: String,
+    /// Payment attempt, from the intent's metadata.
+    attempt: Option<u8>,
+    /// The intent's order, if that was cancelled.
+    pub(super) order: Option<OrderId>,
+}
+
+impl OrphanIntent {
+    fn new(intent: &Intent, reservation: String) -> OrphanIntent {
+        let attempt = intent.metadata("try").and_then(|attempt| attempt.parse().ok());
+        OrphanIntent { reservation, attempt, order: None }
+    }
+
+    /// Returns `None` if `progress` explains the intent: its payment is being made or reversed, or it belongs
+    /// to a valid order. While an attempt is in progress, earlier attempts may still be being reversed.
+    pub(super) fn unexplained_by(
+        self,
+        intent: &Intent,
+        progress: &ReservationProgress,
+    ) -> Option<OrphanIntent> {
+        match progress {
+            ReservationProgress::InProgress { attempt } => {
+                self.attempt.is_some_and(|intent_attempt| intent_attempt > *attempt).then_some(self)
+            }
+            ReservationProgress::Sold(sale) if *sale.intent == *intent.id => {
+                let SaleRecord { order, capture, .. } = sale;
+                (*capture == CaptureState::Failed).then_some(OrphanIntent { order: Some(*order), ..self })
+            }
+            ReservationProgress::Sold(_) | ReservationProgress::Closed => Some(self),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use engine::{Money, OrderId, ReservationId, ShardId};
+    use engine::{Money, ReservationId, ShardId};
     use serde_json::json;
 
     use super::*;
-    use crate::reconcile::ReservationProgress;
 
     fn eu() -> AccountName {
         "eu".parse().expect("a name")
@@ -162,69 +206,50 @@ mod tests {
 
     #[test]
     fn every_difference_is_found() {
-        let order = |n| OrderId::new(ShardId(1), 1, n);
-        let id = |n: u64| format!("pi_{n}");
-        let missing = |n, status: Option<&str>| Difference::MissingCharge {
-            order: order(n),
-            intent: id(n),
+        let (order, id) = (OrderId::new(ShardId(1), 1, 1), || "pi_1".to_owned());
+        let missing = |status: Option<&str>| Difference::MissingCharge {
+            order,
+            intent: id(),
             status: status.map(str::to_owned),
         };
-        let extra = |n, reservation: String, kept| Difference::ExtraCharge {
+        let extra = |reservation: &str, kept| Difference::ExtraCharge {
             account: eu(),
-            intent: id(n),
-            reservation,
+            intent: id(),
+            reservation: reservation.to_owned(),
             kept,
         };
-        let held = |n, reservation: String, order| Difference::HeldCharge {
+        let held = |reservation: &str, order| Difference::HeldCharge {
             account: eu(),
-            intent: id(n),
-            reservation,
+            intent: id(),
+            reservation: reservation.to_owned(),
             order,
             held: 500,
         };
         let failed = sale(1, CaptureState::Failed, 0);
         let failed_reservation = failed.reservation.to_string();
-        for (sales, intents, expected) in [
-            (vec![sale(1, CaptureState::Captured, 0)], vec![], missing(1, None)),
-            (
-                vec![sale(1, CaptureState::Pending, 0)],
-                vec![intent(1, "canceled", 0, 0)],
-                missing(1, Some("canceled")),
-            ),
-            (
-                vec![sale(1, CaptureState::Captured, 0)],
-                vec![intent(1, "requires_capture", 0, 0)],
-                missing(1, Some("requires_capture")),
-            ),
-            (vec![], vec![intent(1, "succeeded", 500, 100)], extra(1, "r".to_owned(), 400)),
-            (
-                vec![failed.clone()],
-                vec![intent(1, "succeeded", 500, 0)],
-                extra(1, failed_reservation.clone(), 500),
-            ),
-            (vec![], vec![intent(1, "requires_capture", 0, 0)], held(1, "r".to_owned(), None)),
-            (
-                vec![failed],
-                vec![intent(1, "requires_capture", 0, 0)],
-                held(1, failed_reservation, Some(order(1))),
-            ),
-            (
-                vec![sale(1, CaptureState::Captured, 0)],
-                vec![intent(1, "succeeded", 499, 0)],
-                Difference::WrongAmount {
-                    order: order(1),
-                    intent: id(1),
-                    expected: "500 usd".to_owned(),
-                    captured: "499 usd".to_owned(),
-                },
-            ),
-            (
-                vec![sale(1, CaptureState::Captured, 100)],
-                vec![intent(1, "succeeded", 500, 0)],
-                Difference::WrongRefund { order: order(1), intent: id(1), expected: 100, refunded: 0 },
-            ),
+        let (captured, pending) = (sale(1, CaptureState::Captured, 0), sale(1, CaptureState::Pending, 0));
+        let refunded = sale(1, CaptureState::Captured, 100);
+        let (canceled, authorized) = (intent(1, "canceled", 0, 0), intent(1, "requires_capture", 0, 0));
+        let charged = |received, refunded| intent(1, "succeeded", received, refunded);
+        let wrong_amount = Difference::WrongAmount {
+            order,
+            intent: id(),
+            expected: "500 usd".to_owned(),
+            captured: "499 usd".to_owned(),
+        };
+        let wrong_refund = Difference::WrongRefund { order, intent: id(), expected: 100, refunded: 0 };
+        for (sale, intent, expected) in [
+            (Some(&captured), None, missing(None)),
+            (Some(&pending), Some(&canceled), missing(Some("canceled"))),
+            (Some(&captured), Some(&authorized), missing(Some("requires_capture"))),
+            (None, Some(&charged(500, 100)), extra("r", 400)),
+            (Some(&failed), Some(&charged(500, 0)), extra(&failed_reservation, 500)),
+            (None, Some(&authorized), held("r", None)),
+            (Some(&failed), Some(&authorized), held(&failed_reservation, Some(order))),
+            (Some(&captured), Some(&charged(499, 0)), wrong_amount),
+            (Some(&refunded), Some(&charged(500, 0)), wrong_refund),
         ] {
-            assert_eq!(compare(&sales, &intents).differences, [expected]);
+            assert_eq!(compare(sale.cloned().as_slice(), intent.cloned().as_slice()).differences, [expected]);
         }
     }
 

@@ -35,17 +35,6 @@ pub struct LedgerReadError {
     pub reason: String,
 }
 
-/// Reason that a reconciliation failed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ReconcileError<E> {
-    /// The ledger could not be read.
-    #[error(transparent)]
-    Ledger(#[from] LedgerReadError),
-    /// The local records could not be read.
-    #[error("the cluster's orders cannot be read")]
-    Orders(E),
-}
-
 /// The ledger of one account.
 #[derive(Clone, Copy)]
 pub(super) struct Ledger<'a> {
@@ -60,10 +49,8 @@ impl Ledger<'_> {
         period: Period,
         after: Option<&str>,
     ) -> Result<Page<Intent>, LedgerReadError> {
-        match self
-            .call_with_retry(&Call::list_intents(self.account, period.since, period.until, after))
-            .await?
-        {
+        let call = Call::list_intents(self.account, period.since, period.until, after);
+        match self.call_with_retry(&call).await? {
             Object::Intents(page) => Ok(page),
             other => Err(self.error(format!("{other:?}"))),
         }

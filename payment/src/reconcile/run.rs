@@ -1,11 +1,25 @@
 //! Runs a reconciliation over the ledgers of all accounts.
 
-use super::compare::Comparison;
-use super::difference::Reconciliation;
-use super::ledger::{Ledger, Period, ReconcileError};
-use super::order_source::{OrderSource, SaleRecord};
-use super::verify::DifferenceVerifier;
+use engine::types::text::IntentId;
+
+use super::check::{self, RefundTotals};
+use super::compare::{Comparison, OrphanIntent, SuspectedDifference};
+use super::difference::{Difference, Reconciliation};
+use super::ledger::{Ledger, LedgerReadError, Period};
+use super::order_source::{CaptureState, OrderSource, SaleRecord};
+use crate::client::{Intent, IntentStatus};
 use crate::provider::Provider;
+
+/// Reason that a reconciliation failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReconcileError<E> {
+    /// The ledger could not be read.
+    #[error(transparent)]
+    Ledger(#[from] LedgerReadError),
+    /// The local records could not be read.
+    #[error("the cluster's orders cannot be read")]
+    Orders(E),
+}
 
 /// Compares `sales` with the ledgers of all accounts, reading pages of 100 intents sequentially.
 ///
@@ -41,4 +55,98 @@ pub async fn reconcile<B: OrderSource + Sync>(
         }
     }
     Ok(comparison.finish())
+}
+
+/// Maximum number of times that an order and its intent are re-read. Re-reading stops early once they match
+/// or show the same difference twice in a row.
+const ROUNDS_MAX: u32 = 5;
+
+/// Verifies a suspected difference by reading both sides again. The first reads happened at different times,
+/// and sales may have continued in between.
+struct DifferenceVerifier<'a, B> {
+    ledger: Ledger<'a>,
+    orders: &'a B,
+}
+
+impl<B: OrderSource> DifferenceVerifier<'_, B> {
+    /// Returns the differences that remain after verification.
+    async fn verify(
+        &self,
+        suspected: SuspectedDifference,
+        intent: &Intent,
+    ) -> Result<Vec<Difference>, ReconcileError<B::Error>> {
+        match suspected {
+            SuspectedDifference::Sale(sale) => self.verify_sale(&sale).await,
+            SuspectedDifference::Orphan(orphan) => {
+                Ok(self.verify_orphan(orphan, intent).await?.into_iter().collect())
+            }
+        }
+    }
+
+    /// Queries the local state before the provider. A reversal that was in progress when the intent was
+    /// listed may have finished since, and the intent must be read after the local state shows that.
+    async fn verify_orphan(
+        &self,
+        orphan: OrphanIntent,
+        intent: &Intent,
+    ) -> Result<Option<Difference>, ReconcileError<B::Error>> {
+        let progress =
+            self.orders.reservation_progress(&orphan.reservation).await.map_err(ReconcileError::Orders)?;
+        let Some(orphan) = orphan.unexplained_by(intent, &progress) else { return Ok(None) };
+        let OrphanIntent { reservation, order, .. } = orphan;
+        let account = self.ledger.account;
+        let Ok(id) = IntentId::new(&intent.id) else {
+            return Ok(check::check_orphan(account, reservation, order, intent));
+        };
+        let current = self.ledger.intent(&id).await?;
+        Ok(check::check_orphan(account, reservation, order, &current))
+    }
+
+    /// Re-reads a sale until the result is stable. State can change between the two reads of one round, so a
+    /// single round does not prove a difference.
+    async fn verify_sale(&self, listed: &SaleRecord) -> Result<Vec<Difference>, ReconcileError<B::Error>> {
+        let mut last = Vec::new();
+        for _ in 0..ROUNDS_MAX {
+            let differences = self.compare_once(listed).await?;
+            if differences.is_empty() || differences == last {
+                return Ok(differences);
+            }
+            last = differences;
+        }
+        Ok(last)
+    }
+
+    async fn compare_once(&self, listed: &SaleRecord) -> Result<Vec<Difference>, ReconcileError<B::Error>> {
+        let sale = self.orders.sale(listed.order).await.map_err(ReconcileError::Orders)?;
+        let sale = sale.unwrap_or_else(|| listed.clone());
+        let intent = self.ledger.intent(&sale.intent).await?;
+        let totals = self.refund_totals(&sale, &intent).await?;
+        Ok(check::check_sale(self.ledger.account, &sale, &intent, totals))
+    }
+
+    /// Returns the refund totals. If the intent's sum differs from the local one, classifies each refund,
+    /// because the provider's sum includes pending refunds and the local one does not.
+    async fn refund_totals(
+        &self,
+        sale: &SaleRecord,
+        intent: &Intent,
+    ) -> Result<RefundTotals, ReconcileError<B::Error>> {
+        let from_intent = RefundTotals::from_intent(intent);
+        let is_captured = sale.capture != CaptureState::Failed && intent.status == IntentStatus::Succeeded;
+        if !is_captured || from_intent.is_consistent_with(sale.refunded) {
+            return Ok(from_intent);
+        }
+        let mut totals = RefundTotals::default();
+        for refund in self.ledger.refunds(&sale.intent).await? {
+            let is_pending = match refund.metadata("refund") {
+                _ if check::is_pending(&refund) => true,
+                Some(refund_id) if refund.is_active() => {
+                    self.orders.is_refund_pending(refund_id).await.map_err(ReconcileError::Orders)?
+                }
+                _ => false,
+            };
+            totals = totals.with(&refund, is_pending);
+        }
+        Ok(totals)
+    }
 }

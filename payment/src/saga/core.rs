@@ -7,16 +7,14 @@ use engine::types::saga::{ProviderResult, SagaTasks, Task, TaskReport};
 use engine::types::text::AccountName;
 use engine::{LogDuration, LogTime, ReservationId, ShardId};
 
-use super::alarm::Alarm;
-use super::backoff::Jitter;
+use super::dispatch;
 use super::entry::{TaskEntry, TaskState};
-use super::job::JobId;
 use super::journal::{ReportError, ReportStatus};
-use super::outcome_handler::{Decision, OutcomeHandler};
+use super::outcome_handler::{Alarm, Decision, OutcomeHandler};
 use super::phase::PaymentPhase;
 use super::plan::{self, NextStep};
-use super::retry_policy::RetryPolicy;
-use super::task_table::TaskTable;
+use super::retry_policy::{Jitter, RetryPolicy};
+use super::task_table::{JobId, TaskTable};
 use crate::client::{Call, CallOutcome};
 
 /// Bounds of the reservation id range.
@@ -122,10 +120,10 @@ impl SagaCore {
     /// Handles the outcome of a provider call.
     pub fn on_call_outcome(&mut self, now: LogTime, op_id: OperationId, outcome: CallOutcome) {
         let Some((job, mut entry)) = self.take_entry(op_id) else { return };
-        let TaskState::Calling { endpoint, .. } = entry.state else { return self.store(job, entry) };
+        let TaskState::Calling { endpoint, .. } = entry.state else { return self.entries.insert(job, entry) };
         let progress = &mut entry.progress;
         let mut handler = OutcomeHandler { task: &entry.task, progress, now, alarms: Vec::new() };
-        let decision = handler.handle(endpoint, outcome);
+        let decision = dispatch::on_outcome(&mut handler, endpoint, outcome);
         for cause in handler.alarms {
             let (reservation, attempt) = (entry.task.reservation, entry.task.attempt);
             let is_repeat = entry.last_alarm.as_ref() == Some(&cause);
@@ -135,10 +133,7 @@ impl SagaCore {
         match decision {
             Decision::Report(results) => {
                 entry.queue_results(results);
-                if entry.pending_results.is_empty() {
-                    return self.poll_later(now, job, entry);
-                }
-                self.advance(now, job, entry);
+                self.report_or_poll(now, job, entry);
             }
             Decision::Continue => self.advance(now, job, entry),
             Decision::Retry(after) => {
@@ -147,11 +142,7 @@ impl SagaCore {
             }
             Decision::PollLater => {
                 entry.queue_results(Vec::new());
-                if entry.pending_results.is_empty() {
-                    self.poll_later(now, job, entry)
-                } else {
-                    self.advance(now, job, entry)
-                }
+                self.report_or_poll(now, job, entry);
             }
         }
     }
@@ -166,11 +157,7 @@ impl SagaCore {
         let Some((job, mut entry)) = self.take_entry(op_id) else { return };
         let Ok(status) = result else { return self.retry_later(now, job, entry, LogDuration(0)) };
         entry.on_recorded(status);
-        if entry.pending_results.is_empty() {
-            self.poll_later(now, job, entry)
-        } else {
-            self.advance(now, job, entry)
-        }
+        self.report_or_poll(now, job, entry);
     }
 
     /// Advances all tasks of `shard` whose timers have expired.
@@ -240,7 +227,7 @@ impl SagaCore {
                 entry.progress.require_fetch();
                 self.advance(now, job, entry);
             }
-            _ => self.store(job, entry),
+            _ => self.entries.insert(job, entry),
         }
     }
 
@@ -292,7 +279,7 @@ impl SagaCore {
                     let op_id = self.next_op_id(job);
                     entry.state = TaskState::AwaitingStart { sequence: op_id.sequence };
                     self.actions.push(Action::AwaitStart(op_id, entry.task.account.clone(), entry.task.due));
-                    return self.store(job, entry);
+                    return self.entries.insert(job, entry);
                 }
                 NextStep::Report(result) => entry.pending_results.push_back(result),
                 NextStep::PollLater => return self.poll_later(now, job, entry),
@@ -303,15 +290,20 @@ impl SagaCore {
                     // Rechecks have the lowest priority.
                     let deadline = if entry.is_recheck() { LogTime::NEVER } else { entry.task.due };
                     self.actions.push(Action::Call(op_id, Box::new(call), deadline));
-                    return self.store(job, entry);
+                    return self.entries.insert(job, entry);
                 }
             }
         }
+        self.report_or_poll(now, job, entry);
+    }
+
+    /// Reports the next pending result, or schedules a poll if there is none.
+    fn report_or_poll(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry) {
         let Some(report) = entry.next_report() else { return self.poll_later(now, job, entry) };
         let op_id = self.next_op_id(job);
         entry.state = TaskState::Reporting { sequence: op_id.sequence };
         self.actions.push(Action::Report(op_id, report));
-        self.store(job, entry);
+        self.entries.insert(job, entry);
     }
 
     /// Schedules a retry with exponential backoff.
@@ -339,17 +331,13 @@ impl SagaCore {
         let at = now.after(wait);
         entry.state = TaskState::Waiting(at);
         self.timers.entry(job.shard).or_default().insert((at, job));
-        self.store(job, entry);
+        self.entries.insert(job, entry);
     }
 
     fn cancel_timer(&mut self, at: LogTime, job: JobId) {
         if let Some(timers) = self.timers.get_mut(&job.shard) {
             timers.remove(&(at, job));
         }
-    }
-
-    fn store(&mut self, job: JobId, entry: TaskEntry) {
-        self.entries.insert(job, entry);
     }
 
     fn next_op_id(&mut self, job: JobId) -> OperationId {

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use engine::LogTime;
 use engine::types::saga::{ProviderResult, Task, TaskReport, TaskStep};
 
-use super::alarm::AlarmCause;
 use super::journal::ReportStatus;
+use super::outcome_handler::AlarmCause;
 use super::progress::TaskProgress;
 use crate::client::{Call, Endpoint};
 

@@ -4,8 +4,7 @@ use engine::LogTime;
 use engine::types::saga::{ProviderResult, Task, TaskStep};
 use engine::types::text::{DeclineCode, IntentId};
 
-use super::alarm::AlarmCause;
-use super::outcome_handler::{Decision, OutcomeHandler};
+use super::outcome_handler::{AlarmCause, Decision, OutcomeHandler};
 use super::sanitize;
 use crate::client::{Intent, IntentStatus};
 

@@ -4,14 +4,12 @@
 //! runtime. [`SagaExecutor`] does the I/O: it calls the provider and submits reports to the [`Journal`].
 
 mod actor;
-mod alarm;
-mod backoff;
 mod core;
+mod dispatch;
 mod entry;
 mod inbox;
 mod inflight;
 mod intent;
-mod job;
 mod journal;
 mod outcome_handler;
 mod phase;
@@ -25,8 +23,8 @@ mod scenarios;
 mod task_table;
 
 pub use actor::{SagaExecutor, ShardClock};
-pub use alarm::{Alarm, AlarmCause};
 pub use journal::{Journal, ReportError, ReportStatus};
+pub use outcome_handler::{Alarm, AlarmCause};
 pub use phase::PaymentPhase;
 pub use retry_policy::RetryPolicy;
 

@@ -1,14 +1,14 @@
-//! Maps a call outcome to the task's next action.
+//! What handling a call outcome can produce (a decision and alarms), and the steps that intents and refunds
+//! handle alike.
 
 use std::time::Duration;
 
-use engine::LogTime;
 use engine::types::saga::{ProviderResult, Task, TaskStep};
+use engine::{LogTime, ReservationId};
 
-use super::alarm::AlarmCause;
 use super::progress::{FetchState, StepRefusal, TaskProgress};
-use super::{intent, refund, sanitize};
-use crate::client::{CallOutcome, Endpoint, Object, Retry};
+use super::sanitize;
+use crate::client::Retry;
 
 /// Context for handling one call outcome. Does no I/O; it updates the task's progress and collects alarms.
 #[derive(Debug)]
@@ -20,43 +20,7 @@ pub(super) struct OutcomeHandler<'a> {
 }
 
 impl OutcomeHandler<'_> {
-    /// Decides what to do after a call to `endpoint`.
-    pub(super) fn handle(&mut self, endpoint: Endpoint, outcome: CallOutcome) -> Decision {
-        let fetched = is_fetch(endpoint);
-        match outcome {
-            CallOutcome::Retry(retry) => self.retry(&retry),
-            CallOutcome::KeyExhausted { status } => self.on_key_exhausted(fetched, status),
-            CallOutcome::Success(object) => self.on_success(fetched, object),
-            CallOutcome::Refused(refused) if fetched => self.on_fetch_refused(refused.error.code_or_kind()),
-            CallOutcome::Declined(decline) if fetched => self.on_fetch_refused(&decline.code),
-            CallOutcome::Refused(refused) => {
-                if self.is_refund_step() {
-                    refund::on_refused(self, refused.error.code_or_kind())
-                } else {
-                    intent::on_refused(self, refused.error.code_or_kind())
-                }
-            }
-            CallOutcome::Declined(decline) => {
-                if self.is_refund_step() {
-                    refund::on_refused(self, &decline.code)
-                } else {
-                    intent::on_declined(self, &decline.code, decline.intent.as_deref())
-                }
-            }
-        }
-    }
-
-    fn on_success(&mut self, fetched: bool, object: Object) -> Decision {
-        match object {
-            Object::Intent(intent) if self.is_refund_step() => refund::on_intent(self, &intent),
-            Object::Intent(intent) => intent::on_intent(self, fetched, &intent),
-            Object::Refund(refund) => refund::on_refund(self, &refund),
-            Object::Refunds(page) => refund::on_refund_page(self, page),
-            Object::Intents(_) => self.invalid_response("unexpected list of intents"),
-        }
-    }
-
-    fn retry(&mut self, retry: &Retry) -> Decision {
+    pub(super) fn retry(&mut self, retry: &Retry) -> Decision {
         if retry.reason.needs_operator() {
             self.alarms.push(AlarmCause::Misconfigured(retry.reason.name()));
         }
@@ -66,7 +30,7 @@ impl OutcomeHandler<'_> {
 
     /// Handles an unusable idempotency key: fetches the object to see whether the write took effect, then
     /// moves on to the next key.
-    fn on_key_exhausted(&mut self, fetched: bool, status: u16) -> Decision {
+    pub(super) fn on_key_exhausted(&mut self, fetched: bool, status: u16) -> Decision {
         if status < 500 {
             self.alarms.push(AlarmCause::Refused("idempotency_error".to_owned()));
         }
@@ -84,7 +48,7 @@ impl OutcomeHandler<'_> {
 
     /// Handles a refused read of a known object. The API key may be wrong, so this says nothing about the
     /// payment.
-    fn on_fetch_refused(&mut self, code: &str) -> Decision {
+    pub(super) fn on_fetch_refused(&mut self, code: &str) -> Decision {
         self.alarms.push(AlarmCause::Refused(code.to_owned()));
         self.progress.invalidate_fetch();
         Decision::Retry(None)
@@ -115,17 +79,6 @@ impl OutcomeHandler<'_> {
             Decision::Continue
         }
     }
-
-    fn is_refund_step(&self) -> bool {
-        matches!(
-            self.task.step,
-            TaskStep::Compensate { .. } | TaskStep::Refund { .. } | TaskStep::Recheck { .. }
-        )
-    }
-}
-
-fn is_fetch(endpoint: Endpoint) -> bool {
-    matches!(endpoint, Endpoint::GetIntent | Endpoint::GetRefund | Endpoint::ListRefunds)
 }
 
 /// A task's next action after a call.
@@ -139,4 +92,43 @@ pub(super) enum Decision {
     Retry(Option<Duration>),
     /// Poll later, because the object has not reached a final status.
     PollLater,
+}
+
+/// A problem with a payment that an operator should investigate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Alarm {
+    /// Reservation that the payment belongs to.
+    pub reservation: ReservationId,
+    /// Payment attempt number.
+    pub attempt: u8,
+    /// Cause of the alarm.
+    pub cause: AlarmCause,
+    /// Whether the task's previous alarm had the same cause.
+    pub is_repeat: bool,
+}
+
+/// Cause of a payment alarm.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AlarmCause {
+    /// An object has a status that this release does not know. It is polled until the status changes.
+    #[error("the provider returned the unknown status {0:?}")]
+    UnknownStatus(String),
+    /// The account's key or name, or the route to the provider, is misconfigured.
+    #[error("the provider cannot be called: {0}; check the account's key and the base URL")]
+    Misconfigured(&'static str),
+    /// The provider refused a request that normally succeeds.
+    #[error("the provider refused a request with {0:?}; retrying")]
+    Refused(String),
+    /// The returned object does not match the payment.
+    #[error("the provider's object {0:?} does not match this payment")]
+    ObjectMismatch(String),
+    /// The response has an invalid id, an oversized list or an unexpected object.
+    #[error("invalid response from the provider: {0}")]
+    InvalidResponse(&'static str),
+    /// An order's funds could not be captured.
+    #[error("capture failed: {0}")]
+    CaptureFailed(String),
+    /// A refund failed.
+    #[error("refund failed: {0}")]
+    RefundFailed(String),
 }

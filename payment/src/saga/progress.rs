@@ -1,12 +1,15 @@
 //! Volatile progress of one task. It lasts for one leader term; a new leader rebuilds it from the provider's
 //! responses.
 
-use engine::LogTime;
 use engine::types::saga::Task;
 use engine::types::text::DeclineCode;
+use engine::{LogDuration, LogTime};
 
-use super::retry_policy::KEY_LIFETIME;
 use crate::client::Refund;
+
+/// Task age after which an idempotency key is not reused without fetching the object first. The provider
+/// keeps keys for 24 hours; the one-hour margin covers clock skew and delayed requests.
+const KEY_LIFETIME: LogDuration = LogDuration::from_secs(23 * 3_600);
 
 /// Whether the provider's object must be fetched before the next write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

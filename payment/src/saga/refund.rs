@@ -4,8 +4,7 @@ use engine::RefundId;
 use engine::types::saga::{ProviderResult, TaskStep};
 use engine::types::text::ProviderRefundId;
 
-use super::alarm::AlarmCause;
-use super::outcome_handler::{Decision, OutcomeHandler};
+use super::outcome_handler::{AlarmCause, Decision, OutcomeHandler};
 use super::progress::FetchState;
 use super::sanitize;
 use crate::client::{Intent, IntentStatus, Page, Refund, RefundState};
@@ -81,20 +80,13 @@ fn final_result(
     goal: &RefundGoal,
     refund: &Refund,
 ) -> Option<ProviderResult> {
-    let result = match (&refund.status, goal) {
-        (RefundState::Pending | RefundState::Unknown(_), _) => return None,
-        (RefundState::Succeeded, _) if is_recheck(&handler.task.step) => return None,
-        (RefundState::Succeeded, RefundGoal::Compensation { .. }) => {
-            return Some(ProviderResult::Compensated);
-        }
-        (RefundState::Succeeded, RefundGoal::Refund { id, .. }) => {
-            return Some(ProviderResult::RefundSucceeded(*id));
-        }
-        (_, goal) => failure_result(goal, refund.failure_reason.as_deref().unwrap_or("refund_failed")),
-    };
-    let reason = refund.failure_reason.clone();
-    handler.alarms.push(AlarmCause::RefundFailed(reason.unwrap_or_else(|| "refund_failed".to_owned())));
-    Some(result)
+    match (&refund.status, goal) {
+        (RefundState::Pending | RefundState::Unknown(_), _) => None,
+        (RefundState::Succeeded, _) if is_recheck(&handler.task.step) => None,
+        (RefundState::Succeeded, RefundGoal::Compensation { .. }) => Some(ProviderResult::Compensated),
+        (RefundState::Succeeded, RefundGoal::Refund { id, .. }) => Some(ProviderResult::RefundSucceeded(*id)),
+        _ => Some(fail(handler, goal, refund.failure_reason.as_deref().unwrap_or("refund_failed"))),
+    }
 }
 
 /// Returns whether the refund is already recorded as succeeded.
@@ -102,7 +94,9 @@ fn is_recheck(step: &TaskStep) -> bool {
     matches!(step, TaskStep::Recheck { .. })
 }
 
-fn failure_result(goal: &RefundGoal, reason: &str) -> ProviderResult {
+/// Raises an alarm for a failed refund and returns the result to report.
+fn fail(handler: &mut OutcomeHandler<'_>, goal: &RefundGoal, reason: &str) -> ProviderResult {
+    handler.alarms.push(AlarmCause::RefundFailed(reason.to_owned()));
     match goal {
         RefundGoal::Compensation { .. } => ProviderResult::CompensationFailed(sanitize::decline_code(reason)),
         RefundGoal::Refund { id, .. } => ProviderResult::RefundFailed(*id, sanitize::decline_code(reason)),
@@ -166,10 +160,7 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> De
 /// number of earlier ones.
 fn on_incomplete(handler: &mut OutcomeHandler<'_>, created: bool) -> Decision {
     if created {
-        handler.alarms.push(AlarmCause::RefundFailed(INCOMPLETE.to_owned()));
-        return Decision::Report(vec![ProviderResult::CompensationFailed(sanitize::decline_code(
-            INCOMPLETE,
-        ))]);
+        return Decision::Report(vec![fail(handler, &RefundGoal::Compensation { created }, INCOMPLETE)]);
     }
     let earlier = u32::try_from(handler.progress.refunds.len()).unwrap_or(u32::MAX);
     handler.progress.failures = handler.progress.failures.max(earlier);

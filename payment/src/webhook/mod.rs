@@ -3,10 +3,9 @@
 //! An event is only a hint: it may be duplicated, reordered or days late. The saga responds by fetching the
 //! object, which is the source of truth.
 
-mod parse;
+mod event;
 mod signature;
-mod verified_event;
 mod verifier;
 
-pub use verified_event::{ProviderEventKind, VerifiedEvent};
+pub use event::{ProviderEventKind, VerifiedEvent};
 pub use verifier::{BODY_MAX, VerifyError, WebhookVerifier};

@@ -1,8 +1,7 @@
 //! Webhook signature verification.
 
-use super::parse;
+use super::event::{VerifiedEvent, parse_event};
 use super::signature::Signature;
-use super::verified_event::VerifiedEvent;
 use crate::config::WebhookSecret;
 
 /// Maximum size of an event body, in bytes. The HTTP layer should stop reading at this limit.
@@ -67,7 +66,7 @@ impl WebhookVerifier {
         }
         let signer = self.0.iter().find(|signer| signature.is_signed_by(&signer.secret, body));
         let signer = signer.ok_or(VerifyError::SignatureMismatch)?;
-        let event = parse::parse_event(body).ok_or(VerifyError::Malformed)?;
+        let event = parse_event(body).ok_or(VerifyError::Malformed)?;
         Ok(VerifiedEvent { account: signer.account.clone(), ..event })
     }
 }
@@ -158,7 +157,7 @@ mod tests {
         #[test]
         fn arbitrary_bytes_do_not_panic(header in "\\PC*", body in proptest::collection::vec(any::<u8>(), 0..2_000)) {
             prop_assert!(verifier().verify(&header, &body, SIGNED_AT).is_err());
-            let _parsed = parse::parse_event(&body);
+            let _parsed = parse_event(&body);
         }
 
         #[test]
@@ -173,7 +172,7 @@ mod tests {
         fn arbitrary_json_does_not_panic(id in "\\PC{0,40}", kind in "\\PC{0,40}", metadata in "\\PC{0,40}") {
             let object = serde_json::json!({"object": kind, "id": id, "metadata": metadata});
             let body = serde_json::json!({"id": id, "type": kind, "data": {"object": object}});
-            let _parsed = parse::parse_event(body.to_string().as_bytes());
+            let _parsed = parse_event(body.to_string().as_bytes());
         }
     }
 }

@@ -5,16 +5,17 @@ use std::time::Duration;
 use engine::{OrderId, ReservationId};
 use payment::Provider;
 use payment::reconcile::{
-    CaptureState, Difference, OrderSource, Period, ReconcileError, ReservationProgress, SaleRecord, reconcile,
+    CaptureState, Difference, OrderSource, Period, ReconcileError, Reconciliation, ReservationProgress,
+    SaleRecord, reconcile,
 };
 use tokio::time::timeout;
 
 use crate::fixtures::{self, SHARD};
-use crate::server::{MockResponse, MockServer};
+use crate::server::{MockResponse, MockServer, RecordedRequest};
 
 const PERIOD: Period = Period { since: 1_763_850_000, until: 1_763_860_000 };
 
-fn sale(n: u64) -> SaleRecord {
+pub(crate) fn sale(n: u64) -> SaleRecord {
     SaleRecord {
         order: OrderId::new(SHARD, 1, n),
         reservation: ReservationId::new(SHARD, 1, n),
@@ -28,6 +29,8 @@ fn sale(n: u64) -> SaleRecord {
 
 /// Order source that returns the same progress for every reservation and expects no other queries.
 struct FixedProgress(Result<ReservationProgress, &'static str>);
+
+const CLOSED: FixedProgress = FixedProgress(Ok(ReservationProgress::Closed));
 
 impl OrderSource for FixedProgress {
     type Error = &'static str;
@@ -53,37 +56,44 @@ fn intent_json(n: u64) -> String {
     )
 }
 
+/// Returns a list response that contains the JSON objects `items`.
+pub(crate) fn list(items: &str, has_more: bool) -> MockResponse {
+    MockResponse::ok(&format!(r#"{{"object": "list", "data": [{items}], "has_more": {has_more}}}"#))
+}
+
 fn page(ids: &[u64], has_more: bool) -> MockResponse {
-    let data: Vec<_> = ids.iter().map(|n| intent_json(*n)).collect();
-    MockResponse::ok(&format!(
-        r#"{{"object": "list", "data": [{}], "has_more": {has_more}}}"#,
-        data.join(",")
-    ))
+    list(&ids.iter().map(|n| intent_json(*n)).collect::<Vec<_>>().join(","), has_more)
+}
+
+/// Reconciles `sales` against the scripted responses. Also returns the requests that were made.
+pub(crate) async fn run<S: OrderSource + Sync>(
+    sales: &[SaleRecord],
+    orders: S,
+    responses: Vec<MockResponse>,
+) -> (Result<Reconciliation, ReconcileError<S::Error>>, Vec<RecordedRequest>) {
+    let server = MockServer::start(responses).await;
+    let provider = Provider::new(&fixtures::config(&server)).expect("a provider");
+    let result = reconcile(&provider, sales.to_vec(), &orders, PERIOD).await;
+    provider.shutdown().await;
+    (result, server.requests())
 }
 
 #[tokio::test]
 async fn reads_all_pages_and_retries_failed_page() {
     let refetched = MockResponse::ok(&intent_json(4));
-    let server =
-        MockServer::start(vec![page(&[4, 3], true), refetched, MockResponse::ResetAfter, page(&[2], false)])
-            .await;
-    let provider = Provider::new(&fixtures::config(&server)).expect("a provider");
-    let sales = [sale(1), sale(2), sale(3)];
-    let report = reconcile(&provider, sales, &FixedProgress(Ok(ReservationProgress::Closed)), PERIOD)
-        .await
-        .expect("the ledger");
+    let responses = vec![page(&[4, 3], true), refetched, MockResponse::ResetAfter, page(&[2], false)];
+    let (report, requests) = run(&[sale(1), sale(2), sale(3)], CLOSED, responses).await;
+    let report = report.expect("the ledger");
     assert_eq!((report.orders, report.intents), (3, 3));
     assert_eq!(report.differences.len(), 2, "{report:?}");
     assert!(matches!(&report.differences[0], Difference::ExtraCharge { intent, .. } if intent == "pi_4"));
     assert!(matches!(&report.differences[1], Difference::MissingCharge { intent, .. } if intent == "pi_1"));
-    let requests = server.requests();
     assert_eq!(
         requests[0].line,
         "GET /v1/payment_intents?created%5Bgte%5D=1763850000&created%5Blte%5D=1763860000&limit=100\
          &expand%5B0%5D=data.latest_charge"
     );
     assert!(requests[3].line.ends_with("&starting_after=pi_3"), "{}", requests[3].line);
-    provider.shutdown().await;
 }
 
 #[tokio::test]
@@ -97,14 +107,11 @@ async fn unreadable_ledger_fails_promptly_and_names_the_remedy() {
         (wrong_key, "cannot be read: unauthorized; check the account's key and the base URL"),
     ] {
         let attempts = responses.len();
-        let server = MockServer::start(responses).await;
-        let provider = Provider::new(&fixtures::config(&server)).expect("a provider");
-        let orders = FixedProgress(Ok(ReservationProgress::Closed));
-        let result = timeout(Duration::from_secs(30), reconcile(&provider, [sale(1)], &orders, PERIOD)).await;
-        let Ok(Err(ReconcileError::Ledger(error))) = &result else { panic!("{result:?}") };
-        assert_eq!((&error.account, server.requests().len()), (&fixtures::eu(), attempts));
+        let finished = timeout(Duration::from_secs(30), run(&[sale(1)], CLOSED, responses)).await;
+        let (result, requests) = finished.expect("no wait after the last attempt");
+        let Err(ReconcileError::Ledger(error)) = &result else { panic!("{result:?}") };
+        assert_eq!((&error.account, requests.len()), (&fixtures::eu(), attempts));
         assert!(error.to_string().ends_with(ending), "{error}");
-        provider.shutdown().await;
     }
 }
 
@@ -113,22 +120,18 @@ async fn orphan_cancelled_before_refetch_is_no_difference() {
     let held = intent_json(4)
         .replace("succeeded", "requires_capture")
         .replace("\"amount_received\": 99900", "\"a\": 0");
-    let page = || MockResponse::ok(&format!(r#"{{"object": "list", "data": [{held}], "has_more": false}}"#));
     for (refetched, differs) in [(held.clone(), true), (held.replace("requires_capture", "canceled"), false)]
     {
-        let server = MockServer::start(vec![page(), MockResponse::ok(&refetched)]).await;
-        let provider = Provider::new(&fixtures::config(&server)).expect("a provider");
-        let report = reconcile(&provider, [], &FixedProgress(Ok(ReservationProgress::Closed)), PERIOD)
-            .await
-            .expect("the ledger");
+        let (report, requests) =
+            run(&[], CLOSED, vec![list(&held, false), MockResponse::ok(&refetched)]).await;
+        let report = report.expect("the ledger");
         let [Difference::HeldCharge { intent, held: 99_900, order: None, .. }] = &report.differences[..]
         else {
             assert!(!differs && report.is_clean(), "{report:?}");
             continue;
         };
         assert!(differs && intent == "pi_4", "{report:?}");
-        assert_eq!(server.requests()[1].line, "GET /v1/payment_intents/pi_4?expand%5B0%5D=latest_charge");
-        provider.shutdown().await;
+        assert_eq!(requests[1].line, "GET /v1/payment_intents/pi_4?expand%5B0%5D=latest_charge");
     }
 }
 
@@ -138,11 +141,8 @@ async fn payment_in_progress_or_order_query_error_skips_refetch() {
         (Ok(ReservationProgress::InProgress { attempt: 1 }), Ok(true)),
         (Err("no node answers"), Err(ReconcileError::Orders("no node answers"))),
     ] {
-        let server = MockServer::start(vec![page(&[4], false)]).await;
-        let provider = Provider::new(&fixtures::config(&server)).expect("a provider");
-        let report = reconcile(&provider, [], &FixedProgress(progress), PERIOD).await;
+        let (report, requests) = run(&[], FixedProgress(progress), vec![page(&[4], false)]).await;
         assert_eq!(report.map(|report| report.is_clean()), expected);
-        assert_eq!(server.requests().len(), 1);
-        provider.shutdown().await;
+        assert_eq!(requests.len(), 1);
     }
 }

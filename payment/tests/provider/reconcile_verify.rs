@@ -1,26 +1,13 @@
 //! Tests that reconciliation re-reads a mismatched order and intent before it reports a difference.
 
-use engine::{OrderId, ReservationId};
-use payment::Provider;
-use payment::reconcile::{
-    CaptureState, Difference, OrderSource, Period, ReservationProgress, SaleRecord, reconcile,
-};
+use engine::OrderId;
+use payment::reconcile::{CaptureState, Difference, OrderSource, ReservationProgress, SaleRecord};
 
-use crate::fixtures::{self, SHARD};
-use crate::server::{MockResponse, MockServer};
-
-const PERIOD: Period = Period { since: 1_763_850_000, until: 1_763_860_000 };
+use crate::server::MockResponse;
+use crate::{fixtures, reconcile};
 
 fn sale(capture: CaptureState, refunded: u64) -> SaleRecord {
-    SaleRecord {
-        order: OrderId::new(SHARD, 1, 1),
-        reservation: ReservationId::new(SHARD, 1, 1),
-        intent: "pi_1".parse().expect("an id"),
-        price: fixtures::task(fixtures::create()).price,
-        capture,
-        refunded,
-        is_in_period: true,
-    }
+    SaleRecord { capture, refunded, ..reconcile::sale(1) }
 }
 
 /// Current local state: the order, and whether the refund with id "ours" is pending.
@@ -54,7 +41,7 @@ fn intent(status: &str, refunded: u64) -> String {
 }
 
 fn page(item: &str) -> MockResponse {
-    MockResponse::ok(&format!(r#"{{"object": "list", "data": [{item}], "has_more": false}}"#))
+    reconcile::list(item, false)
 }
 
 fn refund(status: &str, metadata: &str) -> String {
@@ -68,28 +55,17 @@ async fn run_reconcile(
     current: CurrentOrders,
     responses: Vec<MockResponse>,
 ) -> (Vec<Difference>, usize) {
-    let server = MockServer::start(responses).await;
-    let provider = Provider::new(&fixtures::config(&server)).expect("a provider");
-    let report = reconcile(&provider, [listed], &current, PERIOD).await.expect("both sides are readable");
-    provider.shutdown().await;
-    (report.differences, server.requests().len())
+    let (report, requests) = reconcile::run(&[listed], current, responses).await;
+    (report.expect("both sides are readable").differences, requests.len())
 }
 
 #[tokio::test]
 async fn change_since_listing_is_no_difference() {
-    for (current, intent_json) in [
+    for (listed, current, intent_json) in [
         // A refund succeeded, or a capture failed.
-        (sale(CaptureState::Captured, 100), intent("succeeded", 100)),
-        (sale(CaptureState::Failed, 0), intent("canceled", 0)),
+        (sale(CaptureState::Captured, 0), sale(CaptureState::Captured, 100), intent("succeeded", 100)),
+        (sale(CaptureState::Pending, 0), sale(CaptureState::Failed, 0), intent("canceled", 0)),
     ] {
-        let listed = sale(
-            if current.capture == CaptureState::Failed {
-                CaptureState::Pending
-            } else {
-                CaptureState::Captured
-            },
-            0,
-        );
         let current = CurrentOrders { sale: current, refund_pending: false };
         let responses = vec![page(&intent_json), MockResponse::ok(&intent_json)];
         assert_eq!(run_reconcile(listed, current, responses).await, (Vec::new(), 2));
@@ -99,7 +75,7 @@ async fn change_since_listing_is_no_difference() {
 #[tokio::test]
 async fn only_stable_difference_is_reported() {
     let missing = |status: &str| Difference::MissingCharge {
-        order: OrderId::new(SHARD, 1, 1),
+        order: reconcile::sale(1).order,
         intent: "pi_1".to_owned(),
         status: Some(status.to_owned()),
     };

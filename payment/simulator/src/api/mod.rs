@@ -16,4 +16,4 @@ mod webhook_endpoints;
 pub(crate) use intents::complete_authentication;
 pub(crate) use operation::{Operation, TargetIntent};
 pub(crate) use route::{Route, find};
-pub(crate) use webhook_endpoints::subscribe;
+pub(crate) use webhook_endpoints::{find_endpoint, subscribe};

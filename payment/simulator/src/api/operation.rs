@@ -1,8 +1,8 @@
-//! The interface of a parsed API request.
+//! A parsed API request.
 
 use serde_json::Value;
 
-use crate::object::error::ApiError;
+use crate::object::ApiError;
 use crate::render::Renderer;
 use crate::store::Transaction;
 
@@ -21,15 +21,21 @@ pub(crate) enum TargetIntent {
     None,
 }
 
-/// A parsed and validated API request.
-pub(crate) trait Operation: Send {
-    /// Executes the operation. Changes are kept even if it returns an error: a decline, for example, records
-    /// a failed charge.
-    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError>;
+type ExecuteFn = Box<dyn FnOnce(&mut Transaction<'_>) -> Result<Value, ApiError> + Send>;
 
-    /// Returns the intent that the operation concerns.
-    fn target_intent(&self) -> TargetIntent {
-        TargetIntent::None
+/// A parsed and validated API request.
+pub(crate) struct Operation {
+    pub(crate) target: TargetIntent,
+    /// Changes are kept even if this returns an error: a decline, for example, records a failed charge.
+    pub(crate) execute: ExecuteFn,
+}
+
+impl Operation {
+    pub(super) fn new(
+        target: TargetIntent,
+        execute: impl FnOnce(&mut Transaction<'_>) -> Result<Value, ApiError> + Send + 'static,
+    ) -> Operation {
+        Operation { target, execute: Box::new(execute) }
     }
 }
 

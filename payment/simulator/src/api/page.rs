@@ -5,7 +5,7 @@ use std::ops::Range;
 use serde_json::{Value, json};
 
 use crate::form::Fields;
-use crate::object::error::ApiError;
+use crate::object::ApiError;
 use crate::store::{ObjectTable, StoredObject};
 
 const LIMIT_DEFAULT: i64 = 10;
@@ -32,10 +32,7 @@ impl PageParams {
         let starting_after = fields.text("starting_after")?;
         let ending_before = fields.text("ending_before")?;
         if starting_after.is_some() && ending_before.is_some() {
-            return Err(ApiError::invalid(
-                "You may only specify one of these parameters: starting_after, ending_before.",
-            )
-            .param("ending_before"));
+            return Err(ApiError::exclusive("starting_after", "ending_before").param("ending_before"));
         }
         let limit = usize::try_from(limit).unwrap_or(1);
         Ok(PageParams { limit, starting_after, ending_before, created: i64::MIN..i64::MAX })

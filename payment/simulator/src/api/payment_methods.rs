@@ -2,88 +2,49 @@
 
 use serde_json::Value;
 
-use super::operation::Operation;
-use crate::card::TestCard;
+use super::operation::{Operation, TargetIntent};
+use crate::card::{PaymentMethod, TestCard};
 use crate::form::Fields;
-use crate::object::error::{ApiError, ErrorType};
-use crate::object::method::PaymentMethod;
-use crate::store::Transaction;
+use crate::object::{ApiError, ErrorType};
 
-struct Create {
-    card: &'static TestCard,
-    exp_month: i64,
-    exp_year: i64,
-}
-
-pub(super) fn create(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
+pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
     fields.one_of("type", &["card"])?.ok_or_else(|| fields.missing_error("type"))?;
     let mut card = fields.object("card")?.ok_or_else(|| fields.missing_error("card"))?;
     let number = card.required("number")?;
-    let test_card = TestCard::by_number(&number).ok_or_else(incorrect_number)?;
+    let test_card = TestCard::by_number(&number).ok_or_else(|| {
+        let message = "Your card number is incorrect. The simulator accepts only Stripe's test cards.";
+        card_error("number", "incorrect_number", message)
+    })?;
     let exp_month = card.integer("exp_month")?.ok_or_else(|| card.missing_error("exp_month"))?;
     let exp_year = card.integer("exp_year")?.ok_or_else(|| card.missing_error("exp_year"))?;
     card.text_max("cvc", 4)?;
     card.finish()?;
     fields.list("expand", 20)?;
     fields.finish()?;
-    Ok(Box::new(Create { card: test_card, exp_month, exp_year }))
-}
-
-impl Operation for Create {
-    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
-        let card_error = |param: &str, code: &str, message: &str| {
-            ApiError::new(402, ErrorType::Card, message).code(code).param(param)
-        };
-        if !(1..=12).contains(&self.exp_month) {
-            return Err(card_error(
-                "exp_month",
-                "invalid_expiry_month",
-                "Your card's expiration month is invalid.",
-            ));
+    Ok(Operation::new(TargetIntent::None, move |txn| {
+        if !(1..=12).contains(&exp_month) {
+            let message = "Your card's expiration month is invalid.";
+            return Err(card_error("exp_month", "invalid_expiry_month", message));
         }
-        if !(2020..=2099).contains(&self.exp_year) {
-            return Err(card_error(
-                "exp_year",
-                "invalid_expiry_year",
-                "Your card's expiration year is invalid.",
-            ));
+        if !(2020..=2099).contains(&exp_year) {
+            let message = "Your card's expiration year is invalid.";
+            return Err(card_error("exp_year", "invalid_expiry_year", message));
         }
         let (id, serial) = txn.next_id("pm");
-        let method = PaymentMethod {
-            id: id.clone(),
-            serial,
-            created: txn.now_secs(),
-            card: self.card.name.to_owned(),
-            exp_month: self.exp_month,
-            exp_year: self.exp_year,
-        };
-        txn.put_method(method);
+        let (created, card) = (txn.now_secs(), test_card.name.to_owned());
+        txn.put_method(PaymentMethod { id: id.clone(), serial, created, card, exp_month, exp_year });
         Ok(txn.renderer().method(&id))
-    }
+    }))
 }
 
-fn incorrect_number() -> ApiError {
-    ApiError::new(
-        402,
-        ErrorType::Card,
-        "Your card number is incorrect. The simulator accepts only Stripe's test cards.",
-    )
-    .code("incorrect_number")
-    .param("number")
+fn card_error(param: &str, code: &str, message: &str) -> ApiError {
+    ApiError::new(402, ErrorType::Card, message).code(code).param(param)
 }
 
-struct Retrieve(String);
-
-pub(super) fn retrieve(id: &str, fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
+pub(super) fn retrieve(id: String, fields: Fields) -> Result<Operation, ApiError> {
     fields.finish()?;
-    Ok(Box::new(Retrieve(id.to_owned())))
-}
-
-impl Operation for Retrieve {
-    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
-        match txn.renderer().method(&self.0) {
-            Value::Null => Err(ApiError::resource_missing(404, "PaymentMethod", &self.0, "payment_method")),
-            method => Ok(method),
-        }
-    }
+    Ok(Operation::new(TargetIntent::None, move |txn| match txn.renderer().method(&id) {
+        Value::Null => Err(ApiError::resource_missing(404, "PaymentMethod", &id, "payment_method")),
+        method => Ok(method),
+    }))
 }

@@ -6,10 +6,10 @@ use super::operation::Operation;
 use super::{charges, events, intents, payment_methods, refunds, webhook_endpoints};
 use crate::faults::ApiStep;
 use crate::form::Fields;
-use crate::object::error::{ApiError, ErrorType};
+use crate::object::{ApiError, ErrorType};
 
 /// Parses the id in the path and the request parameters into an operation.
-type ParseFn = fn(&str, Fields) -> Result<Box<dyn Operation>, ApiError>;
+type ParseFn = fn(String, Fields) -> Result<Operation, ApiError>;
 
 /// An API route.
 pub(crate) struct Route {

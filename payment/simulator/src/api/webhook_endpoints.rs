@@ -1,17 +1,12 @@
 //! The API for managing webhook endpoints.
 
-use serde_json::Value;
-
-use super::operation::Operation;
+use super::operation::{Operation, TargetIntent};
 use super::page::PageParams;
 use crate::form::{Fields, MetadataUpdate};
-use crate::object::endpoint::{SigningSecret, WebhookEndpoint};
-use crate::object::error::ApiError;
-use crate::object::event::EVENT_TYPES;
-use crate::object::intent::Metadata;
+use crate::object::{ApiError, EVENT_TYPES, Metadata, SigningSecret, WebhookEndpoint};
+use crate::render;
 use crate::store::Transaction;
 use crate::version::ApiVersion;
-use crate::{id, render};
 
 /// Maximum number of endpoints per account, as at Stripe.
 const ENDPOINTS_MAX: usize = 16;
@@ -24,8 +19,6 @@ struct EndpointParams {
     enabled_events: Option<Vec<String>>,
     description: Option<String>,
     metadata: MetadataUpdate,
-    disabled: Option<bool>,
-    api_version: Option<String>,
 }
 
 impl EndpointParams {
@@ -49,8 +42,6 @@ impl EndpointParams {
             enabled_events,
             description: fields.text_or_unset("description")?,
             metadata: fields.metadata()?,
-            disabled: None,
-            api_version: None,
         })
     }
 }
@@ -59,7 +50,7 @@ fn check_url(url: &str) -> Result<(), ApiError> {
     let message = "Invalid URL: An explicit scheme (such as https) and a host must be provided.";
     match url.parse::<http::Uri>() {
         Ok(uri) if matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some() => Ok(()),
-        _ => Err(ApiError::invalid(message.to_owned()).code("url_invalid").param("url")),
+        _ => Err(ApiError::invalid(message).code("url_invalid").param("url")),
     }
 }
 
@@ -77,7 +68,7 @@ fn new_endpoint(txn: &mut Transaction<'_>, url: String, enabled_events: Vec<Stri
         api_version: None,
         description: None,
         metadata: Metadata::new(),
-        secret: SigningSecret(format!("whsec_{}", id::secret())),
+        secret: SigningSecret::generate(),
         retiring: None,
     }
 }
@@ -94,8 +85,6 @@ pub(crate) fn subscribe(txn: &mut Transaction<'_>, url: String) -> String {
     secret
 }
 
-struct Create(EndpointParams);
-
 /// Reads the API version in which the endpoint receives events.
 fn read_api_version(fields: &mut Fields) -> Result<Option<String>, ApiError> {
     let Some(name) = fields.text("api_version")? else { return Ok(None) };
@@ -103,116 +92,77 @@ fn read_api_version(fields: &mut Fields) -> Result<Option<String>, ApiError> {
     Ok(Some(version.name().to_owned()))
 }
 
-pub(super) fn create(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
-    let mut params = EndpointParams::read(&mut fields)?;
-    params.api_version = read_api_version(&mut fields)?;
-    if params.url.is_none() {
-        return Err(fields.missing_error("url"));
-    }
-    if params.enabled_events.as_ref().is_none_or(Vec::is_empty) {
-        return Err(fields.missing_error("enabled_events"));
-    }
+pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
+    let params = EndpointParams::read(&mut fields)?;
+    let api_version = read_api_version(&mut fields)?;
+    let url = params.url.ok_or_else(|| fields.missing_error("url"))?;
+    let events = params.enabled_events.filter(|events| !events.is_empty());
+    let events = events.ok_or_else(|| fields.missing_error("enabled_events"))?;
     fields.list("expand", 20)?;
     fields.finish()?;
-    Ok(Box::new(Create(params)))
-}
-
-impl Operation for Create {
-    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+    Ok(Operation::new(TargetIntent::None, move |txn| {
         let live = txn.store.endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).count();
         if live >= ENDPOINTS_MAX {
             return Err(ApiError::invalid(format!(
                 "You have reached the maximum of {ENDPOINTS_MAX} test webhook endpoints."
             )));
         }
-        let metadata = self.0.metadata.applied_to(&Metadata::new())?;
-        let (url, events) = (self.0.url.unwrap_or_default(), self.0.enabled_events.unwrap_or_default());
         let endpoint = WebhookEndpoint {
-            api_version: self.0.api_version,
-            description: self.0.description.filter(|text| !text.is_empty()),
-            metadata,
+            api_version,
+            description: params.description.filter(|text| !text.is_empty()),
+            metadata: params.metadata.applied_to(&Metadata::new())?,
             ..new_endpoint(txn, url, events)
         };
         txn.put_endpoint(endpoint.clone());
         Ok(render::endpoint(&endpoint, true))
-    }
+    }))
 }
 
-struct Update {
-    id: String,
-    params: EndpointParams,
-}
-
-pub(super) fn update(id: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
-    let mut params = EndpointParams::read(&mut fields)?;
-    params.disabled = fields.boolean("disabled")?;
+pub(super) fn update(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
+    let params = EndpointParams::read(&mut fields)?;
+    let disabled = fields.boolean("disabled")?;
     fields.list("expand", 20)?;
     fields.finish()?;
-    Ok(Box::new(Update { id: id.to_owned(), params }))
-}
-
-impl Operation for Update {
-    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
-        let mut endpoint = find_endpoint(txn, &self.id)?;
-        let params = self.params;
+    Ok(Operation::new(TargetIntent::None, move |txn| {
+        let mut endpoint = find_endpoint(txn, &id)?;
         endpoint.metadata = params.metadata.applied_to(&endpoint.metadata)?;
         endpoint.url = params.url.unwrap_or(endpoint.url);
         endpoint.enabled_events = params.enabled_events.unwrap_or(endpoint.enabled_events);
-        endpoint.disabled = params.disabled.unwrap_or(endpoint.disabled);
+        endpoint.disabled = disabled.unwrap_or(endpoint.disabled);
         if let Some(description) = params.description {
             endpoint.description = Some(description).filter(|text| !text.is_empty());
         }
         txn.put_endpoint(endpoint.clone());
         Ok(render::endpoint(&endpoint, false))
-    }
+    }))
 }
 
-struct Retrieve(String);
-
-pub(super) fn retrieve(id: &str, fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
+pub(super) fn retrieve(id: String, fields: Fields) -> Result<Operation, ApiError> {
     fields.finish()?;
-    Ok(Box::new(Retrieve(id.to_owned())))
+    Ok(Operation::new(TargetIntent::None, move |txn| Ok(render::endpoint(&find_endpoint(txn, &id)?, false))))
 }
 
-impl Operation for Retrieve {
-    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
-        Ok(render::endpoint(&find_endpoint(txn, &self.0)?, false))
-    }
-}
-
-struct Delete(String);
-
-pub(super) fn delete(id: &str, fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
+pub(super) fn delete(id: String, fields: Fields) -> Result<Operation, ApiError> {
     fields.finish()?;
-    Ok(Box::new(Delete(id.to_owned())))
-}
-
-impl Operation for Delete {
-    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
-        let mut endpoint = find_endpoint(txn, &self.0)?;
-        endpoint.deleted = true;
+    Ok(Operation::new(TargetIntent::None, move |txn| {
+        let endpoint = WebhookEndpoint { deleted: true, ..find_endpoint(txn, &id)? };
         txn.put_endpoint(endpoint.clone());
         Ok(render::endpoint(&endpoint, false))
-    }
+    }))
 }
 
-struct List(PageParams);
-
-pub(super) fn list(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
+pub(super) fn list(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
     let page = PageParams::read(&mut fields)?;
     fields.finish()?;
-    Ok(Box::new(List(page)))
-}
-
-impl Operation for List {
-    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+    Ok(Operation::new(TargetIntent::None, move |txn| {
         let table = &txn.store.endpoints;
         let to_json = |endpoint: &WebhookEndpoint| render::endpoint(endpoint, false);
-        self.0.list(table, "/v1/webhook_endpoints", "webhook endpoint", |endpoint| !endpoint.deleted, to_json)
-    }
+        page.list(table, "/v1/webhook_endpoints", "webhook endpoint", |endpoint| !endpoint.deleted, to_json)
+    }))
 }
 
-fn find_endpoint(txn: &Transaction<'_>, id: &str) -> Result<WebhookEndpoint, ApiError> {
+/// Returns the endpoint with this id, or a 404 error if it is unknown or deleted.
+pub(crate) fn find_endpoint(txn: &Transaction<'_>, id: &str) -> Result<WebhookEndpoint, ApiError> {
     let endpoint = txn.store.endpoints.get(id).filter(|endpoint| !endpoint.deleted);
     endpoint.cloned().ok_or_else(|| ApiError::resource_missing(404, "webhook endpoint", id, "id"))
 }

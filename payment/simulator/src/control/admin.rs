@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::api::find_endpoint;
 use crate::form::Fields;
-use crate::object::endpoint::{RetiringSecret, SigningSecret};
-use crate::object::error::ApiError;
+use crate::object::{ApiError, RetiringSecret, SigningSecret};
 use crate::provider::Provider;
-use crate::{id, render};
+use crate::render;
 
 /// Maximum clock advance per call: one year.
 const ADVANCE_SECONDS_MAX: i64 = 366 * 24 * 60 * 60;
@@ -62,10 +62,8 @@ pub(super) fn roll_secret(
     let now = provider.clock.now_ms();
     let context = provider.internal_context(now);
     provider.transact(&mut provider.lock(), account, &context, |txn| {
-        let found = txn.store.endpoints.get(id).filter(|endpoint| !endpoint.deleted).cloned();
-        let mut endpoint =
-            found.ok_or_else(|| ApiError::resource_missing(404, "webhook endpoint", id, "id"))?;
-        let old = std::mem::replace(&mut endpoint.secret, SigningSecret(format!("whsec_{}", id::secret())));
+        let mut endpoint = find_endpoint(txn, id)?;
+        let old = std::mem::replace(&mut endpoint.secret, SigningSecret::generate());
         endpoint.retiring = Some(RetiringSecret { secret: old, until: now.saturating_add(seconds * 1_000) });
         txn.put_endpoint(endpoint.clone());
         Ok(render::endpoint(&endpoint, true))

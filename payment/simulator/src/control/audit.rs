@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::audit;
 use crate::form::Fields;
-use crate::object::error::ApiError;
+use crate::object::ApiError;
 use crate::provider::Provider;
 use crate::store::AccountStore;
 

@@ -1,21 +1,18 @@
 //! The 3-D Secure page. A browser user clicks one of two buttons; a script sends one POST.
 
-use std::sync::Arc;
-
 use http::Method;
 use subtle::ConstantTimeEq;
 
 use crate::api::complete_authentication;
 use crate::currency::format_amount;
 use crate::form::{Fields, Form};
-use crate::object::error::ApiError;
-use crate::object::intent::{Intent, IntentStatus};
+use crate::message::{ApiResponse, IncomingRequest, Reply};
+use crate::object::{ApiError, Intent, IntentStatus};
 use crate::provider::Provider;
-use crate::server::{ApiResponse, IncomingRequest, Reply};
 
 /// Renders the page on `GET`. Completes the authentication on `POST` with `outcome=succeed` or
 /// `outcome=fail`.
-pub(super) async fn handle(provider: &Arc<Provider>, request: &IncomingRequest, rest: &str) -> Reply {
+pub(super) async fn handle(provider: &Provider, request: &IncomingRequest, rest: &str) -> Reply {
     let response = match (respond(provider, request, rest), provider.ledger.last_appended()) {
         (Err(error), _) => ApiResponse::error(&error),
         (Ok(_), entry_number) if provider.ledger.wait_durable(entry_number).await.is_err() => {
@@ -98,7 +95,7 @@ fn not_found_error() -> ApiError {
 }
 
 /// Renders the page on which the cardholder completes or fails authentication.
-pub(super) fn challenge(intent: &Intent) -> String {
+fn challenge(intent: &Intent) -> String {
     // No escaping is needed: the simulator generates both the amount text and the id.
     let amount = format_amount(intent.amount, &intent.currency);
     let id = &intent.id;
@@ -110,7 +107,7 @@ pub(super) fn challenge(intent: &Intent) -> String {
 }
 
 /// Renders the page shown after authentication.
-pub(super) fn done(intent: &Intent) -> String {
+fn done(intent: &Intent) -> String {
     html(&format!(
         "<h1>Done</h1><p>The payment status is <code>{}</code>. You can close this window.</p>",
         intent.status.as_str()

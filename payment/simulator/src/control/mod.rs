@@ -5,19 +5,17 @@ mod admin;
 mod audit;
 mod authentication;
 
-use std::sync::Arc;
-
 use http::Method;
 use serde_json::{Value, json};
 
 use crate::account::{ApiKeyKind, authenticate};
 use crate::form::{Fields, Form};
-use crate::object::error::{ApiError, ErrorType};
+use crate::message::{ApiResponse, IncomingRequest, Reply};
+use crate::object::ApiError;
 use crate::provider::Provider;
-use crate::server::{ApiResponse, IncomingRequest, Reply};
 
 /// Handles a control request. Returns `None` if the path is not a control route.
-pub(crate) async fn handle(provider: &Arc<Provider>, request: &IncomingRequest) -> Option<Reply> {
+pub(crate) async fn handle(provider: &Provider, request: &IncomingRequest) -> Option<Reply> {
     if let Some(rest) = request.path.strip_prefix("/redirect/authenticate/") {
         return Some(authentication::handle(provider, request, rest).await);
     }
@@ -36,12 +34,8 @@ pub(crate) async fn handle(provider: &Arc<Provider>, request: &IncomingRequest) 
 fn dispatch(provider: &Provider, request: &IncomingRequest, rest: &str) -> Result<Value, ApiError> {
     let caller = authenticate(&provider.accounts, &request.headers)?;
     if caller.key_kind != ApiKeyKind::Secret {
-        return Err(ApiError::new(
-            403,
-            ErrorType::InvalidRequest,
-            "This endpoint requires a secret API key.",
-        )
-        .code("secret_key_required"));
+        let message = "This endpoint requires a secret API key.".to_owned();
+        return Err(ApiError { message, ..ApiError::secret_key_required() });
     }
     let body = if request.method == Method::POST { &request.body[..] } else { request.query.as_bytes() };
     let fields = Fields::new(Form::decode(body)?.root);

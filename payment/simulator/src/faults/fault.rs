@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::card::Decline;
-use crate::object::refund::RefundStatus;
+use crate::object::RefundStatus;
 
 /// A fault injected into one request.
 #[derive(Clone, Debug, PartialEq)]

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::fault::{RequestFault, WebhookFault};
-use super::script::FaultScript;
+use crate::object::matches_event_type;
 
 /// The kind of API call, as selected by `step` in a fault script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,27 +132,19 @@ impl FaultRule {
     }
 
     fn matches_event(&self, account: &str, kind: &str, order: u64) -> bool {
-        let type_matches =
-            self.conditions.event.as_deref().is_none_or(|pattern| match pattern.strip_suffix('*') {
-                Some(prefix) => kind.starts_with(prefix),
-                None => kind == pattern,
-            });
-        type_matches && self.matches(account, Some(order))
+        self.conditions.event.as_deref().is_none_or(|pattern| matches_event_type(pattern, kind))
+            && self.matches(account, Some(order))
     }
 }
 
 /// The fault rules of a running simulator. Counters reset on restart.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct FaultInjector {
-    seed: u64,
-    rules: Vec<FaultRule>,
+    pub(super) seed: u64,
+    pub(super) rules: Vec<FaultRule>,
 }
 
 impl FaultInjector {
-    pub(crate) fn new(script: FaultScript, seed: u64) -> FaultInjector {
-        FaultInjector { seed: script.seed().unwrap_or(seed), rules: script.into_rules() }
-    }
-
     /// Returns the fault of the first rule that fires for this request.
     pub(crate) fn request_fault(&mut self, request: &RequestInfo) -> Option<RequestFault> {
         let seed = self.seed;
@@ -181,7 +173,7 @@ impl FaultInjector {
 
 /// Returns a uniform value in `0.0..1.0` that depends only on the seed, rule number and sample number
 /// (SplitMix64).
-pub(super) fn sample(seed: u64, rule: u64, sample: u64) -> f64 {
+fn sample(seed: u64, rule: u64, sample: u64) -> f64 {
     let mut bits =
         seed ^ rule.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ sample.wrapping_mul(0xD1B5_4A32_D192_ED03);
     for _ in 0..2 {

@@ -7,9 +7,9 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::fault::{OutcomeOverride, RequestFault, WebhookFault};
-use super::rule::{ApiStep, Conditions, Effect, FaultRule};
+use super::rule::{ApiStep, Conditions, Effect, FaultInjector, FaultRule};
 use crate::card;
-use crate::object::refund::RefundStatus;
+use crate::object::RefundStatus;
 
 const RULES_MAX: usize = 1_000;
 const SECONDS_MAX: i64 = 31 * 24 * 60 * 60;
@@ -36,7 +36,7 @@ struct RawScript {
 }
 
 /// One `[[fault]]` table.
-#[derive(Default, Deserialize)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RawRule {
     kind: String,
@@ -87,12 +87,9 @@ impl FaultScript {
         Ok(FaultScript { seed: file.seed, rules: rules.collect::<Result<_, _>>()? })
     }
 
-    pub(super) fn seed(&self) -> Option<u64> {
-        self.seed
-    }
-
-    pub(super) fn into_rules(self) -> Vec<FaultRule> {
-        self.rules
+    /// Starts running the script. `default_seed` applies if the script has no seed.
+    pub(crate) fn into_injector(self, default_seed: u64) -> FaultInjector {
+        FaultInjector { seed: self.seed.unwrap_or(default_seed), rules: self.rules }
     }
 }
 
@@ -121,14 +118,14 @@ impl RawRule {
             "error_after" => RequestFault::ErrorAfter(self.take_should_retry()?),
             "decline" => RequestFault::Override(OutcomeOverride::Decline(self.take_decline()?)),
             "authenticate" => RequestFault::Override(OutcomeOverride::Authenticate),
-            "hold_ends" => RequestFault::Override(OutcomeOverride::HoldExpiry(self.take_seconds(None)?)),
+            "hold_ends" => RequestFault::Override(OutcomeOverride::HoldExpiry(self.take_seconds()?)),
             "refund_fails" => self.take_refund(RefundStatus::Succeeded, RefundStatus::Failed)?,
             "refund_pends" => self.take_refund(RefundStatus::Pending, RefundStatus::Succeeded)?,
             "refund_pends_then_fails" => self.take_refund(RefundStatus::Pending, RefundStatus::Failed)?,
             "webhook_drop" => return Ok(Effect::Webhook(WebhookFault::Drop)),
             "webhook_duplicate" => return self.take_duplicate(),
             "webhook_delay" => {
-                return Ok(Effect::Webhook(WebhookFault::Delay { ms: self.take_seconds(None)? * 1_000 }));
+                return Ok(Effect::Webhook(WebhookFault::Delay { ms: self.take_seconds()? * 1_000 }));
             }
             other => {
                 return Err(format!("unknown kind {other:?}; see docs/simulator.md for the supported kinds"));
@@ -201,13 +198,13 @@ impl RawRule {
         })
     }
 
-    fn take_seconds(&mut self, default: Option<i64>) -> Result<i64, String> {
-        let given = self.seconds.take().or(default).filter(|seconds| (0..=SECONDS_MAX).contains(seconds));
+    fn take_seconds(&mut self) -> Result<i64, String> {
+        let given = self.seconds.take().filter(|seconds| (0..=SECONDS_MAX).contains(seconds));
         given.ok_or_else(|| format!("kind {:?} requires `seconds` between 0 and {SECONDS_MAX}", self.kind))
     }
 
     fn take_refund(&mut self, initial: RefundStatus, eventual: RefundStatus) -> Result<RequestFault, String> {
-        let delay_ms = self.take_seconds(None)? * 1_000;
+        let delay_ms = self.take_seconds()? * 1_000;
         Ok(RequestFault::Override(OutcomeOverride::Refund { initial, eventual, delay_ms }))
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
 
-use crate::object::error::ApiError;
+use crate::object::ApiError;
 
 /// Maximum number of parameters per request.
 const PAIRS_MAX: usize = 512;

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::decode::FormValue;
-use crate::object::error::ApiError;
-use crate::object::intent::Metadata;
+use crate::object::{ApiError, Metadata};
 use crate::version::ApiVersion;
 
 /// Default maximum length of a string, in bytes.
@@ -200,17 +199,10 @@ impl Fields {
     /// Rejects any field that has not been read.
     pub(crate) fn finish(self) -> Result<(), ApiError> {
         let unknown: Vec<String> = self.unread.keys().map(|name| self.full_name(name)).collect();
-        match unknown.as_slice() {
-            [] => Ok(()),
-            [one] => Err(ApiError::invalid(format!("Received unknown parameter: {one}"))
-                .code("parameter_unknown")
-                .param(one)),
-            [first, ..] => {
-                Err(ApiError::invalid(format!("Received unknown parameters: {}", unknown.join(", ")))
-                    .code("parameter_unknown")
-                    .param(first))
-            }
-        }
+        let Some(first) = unknown.first() else { return Ok(()) };
+        let noun = if unknown.len() == 1 { "parameter" } else { "parameters" };
+        let message = format!("Received unknown {noun}: {}", unknown.join(", "));
+        Err(ApiError::invalid(message).code("parameter_unknown").param(first))
     }
 
     /// Returns the error for a missing required parameter.

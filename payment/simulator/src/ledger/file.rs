@@ -1,12 +1,11 @@
-//! Opens and recovers the ledger file.
+//! Opens the ledger file and replays it up to its end or its torn tail.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
 use super::error::LedgerError;
-use super::frame::FILE_HEADER;
-use super::replay::replay;
+use super::frame::{self, FILE_HEADER, FRAME_HEADER_LEN};
 use super::writer::Ledger;
 use crate::store::LedgerEntry;
 
@@ -40,11 +39,11 @@ pub(crate) fn open(
     if !bytes.starts_with(FILE_HEADER) {
         return Err(LedgerError::UnknownFormat { path });
     }
-    let end = replay(&path, &bytes, on_entry)?;
-    file.set_len(end.length).map_err(LedgerError::io("truncate", &path))?;
+    let (length, next_frame) = replay(&path, &bytes, on_entry)?;
+    file.set_len(length).map_err(LedgerError::io("truncate", &path))?;
     file.sync_all().map_err(LedgerError::io("sync", &path))?;
-    file.seek(SeekFrom::Start(end.length)).map_err(LedgerError::io("write to", &path))?;
-    Ledger::start(file, end.next_frame, path.clone()).map_err(LedgerError::io("start the writer for", &path))
+    file.seek(SeekFrom::Start(length)).map_err(LedgerError::io("write to", &path))?;
+    Ledger::start(file, next_frame, path.clone()).map_err(LedgerError::io("start the writer for", &path))
 }
 
 /// Writes the file header to a new ledger, or to one whose first write was torn.
@@ -55,4 +54,33 @@ fn initialize(file: &mut File, directory: &Path, path: &Path) -> Result<(), Ledg
     file.sync_all().map_err(LedgerError::io("sync", path))?;
     let synced = File::open(directory).and_then(|directory| directory.sync_all());
     synced.map_err(LedgerError::io("sync directory", directory))
+}
+
+/// Passes each entry to `on_entry`. Returns the length of the valid prefix and the number of the next frame.
+fn replay(
+    path: &Path,
+    bytes: &[u8],
+    mut on_entry: impl FnMut(LedgerEntry) -> Result<(), LedgerError>,
+) -> Result<(u64, u64), LedgerError> {
+    let corrupt = |offset: usize, reason: String| LedgerError::Corrupt {
+        path: path.to_owned(),
+        offset: u64::try_from(offset).unwrap_or(u64::MAX),
+        reason,
+    };
+    let (mut offset, mut next_frame) = (FILE_HEADER.len(), 1);
+    while let Some(rest) = bytes.get(offset..).filter(|rest| !rest.is_empty()) {
+        let Some(payload) = frame::decode(rest, next_frame) else {
+            if frame::has_later_frame(rest, next_frame) {
+                return Err(corrupt(offset, "invalid frame followed by a valid one".into()));
+            }
+            tracing::warn!(path = %path.display(), offset, "truncating the ledger's torn tail, which was never acknowledged");
+            break;
+        };
+        for entry in frame::parse_entries(payload).map_err(|reason| corrupt(offset, reason))? {
+            on_entry(entry)?;
+        }
+        offset += FRAME_HEADER_LEN + payload.len();
+        next_frame += 1;
+    }
+    Ok((u64::try_from(offset).unwrap_or(u64::MAX), next_frame))
 }

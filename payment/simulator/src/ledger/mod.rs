@@ -8,7 +8,6 @@
 mod error;
 mod file;
 mod frame;
-mod replay;
 mod writer;
 
 pub use error::LedgerError;

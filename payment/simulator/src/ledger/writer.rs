@@ -120,7 +120,6 @@ impl Writer {
     fn run(mut self) {
         let mut frame = Vec::new();
         while let Some((lines, last_entry)) = self.next_batch() {
-            frame.clear();
             for payload in split_payloads(&lines) {
                 frame::encode(self.next_frame, payload, &mut frame);
                 self.next_frame += 1;

@@ -14,16 +14,6 @@ pub enum ChargeStatus {
     Failed,
 }
 
-impl ChargeStatus {
-    /// Returns the status as the API spells it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            ChargeStatus::Succeeded => "succeeded",
-            ChargeStatus::Failed => "failed",
-        }
-    }
-}
-
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Charge {
     pub(crate) id: String,

@@ -5,10 +5,17 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::intent::Metadata;
+use crate::id;
 
 /// A webhook signing secret, redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SigningSecret(pub(crate) String);
+
+impl SigningSecret {
+    pub(crate) fn generate() -> SigningSecret {
+        SigningSecret(format!("whsec_{}", id::secret()))
+    }
+}
 
 impl fmt::Debug for SigningSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

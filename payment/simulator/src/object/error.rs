@@ -76,6 +76,11 @@ impl ApiError {
             .param(param)
     }
 
+    /// Returns the error for two parameters that must not be combined.
+    pub(crate) fn exclusive(one: &str, other: &str) -> ApiError {
+        ApiError::invalid(format!("You may only specify one of these parameters: {one}, {other}."))
+    }
+
     /// Returns the error for a call that does not allow a publishable key.
     pub(crate) fn secret_key_required() -> ApiError {
         ApiError::new(

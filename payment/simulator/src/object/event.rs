@@ -25,6 +25,11 @@ pub(crate) const EVENT_TYPES: &[&str] = &[
     "refund.updated",
 ];
 
+/// Returns whether an event type equals `pattern`, in which a trailing `*` matches any suffix.
+pub(crate) fn matches_event_type(pattern: &str, kind: &str) -> bool {
+    pattern.strip_suffix('*').map_or(kind == pattern, |prefix| kind.starts_with(prefix))
+}
+
 /// A snapshot of an object at the time of an event.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

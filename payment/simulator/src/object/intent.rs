@@ -48,16 +48,6 @@ pub(crate) enum CaptureMethod {
     Manual,
 }
 
-impl CaptureMethod {
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            CaptureMethod::Automatic => "automatic",
-            CaptureMethod::AutomaticAsync => "automatic_async",
-            CaptureMethod::Manual => "manual",
-        }
-    }
-}
-
 /// How an intent specified the payment methods that it accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -1,13 +1,18 @@
 //! The stored form of API objects. [`crate::render`] converts them to API JSON.
 
-pub(crate) mod charge;
-pub(crate) mod endpoint;
-pub(crate) mod error;
-pub(crate) mod event;
-pub(crate) mod intent;
-pub(crate) mod method;
-pub(crate) mod refund;
+mod charge;
+mod endpoint;
+mod error;
+mod event;
+mod intent;
+mod refund;
 
+pub(crate) use charge::Charge;
 pub use charge::ChargeStatus;
+pub(crate) use endpoint::{RetiringSecret, SigningSecret, WebhookEndpoint};
+pub(crate) use error::{ApiError, ErrorType, PaymentErrorDetails};
+pub(crate) use event::{EVENT_TYPES, Event, EventObject, matches_event_type};
 pub use intent::IntentStatus;
+pub(crate) use intent::{AcceptedMethods, CaptureMethod, Intent, LastPaymentError, Metadata, NextAction};
 pub use refund::RefundStatus;
+pub(crate) use refund::{Refund, ScheduledTransition};

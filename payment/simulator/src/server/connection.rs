@@ -1,5 +1,6 @@
-//! Serves one HTTP/1 connection.
+//! Accepts and serves HTTP/1 connections, and drains them at shutdown.
 
+use std::error::Error;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -12,15 +13,20 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
 
 use super::handler::handle;
-use super::request::IncomingRequest;
-use super::reset::ResettableStream;
-use super::response::{ApiResponse, Reply};
-use crate::object::error::ApiError;
+use crate::message::{ApiResponse, IncomingRequest, Reply};
+use crate::object::ApiError;
 use crate::provider::Provider;
 
+/// Maximum number of open connections. Further ones wait in the listen backlog.
+const CONNECTIONS_MAX: usize = 1_024;
+/// Delay after a failed `accept`.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+/// Time allowed for connections to finish at shutdown.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a request body.
 const BODY_MAX: usize = 64 << 10;
 /// Maximum size of a request head.
@@ -32,24 +38,70 @@ const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(200);
 /// Timeout for reading a request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Serves until the provider stops. All connections are closed when it returns.
+pub(crate) async fn serve(listener: TcpListener, provider: Arc<Provider>) {
+    let mut connections = JoinSet::new();
+    loop {
+        while connections.try_join_next().is_some() {}
+        tokio::select! {
+            () = provider.stop.cancelled() => break,
+            Some(_) = connections.join_next(), if connections.len() >= CONNECTIONS_MAX => {}
+            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+                Ok((stream, _)) => {
+                    connections.spawn(serve_connection(stream, Arc::clone(&provider)));
+                }
+                Err(error) => handle_accept_error(error).await,
+            },
+        }
+    }
+    drop(listener);
+    let finished = async { while connections.join_next().await.is_some() {} };
+    if tokio::time::timeout(DRAIN_TIMEOUT, finished).await.is_err() {
+        tracing::warn!("drain timeout elapsed; closing the remaining connections");
+        connections.shutdown().await;
+    }
+}
+
+async fn handle_accept_error(error: io::Error) {
+    if !matches!(error.kind(), io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset) {
+        tracing::warn!(%error, "failed to accept a connection");
+        tokio::time::sleep(ACCEPT_BACKOFF).await;
+    }
+}
+
 /// Serves a connection until it closes, or until the provider stops and the in-flight request completes.
-pub(super) async fn run(stream: TcpStream, provider: Arc<Provider>) {
+async fn serve_connection(mut stream: TcpStream, provider: Arc<Provider>) {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "connection closed before setup");
         return;
     }
-    let (stream, reset) = ResettableStream::new(stream);
+    // hyper sends no FIN when its service fails, so dropping the stream with a zero linger sends only a reset.
+    match serve_requests(&mut stream, &provider).await {
+        Ok(()) => {}
+        Err(error) if error.source().is_some_and(|source| source.is::<ResetRequested>()) => {
+            if let Err(error) = stream.set_zero_linger() {
+                tracing::debug!(%error, "cannot reset the connection; closing it normally");
+            }
+        }
+        Err(error) => tracing::debug!(%error, "connection ended with an error"),
+    }
+}
+
+/// The service error that stands for [`Reply::Reset`].
+#[derive(Debug, thiserror::Error)]
+#[error("connection reset by a fault")]
+struct ResetRequested;
+
+async fn serve_requests(stream: &mut TcpStream, provider: &Arc<Provider>) -> hyper::Result<()> {
     let used = AtomicBool::new(false);
     let service = service_fn(|request: Request<Incoming>| {
         used.store(true, Ordering::Relaxed);
-        let (provider, reset) = (Arc::clone(&provider), Arc::clone(&reset));
+        let provider = Arc::clone(provider);
         async move {
-            let reply = respond(provider, request).await;
-            if let Reply::Respond(response) = reply {
-                return Ok(response.into_http().map(Full::new));
+            match respond(provider, request).await {
+                Reply::Respond(response) => Ok(response.into_http().map(Full::new)),
+                Reply::Reset => Err(ResetRequested),
             }
-            reset.store(true, Ordering::Relaxed);
-            Err(io::Error::other("connection reset by a fault"))
         }
     });
     let mut builder = http1::Builder::new();
@@ -59,7 +111,7 @@ pub(super) async fn run(stream: TcpStream, provider: Arc<Provider>) {
         .max_buf_size(HEAD_MAX)
         .half_close(true);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
-    let result = tokio::select! {
+    tokio::select! {
         result = connection.as_mut() => result,
         () = provider.stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
@@ -70,9 +122,6 @@ pub(super) async fn run(stream: TcpStream, provider: Arc<Provider>) {
                 Err(_) => Ok(()),
             }
         }
-    };
-    if let Err(error) = result {
-        tracing::debug!(%error, "connection ended with an error");
     }
 }
 

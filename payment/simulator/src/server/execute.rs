@@ -5,22 +5,18 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::handler::RequestMeta;
 use super::parse::ParsedRequest;
 use crate::api::{Operation, TargetIntent};
-use crate::faults::{OutcomeOverride, RequestFault, RequestInfo};
-use crate::idempotency::{KeyStatus, StoredResponse};
-use crate::object::error::{ApiError, ErrorType};
+use crate::faults::{RequestFault, RequestInfo};
+use crate::idempotency::StoredResponse;
+use crate::message::RequestMeta;
+use crate::object::{ApiError, ErrorType};
 use crate::provider::{Provider, ProviderState};
 use crate::store::{AccountStore, Change, Transaction, TransactionContext};
 
-/// Maximum number of objects in a ledger, so that the state fits in memory.
-const SERIAL_MAX: u64 = 20_000_000;
-
 /// A request that is ready to be executed or replayed.
 pub(super) struct AdmittedRequest {
-    account: usize,
-    operation: Box<dyn Operation>,
+    operation: Operation,
     in_flight: InFlightGuard,
     path: String,
     digest: String,
@@ -59,13 +55,10 @@ pub(super) fn admit(
     let mut state = provider.lock();
     provider.fire_due_timers(&mut state, now);
     let mut replay = None;
-    if let (Some(key), Some(store)) = (&parsed.idempotency_key, state.stores.get_mut(account))
-        && let KeyStatus::Replay(record) = store.keys.acquire(key, path, &parsed.digest, now)?
-    {
-        replay = Some(record);
+    if let (Some(key), Some(store)) = (&parsed.idempotency_key, state.stores.get_mut(account)) {
+        replay = store.keys.acquire(key, path, &parsed.digest, now)?;
     }
-    let target = parsed.operation.target_intent();
-    let creates_intent = replay.is_none() && matches!(target, TargetIntent::New { .. });
+    let creates_intent = replay.is_none() && matches!(parsed.operation.target, TargetIntent::New { .. });
     let reserved_order = creates_intent.then(|| state.counters.orders.reserve());
     let fault = select_fault(&mut state, account, &parsed, reserved_order, replay.as_ref());
     drop(state);
@@ -75,7 +68,6 @@ pub(super) fn admit(
     let key = parsed.idempotency_key.filter(|_| replay.is_none());
     let in_flight = InFlightGuard { provider: Arc::clone(provider), account, key, order: reserved_order };
     Ok(AdmittedRequest {
-        account,
         operation: parsed.operation,
         in_flight,
         path: path.to_owned(),
@@ -93,9 +85,9 @@ fn select_fault(
     replay: Option<&StoredResponse>,
 ) -> Option<RequestFault> {
     let store = state.stores.get(account)?;
-    let target = parsed.operation.target_intent();
-    let order = reserved_order.or_else(|| order_of(store, &target, replay));
-    let confirms = target == TargetIntent::New { confirms: true };
+    let target = &parsed.operation.target;
+    let order = reserved_order.or_else(|| order_of(store, target, replay));
+    let confirms = *target == TargetIntent::New { confirms: true };
     let request_info = RequestInfo {
         account: store.id.clone(),
         step: parsed.route.step,
@@ -135,56 +127,36 @@ pub(super) fn execute(
     if let Some(record) = admitted.replay {
         return (record, provider.ledger.last_appended());
     }
-    let AdmittedRequest { account, operation, in_flight, path, digest, fault, .. } = admitted;
-    let (outcome_override, failure) = match fault {
-        Some(RequestFault::Override(outcome_override)) => (Some(outcome_override), None),
-        Some(RequestFault::ErrorAfter(retry)) => (None, Some(internal_error(retry))),
-        _ => (None, None),
-    };
-    run_transaction(provider, account, meta, in_flight, outcome_override, |txn| {
-        let result = if txn.is_full() { Err(ledger_full_error()) } else { operation.execute(txn) };
-        let result = failure.map_or(result, Err);
-        new_record(&result, path, digest)
-    })
-}
-
-/// Stores and returns a 500 without executing the request.
-pub(super) fn store_error(
-    provider: &Provider,
-    admitted: AdmittedRequest,
-    meta: &RequestMeta,
-    should_retry: Option<bool>,
-) -> (StoredResponse, u64) {
-    let AdmittedRequest { account, in_flight, path, digest, .. } = admitted;
-    run_transaction(provider, account, meta, in_flight, None, |_| {
-        new_record(&Err(internal_error(should_retry)), path, digest)
-    })
-}
-
-fn run_transaction(
-    provider: &Provider,
-    account: usize,
-    meta: &RequestMeta,
-    in_flight: InFlightGuard,
-    outcome_override: Option<OutcomeOverride>,
-    apply: impl FnOnce(&mut Transaction<'_>) -> StoredResponse,
-) -> (StoredResponse, u64) {
+    let AdmittedRequest { operation, in_flight, path, digest, fault, .. } = admitted;
     let now = provider.clock.now_ms();
     let context = TransactionContext {
         request_id: Some(meta.request_id.clone()),
         idempotency_key: meta.idempotency_key.clone(),
         order: in_flight.order,
-        outcome_override,
+        outcome_override: match &fault {
+            Some(RequestFault::Override(outcome)) => Some(outcome.clone()),
+            _ => None,
+        },
         ..provider.internal_context(now)
     };
     let mut state = provider.lock();
     provider.fire_due_timers(&mut state, now);
-    let record = provider.transact(&mut state, account, &context, |txn| {
-        let mut record = apply(txn);
-        record.at = now;
-        record.request.clone_from(&meta.request_id);
-        if let Some(key) = &in_flight.key {
-            record.key.clone_from(key);
+    let record = provider.transact(&mut state, in_flight.account, &context, |txn| {
+        let (status, body, should_retry) = match run_operation(txn, operation, fault.as_ref()) {
+            Ok(value) => (200, value, None),
+            Err(error) => (error.status, error.body(), error.should_retry),
+        };
+        let record = StoredResponse {
+            key: in_flight.key.clone().unwrap_or_default(),
+            path,
+            digest,
+            status,
+            body: serde_json::to_string_pretty(&body).expect("JSON values serialize"),
+            should_retry,
+            request: meta.request_id.clone(),
+            at: now,
+        };
+        if in_flight.key.is_some() {
             txn.put(Change::Key(Box::new(record.clone())));
         }
         record
@@ -196,45 +168,28 @@ fn run_transaction(
     (record, entry_number)
 }
 
-fn new_record(result: &Result<Value, ApiError>, path: String, digest: String) -> StoredResponse {
-    let (status, body, should_retry) = match result {
-        Ok(value) => (200, value.clone(), None),
-        Err(error) => (error.status, error.body(), error.should_retry),
-    };
-    let body = serde_json::to_string_pretty(&body).expect("JSON values serialize");
-    StoredResponse {
-        key: String::new(),
-        path,
-        digest,
-        status,
-        body,
-        should_retry,
-        request: String::new(),
-        at: 0,
+/// Runs the operation. A fault can produce a 500 instead of running it, or instead of its result.
+fn run_operation(
+    txn: &mut Transaction<'_>,
+    operation: Operation,
+    fault: Option<&RequestFault>,
+) -> Result<Value, ApiError> {
+    if let Some(RequestFault::ErrorBefore(should_retry)) = fault {
+        return Err(internal_error(*should_retry));
+    }
+    let result = if txn.is_full() { Err(ledger_full_error()) } else { (operation.execute)(txn) };
+    match fault {
+        Some(RequestFault::ErrorAfter(should_retry)) => Err(internal_error(*should_retry)),
+        _ => result,
     }
 }
 
 fn internal_error(should_retry: Option<bool>) -> ApiError {
-    let mut error = ApiError::new(
-        500,
-        ErrorType::Api,
-        "An unexpected error occurred. If you have any questions, we can help at https://support.stripe.com/.",
-    );
-    error.should_retry = should_retry;
-    error
+    let message = "An unexpected error occurred. If you have any questions, we can help at https://support.stripe.com/.";
+    ApiError { should_retry, ..ApiError::new(500, ErrorType::Api, message) }
 }
 
 fn ledger_full_error() -> ApiError {
-    ApiError::new(
-        500,
-        ErrorType::Api,
-        "The simulator's ledger is full; restart it with a new data directory.",
-    )
-    .should_retry(false)
-}
-
-impl Transaction<'_> {
-    fn is_full(&self) -> bool {
-        self.last_serial() >= SERIAL_MAX
-    }
+    let message = "The simulator's ledger is full; restart it with a new data directory.";
+    ApiError::new(500, ErrorType::Api, message).should_retry(false)
 }

@@ -4,16 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::execute::{AdmittedRequest, admit, execute, store_error};
+use super::execute::{AdmittedRequest, admit, execute};
 use super::parse::{parse_request, requested_version};
-use super::request::IncomingRequest;
-use super::response::{ApiResponse, Reply};
 use crate::faults::RequestFault;
-use crate::idempotency::{StoredResponse, key_in_use_error};
+use crate::idempotency::key_in_use_error;
 use crate::limits::too_many_requests_error;
-use crate::object::error::ApiError;
+use crate::message::{ApiResponse, IncomingRequest, Reply, RequestMeta};
+use crate::object::ApiError;
 use crate::provider::Provider;
-use crate::version::ApiVersion;
 use crate::{control, id};
 
 /// Handles one request.
@@ -33,48 +31,10 @@ pub(crate) async fn handle(provider: Arc<Provider>, request: IncomingRequest) ->
         idempotency_key: request.header("idempotency-key").map(str::to_owned),
         request_id,
     };
-    let parsed = match parse_request(&provider, &request, meta.version) {
-        Ok(parsed) => parsed,
-        Err(error) => return meta.reply(ApiResponse::error(&error)),
-    };
-    let admitted = match admit(&provider, parsed, &request.path, &meta) {
-        Ok(admitted) => admitted,
-        Err(error) => return meta.reply(ApiResponse::error(&error)),
-    };
-    execute_with_fault(&provider, admitted, &meta).await
-}
-
-/// The request properties that are echoed in response headers.
-pub(super) struct RequestMeta {
-    pub(super) version: ApiVersion,
-    pub(super) idempotency_key: Option<String>,
-    pub(super) request_id: String,
-}
-
-impl RequestMeta {
-    fn reply(&self, reply: ApiResponse) -> Reply {
-        let mut response = reply
-            .with_header("request-id", &self.request_id)
-            .with_header("stripe-version", self.version.name());
-        if let Some(idempotency_key) = &self.idempotency_key {
-            response = response.with_header("idempotency-key", idempotency_key);
-        }
-        Reply::Respond(response)
-    }
-
-    /// Builds the reply from a stored response, for the original request or a replay.
-    fn reply_from_record(&self, record: &StoredResponse, replayed: bool) -> Reply {
-        let mut response = ApiResponse::text(record.status, "application/json", record.body.clone());
-        if let Some(retry) = record.should_retry {
-            response = response.with_header("stripe-should-retry", retry.to_string());
-        }
-        if self.idempotency_key.is_some() {
-            response = response.with_header("original-request", &record.request);
-        }
-        if replayed {
-            response = response.with_header("idempotent-replayed", "true");
-        }
-        self.reply(response)
+    let parsed = parse_request(&provider, &request, version);
+    match parsed.and_then(|parsed| admit(&provider, parsed, &request.path, &meta)) {
+        Ok(admitted) => execute_with_fault(&provider, admitted, &meta).await,
+        Err(error) => meta.error_reply(&error),
     }
 }
 
@@ -95,23 +55,20 @@ async fn execute_with_fault(
             return Reply::Reset;
         }
         Some(RequestFault::Conflict) => {
-            return meta.reply(ApiResponse::error(&key_in_use_error(
-                meta.idempotency_key.as_deref().unwrap_or("none"),
-            )));
+            return meta.error_reply(&key_in_use_error(meta.idempotency_key.as_deref().unwrap_or("none")));
         }
         Some(RequestFault::Refused(code)) => {
-            return meta.reply(ApiResponse::error(&refusal_error(code.as_deref())));
+            // Stands in for Stripe rejecting the account or the request.
+            let error = ApiError::invalid("This request was rejected by the fault script.");
+            return meta.error_reply(&ApiError { code: code.clone(), ..error });
         }
         Some(RequestFault::TooManyRequests(reason)) => {
-            return meta.reply(ApiResponse::error(&too_many_requests_error(*reason)));
+            return meta.error_reply(&too_many_requests_error(*reason));
         }
         _ => {}
     }
     let replayed = admitted.replay.is_some();
-    let (record, entry_number) = match &fault {
-        Some(RequestFault::ErrorBefore(retry)) => store_error(provider, admitted, meta, *retry),
-        _ => execute(provider, admitted, meta),
-    };
+    let (record, entry_number) = execute(provider, admitted, meta);
     // After a write failure it is unknown whether the change is on disk, so give the client no definite
     // result.
     if provider.ledger.wait_durable(entry_number).await.is_err() {
@@ -129,15 +86,6 @@ async fn execute_with_fault(
         _ => {}
     }
     meta.reply_from_record(&record, replayed)
-}
-
-/// Returns a scripted 400, which stands in for Stripe rejecting the account or the request.
-fn refusal_error(code: Option<&str>) -> ApiError {
-    let error = ApiError::invalid("This request was rejected by the fault script.");
-    match code {
-        Some(code) => error.code(code),
-        None => error,
-    }
 }
 
 /// Sleeps for `duration`. Returns `false` if the provider stops first.

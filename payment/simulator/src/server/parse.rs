@@ -3,12 +3,12 @@
 use http::Method;
 use tokio::time::Instant;
 
-use super::request::IncomingRequest;
 use crate::account::{ApiKeyKind, Caller, authenticate};
 use crate::api::{self, Operation, Route};
 use crate::form::{Fields, Form};
 use crate::idempotency::KEY_LENGTH_MAX;
-use crate::object::error::ApiError;
+use crate::message::IncomingRequest;
+use crate::object::ApiError;
 use crate::provider::Provider;
 use crate::version::ApiVersion;
 
@@ -16,7 +16,7 @@ use crate::version::ApiVersion;
 pub(super) struct ParsedRequest {
     pub(super) caller: Caller,
     pub(super) route: &'static Route,
-    pub(super) operation: Box<dyn Operation>,
+    pub(super) operation: Operation,
     /// The idempotency key. Only POST requests have one.
     pub(super) idempotency_key: Option<String>,
     /// Digest of the parameters.
@@ -38,7 +38,7 @@ pub(super) fn parse_request(
     provider.lock().limits.admit(caller.account, route.name, Instant::now())?;
     let idempotency_key = read_idempotency_key(request)?;
     let form = decode_form(request)?;
-    let operation = parse(id, Fields::with_version(version, form.root))?;
+    let operation = parse(id.to_owned(), Fields::with_version(version, form.root))?;
     Ok(ParsedRequest { caller, route, operation, idempotency_key, digest: form.digest })
 }
 

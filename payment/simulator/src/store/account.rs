@@ -2,17 +2,20 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use super::change::Change;
-use super::delivery::PendingDelivery;
+use super::change::{Change, PendingDelivery};
 use super::table::ObjectTable;
-use super::timer::Timer;
+use crate::card::{PaymentMethod, TestCard};
 use crate::idempotency::IdempotencyKeys;
-use crate::object::charge::Charge;
-use crate::object::endpoint::WebhookEndpoint;
-use crate::object::event::Event;
-use crate::object::intent::{Intent, IntentStatus};
-use crate::object::method::PaymentMethod;
-use crate::object::refund::Refund;
+use crate::object::{Charge, Event, Intent, IntentStatus, Refund, WebhookEndpoint};
+
+/// A scheduled change to an object.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Timer {
+    /// Expires the authorization of this intent.
+    HoldExpiry(String),
+    /// Applies the scheduled status change of this refund.
+    RefundTransition(String),
+}
 
 /// The objects, idempotency keys and scheduled work of one account.
 #[derive(Debug, Default)]
@@ -44,9 +47,7 @@ impl AccountStore {
     /// Applies a change, either from a transaction or from ledger replay.
     pub(crate) fn apply(&mut self, change: Change) {
         match change {
-            Change::Intent(intent) => {
-                self.intents.put(*intent);
-            }
+            Change::Intent(intent) => self.intents.put(*intent),
             Change::Charge(charge) => {
                 if let Some(before) = charge.capture_before.filter(|_| !charge.captured && !charge.expired) {
                     self.timers
@@ -69,6 +70,15 @@ impl AccountStore {
         }
     }
 
+    /// Returns the test card behind a payment method id: a tokenized card of this account, or a built-in one.
+    pub(crate) fn card(&self, method: &str) -> Option<&'static TestCard> {
+        TestCard::by_name(self.methods.get(method).map_or(method, |stored| &stored.card))
+    }
+
+    pub(crate) fn latest_charge(&self, intent: &Intent) -> Option<&Charge> {
+        self.charges.get(intent.latest_charge.as_deref()?)
+    }
+
     /// Returns the number of pending deliveries of an event.
     pub(crate) fn pending_webhooks(&self, event: &str) -> u64 {
         self.pending_by_event.get(event).copied().unwrap_or(0)
@@ -78,8 +88,7 @@ impl AccountStore {
     pub(crate) fn hold_expiry(&self, intent: &str) -> Option<i64> {
         let intent =
             self.intents.get(intent).filter(|intent| intent.status == IntentStatus::RequiresCapture)?;
-        let charge = self.charges.get(intent.latest_charge.as_deref()?)?;
-        Some(charge.capture_before?.saturating_mul(1_000))
+        Some(self.latest_charge(intent)?.capture_before?.saturating_mul(1_000))
     }
 
     fn schedule_delivery(&mut self, delivery: PendingDelivery) {

@@ -2,14 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::delivery::PendingDelivery;
+use crate::card::PaymentMethod;
 use crate::idempotency::StoredResponse;
-use crate::object::charge::Charge;
-use crate::object::endpoint::WebhookEndpoint;
-use crate::object::event::Event;
-use crate::object::intent::Intent;
-use crate::object::method::PaymentMethod;
-use crate::object::refund::Refund;
+use crate::object::{Charge, Event, Intent, Refund, WebhookEndpoint};
 
 /// The new value of an object.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -39,4 +34,18 @@ pub(crate) struct LedgerEntry {
     /// Highest order number reserved.
     pub(crate) orders: u64,
     pub(crate) changes: Vec<Change>,
+}
+
+/// An event that an endpoint has not acknowledged yet.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct PendingDelivery {
+    pub(crate) serial: u64,
+    pub(crate) event: String,
+    pub(crate) endpoint: String,
+    /// Number of failed attempts.
+    pub(crate) failures: u32,
+    /// Due time of the first attempt, in milliseconds.
+    pub(crate) since: i64,
+    /// Due time of the next attempt, in milliseconds.
+    pub(crate) due: i64,
 }

@@ -5,16 +5,14 @@
 
 mod account;
 mod change;
-mod delivery;
 mod order_numbers;
 mod table;
 mod timer;
 mod transaction;
 
-pub(crate) use account::AccountStore;
-pub(crate) use change::{Change, LedgerEntry};
-pub(crate) use delivery::PendingDelivery;
+pub(crate) use account::{AccountStore, Timer};
+pub(crate) use change::{Change, LedgerEntry, PendingDelivery};
 pub(crate) use order_numbers::OrderNumbers;
 pub(crate) use table::{ObjectTable, StoredObject};
-pub(crate) use timer::{Timer, fire_timer};
+pub(crate) use timer::fire_timer;
 pub(crate) use transaction::{Counters, Transaction, TransactionContext};

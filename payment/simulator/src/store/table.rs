@@ -2,12 +2,8 @@
 
 use std::collections::HashMap;
 
-use crate::object::charge::Charge;
-use crate::object::endpoint::WebhookEndpoint;
-use crate::object::event::Event;
-use crate::object::intent::Intent;
-use crate::object::method::PaymentMethod;
-use crate::object::refund::Refund;
+use crate::card::PaymentMethod;
+use crate::object::{Charge, Event, Intent, Refund, WebhookEndpoint};
 
 /// An object that can be stored in an [`ObjectTable`].
 pub(crate) trait StoredObject {

@@ -1,18 +1,8 @@
 //! Timers: authorization expiry and scheduled refund status changes.
 
+use super::account::Timer;
 use super::transaction::Transaction;
-use crate::object::event::EventObject;
-use crate::object::intent::IntentStatus;
-use crate::object::refund::RefundStatus;
-
-/// A scheduled change to an object.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Timer {
-    /// Expires the authorization of this intent.
-    HoldExpiry(String),
-    /// Applies the scheduled status change of this refund.
-    RefundTransition(String),
-}
+use crate::object::{EventObject, IntentStatus, RefundStatus};
 
 /// Fires a timer that was due at `at`. A stale timer has no effect.
 pub(crate) fn fire_timer(txn: &mut Transaction<'_>, at: i64, timer: &Timer) {
@@ -26,8 +16,7 @@ pub(crate) fn fire_timer(txn: &mut Transaction<'_>, at: i64, timer: &Timer) {
 /// Expires the authorization and cancels the intent, as Stripe does.
 fn expire_hold(txn: &mut Transaction<'_>, id: &str) {
     let Some(mut intent) = txn.store.intents.get(id).cloned() else { return };
-    let charge = intent.latest_charge.as_deref().and_then(|id| txn.store.charges.get(id)).cloned();
-    if let Some(mut charge) = charge {
+    if let Some(mut charge) = txn.store.latest_charge(&intent).cloned() {
         charge.expired = true;
         txn.put_charge(charge.clone());
         txn.emit("charge.expired", EventObject::Charge(Box::new(charge)));

@@ -1,22 +1,19 @@
 //! Transactions: the changes that one request or timer makes atomically.
 
 use super::account::AccountStore;
-use super::change::{Change, LedgerEntry};
-use super::delivery::PendingDelivery;
+use super::change::{Change, LedgerEntry, PendingDelivery};
 use super::order_numbers::OrderNumbers;
+use crate::card::PaymentMethod;
 use crate::faults::{FaultInjector, OutcomeOverride, WebhookFault};
 use crate::id;
-use crate::object::charge::Charge;
-use crate::object::endpoint::WebhookEndpoint;
-use crate::object::event::{Event, EventObject};
-use crate::object::intent::Intent;
-use crate::object::method::PaymentMethod;
-use crate::object::refund::Refund;
+use crate::object::{Charge, Event, EventObject, Intent, Refund, WebhookEndpoint};
 use crate::version::API_VERSION;
 
 /// Maximum number of pending deliveries per account. Beyond it, events are stored but not sent, so that an
 /// unresponsive endpoint cannot exhaust memory.
 const PENDING_DELIVERIES_MAX: usize = 100_000;
+/// Maximum number of objects in a ledger, so that the state fits in memory.
+const SERIAL_MAX: u64 = 20_000_000;
 
 /// Counters shared by all accounts.
 #[derive(Clone, Debug, Default)]
@@ -73,8 +70,9 @@ impl<'a> Transaction<'a> {
         (id::object(prefix, self.context.seed, self.counters.serial), self.counters.serial)
     }
 
-    pub(crate) fn last_serial(&self) -> u64 {
-        self.counters.serial
+    /// Returns whether the ledger has reached its maximum number of objects.
+    pub(crate) fn is_full(&self) -> bool {
+        self.counters.serial >= SERIAL_MAX
     }
 
     /// Assigns and returns the order number reserved for the new intent.

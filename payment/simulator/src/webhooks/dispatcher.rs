@@ -1,11 +1,11 @@
 //! The background task that fires timers and sends pending webhook deliveries.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::task::JoinSet;
 
 use super::send::WebhookRequest;
+use crate::clock::millis;
 use crate::options::WebhookOptions;
 use crate::provider::{Provider, ProviderState};
 use crate::store::{Change, PendingDelivery};
@@ -109,10 +109,6 @@ fn next_attempt(options: &WebhookOptions, first_attempt_at: i64, failures: u32, 
     let delay = options.first_retry.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
     let at = now.saturating_add(millis(delay));
     (at - first_attempt_at <= millis(options.give_up_after)).then_some(at)
-}
-
-fn millis(duration: Duration) -> i64 {
-    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX / 4).min(i64::MAX / 4)
 }
 
 #[cfg(test)]

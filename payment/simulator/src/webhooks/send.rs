@@ -15,7 +15,7 @@ use sha2::Sha256;
 
 use crate::clock::system_time_ms;
 use crate::error::Error;
-use crate::object::endpoint::SigningSecret;
+use crate::object::SigningSecret;
 use crate::render::Renderer;
 use crate::store::{AccountStore, PendingDelivery};
 

@@ -17,9 +17,9 @@ async fn rejects_missing_or_invalid_key() {
 async fn platform_acts_for_connected_account() {
     let fixture = Fixture::new().await;
     let platform = fixture.client().with_header("stripe-account", "acct_1flashsale0003");
-    let created = platform.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let created = platform.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let path = format!("/v1/payment_intents/{}", created.str_at("/id"));
-    fixture.client_with_key("sk_test_flashsale_0003").get(&path).await.assert_status(200);
+    fixture.client_with_key("sk_test_flashsale_0003").get_ok(&path).await;
     fixture.client().get(&path).await.assert_status(404);
     let other = fixture
         .client_with_key("sk_test_flashsale_0002")
@@ -38,7 +38,7 @@ async fn tokenized_card_is_scoped_to_its_account() {
         ("card[cvc]", "123"),
     ];
     let browser = fixture.client_with_key("pk_test_flashsale_0001");
-    let method = browser.post("/v1/payment_methods", &card).await.assert_status(200);
+    let method = browser.post_ok("/v1/payment_methods", &card).await;
     assert_eq!((method.str_at("/card/last4"), method.str_at("/card/brand")), ("9995", "visa"));
     let declined =
         authorize(&fixture.client(), method.str_at("/id")).await.assert_error(402, "card_declined");

@@ -11,9 +11,8 @@ async fn audit_reports_intents_refunds_and_keys() {
     let id = authorize_and_capture(&client, "pm_card_visa").await;
     client
         .with_idempotency_key("refund-1")
-        .post("/v1/refunds", &[("payment_intent", &id), ("amount", "700")])
-        .await
-        .assert_status(200);
+        .post_ok("/v1/refunds", &[("payment_intent", &id), ("amount", "700")])
+        .await;
     authorize(&client, "pm_card_chargeDeclined").await.assert_status(402);
     authorize(&client, "pm_card_visa").await.assert_status(200);
     let audit = fixture.simulator.audit();
@@ -27,25 +26,25 @@ async fn audit_reports_intents_refunds_and_keys() {
     assert_eq!(account.intents[1].charges[0].decline_code.as_deref(), Some("generic_decline"));
     assert_eq!((account.keys[0].key.as_str(), account.keys[0].path.as_str()), ("refund-1", "/v1/refunds"));
 
-    let summary = client.get("/_simulator/audit").await.assert_status(200);
+    let summary = client.get_ok("/_simulator/audit").await;
     assert_eq!(summary.body["totals"], serde_json::to_value(&account.totals).expect("serialize totals"));
-    let page = client.get("/_simulator/audit/intents?limit=2").await.assert_status(200);
+    let page = client.get_ok("/_simulator/audit/intents?limit=2").await;
     assert_eq!((page.str_at("/data/0/id"), page.int_at("/next")), (id.as_str(), 2));
-    let rest = client.get("/_simulator/audit/intents?from=2").await.assert_status(200);
+    let rest = client.get_ok("/_simulator/audit/intents?from=2").await;
     assert!(rest.body["next"].is_null() && rest.str_at("/data/0/status") == "requires_capture");
-    let keys = client.get("/_simulator/audit/keys").await.assert_status(200);
+    let keys = client.get_ok("/_simulator/audit/keys").await;
     assert_eq!(keys.str_at("/data/0/key"), "refund-1");
     fixture.client_with_key("").get("/_simulator/audit").await.assert_status(401);
     fixture.client_with_key("pk_test_flashsale_0001").get("/_simulator/audit").await.assert_status(403);
-    fixture.client_with_key("").get("/_simulator/health").await.assert_status(200);
+    fixture.client_with_key("").get_ok("/_simulator/health").await;
 }
 
 #[tokio::test]
 async fn clock_advances_over_http() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
-    let before = client.get("/_simulator/clock").await.assert_status(200).int_at("/now_ms");
-    let after = client.post("/_simulator/clock/advance", &[("seconds", "90")]).await.assert_status(200);
+    let before = client.get_ok("/_simulator/clock").await.int_at("/now_ms");
+    let after = client.post_ok("/_simulator/clock/advance", &[("seconds", "90")]).await;
     assert_eq!(after.int_at("/now_ms"), before + 90_000);
     client.post("/_simulator/clock/advance", &[("seconds", "0")]).await.assert_status(400);
     let real = Fixture::with_options(|options| options.clock = simulator::ClockMode::Real).await;

@@ -1,35 +1,31 @@
 //! 3-D Secure.
 
-use crate::fixture::{Fixture, INTENT_PARAMS, authorize};
+use crate::fixture::{Fixture, authorize, create};
 
 #[tokio::test]
 async fn cardholder_authenticates_via_redirect() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
-    let form = [
-        INTENT_PARAMS,
-        &[
-            ("payment_method", "pm_card_threeDSecure2Required"),
-            ("confirm", "true"),
-            ("return_url", "http://shop.test/back?cart=7"),
-        ],
-    ]
-    .concat();
-    let waiting = client.post("/v1/payment_intents", &form).await.assert_status(200);
+    let params = [
+        ("payment_method", "pm_card_threeDSecure2Required"),
+        ("confirm", "true"),
+        ("return_url", "http://shop.test/back?cart=7"),
+    ];
+    let waiting = create(&client, &params).await.assert_status(200);
     assert_eq!(
         (waiting.str_at("/status"), waiting.str_at("/next_action/type")),
         ("requires_action", "redirect_to_url")
     );
     let url = waiting.str_at("/next_action/redirect_to_url/url");
     let browser = fixture.client_with_key("");
-    let page = browser.get(url).await.assert_status(200);
+    let page = browser.get_ok(url).await;
     assert!(
         page.text.contains("$20.00") && page.header("content-type").is_some_and(|kind| kind.contains("html"))
     );
     let redirect = browser.post(url, &[("outcome", "succeed")]).await.assert_status(303);
     let location = redirect.header("location").expect("Location header");
     assert!(location.starts_with("http://shop.test/back?cart=7&payment_intent=pi_"), "{location}");
-    let paid = client.get(&format!("/v1/payment_intents/{}", waiting.str_at("/id"))).await.assert_status(200);
+    let paid = client.get_ok(&format!("/v1/payment_intents/{}", waiting.str_at("/id"))).await;
     assert_eq!(paid.str_at("/status"), "requires_capture");
     assert!(paid.body["next_action"].is_null());
     browser.post(url, &[("outcome", "succeed")]).await.assert_status(404);
@@ -45,9 +41,8 @@ async fn failed_authentication_requires_new_payment_method() {
     let guessed = format!("{}0", url.trim_end_matches(|c: char| c.is_ascii_hexdigit()));
     fixture.client_with_key("").post(&guessed, &[("outcome", "succeed")]).await.assert_status(404);
     fixture.client_with_key("").post(url, &[("outcome", "perhaps")]).await.assert_status(400);
-    fixture.client_with_key("").post(url, &[("outcome", "fail")]).await.assert_status(200);
-    let intent =
-        client.get(&format!("/v1/payment_intents/{}", waiting.str_at("/id"))).await.assert_status(200);
+    fixture.client_with_key("").post_ok(url, &[("outcome", "fail")]).await;
+    let intent = client.get_ok(&format!("/v1/payment_intents/{}", waiting.str_at("/id"))).await;
     assert_eq!(intent.str_at("/status"), "requires_payment_method");
     assert_eq!(intent.str_at("/last_payment_error/code"), "payment_intent_authentication_failure");
 }
@@ -62,7 +57,7 @@ async fn publishable_key_retrieves_intent_by_client_secret() {
     browser.get(&path).await.assert_error(403, "secret_key_required");
     let guessed = format!("{path}?client_secret={}_secret_0", waiting.str_at("/id"));
     browser.get(&guessed).await.assert_error(400, "payment_intent_client_secret_mismatch");
-    let found = browser.get(&format!("{path}?client_secret={secret}")).await.assert_status(200);
+    let found = browser.get_ok(&format!("{path}?client_secret={secret}")).await;
     assert_eq!(found.body["next_action"], waiting.body["next_action"]);
     assert!(
         found.body.get("metadata").is_none() && found.body.get("latest_charge").is_none(),
@@ -79,9 +74,8 @@ async fn card_declines_after_authentication() {
     let client = fixture.client();
     let waiting = authorize(&client, "pm_card_threeDSecureRequiredChargeDeclined").await.assert_status(200);
     let url = waiting.str_at("/next_action/use_stripe_sdk/stripe_js");
-    fixture.client_with_key("").post(url, &[("outcome", "succeed")]).await.assert_status(200);
-    let intent =
-        client.get(&format!("/v1/payment_intents/{}", waiting.str_at("/id"))).await.assert_status(200);
+    fixture.client_with_key("").post_ok(url, &[("outcome", "succeed")]).await;
+    let intent = client.get_ok(&format!("/v1/payment_intents/{}", waiting.str_at("/id"))).await;
     assert_eq!(intent.str_at("/last_payment_error/code"), "card_declined");
 }
 
@@ -92,8 +86,7 @@ async fn declines_when_authentication_is_not_possible() {
     for name in ["off_session", "error_on_requires_action"] {
         let card =
             [("payment_method", "pm_card_authenticationRequired"), ("confirm", "true"), (name, "true")];
-        let declined = client.post("/v1/payment_intents", &[INTENT_PARAMS, &card].concat()).await;
-        let declined = declined.assert_error(402, "authentication_required");
+        let declined = create(&client, &card).await.assert_error(402, "authentication_required");
         assert_eq!(declined.str_at("/error/payment_intent/status"), "requires_payment_method");
     }
 }
@@ -112,8 +105,7 @@ async fn merchant_or_fault_can_require_authentication() {
         ("confirm", "true"),
         ("payment_method_options[card][request_three_d_secure]", "any"),
     ];
-    let requested =
-        client.post("/v1/payment_intents", &[INTENT_PARAMS, &params].concat()).await.assert_status(200);
+    let requested = create(&client, &params).await.assert_status(200);
     assert_eq!(requested.str_at("/status"), "requires_action");
     assert_eq!(
         authorize(&client, "pm_card_visa").await.assert_status(200).str_at("/status"),

@@ -8,6 +8,7 @@ pub(crate) struct TestResponse {
     pub(crate) body: Value,
     pub(crate) text: String,
     headers: reqwest::header::HeaderMap,
+    url: reqwest::Url,
 }
 
 impl TestResponse {
@@ -22,6 +23,11 @@ impl TestResponse {
         found.unwrap_or_else(|| panic!("no string at {pointer} in {:#}", self.body))
     }
 
+    #[track_caller]
+    pub(crate) fn id(&self) -> String {
+        self.str_at("/id").to_owned()
+    }
+
     /// Returns the integer at a JSON pointer in the body.
     #[track_caller]
     pub(crate) fn int_at(&self, pointer: &str) -> i64 {
@@ -31,7 +37,7 @@ impl TestResponse {
 
     #[track_caller]
     pub(crate) fn assert_status(self, status: u16) -> TestResponse {
-        assert_eq!(self.status, status, "{}", self.text);
+        assert_eq!(self.status, status, "{}: {}", self.url, self.text);
         self
     }
 
@@ -79,6 +85,16 @@ impl TestClient {
         self.send(self.http.get(self.full_url(path))).await.expect("GET request failed")
     }
 
+    /// Sends a GET and asserts that it returns 200.
+    pub(crate) async fn get_ok(&self, path: &str) -> TestResponse {
+        self.get(path).await.assert_status(200)
+    }
+
+    /// Sends a POST and asserts that it returns 200.
+    pub(crate) async fn post_ok(&self, path: &str, form: &[(&str, &str)]) -> TestResponse {
+        self.post(path, form).await.assert_status(200)
+    }
+
     pub(crate) async fn delete(&self, path: &str) -> TestResponse {
         self.send(self.http.delete(self.full_url(path))).await.expect("DELETE request failed")
     }
@@ -88,11 +104,7 @@ impl TestClient {
     }
 
     /// Sends a POST and returns transport errors, such as a reset, instead of panicking.
-    pub(crate) async fn try_post(
-        &self,
-        path: &str,
-        form: &[(&str, &str)],
-    ) -> Result<TestResponse, reqwest::Error> {
+    pub(crate) async fn try_post(&self, path: &str, form: &[(&str, &str)]) -> reqwest::Result<TestResponse> {
         let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
         self.post_body(path, "application/x-www-form-urlencoded", body).await
     }
@@ -102,7 +114,7 @@ impl TestClient {
         path: &str,
         content_type: &str,
         body: String,
-    ) -> Result<TestResponse, reqwest::Error> {
+    ) -> reqwest::Result<TestResponse> {
         self.send(self.http.post(self.full_url(path)).header("content-type", content_type).body(body)).await
     }
 
@@ -110,8 +122,7 @@ impl TestClient {
         if path.starts_with("http") { path.to_owned() } else { format!("{}{path}", self.url) }
     }
 
-    async fn send(&self, request: reqwest::RequestBuilder) -> Result<TestResponse, reqwest::Error> {
-        let mut request = request;
+    async fn send(&self, mut request: reqwest::RequestBuilder) -> reqwest::Result<TestResponse> {
         if !self.key.is_empty() {
             request = request.bearer_auth(&self.key);
         }
@@ -120,9 +131,10 @@ impl TestClient {
         }
         let response = request.send().await?;
         let (status, headers) = (response.status().as_u16(), response.headers().clone());
+        let url = response.url().clone();
         let text = response.text().await?;
         let body = serde_json::from_str(&text).unwrap_or_default();
-        Ok(TestResponse { status, body, text, headers })
+        Ok(TestResponse { status, body, text, headers, url })
     }
 }
 

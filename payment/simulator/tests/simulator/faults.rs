@@ -1,9 +1,13 @@
 //! Fault injection as seen by a client.
 
+use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
 use crate::client::TestClient;
-use crate::fixture::{Fixture, INTENT_PARAMS, authorize};
+use crate::fixture::{Fixture, INTENT_PARAMS, authorize, create, status};
 
 async fn capture(client: &TestClient, id: &str) -> Result<u16, ()> {
     let response = client
@@ -13,15 +17,11 @@ async fn capture(client: &TestClient, id: &str) -> Result<u16, ()> {
     response.map(|response| response.status).map_err(|_| ())
 }
 
-async fn status(client: &TestClient, id: &str) -> String {
-    client.get(&format!("/v1/payment_intents/{id}")).await.assert_status(200).str_at("/status").to_owned()
-}
-
 /// Captures twice with one idempotency key. Returns each result, followed by the intent's status after it.
 async fn capture_twice(fault: &str) -> (Result<u16, ()>, String, Result<u16, ()>, String) {
     let fixture = Fixture::with_faults(&format!("[[fault]]\nstep = 'capture'\ntimes = 1\n{fault}")).await;
     let client = fixture.client();
-    let id = authorize(&client, "pm_card_visa").await.assert_status(200).str_at("/id").to_owned();
+    let id = authorize(&client, "pm_card_visa").await.assert_status(200).id();
     let first = capture(&client, &id).await;
     let between = status(&client, &id).await;
     let second = capture(&client, &id).await;
@@ -51,11 +51,20 @@ async fn faults_apply_before_or_after_execution() {
 }
 
 #[tokio::test]
+async fn reset_fault_sends_rst_without_fin() {
+    let fixture = Fixture::with_faults("[[fault]]\nkind = 'reset_before'").await;
+    let mut stream = TcpStream::connect(fixture.simulator.address).await.expect("connect to simulator");
+    let request = b"GET /v1/events HTTP/1.1\r\nauthorization: Bearer sk_test_flashsale_0001\r\n\r\n";
+    stream.write_all(request).await.expect("send request");
+    assert_eq!(stream.read_u8().await.map_err(|error| error.kind()), Err(ErrorKind::ConnectionReset));
+}
+
+#[tokio::test]
 async fn delay_faults_delay_the_response() {
     for kind in ["delay_before", "delay_after"] {
         let fixture = Fixture::with_faults(&format!("[[fault]]\nkind = '{kind}'\nmilliseconds = 100")).await;
         let started_at = Instant::now();
-        fixture.client().post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+        fixture.client().post_ok("/v1/payment_intents", INTENT_PARAMS).await;
         assert!(started_at.elapsed() >= Duration::from_millis(100), "{kind}");
     }
 }
@@ -80,20 +89,18 @@ async fn faults_set_retry_headers() {
     ";
     let fixture = Fixture::with_faults(script).await;
     let client = fixture.client();
-    let header =
-        |response: &crate::client::TestResponse, name: &str| response.header(name).map(str::to_owned);
     let lock = client.get("/v1/events").await.assert_error(429, "lock_timeout");
-    assert_eq!(header(&lock, "stripe-should-retry").as_deref(), Some("true"));
-    assert_eq!(header(&lock, "stripe-rate-limited-reason"), None);
+    assert_eq!(lock.header("stripe-should-retry"), Some("true"));
+    assert_eq!(lock.header("stripe-rate-limited-reason"), None);
     let limited = client.get("/v1/events").await.assert_error(429, "rate_limit");
-    assert_eq!(header(&limited, "stripe-rate-limited-reason").as_deref(), Some("endpoint-concurrency"));
+    assert_eq!(limited.header("stripe-rate-limited-reason"), Some("endpoint-concurrency"));
     let error = client.get("/v1/events").await.assert_status(500);
     assert_eq!(
-        (error.str_at("/error/type"), header(&error, "stripe-should-retry").as_deref()),
+        (error.str_at("/error/type"), error.header("stripe-should-retry")),
         ("api_error", Some("false"))
     );
-    assert_eq!(header(&client.get("/v1/events").await.assert_status(500), "stripe-should-retry"), None);
-    client.get("/v1/events").await.assert_status(200);
+    assert_eq!(client.get("/v1/events").await.assert_status(500).header("stripe-should-retry"), None);
+    client.get_ok("/v1/events").await;
 }
 
 #[tokio::test]
@@ -105,7 +112,7 @@ async fn refused_request_stores_nothing() {
     let refused = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(400);
     assert!(refused.body["error"].get("code").is_none(), "{}", refused.text);
     client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_error(400, "amount_too_small");
-    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(fixture.simulator.audit().accounts[0].intents.len(), 1);
 }
 
@@ -132,7 +139,7 @@ async fn orders_decline_and_expire_as_scripted() {
         if declined {
             assert_eq!(response.str_at("/error/decline_code"), "lost_card");
             let retry = [("payment_method", "pm_card_visa")];
-            client.post(&format!("/v1/payment_intents/{id}/confirm"), &retry).await.assert_status(200);
+            client.post_ok(&format!("/v1/payment_intents/{id}/confirm"), &retry).await;
         }
         ids.push(id);
     }
@@ -161,17 +168,8 @@ async fn concurrent_creates_get_their_own_faults() {
         times = 2
     ";
     let fixture = Fixture::with_faults(script).await;
-    let slow = tokio::spawn({
-        let client = fixture.client();
-        async move {
-            client
-                .post("/v1/payment_intents", INTENT_PARAMS)
-                .await
-                .assert_status(200)
-                .str_at("/id")
-                .to_owned()
-        }
-    });
+    let client = fixture.client();
+    let slow = tokio::spawn(async move { create(&client, &[]).await.assert_status(200).id() });
     let first_fault_fired = async {
         while fixture.simulator.fault_counts() != [1, 0, 0] {
             tokio::task::yield_now().await;
@@ -181,17 +179,13 @@ async fn concurrent_creates_get_their_own_faults() {
         .await
         .expect("fault for order 1 did not fire");
     fixture.client().post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(400);
-    fixture.client().post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    fixture.client().post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     // A retry after a lost response keeps order number 3 and does not create a fourth intent.
     let keyed = fixture.client().with_idempotency_key("third");
-    assert!(
-        keyed.try_post("/v1/payment_intents", INTENT_PARAMS).await.is_err(),
-        "first response should be lost"
-    );
-    assert!(
-        keyed.try_post("/v1/payment_intents", INTENT_PARAMS).await.is_err(),
-        "replayed response should be lost too"
-    );
+    for response in ["first", "replayed"] {
+        let result = keyed.try_post("/v1/payment_intents", INTENT_PARAMS).await;
+        assert!(result.is_err(), "{response} response should be lost");
+    }
     assert_eq!(fixture.simulator.fault_counts(), [1, 1, 2]);
     let first = slow.await.expect("delayed request panicked");
     let intents = fixture.simulator.audit().accounts.remove(0).intents;

@@ -78,15 +78,24 @@ pub(crate) const INTENT_PARAMS: &[(&str, &str)] = &[
     ("payment_method_types[0]", "card"),
 ];
 
+/// Creates an intent from [`INTENT_PARAMS`] and the `extra` parameters.
+pub(crate) async fn create(client: &TestClient, extra: &[(&str, &str)]) -> TestResponse {
+    client.post("/v1/payment_intents", &[INTENT_PARAMS, extra].concat()).await
+}
+
+/// Returns the current status of an intent.
+pub(crate) async fn status(client: &TestClient, id: &str) -> String {
+    client.get_ok(&format!("/v1/payment_intents/{id}")).await.str_at("/status").to_owned()
+}
+
 /// Creates and confirms a manual-capture intent with this card.
 pub(crate) async fn authorize(client: &TestClient, card: &str) -> TestResponse {
-    let form = [INTENT_PARAMS, &[("payment_method", card), ("confirm", "true")]].concat();
-    client.post("/v1/payment_intents", &form).await
+    create(client, &[("payment_method", card), ("confirm", "true")]).await
 }
 
 /// Authorizes and captures a payment with this card. Returns the intent id.
 pub(crate) async fn authorize_and_capture(client: &TestClient, card: &str) -> String {
-    let id = authorize(client, card).await.assert_status(200).str_at("/id").to_owned();
-    client.post(&format!("/v1/payment_intents/{id}/capture"), &[]).await.assert_status(200);
+    let id = authorize(client, card).await.assert_status(200).id();
+    client.post_ok(&format!("/v1/payment_intents/{id}/capture"), &[]).await;
     id
 }

@@ -2,18 +2,18 @@
 
 use std::time::{Duration, Instant};
 
-use crate::fixture::{Fixture, INTENT_PARAMS};
+use crate::fixture::{Fixture, INTENT_PARAMS, create};
 
 #[tokio::test]
 async fn same_key_replays_response() {
     let fixture = Fixture::new().await;
     let client = fixture.client().with_idempotency_key("order-1");
-    let first = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let first = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(first.header("idempotent-replayed"), None);
     assert_eq!(first.header("idempotency-key"), Some("order-1"));
     assert_eq!(first.header("original-request"), first.header("request-id"));
     let reordered: Vec<(&str, &str)> = INTENT_PARAMS.iter().rev().copied().collect();
-    let second = client.post("/v1/payment_intents", &reordered).await.assert_status(200);
+    let second = client.post_ok("/v1/payment_intents", &reordered).await;
     assert_eq!(second.text, first.text);
     assert_eq!(second.header("idempotent-replayed"), Some("true"));
     assert_eq!(second.header("original-request"), first.header("request-id"));
@@ -25,14 +25,14 @@ async fn same_key_replays_response() {
 async fn key_reuse_with_different_request_fails() {
     let fixture = Fixture::new().await;
     let client = fixture.client().with_idempotency_key("order-1");
-    let first = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let first = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let other = [INTENT_PARAMS, &[("description", "more")]].concat();
     let refused = client.post("/v1/payment_intents", &other).await.assert_status(400);
     assert_eq!(refused.str_at("/error/type"), "idempotency_error");
     let path = format!("/v1/payment_intents/{}/cancel", first.str_at("/id"));
     assert_eq!(client.post(&path, &[]).await.assert_status(400).str_at("/error/type"), "idempotency_error");
     let other_account = fixture.client_with_key("sk_test_flashsale_0002").with_idempotency_key("order-1");
-    let own = other_account.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let own = other_account.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_ne!(own.str_at("/id"), first.str_at("/id"), "keys are scoped to an account");
 }
 
@@ -51,12 +51,12 @@ async fn execution_errors_are_replayed() {
 async fn key_expires_after_a_day() {
     let fixture = Fixture::new().await;
     let client = fixture.client().with_idempotency_key("order-1");
-    let first = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let first = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     fixture.advance(24 * 60 * 60 - 1);
-    let replayed = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let replayed = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(replayed.str_at("/id"), first.str_at("/id"));
     fixture.advance(1);
-    let fresh = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let fresh = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_ne!(fresh.str_at("/id"), first.str_at("/id"));
 }
 
@@ -89,19 +89,11 @@ async fn concurrent_duplicate_gets_conflict() {
 async fn key_length_is_limited_and_get_ignores_keys() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
-    client
-        .with_idempotency_key(&"k".repeat(256))
-        .post("/v1/payment_intents", INTENT_PARAMS)
-        .await
-        .assert_status(400);
-    client
-        .with_idempotency_key(&"k".repeat(255))
-        .post("/v1/payment_intents", INTENT_PARAMS)
-        .await
-        .assert_status(200);
+    create(&client.with_idempotency_key(&"k".repeat(256)), &[]).await.assert_status(400);
+    create(&client.with_idempotency_key(&"k".repeat(255)), &[]).await.assert_status(200);
     let reader = client.with_idempotency_key("read");
-    let first = reader.get("/v1/payment_intents").await.assert_status(200);
-    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
-    let second = reader.get("/v1/payment_intents").await.assert_status(200);
+    let first = reader.get_ok("/v1/payment_intents").await;
+    client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
+    let second = reader.get_ok("/v1/payment_intents").await;
     assert_ne!(first.text, second.text);
 }

@@ -7,13 +7,13 @@ use crate::fixture::{Fixture, INTENT_PARAMS, START_MS, authorize, authorize_and_
 async fn create_confirm_and_partial_capture() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
-    let created = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let created = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(created.str_at("/status"), "requires_payment_method");
     assert_eq!(created.str_at("/object"), "payment_intent");
     assert_eq!(created.int_at("/created"), START_MS / 1_000);
     let path = format!("/v1/payment_intents/{}", created.str_at("/id"));
     let confirm = [("payment_method", "pm_card_visa"), ("expand[]", "latest_charge")];
-    let held = client.post(&format!("{path}/confirm"), &confirm).await.assert_status(200);
+    let held = client.post_ok(&format!("{path}/confirm"), &confirm).await;
     assert_eq!((held.str_at("/status"), held.int_at("/amount_capturable")), ("requires_capture", 2000));
     assert_eq!(held.body.pointer("/latest_charge/captured"), Some(&false.into()));
     let before = held.int_at("/latest_charge/payment_method_details/card/capture_before");
@@ -22,8 +22,7 @@ async fn create_confirm_and_partial_capture() {
         .post(&format!("{path}/capture"), &[("amount_to_capture", "2001")])
         .await
         .assert_error(400, "amount_too_large");
-    let capture =
-        client.post(&format!("{path}/capture"), &[("amount_to_capture", "1500")]).await.assert_status(200);
+    let capture = client.post_ok(&format!("{path}/capture"), &[("amount_to_capture", "1500")]).await;
     assert_eq!((capture.str_at("/status"), capture.int_at("/amount_received")), ("succeeded", 1500));
     assert_eq!(capture.int_at("/amount_capturable"), 0);
     let again = client
@@ -46,7 +45,7 @@ async fn automatic_capture_succeeds_immediately() {
         ("automatic_payment_methods[enabled]", "true"),
         ("automatic_payment_methods[allow_redirects]", "never"),
     ];
-    let paid = fixture.client().post("/v1/payment_intents", &form).await.assert_status(200);
+    let paid = fixture.client().post_ok("/v1/payment_intents", &form).await;
     assert_eq!((paid.str_at("/status"), paid.int_at("/amount_received")), ("succeeded", 500));
     assert_eq!((paid.str_at("/currency"), paid.str_at("/capture_method")), ("eur", "automatic_async"));
 }
@@ -60,7 +59,7 @@ async fn automatic_payment_methods_require_return_url() {
     let refused = client.post("/v1/payment_intents", &form).await.assert_status(400);
     assert!(refused.str_at("/error/message").contains("return_url"));
     let with_return_url = [&form[..], &[("return_url", "http://shop.test/back")]].concat();
-    client.post("/v1/payment_intents", &with_return_url).await.assert_status(200);
+    client.post_ok("/v1/payment_intents", &with_return_url).await;
     assert_eq!(
         fixture.simulator.audit().accounts[0].intents.len(),
         1,
@@ -84,14 +83,13 @@ async fn decline_reports_code_and_allows_retry() {
         assert_eq!(declined.str_at("/error/decline_code"), decline_code);
         assert_eq!(declined.str_at("/error/payment_method/id"), card);
         let id = declined.str_at("/error/payment_intent/id").to_owned();
-        let intent =
-            client.get(&format!("/v1/payment_intents/{id}?expand[]=latest_charge")).await.assert_status(200);
+        let intent = client.get_ok(&format!("/v1/payment_intents/{id}?expand[]=latest_charge")).await;
         assert_eq!(intent.str_at("/status"), "requires_payment_method");
         assert_eq!(intent.str_at("/last_payment_error/decline_code"), decline_code);
         assert_eq!(intent.str_at("/latest_charge/status"), "failed");
         assert!(intent.body["payment_method"].is_null());
         let other = [("payment_method", "pm_card_visa")];
-        let paid = client.post(&format!("/v1/payment_intents/{id}/confirm"), &other).await.assert_status(200);
+        let paid = client.post_ok(&format!("/v1/payment_intents/{id}/confirm"), &other).await;
         assert_eq!(paid.str_at("/status"), "requires_capture");
         assert!(paid.body["last_payment_error"].is_null());
     }
@@ -102,8 +100,8 @@ async fn cancels_from_every_non_final_status() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
     let with_card = [INTENT_PARAMS, &[("payment_method", "pm_card_visa")]].concat();
-    let bare = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
-    let unconfirmed = client.post("/v1/payment_intents", &with_card).await.assert_status(200);
+    let bare = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
+    let unconfirmed = client.post_ok("/v1/payment_intents", &with_card).await;
     let action = authorize(&client, "pm_card_authenticationRequired").await.assert_status(200);
     let held = authorize(&client, "pm_card_visa").await.assert_status(200);
     let expected =
@@ -112,7 +110,7 @@ async fn cancels_from_every_non_final_status() {
         assert_eq!(intent.str_at("/status"), status);
         let path = format!("/v1/payment_intents/{}/cancel", intent.str_at("/id"));
         let reason = [("cancellation_reason", "abandoned"), ("expand[]", "latest_charge")];
-        let cancelled = client.post(&path, &reason).await.assert_status(200);
+        let cancelled = client.post_ok(&path, &reason).await;
         assert_eq!(
             (cancelled.str_at("/status"), cancelled.str_at("/cancellation_reason")),
             ("canceled", "abandoned")
@@ -124,7 +122,7 @@ async fn cancels_from_every_non_final_status() {
         }
         client.post(&path, &[]).await.assert_error(400, "payment_intent_unexpected_state");
     }
-    let refunds = client.get("/v1/events?type=charge.refunded").await.assert_status(200);
+    let refunds = client.get_ok("/v1/events?type=charge.refunded").await;
     assert_eq!(refunds.body["data"], serde_json::json!([]), "releasing an authorization is not a refund");
 }
 
@@ -132,12 +130,12 @@ async fn cancels_from_every_non_final_status() {
 async fn authorization_expires_after_a_week() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
-    let id = authorize(&client, "pm_card_visa").await.assert_status(200).str_at("/id").to_owned();
+    let id = authorize(&client, "pm_card_visa").await.assert_status(200).id();
     let path = format!("/v1/payment_intents/{id}");
     fixture.advance(7 * 24 * 60 * 60 - 1);
-    assert_eq!(client.get(&path).await.assert_status(200).str_at("/status"), "requires_capture");
+    assert_eq!(client.get_ok(&path).await.str_at("/status"), "requires_capture");
     fixture.advance(1);
-    let expired = client.get(&path).await.assert_status(200);
+    let expired = client.get_ok(&path).await;
     assert_eq!((expired.str_at("/status"), expired.str_at("/cancellation_reason")), ("canceled", "expired"));
     client.post(&format!("{path}/capture"), &[]).await.assert_error(400, "charge_expired_for_capture");
 }
@@ -147,16 +145,16 @@ async fn amount_is_updatable_only_before_authorization() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
     let form = [INTENT_PARAMS, &[("metadata[a]", "1"), ("metadata[b]", "2")]].concat();
-    let created = client.post("/v1/payment_intents", &form).await.assert_status(200);
+    let created = client.post_ok("/v1/payment_intents", &form).await;
     let path = format!("/v1/payment_intents/{}", created.str_at("/id"));
     let change =
         [("amount", "900"), ("metadata[a]", ""), ("metadata[c]", "3"), ("payment_method", "pm_card_visa")];
-    let changed = client.post(&path, &change).await.assert_status(200);
+    let changed = client.post_ok(&path, &change).await;
     assert_eq!((changed.int_at("/amount"), changed.str_at("/status")), (900, "requires_confirmation"));
     assert_eq!(changed.body["metadata"], serde_json::json!({ "b": "2", "c": "3" }));
-    client.post(&format!("{path}/confirm"), &[]).await.assert_status(200);
+    client.post_ok(&format!("{path}/confirm"), &[]).await;
     client.post(&path, &[("amount", "901")]).await.assert_error(400, "payment_intent_unexpected_state");
-    client.post(&path, &[("description", "shoes")]).await.assert_status(200);
+    client.post_ok(&path, &[("description", "shoes")]).await;
 }
 
 async fn assert_not_found(client: &TestClient, path: &str, param: &str) {

@@ -18,12 +18,8 @@ async fn rate_limit_response_includes_reason() {
             200 => accepted += 1,
             _ => {
                 let response = response.assert_error(429, "rate_limit");
-                reasons.push(
-                    response
-                        .header("stripe-rate-limited-reason")
-                        .expect("rate limit reason header")
-                        .to_owned(),
-                );
+                let reason = response.header("stripe-rate-limited-reason").expect("rate limit reason header");
+                reasons.push(reason.to_owned());
             }
         }
     }
@@ -35,5 +31,5 @@ async fn rate_limit_response_includes_reason() {
         account_reasons.extend(response.header("stripe-rate-limited-reason").map(str::to_owned));
     }
     assert!(account_reasons.contains(&"global-rate".to_owned()), "{account_reasons:?}");
-    fixture.client_with_key("sk_test_flashsale_0002").get("/v1/events").await.assert_status(200);
+    fixture.client_with_key("sk_test_flashsale_0002").get_ok("/v1/events").await;
 }

@@ -4,7 +4,7 @@ use crate::client::TestClient;
 use crate::fixture::{Fixture, INTENT_PARAMS, START_MS, authorize_and_capture};
 
 async fn list_ids(client: &TestClient, query: &str) -> (Vec<String>, bool) {
-    let page = client.get(&format!("/v1/payment_intents?{query}")).await.assert_status(200);
+    let page = client.get_ok(&format!("/v1/payment_intents?{query}")).await;
     let data = page.body["data"].as_array().expect("data is an array");
     let ids = data.iter().map(|intent| intent["id"].as_str().expect("id is a string").to_owned()).collect();
     (ids, page.body["has_more"] == true)
@@ -16,33 +16,20 @@ async fn paginates_in_both_directions() {
     let client = fixture.client();
     let mut newest_first = Vec::new();
     for _ in 0..7 {
-        newest_first.insert(
-            0,
-            client
-                .post("/v1/payment_intents", INTENT_PARAMS)
-                .await
-                .assert_status(200)
-                .str_at("/id")
-                .to_owned(),
-        );
+        newest_first.insert(0, client.post_ok("/v1/payment_intents", INTENT_PARAMS).await.id());
         fixture.advance(1);
     }
     let all = newest_first.as_slice();
-    assert_eq!(list_ids(&client, "").await, (all.to_vec(), false));
-    assert_eq!(list_ids(&client, "limit=3").await, (all[..3].to_vec(), true));
-    assert_eq!(
-        list_ids(&client, &format!("limit=3&starting_after={}", all[2])).await,
-        (all[3..6].to_vec(), true)
-    );
-    assert_eq!(
-        list_ids(&client, &format!("limit=3&starting_after={}", all[5])).await,
-        (all[6..].to_vec(), false)
-    );
-    assert_eq!(
-        list_ids(&client, &format!("limit=3&ending_before={}", all[5])).await,
-        (all[2..5].to_vec(), true)
-    );
-    assert_eq!(list_ids(&client, &format!("ending_before={}", all[2])).await, (all[..2].to_vec(), false));
+    for (query, expected, has_more) in [
+        (String::new(), all, false),
+        ("limit=3".to_owned(), &all[..3], true),
+        (format!("limit=3&starting_after={}", all[2]), &all[3..6], true),
+        (format!("limit=3&starting_after={}", all[5]), &all[6..], false),
+        (format!("limit=3&ending_before={}", all[5]), &all[2..5], true),
+        (format!("ending_before={}", all[2]), &all[..2], false),
+    ] {
+        assert_eq!(list_ids(&client, &query).await, (expected.to_vec(), has_more), "{query}");
+    }
     let start = START_MS / 1_000;
     assert_eq!(
         list_ids(&client, &format!("created[gt]={start}&created[lte]={}", start + 2)).await.0,
@@ -68,16 +55,16 @@ async fn lists_expand_and_filter() {
     let client = fixture.client();
     let id = authorize_and_capture(&client, "pm_card_visa").await;
     authorize_and_capture(&client, "pm_card_visa").await;
-    let listed = client.get("/v1/payment_intents?expand[]=data.latest_charge").await.assert_status(200);
+    let listed = client.get_ok("/v1/payment_intents?expand[]=data.latest_charge").await;
     assert_eq!(listed.str_at("/data/1/latest_charge/payment_intent"), id);
-    let charges = client.get(&format!("/v1/charges?payment_intent={id}")).await.assert_status(200);
+    let charges = client.get_ok(&format!("/v1/charges?payment_intent={id}")).await;
     assert_eq!(charges.body["data"].as_array().map(Vec::len), Some(1));
-    let events = client.get("/v1/events?type=payment_intent.succeeded").await.assert_status(200);
+    let events = client.get_ok("/v1/events?type=payment_intent.succeeded").await;
     assert_eq!(events.body["data"].as_array().map(Vec::len), Some(2));
     assert_eq!(events.str_at("/data/1/data/object/id"), id);
-    let one = client.get(&format!("/v1/events/{}", events.str_at("/data/1/id"))).await.assert_status(200);
+    let one = client.get_ok(&format!("/v1/events/{}", events.str_at("/data/1/id"))).await;
     assert_eq!(one.body, events.body["data"][1]);
     let type_filter = "types[]=charge.captured&types[]=payment_intent.created";
-    let events = client.get(&format!("/v1/events?{type_filter}")).await.assert_status(200);
+    let events = client.get_ok(&format!("/v1/events?{type_filter}")).await;
     assert_eq!(events.body["data"].as_array().map(Vec::len), Some(4));
 }

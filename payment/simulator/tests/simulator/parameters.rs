@@ -2,13 +2,14 @@
 
 use serde_json::json;
 
-use crate::fixture::{Fixture, INTENT_PARAMS, authorize_and_capture};
+use crate::fixture::{Fixture, INTENT_PARAMS, authorize_and_capture, create};
 use crate::receiver::WebhookReceiver;
 
 #[tokio::test]
 async fn errors_name_the_invalid_parameter() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
+    let keyed = client.with_idempotency_key("same");
     for (form, code, param) in [
         (&[("currency", "usd")][..], "parameter_missing", "amount"),
         (&[("amount", "100")], "parameter_missing", "currency"),
@@ -31,11 +32,7 @@ async fn errors_name_the_invalid_parameter() {
             "payment_method_options[card][color]",
         ),
     ] {
-        let refused = client
-            .with_idempotency_key("same")
-            .post("/v1/payment_intents", form)
-            .await
-            .assert_error(400, code);
+        let refused = keyed.post("/v1/payment_intents", form).await.assert_error(400, code);
         assert_eq!(refused.str_at("/error/param"), param, "{form:?}");
         assert_eq!(refused.str_at("/error/type"), "invalid_request_error");
     }
@@ -61,7 +58,7 @@ async fn errors_name_the_invalid_parameter() {
         assert_eq!(refused.str_at("/error/param"), "amount", "{}", refused.text);
     }
     // None of the errors was stored under the key.
-    client.with_idempotency_key("same").post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    keyed.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
 }
 
 #[tokio::test]
@@ -82,8 +79,7 @@ async fn rejects_non_form_and_oversized_bodies() {
         .assert_status(413);
     let many: Vec<(String, String)> = (0..51).map(|n| (format!("metadata[k{n}]"), "v".to_owned())).collect();
     let many: Vec<(&str, &str)> = many.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-    let refused =
-        client.post("/v1/payment_intents", &[INTENT_PARAMS, &many].concat()).await.assert_status(400);
+    let refused = create(&client, &many).await.assert_status(400);
     assert_eq!(refused.str_at("/error/param"), "metadata");
 }
 
@@ -92,19 +88,19 @@ async fn empty_metadata_unsets_all_keys() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
     let intent = authorize_and_capture(&client, "pm_card_visa").await;
-    let refund = client.post("/v1/refunds", &[("payment_intent", &intent)]).await.assert_status(200);
+    let refund = client.post_ok("/v1/refunds", &[("payment_intent", &intent)]).await;
     let receiver = WebhookReceiver::new().await;
     let endpoint = [("url", receiver.url.as_str()), ("enabled_events[]", "charge.expired")];
-    let endpoint = client.post("/v1/webhook_endpoints", &endpoint).await.assert_status(200);
+    let endpoint = client.post_ok("/v1/webhook_endpoints", &endpoint).await;
     for path in [
         format!("/v1/payment_intents/{intent}"),
         format!("/v1/refunds/{}", refund.str_at("/id")),
         format!("/v1/webhook_endpoints/{}", endpoint.str_at("/id")),
     ] {
-        client.post(&path, &[("metadata[a]", "1"), ("metadata[b]", "2")]).await.assert_status(200);
-        let kept = client.post(&path, &[]).await.assert_status(200);
+        client.post_ok(&path, &[("metadata[a]", "1"), ("metadata[b]", "2")]).await;
+        let kept = client.post_ok(&path, &[]).await;
         assert_eq!(kept.body["metadata"], json!({ "a": "1", "b": "2" }), "{path}");
-        client.post(&path, &[("metadata", "")]).await.assert_status(200);
-        assert_eq!(client.get(&path).await.assert_status(200).body["metadata"], json!({}), "{path}");
+        client.post_ok(&path, &[("metadata", "")]).await;
+        assert_eq!(client.get_ok(&path).await.body["metadata"], json!({}), "{path}");
     }
 }

@@ -10,23 +10,20 @@ async fn partial_refunds_up_to_captured_amount() {
     let part = |amount: &'static str| [("payment_intent", id.as_str()), ("amount", amount)];
     let over = client.post("/v1/refunds", &part("2001")).await.assert_status(400);
     assert!(over.str_at("/error/message").contains("greater than charge amount ($20.00)"), "{}", over.text);
-    let first = client.post("/v1/refunds", &part("1500")).await.assert_status(200);
+    let first = client.post_ok("/v1/refunds", &part("1500")).await;
     assert_eq!((first.str_at("/status"), first.int_at("/amount")), ("succeeded", 1500));
     let over = client.post("/v1/refunds", &part("501")).await.assert_status(400);
     assert!(over.str_at("/error/message").contains("greater than unrefunded amount on charge ($5.00)"));
-    let rest = client.post("/v1/refunds", &[("charge", first.str_at("/charge"))]).await.assert_status(200);
+    let rest = client.post_ok("/v1/refunds", &[("charge", first.str_at("/charge"))]).await;
     assert_eq!(rest.int_at("/amount"), 500);
     client
         .post("/v1/refunds", &[("payment_intent", id.as_str())])
         .await
         .assert_error(400, "charge_already_refunded");
-    let charge = client
-        .get(&format!("/v1/charges/{}?expand[]=refunds", first.str_at("/charge")))
-        .await
-        .assert_status(200);
+    let charge = client.get_ok(&format!("/v1/charges/{}?expand[]=refunds", first.str_at("/charge"))).await;
     assert_eq!(charge.body["refunded"], true);
     assert_eq!(charge.body.pointer("/refunds/data/0/id"), rest.body.pointer("/id"));
-    let listed = client.get(&format!("/v1/refunds?payment_intent={id}&limit=1")).await.assert_status(200);
+    let listed = client.get_ok(&format!("/v1/refunds?payment_intent={id}&limit=1")).await;
     assert_eq!((listed.str_at("/data/0/id"), &listed.body["has_more"]), (rest.str_at("/id"), &true.into()));
 }
 
@@ -50,11 +47,11 @@ async fn test_cards_fail_or_delay_refunds() {
         ("pm_card_pendingRefund", "pending", "succeeded", 2000),
     ] {
         let id = authorize_and_capture(&client, card).await;
-        let refund = client.post("/v1/refunds", &[("payment_intent", id.as_str())]).await.assert_status(200);
+        let refund = client.post_ok("/v1/refunds", &[("payment_intent", id.as_str())]).await;
         assert_eq!(refund.str_at("/status"), initial);
         fixture.advance(5);
         let path = format!("/v1/refunds/{}?expand[]=charge", refund.str_at("/id"));
-        let settled = client.get(&path).await.assert_status(200);
+        let settled = client.get_ok(&path).await;
         assert_eq!(settled.str_at("/status"), eventual);
         assert_eq!(settled.int_at("/charge/amount_refunded"), refunded);
         assert_eq!(settled.body.get("failure_reason").is_some(), eventual == "failed");
@@ -77,12 +74,12 @@ async fn faults_override_refund_outcome() {
     let client = fixture.client();
     for initial in ["succeeded", "pending"] {
         let id = authorize_and_capture(&client, "pm_card_visa").await;
-        let refund = client.post("/v1/refunds", &[("payment_intent", id.as_str())]).await.assert_status(200);
+        let refund = client.post_ok("/v1/refunds", &[("payment_intent", id.as_str())]).await;
         assert_eq!(refund.str_at("/status"), initial);
         fixture.advance(60);
-        let settled = client.get(&format!("/v1/refunds/{}", refund.str_at("/id"))).await.assert_status(200);
+        let settled = client.get_ok(&format!("/v1/refunds/{}", refund.str_at("/id"))).await;
         assert_eq!(settled.str_at("/status"), "failed");
-        client.post("/v1/refunds", &[("payment_intent", id.as_str())]).await.assert_status(200);
+        client.post_ok("/v1/refunds", &[("payment_intent", id.as_str())]).await;
     }
     assert_eq!(fixture.simulator.fault_counts(), [2, 2]);
 }

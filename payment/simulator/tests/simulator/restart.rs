@@ -2,54 +2,47 @@
 
 use std::fs;
 
-use simulator::{Account, Error, Simulator};
+use simulator::{Account, Error, Options, Simulator};
 
-use crate::fixture::{Fixture, INTENT_PARAMS, authorize, authorize_and_capture, options};
+use crate::client::TestClient;
+use crate::fixture::{Fixture, INTENT_PARAMS, authorize, authorize_and_capture, options, status};
+
+async fn start_error(options: Options) -> String {
+    Simulator::start(options).await.err().expect("start should fail").to_string()
+}
 
 #[tokio::test]
 async fn acknowledged_state_survives_restart() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
     let id = authorize_and_capture(&client, "pm_card_visa").await;
-    let refund = client.post("/v1/refunds", &[("payment_intent", &id)]).await.assert_status(200);
-    let keyed = client
-        .with_idempotency_key("order-1")
-        .post("/v1/payment_intents", INTENT_PARAMS)
-        .await
-        .assert_status(200);
+    let refund = client.post_ok("/v1/refunds", &[("payment_intent", &id)]).await;
+    let keyed = client.with_idempotency_key("order-1").post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let waiting = authorize(&client, "pm_card_authenticationRequired").await.assert_status(200);
     let held = authorize(&client, "pm_card_visa").await.assert_status(200);
     let before = serde_json::to_value(fixture.simulator.audit()).expect("serialize audit");
-    let events = client.get("/v1/events?limit=100").await.assert_status(200).text;
+    let events = client.get_ok("/v1/events?limit=100").await.text;
 
     let fixture = fixture.restart().await;
     let client = fixture.client();
     assert_eq!(serde_json::to_value(fixture.simulator.audit()).expect("serialize audit"), before);
-    assert_eq!(client.get("/v1/events?limit=100").await.assert_status(200).text, events);
+    assert_eq!(client.get_ok("/v1/events?limit=100").await.text, events);
     client
         .post("/v1/refunds", &[("charge", refund.str_at("/charge"))])
         .await
         .assert_error(400, "charge_already_refunded");
-    let replayed = client
-        .with_idempotency_key("order-1")
-        .post("/v1/payment_intents", INTENT_PARAMS)
-        .await
-        .assert_status(200);
+    let replayed = client.with_idempotency_key("order-1").post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(
         (replayed.text.as_str(), replayed.header("idempotent-replayed")),
         (keyed.text.as_str(), Some("true"))
     );
-    let fresh = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let fresh = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert!(!before.to_string().contains(fresh.str_at("/id")), "ids must not be reused after a restart");
     let old_url = waiting.str_at("/next_action/use_stripe_sdk/stripe_js");
     let path = old_url.split_once("/redirect").expect("URL contains /redirect").1;
-    fixture
-        .client_with_key("")
-        .post(&format!("/redirect{path}"), &[("outcome", "succeed")])
-        .await
-        .assert_status(200);
+    fixture.client_with_key("").post_ok(&format!("/redirect{path}"), &[("outcome", "succeed")]).await;
     fixture.advance(8 * 24 * 60 * 60);
-    let expired = client.get(&format!("/v1/payment_intents/{}", held.str_at("/id"))).await.assert_status(200);
+    let expired = client.get_ok(&format!("/v1/payment_intents/{}", held.str_at("/id"))).await;
     assert_eq!(expired.str_at("/status"), "canceled", "timers should be rebuilt on replay");
 }
 
@@ -61,27 +54,20 @@ async fn torn_tail_is_truncated() {
     simulator.shutdown().await;
     let path = directory.path().join("ledger");
     let original = fs::read(&path).expect("read ledger");
-    for torn in [&original[..], b"half a frame"].iter().zip([7, 0]).map(|(end, skip)| &end[skip..]) {
-        // Append bytes that are not a valid frame: a fragment from the start of the ledger, then unrelated
-        // text.
-        fs::write(&path, [&original[..], &torn[..torn.len().min(12)]].concat()).expect("write ledger");
+    // Append bytes that are not a valid frame: a fragment from the start of the ledger, then unrelated text.
+    for torn in [&original[7..19], b"half a frame"] {
+        fs::write(&path, [&original[..], torn].concat()).expect("write ledger");
         let simulator = Simulator::start(options(&directory)).await.expect("start simulator");
-        let client = crate::client::TestClient::new(simulator.url(), "sk_test_flashsale_0001");
-        assert_eq!(
-            client.get(&format!("/v1/payment_intents/{id}")).await.assert_status(200).str_at("/status"),
-            "succeeded"
-        );
+        let client = TestClient::new(simulator.url(), "sk_test_flashsale_0001");
+        assert_eq!(status(&client, &id).await, "succeeded");
         simulator.shutdown().await;
         assert_eq!(fs::read(&path).expect("read ledger"), original, "torn tail should be truncated");
     }
     fs::write(&path, &original[..original.len() - 1]).expect("write ledger");
     let simulator = Simulator::start(options(&directory)).await.expect("start simulator");
-    let client = crate::client::TestClient::new(simulator.url(), "sk_test_flashsale_0001");
-    assert_eq!(
-        client.get(&format!("/v1/payment_intents/{id}")).await.assert_status(200).str_at("/status"),
-        "requires_capture"
-    );
-    client.post(&format!("/v1/payment_intents/{id}/capture"), &[]).await.assert_status(200);
+    let client = TestClient::new(simulator.url(), "sk_test_flashsale_0001");
+    assert_eq!(status(&client, &id).await, "requires_capture");
+    client.post_ok(&format!("/v1/payment_intents/{id}/capture"), &[]).await;
     simulator.shutdown().await;
 }
 
@@ -97,11 +83,11 @@ async fn corruption_before_tail_prevents_start() {
         let mut corrupted = original.clone();
         corrupted[offset] ^= 1;
         fs::write(&path, corrupted).expect("write ledger");
-        let error = Simulator::start(options(&directory)).await.err().expect("start should fail").to_string();
+        let error = start_error(options(&directory)).await;
         assert!(error.contains("ledger is corrupt at byte 8"), "byte {offset}: {error}");
     }
     fs::write(&path, b"something else").expect("write ledger");
-    let error = Simulator::start(options(&directory)).await.err().expect("start should fail").to_string();
+    let error = start_error(options(&directory)).await;
     assert!(error.contains("is not a ledger in a supported format"), "{error}");
 }
 
@@ -109,8 +95,7 @@ async fn corruption_before_tail_prevents_start() {
 async fn startup_errors_name_the_cause() {
     let fixture = Fixture::new().await;
     authorize_and_capture(&fixture.client(), "pm_card_visa").await;
-    let in_use =
-        Simulator::start(options(&fixture.directory)).await.err().expect("start should fail").to_string();
+    let in_use = start_error(options(&fixture.directory)).await;
     assert!(in_use.contains("in use by another simulator"), "{in_use}");
     let bound_address = fixture.simulator.address;
     let directory = tempfile::tempdir().expect("create temp dir");
@@ -126,6 +111,6 @@ async fn startup_errors_name_the_cause() {
     simulator.shutdown().await;
     let mut missing_account = options(&directory);
     missing_account.accounts = vec![Account::numbered(2)];
-    let error = Simulator::start(missing_account).await.err().expect("start should fail").to_string();
+    let error = start_error(missing_account).await;
     assert!(error.contains("acct_1flashsale0001"), "{error}");
 }

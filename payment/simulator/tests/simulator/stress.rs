@@ -76,7 +76,7 @@ async fn retry_until_done(client: &TestClient, key: &str, path: &str, form: &[(&
     loop {
         match tokio::time::timeout(CLIENT_TIMEOUT, client.try_post(path, form)).await {
             Ok(Ok(response)) if response.status != 409 => {
-                return response.assert_status(200).str_at("/id").to_owned();
+                return response.assert_status(200).id();
             }
             Ok(Ok(response)) => failures.push(response.status.to_string()),
             Ok(Err(_)) => failures.push("reset".to_owned()),

@@ -21,10 +21,10 @@ async fn response_echoes_requested_or_default_version() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
     for version in [API_VERSION, ENDIVE] {
-        let response = with_version(&client, version).get("/v1/events").await.assert_status(200);
+        let response = with_version(&client, version).get_ok("/v1/events").await;
         assert_eq!(response.header("stripe-version"), Some(version));
     }
-    let response = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let response = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(response.header("stripe-version"), Some(API_VERSION));
     let refused = with_version(&client, ENDIVE).get("/v1/events/evt_none").await.assert_status(404);
     assert_eq!(refused.header("stripe-version"), Some(ENDIVE), "error responses also carry the version");
@@ -44,9 +44,9 @@ async fn unsupported_version_is_rejected_without_effect() {
         assert!(refused.header("request-id").is_some_and(|id| id.starts_with("req_")));
     }
     // None of the errors was stored under the key.
-    let created = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let created = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(created.header("idempotent-replayed"), None);
-    let listed = fixture.client().get("/v1/payment_intents").await.assert_status(200);
+    let listed = fixture.client().get_ok("/v1/payment_intents").await;
     assert_eq!(listed.body["data"].as_array().map(Vec::len), Some(1));
 }
 
@@ -64,10 +64,10 @@ async fn payment_method_parameters_depend_on_version() {
     let removed = "payment_method_types_no_longer_supported";
     let refused = create(ENDIVE, &[METHOD_TYPES]).await.assert_error(400, removed);
     assert_eq!(refused.str_at("/error/param"), "payment_method_types");
-    let id = create(ENDIVE, &[]).await.assert_status(200).str_at("/id").to_owned();
+    let id = create(ENDIVE, &[]).await.assert_status(200).id();
     let path = format!("/v1/payment_intents/{id}");
     with_version(&client, ENDIVE).post(&path, &[METHOD_TYPES]).await.assert_error(400, removed);
-    with_version(&client, DAHLIA).post(&path, &[METHOD_TYPES]).await.assert_status(200);
+    with_version(&client, DAHLIA).post_ok(&path, &[METHOD_TYPES]).await;
 
     create(API_VERSION, &[ALLOWED_TYPES]).await.assert_error(400, "parameter_unknown");
     create(DAHLIA, &[ALLOWED_TYPES, METHOD_TYPES]).await.assert_status(400);
@@ -100,12 +100,11 @@ async fn events_use_endpoint_or_account_version() {
     assert_eq!(refused.str_at("/error/param"), "api_version");
 
     // The version of the request that caused an event does not affect the event's version.
-    with_version(&client, ENDIVE).post("/v1/payment_intents", MINIMAL_PARAMS).await.assert_status(200);
+    with_version(&client, ENDIVE).post_ok("/v1/payment_intents", MINIMAL_PARAMS).await;
     let (delivery, pinned_delivery) = (unpinned.next().await, pinned.next().await);
     assert_eq!(delivery.id(), pinned_delivery.id());
     assert_eq!(delivery.event["api_version"], API_VERSION);
     assert_eq!(pinned_delivery.event["api_version"], DAHLIA);
-    let retrieved =
-        with_version(&client, ENDIVE).get(&format!("/v1/events/{}", delivery.id())).await.assert_status(200);
+    let retrieved = with_version(&client, ENDIVE).get_ok(&format!("/v1/events/{}", delivery.id())).await;
     assert_eq!(retrieved.str_at("/api_version"), API_VERSION, "event keeps its original version");
 }

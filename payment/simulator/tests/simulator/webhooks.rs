@@ -10,10 +10,7 @@ use crate::fixture::{Fixture, INTENT_PARAMS, authorize, authorize_and_capture};
 use crate::receiver::{ReceivedWebhook, WebhookReceiver};
 
 async fn subscribe(client: &TestClient, url: &str, events: &str) -> TestResponse {
-    client
-        .post("/v1/webhook_endpoints", &[("url", url), ("enabled_events[]", events)])
-        .await
-        .assert_status(200)
+    client.post_ok("/v1/webhook_endpoints", &[("url", url), ("enabled_events[]", events)]).await
 }
 
 /// Returns whether one of the delivery's signatures was made with `secret`.
@@ -51,10 +48,9 @@ async fn deliveries_are_signed() {
     assert!(deliveries.iter().all(|delivery| is_signed_with(delivery, endpoint.str_at("/secret"))));
     assert!(!is_signed_with(&deliveries[0], "whsec_other"));
     assert_eq!(deliveries[4].event["data"]["object"]["id"], id);
-    let stored = client.get(&format!("/v1/events/{}", deliveries[4].id())).await.assert_status(200);
+    let stored = client.get_ok(&format!("/v1/events/{}", deliveries[4].id())).await;
     assert_eq!(stored.body["data"], deliveries[4].event["data"]);
-    let retrieved =
-        client.get(&format!("/v1/webhook_endpoints/{}", endpoint.str_at("/id"))).await.assert_status(200);
+    let retrieved = client.get_ok(&format!("/v1/webhook_endpoints/{}", endpoint.str_at("/id"))).await;
     assert!(retrieved.body.get("secret").is_none(), "secret should be returned only on creation");
 }
 
@@ -65,12 +61,12 @@ async fn failing_delivery_is_retried_then_abandoned() {
     let mut receiver = WebhookReceiver::new().await;
     receiver.respond_with(&[500; 100]);
     subscribe(&client, &receiver.url, "payment_intent.created").await;
-    let intent = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let intent = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let first = receiver.next().await;
     assert_eq!(first.event["data"]["object"]["id"], intent.body["id"]);
     let mut attempts = 1;
     let mut hours = 0;
-    while client.get("/_simulator/audit").await.assert_status(200).int_at("/totals/deliveries_owed") > 0 {
+    while client.get_ok("/_simulator/audit").await.int_at("/totals/deliveries_owed") > 0 {
         fixture.advance(60 * 60);
         hours += 1;
         assert!(hours < 1_000, "delivery was never abandoned");
@@ -86,13 +82,13 @@ async fn failed_delivery_is_retried_until_acknowledged() {
     let mut receiver = WebhookReceiver::new().await;
     receiver.respond_with(&[500, 302]);
     subscribe(&client, &receiver.url, "payment_intent.created").await;
-    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let first = receiver.next().await;
     for _ in 0..2 {
         assert_eq!(advance_until_delivery(&fixture, &mut receiver).await.id(), first.id());
     }
     let mut polls = 0;
-    while client.get("/_simulator/audit").await.assert_status(200).int_at("/totals/deliveries_owed") > 0 {
+    while client.get_ok("/_simulator/audit").await.int_at("/totals/deliveries_owed") > 0 {
         polls += 1;
         assert!(polls < 5_000, "delivery was never acknowledged");
     }
@@ -107,7 +103,7 @@ async fn redirect_is_not_followed() {
     let mut receiver = WebhookReceiver::new().await;
     receiver.respond_with(&[307]);
     subscribe(&client, &receiver.url, "payment_intent.created").await;
-    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let first = receiver.next().await;
     assert!(receiver.try_next().await.is_none(), "no retry is due until the clock advances");
     assert_eq!(advance_until_delivery(&fixture, &mut receiver).await.id(), first.id());
@@ -134,23 +130,15 @@ async fn endpoints_filter_update_and_delete() {
     let path = format!("/v1/webhook_endpoints/{}", endpoint.str_at("/id"));
     authorize_and_capture(&client, "pm_card_visa").await;
     assert_eq!(receiver.next().await.kind(), "payment_intent.created");
-    let changed =
-        client.post(&path, &[("enabled_events[]", "payment_intent.canceled")]).await.assert_status(200);
+    let changed = client.post_ok(&path, &[("enabled_events[]", "payment_intent.canceled")]).await;
     assert_eq!(changed.str_at("/enabled_events/0"), "payment_intent.canceled");
     let held = authorize(&client, "pm_card_visa").await.assert_status(200);
-    client.post(&format!("/v1/payment_intents/{}/cancel", held.str_at("/id")), &[]).await.assert_status(200);
+    client.post_ok(&format!("/v1/payment_intents/{}/cancel", held.str_at("/id")), &[]).await;
     assert_eq!(receiver.next().await.kind(), "payment_intent.canceled");
-    assert_eq!(
-        client.post(&path, &[("disabled", "true")]).await.assert_status(200).str_at("/status"),
-        "disabled"
-    );
+    assert_eq!(client.post_ok(&path, &[("disabled", "true")]).await.str_at("/status"), "disabled");
     assert_eq!(client.delete(&path).await.assert_status(200).body["deleted"], true);
     client.get(&path).await.assert_error(404, "resource_missing");
-    assert!(
-        client.get("/v1/webhook_endpoints").await.assert_status(200).body["data"]
-            .as_array()
-            .is_some_and(Vec::is_empty)
-    );
+    assert!(client.get_ok("/v1/webhook_endpoints").await.body["data"].as_array().is_some_and(Vec::is_empty));
     let invalid = [("url", "ftp://shop.test/hook"), ("enabled_events[]", "*")];
     client.post("/v1/webhook_endpoints", &invalid).await.assert_error(400, "url_invalid");
     let invalid = [("url", "http://shop.test/hook"), ("enabled_events[]", "customer.created")];
@@ -164,14 +152,14 @@ async fn rolled_secret_signs_during_overlap() {
     let mut receiver = WebhookReceiver::new().await;
     let endpoint = subscribe(&client, &receiver.url, "payment_intent.created").await;
     let path = format!("/_simulator/webhook_endpoints/{}/roll", endpoint.str_at("/id"));
-    let rolled = client.post(&path, &[("seconds", "3600")]).await.assert_status(200);
-    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let rolled = client.post_ok(&path, &[("seconds", "3600")]).await;
+    client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let both = receiver.next().await;
     assert!(
         is_signed_with(&both, endpoint.str_at("/secret")) && is_signed_with(&both, rolled.str_at("/secret"))
     );
     fixture.advance(3600);
-    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let one = receiver.next().await;
     assert!(
         !is_signed_with(&one, endpoint.str_at("/secret")) && is_signed_with(&one, rolled.str_at("/secret"))
@@ -215,7 +203,7 @@ async fn pending_delivery_survives_restart() {
     let mut receiver = WebhookReceiver::new().await;
     receiver.respond_with(&[500]);
     let endpoint = subscribe(&client, &receiver.url, "payment_intent.created").await;
-    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let first = receiver.next().await;
     let fixture = fixture.restart().await;
     let retry = advance_until_delivery(&fixture, &mut receiver).await;

@@ -1,7 +1,7 @@
 //! Authorization scenarios: start, create, confirm and poll.
 
 use engine::LogTime;
-use engine::types::saga::ProviderResult;
+use engine::types::saga::{ProviderResult, TaskStep};
 use serde_json::json;
 
 use super::fixtures::*;
@@ -12,14 +12,14 @@ use crate::saga::core::Action;
 
 #[test]
 fn nothing_is_sent_before_start_is_recorded() {
-    let mut harness = CoreHarness::with_step(engine::types::saga::TaskStep::Start);
+    let mut harness = CoreHarness::with_step(TaskStep::Start);
     harness.resolve_start(false);
     harness.advance_to_timer();
     harness.resolve_start(true);
     assert_eq!(harness.fail_report(), ProviderResult::Started);
     harness.advance_to_timer();
     assert_eq!(harness.results(), [ProviderResult::Started]);
-    harness.core.update_tasks(harness.now, SHARD, saga_tasks(vec![task(create())]));
+    harness.set_tasks(vec![task(create())]);
     let call = harness.expect_call();
     assert_eq!(call.key(), Some(format!("eu:{}:create:1", reservation()).as_str()));
     assert_eq!(call.target(), "/v1/payment_intents");
@@ -36,12 +36,12 @@ fn nothing_is_sent_before_start_is_recorded() {
 
 #[test]
 fn abandoned_payment_cancels_start_request() {
-    let mut harness = CoreHarness::with_step(engine::types::saga::TaskStep::Start);
+    let mut harness = CoreHarness::with_step(TaskStep::Start);
     let Some(Action::AwaitStart(op_id, account, deadline)) = harness.next_action() else {
         panic!("expected a start permit request")
     };
     assert_eq!((&*account, deadline), ("eu", DEADLINE));
-    harness.core.update_tasks(harness.now, SHARD, saga_tasks(Vec::new()));
+    harness.set_tasks(Vec::new());
     assert!(matches!(harness.next_action(), Some(Action::Cancel(dropped)) if dropped == op_id));
     harness.core.on_start_permit(harness.now, op_id, true);
     assert!(harness.is_idle());
@@ -193,7 +193,7 @@ fn exhausted_key_fetches_then_uses_next_key() {
 
 #[test]
 fn only_reads_are_sent_after_deadline() {
-    for step in [engine::types::saga::TaskStep::Start, create()] {
+    for step in [TaskStep::Start, create()] {
         assert!(CoreHarness::with_task(task(step), DEADLINE).is_idle());
     }
     let mut harness = CoreHarness::with_task(task(confirm()), DEADLINE);

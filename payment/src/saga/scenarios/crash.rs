@@ -7,11 +7,12 @@ use engine::{LogTime, ShardId};
 use super::fake_provider::{FakeProvider, Fault};
 use super::fixtures::{SHARD, START, intent_id, reservation, saga_tasks};
 use super::reservation_model::ReservationModel;
-use crate::saga::backoff::Jitter;
 use crate::saga::core::{Action, SagaCore};
+use crate::saga::retry_policy::Jitter;
 use crate::saga::{ReportError, ReportStatus, RetryPolicy};
 
 const STEPS_MAX: usize = 2_000;
+const FAULTS: [Fault; 4] = [Fault::RequestLost, Fault::ResponseLost, Fault::FailedBefore, Fault::FailedAfter];
 
 /// A reservation, a fake provider and the leaders that run the saga. The last leader is the current one; the
 /// others have been deposed but do not know it yet.
@@ -147,7 +148,7 @@ fn next_leader_recovers_from_crash_at_any_step() {
 
 #[test]
 fn recovers_from_fault_at_any_step() {
-    for fault in [Fault::RequestLost, Fault::ResponseLost, Fault::FailedBefore, Fault::FailedAfter] {
+    for fault in FAULTS {
         for fault_at in 0..12 {
             let mut scenario = Scenario::new(ReservationModel::new());
             (0..fault_at).for_each(|_| scenario.step(0, Fault::None, true));
@@ -161,17 +162,14 @@ fn recovers_from_fault_at_any_step() {
 fn recovers_from_random_faults() {
     for seed in 0..2_000 {
         let mut rng = Jitter::new(seed);
-        let mut draw = |bound: u64| rng.next_u64() % bound;
+        let mut draw = |bound: usize| usize::try_from(rng.next_u64()).expect("64 bits") % bound;
         let mut scenario = Scenario::new(ReservationModel::new());
         for _ in 0..draw(60) {
-            let faults = [Fault::RequestLost, Fault::ResponseLost, Fault::FailedBefore, Fault::FailedAfter];
             let fault = match draw(3) {
-                0 => faults[usize::try_from(draw(4)).expect("fits in usize")],
+                0 => FAULTS[draw(4)],
                 _ => Fault::None,
             };
-            let leader =
-                usize::try_from(draw(u64::try_from(scenario.leaders.len()).expect("the leader index fits")))
-                    .expect("the leader index fits");
+            let leader = draw(scenario.leaders.len());
             scenario.step(leader, fault, draw(20) != 0);
             match draw(40) {
                 0 | 1 => scenario.elect(),

@@ -1,13 +1,13 @@
 //! Builders for tasks, provider objects and call outcomes.
 
-use engine::types::saga::{SagaTasks, Task, TaskStep};
+use engine::types::saga::{ProviderResult, SagaTasks, Task, TaskStep};
 use engine::types::text::{
     AccountName, DeclineCode, IntentId, NextAction, PaymentMethod, ProviderRefundId, ReturnUrl,
 };
 use engine::{BuyerId, LogTime, Money, OrderId, ProductId, RefundId, ReservationId, ShardId};
 use serde_json::{Value, json};
 
-use crate::client::{CallOutcome, Decline, ErrorCode, Object, RefusedRequest};
+use crate::client::{CallOutcome, Decline, ErrorCode, Object, RefusedRequest, RetryReason};
 
 pub(super) const SHARD: ShardId = ShardId(3);
 /// Start time of every scenario.
@@ -152,6 +152,14 @@ pub(super) fn full_refund(id: &str, status: &str) -> CallOutcome {
 pub(super) fn refund_page(list: &[Value], has_more: bool) -> CallOutcome {
     let page = json!({"data": list, "has_more": has_more});
     CallOutcome::Success(Object::Refunds(serde_json::from_value(page).expect("a page")))
+}
+
+pub(super) fn compensation_made(id: &str) -> ProviderResult {
+    ProviderResult::CompensationMade(provider_refund_id(id))
+}
+
+pub(super) fn timed_out() -> CallOutcome {
+    CallOutcome::retry(RetryReason::TimedOut)
 }
 
 pub(super) fn declined(text: &str) -> CallOutcome {

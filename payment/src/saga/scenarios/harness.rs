@@ -4,8 +4,9 @@ use std::collections::VecDeque;
 
 use engine::types::saga::{ProviderResult, Task, TaskReport, TaskStep};
 use engine::{LogDuration, LogTime};
+use serde_json::Value;
 
-use super::fixtures::{SHARD, START, saga_tasks, task};
+use super::fixtures::{SHARD, START, refund_page, saga_tasks, task};
 use crate::client::{Call, CallOutcome, Endpoint};
 use crate::saga::core::{Action, OperationId, SagaCore};
 use crate::saga::{AlarmCause, ReportError, ReportStatus, RetryPolicy};
@@ -87,10 +88,19 @@ impl CoreHarness {
         }
     }
 
+    /// Replaces the tasks of the test reservation.
+    pub(super) fn set_tasks(&mut self, tasks: Vec<Task>) {
+        self.core.update_tasks(self.now, SHARD, saga_tasks(tasks));
+    }
+
+    /// Expects a call that lists refunds and completes it with this last page.
+    pub(super) fn list_refunds(&mut self, refunds: &[Value]) -> Call {
+        self.respond(Endpoint::ListRefunds, refund_page(refunds, false))
+    }
+
     /// Delivers webhook event `number` for the otherwise unchanged task.
     pub(super) fn deliver_event(&mut self, step: TaskStep, number: u64) {
-        let updated = Task { pending_event: Some(number), ..task(step) };
-        self.core.update_tasks(self.now, SHARD, saga_tasks(vec![updated]));
+        self.set_tasks(vec![Task { pending_event: Some(number), ..task(step) }]);
     }
 
     /// Accepts all pending reports and returns their results.

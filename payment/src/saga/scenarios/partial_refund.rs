@@ -17,7 +17,7 @@ const PARTIAL_AMOUNT: u64 = 600;
 fn after_partial_refund(list: &[Value], received: u64) -> CoreHarness {
     let mut harness = CoreHarness::with_step(compensate(Some("re_1")));
     harness.respond(Endpoint::GetRefund, refund_with_amount("re_1", "succeeded", PARTIAL_AMOUNT));
-    harness.respond(Endpoint::ListRefunds, refund_page(list, false));
+    harness.list_refunds(list);
     harness.respond(Endpoint::GetIntent, captured_intent(received));
     harness
 }
@@ -25,11 +25,11 @@ fn after_partial_refund(list: &[Value], received: u64) -> CoreHarness {
 #[test]
 fn partial_capture_refunds_only_captured_amount() {
     let mut harness = CoreHarness::with_step(compensate(None));
-    harness.respond(Endpoint::ListRefunds, refund_page(&[], false));
+    harness.list_refunds(&[]);
     harness.respond(Endpoint::CreateRefund, refund_with_amount("re_1", "succeeded", PARTIAL_AMOUNT));
     assert_eq!(
         harness.results(),
-        [ProviderResult::CompensationMade(provider_refund_id("re_1"))],
+        [compensation_made("re_1")],
         "the refund may not cover the captured amount"
     );
     let mut harness =
@@ -41,38 +41,32 @@ fn partial_capture_refunds_only_captured_amount() {
 #[test]
 fn dashboard_refund_is_not_repeated() {
     let mut harness = CoreHarness::with_step(compensate(None));
-    harness.respond(Endpoint::ListRefunds, refund_page(&[], false));
+    harness.list_refunds(&[]);
     harness.respond(Endpoint::CreateRefund, refused("charge_already_refunded"));
     harness.advance_to_timer();
-    harness.respond(
-        Endpoint::ListRefunds,
-        refund_page(&[refund_value("re_1", "succeeded", PARTIAL_AMOUNT)], false),
-    );
+    harness.list_refunds(&[refund_value("re_1", "succeeded", PARTIAL_AMOUNT)]);
     harness.respond(Endpoint::GetIntent, captured_intent(PARTIAL_AMOUNT));
-    assert_eq!(
-        harness.results(),
-        [ProviderResult::CompensationMade(provider_refund_id("re_1")), ProviderResult::Compensated]
-    );
+    assert_eq!(harness.results(), [compensation_made("re_1"), ProviderResult::Compensated]);
 }
 
 #[test]
 fn already_refunded_error_is_verified_against_refund_list() {
     let mut harness = CoreHarness::with_step(compensate(None));
-    harness.respond(Endpoint::ListRefunds, refund_page(&[], false));
+    harness.list_refunds(&[]);
     harness.respond(Endpoint::CreateRefund, refused("charge_already_refunded"));
     harness.advance_to_timer();
     let list = [
         refund_value("re_2", "failed", PRICE - PARTIAL_AMOUNT),
         refund_value("re_1", "succeeded", PARTIAL_AMOUNT),
     ];
-    harness.respond(Endpoint::ListRefunds, refund_page(&list, false));
+    harness.list_refunds(&list);
     harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
     assert!(harness.is_idle());
     harness.advance_to_timer();
     let call = harness
         .respond(Endpoint::CreateRefund, refund_with_amount("re_3", "pending", PRICE - PARTIAL_AMOUNT));
     assert!(call.key().is_some_and(|key| key.contains("compensate-2")), "{:?}", call.key());
-    assert_eq!(harness.results(), [ProviderResult::CompensationMade(provider_refund_id("re_3"))]);
+    assert_eq!(harness.results(), [compensation_made("re_3")]);
 }
 
 #[test]
@@ -87,7 +81,7 @@ fn compensation_waits_for_all_partial_refunds() {
     assert!(harness.is_idle());
     harness.advance_to_timer();
     harness.respond(Endpoint::GetRefund, refund_with_amount("re_1", "succeeded", PARTIAL_AMOUNT));
-    harness.respond(Endpoint::ListRefunds, refund_page(&rest("succeeded"), false));
+    harness.list_refunds(&rest("succeeded"));
     harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
     assert_eq!(harness.results(), [ProviderResult::Compensated]);
 

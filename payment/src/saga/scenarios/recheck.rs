@@ -6,7 +6,7 @@ use engine::{LogDuration, LogTime};
 
 use super::fixtures::*;
 use super::harness::CoreHarness;
-use crate::client::{CallOutcome, Endpoint, RetryReason};
+use crate::client::Endpoint;
 use crate::saga::AlarmCause;
 
 const DAY: LogDuration = LogDuration::from_secs(24 * 3_600);
@@ -54,7 +54,7 @@ fn returned_refund_is_detected_without_webhook() {
 fn failed_poll_is_retried_sooner() {
     let mut harness = recheck_harness(true);
     harness.advance_to_timer();
-    harness.respond(Endpoint::GetRefund, CallOutcome::retry(RetryReason::TimedOut));
+    harness.respond(Endpoint::GetRefund, timed_out());
     assert!(harness.advance_to_timer() < LogDuration::from_secs(1));
     harness.respond(Endpoint::GetRefund, refused("resource_missing"));
     assert!(

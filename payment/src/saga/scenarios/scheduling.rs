@@ -12,10 +12,6 @@ use crate::client::{CallOutcome, Endpoint, Retry, RetryReason};
 use crate::saga::core::Action;
 use crate::saga::{ReportError, ReportStatus};
 
-fn timed_out() -> CallOutcome {
-    CallOutcome::retry(RetryReason::TimedOut)
-}
-
 #[test]
 fn cancel_retries_indefinitely_with_capped_backoff() {
     let mut harness = CoreHarness::with_step(cancel());
@@ -125,7 +121,7 @@ fn event_between_pages_restarts_listing() {
     harness.deliver_event(compensate(None), 1);
     harness.complete_call(refund_page(&[refund_value("re_2", "pending", PRICE)], false));
     harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
-    assert_eq!(harness.reports(), [(0, ProviderResult::CompensationMade(provider_refund_id("re_2")))]);
+    assert_eq!(harness.reports(), [(0, compensation_made("re_2"))]);
     let restarted = harness.respond(Endpoint::ListRefunds, first());
     assert!(
         !format!("{restarted:?}").contains("re_1"),
@@ -171,7 +167,7 @@ fn event_interrupts_backoff() {
 fn repeated_task_is_ignored() {
     let mut harness = CoreHarness::with_step(confirm());
     let _call = harness.expect_call();
-    harness.core.update_tasks(harness.now, SHARD, saga_tasks(vec![task(confirm())]));
+    harness.set_tasks(vec![task(confirm())]);
     harness.core.on_leader_elected(harness.now, SHARD, vec![task(confirm())]);
     assert!(harness.is_idle());
     harness.complete_call(intent("requires_capture"));
@@ -182,7 +178,7 @@ fn repeated_task_is_ignored() {
 fn new_task_cancels_previous_call() {
     let mut harness = CoreHarness::with_step(confirm());
     let _confirming = harness.expect_call();
-    harness.core.update_tasks(harness.now, SHARD, saga_tasks(vec![task(cancel())]));
+    harness.set_tasks(vec![task(cancel())]);
     let dropped = harness.next_action();
     assert!(matches!(dropped, Some(Action::Cancel(_))), "{dropped:?}");
     let first = harness.next_action();
@@ -211,7 +207,7 @@ fn leader_loss_drops_all_tasks() {
         }
         assert!(harness.is_idle());
         assert_eq!((harness.core.task_count(), harness.core.wake_at(SHARD)), (0, None));
-        harness.core.update_tasks(harness.now, SHARD, saga_tasks(vec![task(capture())]));
+        harness.set_tasks(vec![task(capture())]);
         assert!(harness.is_idle(), "another node leads");
         harness.core.on_leader_elected(harness.now, SHARD, vec![task(capture())]);
         assert_eq!(harness.expect_call().endpoint, Endpoint::CaptureIntent);
@@ -223,7 +219,7 @@ fn finished_task_is_removed() {
     let mut harness = CoreHarness::with_step(cancel());
     harness.respond(Endpoint::CancelIntent, intent("canceled"));
     let (op_id, _) = harness.next_report().expect("a report");
-    harness.core.update_tasks(harness.now, SHARD, saga_tasks(Vec::new()));
+    harness.set_tasks(Vec::new());
     harness.core.on_report_result(harness.now, op_id, Ok(ReportStatus::Accepted));
     assert!(harness.is_idle());
     assert_eq!((harness.core.task_count(), harness.core.wake_at(SHARD)), (0, None));
@@ -234,9 +230,9 @@ fn declined_attempt_is_cancelled_alongside_next() {
     let mut harness = CoreHarness::with_step(cancel());
     assert_eq!(harness.expect_call().endpoint, Endpoint::CancelIntent);
     let second = Task { attempt: 2, ..task(create()) };
-    harness.core.update_tasks(harness.now, SHARD, saga_tasks(vec![task(cancel()), second]));
+    harness.set_tasks(vec![task(cancel()), second]);
     assert_eq!((harness.expect_call().endpoint, harness.core.task_count()), (Endpoint::CreateIntent, 2));
-    harness.core.update_tasks(harness.now, SHARD, saga_tasks(vec![task(cancel())]));
+    harness.set_tasks(vec![task(cancel())]);
     assert!(matches!(harness.next_action(), Some(Action::Cancel(_))), "only the second attempt is cancelled");
     assert_eq!(harness.core.task_count(), 1);
 }

@@ -6,22 +6,22 @@ use serde_json::json;
 
 use super::fixtures::*;
 use super::harness::CoreHarness;
-use crate::client::{CallOutcome, Endpoint, RetryReason};
+use crate::client::Endpoint;
 use crate::saga::AlarmCause;
 
 const DAY: u64 = 24 * 3_600_000;
+
+fn capture_failed(reason: &str) -> ProviderResult {
+    ProviderResult::CaptureFailed(code(reason))
+}
 
 #[test]
 fn capture_statuses_map_to_results() {
     for (status, extra, expected) in [
         ("succeeded", json!({}), ProviderResult::Captured),
-        ("canceled", json!({}), ProviderResult::CaptureFailed(code("canceled"))),
-        (
-            "canceled",
-            json!({"cancellation_reason": "expired"}),
-            ProviderResult::CaptureFailed(code("expired")),
-        ),
-        ("requires_payment_method", json!({}), ProviderResult::CaptureFailed(code("hold_lost"))),
+        ("canceled", json!({}), capture_failed("canceled")),
+        ("canceled", json!({"cancellation_reason": "expired"}), capture_failed("expired")),
+        ("requires_payment_method", json!({}), capture_failed("hold_lost")),
     ] {
         let mut harness = CoreHarness::with_step(capture());
         harness.respond(Endpoint::CaptureIntent, intent_with(status, extra));
@@ -34,16 +34,8 @@ fn refused_capture_fetches_intent() {
     for (error_code, status, expected) in [
         ("charge_already_captured", "succeeded", ProviderResult::Captured),
         ("payment_intent_unexpected_state", "succeeded", ProviderResult::Captured),
-        (
-            "payment_intent_unexpected_state",
-            "canceled",
-            ProviderResult::CaptureFailed(code("payment_intent_unexpected_state")),
-        ),
-        (
-            "charge_expired_for_capture",
-            "requires_capture",
-            ProviderResult::CaptureFailed(code("charge_expired_for_capture")),
-        ),
+        ("payment_intent_unexpected_state", "canceled", capture_failed("payment_intent_unexpected_state")),
+        ("charge_expired_for_capture", "requires_capture", capture_failed("charge_expired_for_capture")),
     ] {
         let mut harness = CoreHarness::with_step(capture());
         harness.respond(Endpoint::CaptureIntent, refused(error_code));
@@ -124,27 +116,27 @@ fn missing_object_raises_alarm_without_report() {
 fn fetches_before_every_write_after_23_hours() {
     let mut harness = CoreHarness::with_task(task(capture()), LogTime(START.0 + DAY));
     harness.respond(Endpoint::GetIntent, intent("requires_capture"));
-    harness.respond(Endpoint::CaptureIntent, CallOutcome::retry(RetryReason::TimedOut));
+    harness.respond(Endpoint::CaptureIntent, timed_out());
     harness.advance_to_timer();
     harness.respond(Endpoint::GetIntent, intent("succeeded"));
     assert_eq!(harness.results(), [ProviderResult::Captured]);
 
     let mut harness = CoreHarness::with_task(task(refund(None)), LogTime(START.0 + DAY));
-    harness.respond(Endpoint::ListRefunds, refund_page(&[], false));
-    harness.respond(Endpoint::CreateRefund, CallOutcome::retry(RetryReason::TimedOut));
+    harness.list_refunds(&[]);
+    harness.respond(Endpoint::CreateRefund, timed_out());
     harness.advance_to_timer();
-    harness.respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_1", "pending", 1_000)], false));
+    harness.list_refunds(&[refund_value("re_1", "pending", 1_000)]);
     assert_eq!(harness.results(), [ProviderResult::RefundMade(refund_id(), provider_refund_id("re_1"))]);
 }
 
 #[test]
 fn compensation_is_created_once_and_polled_until_final() {
     let mut harness = CoreHarness::with_step(compensate(None));
-    harness.respond(Endpoint::ListRefunds, refund_page(&[], false));
+    harness.list_refunds(&[]);
     let call = harness.respond(Endpoint::CreateRefund, full_refund("re_1", "pending"));
     assert_eq!(call.key(), Some(format!("eu:{}:compensate:1", reservation()).as_str()));
     assert!(!call.body().contains("amount"), "the remaining amount is refunded: {}", call.body());
-    assert_eq!(harness.results(), [ProviderResult::CompensationMade(provider_refund_id("re_1"))]);
+    assert_eq!(harness.results(), [compensation_made("re_1")]);
     for (status, expected) in [
         ("succeeded", ProviderResult::Compensated),
         ("failed", ProviderResult::CompensationFailed(code("expired_or_canceled_card"))),
@@ -162,15 +154,12 @@ fn compensation_is_created_once_and_polled_until_final() {
 #[test]
 fn failed_compensation_is_retried_with_new_key() {
     let mut harness = CoreHarness::with_step(compensate(None));
-    harness.respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_1", "failed", PRICE)], false));
+    harness.list_refunds(&[refund_value("re_1", "failed", PRICE)]);
     assert!(harness.is_idle());
     harness.advance_to_timer();
     let call = harness.respond(Endpoint::CreateRefund, full_refund("re_2", "succeeded"));
     assert_eq!(call.key(), Some(format!("eu:{}:compensate-1:1", reservation()).as_str()));
-    assert_eq!(
-        harness.results(),
-        [ProviderResult::CompensationMade(provider_refund_id("re_2")), ProviderResult::Compensated]
-    );
+    assert_eq!(harness.results(), [compensation_made("re_2"), ProviderResult::Compensated]);
 }
 
 #[test]
@@ -178,42 +167,35 @@ fn refunded_charge_is_not_refunded_again() {
     for (list, expected) in [
         (
             vec![refund_value("re_1", "succeeded", PRICE)],
-            vec![ProviderResult::CompensationMade(provider_refund_id("re_1")), ProviderResult::Compensated],
+            vec![compensation_made("re_1"), ProviderResult::Compensated],
         ),
         (
             vec![refund_value("re_2", "succeeded", 900), refund_value("re_1", "pending", PRICE - 900)],
-            vec![ProviderResult::CompensationMade(provider_refund_id("re_1"))],
+            vec![compensation_made("re_1")],
         ),
     ] {
         let mut harness = CoreHarness::with_step(compensate(None));
-        harness.respond(Endpoint::ListRefunds, refund_page(&list, false));
+        harness.list_refunds(&list);
         harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
         assert_eq!(harness.results(), expected);
     }
     let mut harness = CoreHarness::with_step(compensate(None));
-    harness.respond(Endpoint::ListRefunds, refund_page(&[], false));
+    harness.list_refunds(&[]);
     harness.respond(Endpoint::CreateRefund, refused("charge_already_refunded"));
     harness.advance_to_timer();
-    harness.respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_9", "succeeded", PRICE)], false));
+    harness.list_refunds(&[refund_value("re_9", "succeeded", PRICE)]);
     harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
-    assert_eq!(
-        harness.results(),
-        [ProviderResult::CompensationMade(provider_refund_id("re_9")), ProviderResult::Compensated]
-    );
+    assert_eq!(harness.results(), [compensation_made("re_9"), ProviderResult::Compensated]);
 }
 
 #[test]
 fn all_refund_pages_are_read() {
     let mut harness = CoreHarness::with_step(compensate(None));
     harness.respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_2", "failed", PRICE)], true));
-    let next = harness
-        .respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_1", "succeeded", PRICE)], false));
+    let next = harness.list_refunds(&[refund_value("re_1", "succeeded", PRICE)]);
     assert!(next.target().ends_with("&starting_after=re_2"), "{}", next.target());
     harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
-    assert_eq!(
-        harness.results(),
-        [ProviderResult::CompensationMade(provider_refund_id("re_1")), ProviderResult::Compensated]
-    );
+    assert_eq!(harness.results(), [compensation_made("re_1"), ProviderResult::Compensated]);
 }
 
 #[test]
@@ -242,7 +224,7 @@ fn refund_outcomes_map_to_results() {
 fn refused_refund_fails_only_if_not_created() {
     let mut harness = CoreHarness::with_step(refund(None));
     harness.respond(Endpoint::CreateRefund, refused("charge_already_refunded"));
-    harness.respond(Endpoint::ListRefunds, refund_page(&[], false));
+    harness.list_refunds(&[]);
     assert_eq!(
         harness.results(),
         [ProviderResult::RefundFailed(refund_id(), code("charge_already_refunded"))]
@@ -250,7 +232,7 @@ fn refused_refund_fails_only_if_not_created() {
 
     let mut harness = CoreHarness::with_step(refund(None));
     harness.respond(Endpoint::CreateRefund, refused("charge_already_refunded"));
-    harness.respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_1", "succeeded", 1_000)], false));
+    harness.list_refunds(&[refund_value("re_1", "succeeded", 1_000)]);
     let created = ProviderResult::RefundMade(refund_id(), provider_refund_id("re_1"));
     assert_eq!(harness.results(), [created, ProviderResult::RefundSucceeded(refund_id())]);
 }

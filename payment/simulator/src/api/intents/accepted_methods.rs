@@ -2,8 +2,7 @@
 //! API version supports two or three of them.
 
 use crate::form::Fields;
-use crate::object::error::ApiError;
-use crate::object::intent::AcceptedMethods;
+use crate::object::{AcceptedMethods, ApiError};
 
 /// Maximum number of payment method types in a request.
 const TYPES_MAX: usize = 20;
@@ -22,10 +21,7 @@ pub(super) fn read_accepted_methods(fields: &mut Fields) -> Result<Option<Accept
     ];
     let mut given = given.into_iter().flatten();
     match (given.next(), given.next()) {
-        (Some((one, _)), Some((other, _))) => {
-            Err(ApiError::invalid(format!("You may only specify one of these parameters: {other}, {one}."))
-                .param(one))
-        }
+        (Some((one, _)), Some((other, _))) => Err(ApiError::exclusive(other, one).param(one)),
         (first, _) => Ok(first.map(|(_, accepted)| accepted)),
     }
 }

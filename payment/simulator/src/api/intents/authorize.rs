@@ -1,14 +1,14 @@
 //! Card authorization: the card succeeds, declines or requires authentication.
 
-use super::confirm::ConfirmParams;
+use super::params::ConfirmParams;
 use crate::card::{AUTHENTICATION_REQUIRED, CardBehavior, Decline, TestCard};
+use crate::expand::Expand;
 use crate::faults::OutcomeOverride;
 use crate::id;
-use crate::object::charge::{Charge, ChargeStatus};
-use crate::object::error::{ApiError, ErrorType, PaymentErrorDetails};
-use crate::object::event::EventObject;
-use crate::object::intent::{CaptureMethod, Intent, IntentStatus, LastPaymentError, NextAction};
-use crate::render::Expand;
+use crate::object::{
+    ApiError, CaptureMethod, Charge, ChargeStatus, ErrorType, EventObject, Intent, IntentStatus,
+    LastPaymentError, NextAction, PaymentErrorDetails,
+};
 use crate::store::Transaction;
 
 /// How long an uncaptured authorization stays valid.
@@ -29,8 +29,7 @@ pub(super) fn authorize(
     if let Some(OutcomeOverride::HoldExpiry(seconds)) = txn.context.outcome_override {
         intent.hold_seconds = Some(seconds);
     }
-    if let Some(OutcomeOverride::Decline(decline)) = &txn.context.outcome_override {
-        let decline = *decline;
+    if let Some(OutcomeOverride::Decline(decline)) = txn.context.outcome_override {
         return Err(decline_with(txn, intent, decline));
     }
     let needs_authentication = match card.behavior {
@@ -54,7 +53,7 @@ pub(super) fn authorize(
 }
 
 /// Records a successful charge, and captures it unless the capture method is manual.
-pub(super) fn approve(txn: &mut Transaction<'_>, mut intent: Intent) -> Intent {
+fn approve(txn: &mut Transaction<'_>, mut intent: Intent) -> Intent {
     let manual = intent.capture_method == CaptureMethod::Manual;
     let mut charge = new_charge(txn, &intent);
     let now = txn.now_secs();
@@ -79,7 +78,7 @@ pub(super) fn approve(txn: &mut Transaction<'_>, mut intent: Intent) -> Intent {
 }
 
 /// Records a declined charge, fails the payment and returns the card error.
-pub(super) fn decline_with(txn: &mut Transaction<'_>, mut intent: Intent, decline: Decline) -> ApiError {
+fn decline_with(txn: &mut Transaction<'_>, mut intent: Intent, decline: Decline) -> ApiError {
     let mut charge = new_charge(txn, &intent);
     charge.status = ChargeStatus::Failed;
     charge.failure_code = Some(decline.code.to_owned());
@@ -100,11 +99,7 @@ pub(super) fn decline_with(txn: &mut Transaction<'_>, mut intent: Intent, declin
 }
 
 /// Moves the intent back to `requires_payment_method` and returns the error for the response.
-pub(super) fn fail_payment(
-    txn: &mut Transaction<'_>,
-    mut intent: Intent,
-    failure: LastPaymentError,
-) -> ApiError {
+fn fail_payment(txn: &mut Transaction<'_>, mut intent: Intent, failure: LastPaymentError) -> ApiError {
     let kind = if failure.card { ErrorType::Card } else { ErrorType::InvalidRequest };
     let error = ApiError::new(402, kind, &failure.message).code(&failure.code);
     let mut details = PaymentErrorDetails {
@@ -172,5 +167,38 @@ fn new_charge(txn: &mut Transaction<'_>, intent: &Intent) -> Charge {
         transfer_group: intent.transfer_group.clone(),
         metadata: intent.metadata.clone(),
         refunds: Vec::new(),
+    }
+}
+
+/// Applies the result of the 3-D Secure page to an intent in `requires_action`, and returns the updated
+/// intent.
+pub(crate) fn complete_authentication(txn: &mut Transaction<'_>, intent: Intent, succeeded: bool) -> Intent {
+    let id = intent.id.clone();
+    let method = intent.payment_method.clone().unwrap_or_default();
+    let behavior = txn.store.card(&method).map(|card| card.behavior);
+    match behavior {
+        _ if !succeeded => {
+            // The client learns of the failure from the intent's `last_payment_error`, not from this
+            // response.
+            let _ = fail_payment(txn, intent, authentication_failure(method));
+        }
+        Some(CardBehavior::DeclinesAfterAuthentication(decline)) => {
+            let _ = decline_with(txn, intent, decline);
+        }
+        _ => return approve(txn, intent),
+    }
+    txn.store.intents.get(&id).cloned().expect("intent was just stored")
+}
+
+fn authentication_failure(payment_method: String) -> LastPaymentError {
+    LastPaymentError {
+        card: false,
+        code: "payment_intent_authentication_failure".into(),
+        decline_code: None,
+        message: "We are unable to authenticate your payment method. Please choose a different payment method and try \
+                  again."
+            .into(),
+        charge: None,
+        payment_method,
     }
 }

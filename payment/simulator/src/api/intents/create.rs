@@ -4,17 +4,16 @@ use serde_json::Value;
 
 use super::accepted_methods::read_accepted_methods;
 use super::authorize::authorize;
-use super::confirm::ConfirmParams;
+use super::confirm::check_confirmable;
 use super::params::{
-    IntentDetails, check_amount, find_card, read_capture_method, read_currency, read_three_d_secure,
+    ConfirmParams, IntentDetails, check_amount, find_card, read_capture_method, read_currency,
+    read_three_d_secure,
 };
 use crate::api::operation::{Operation, TargetIntent};
+use crate::expand::{Expand, ObjectKind};
 use crate::form::Fields;
 use crate::id;
-use crate::object::error::ApiError;
-use crate::object::event::EventObject;
-use crate::object::intent::{AcceptedMethods, CaptureMethod, Intent, IntentStatus, Metadata};
-use crate::render::{Expand, ObjectKind};
+use crate::object::{AcceptedMethods, ApiError, CaptureMethod, EventObject, Intent, IntentStatus, Metadata};
 use crate::store::Transaction;
 
 struct Create {
@@ -29,7 +28,7 @@ struct Create {
     expand: Expand,
 }
 
-pub(in crate::api) fn create(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
+pub(in crate::api) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
     let amount = fields.integer_min("amount", 1)?.ok_or_else(|| fields.missing_error("amount"))?;
     let currency = read_currency(&mut fields)?.ok_or_else(|| fields.missing_error("currency"))?;
     check_amount(amount, &currency)?;
@@ -53,11 +52,12 @@ pub(in crate::api) fn create(_: &str, mut fields: Fields) -> Result<Box<dyn Oper
         expand: Expand::read(&mut fields, ObjectKind::Intent)?,
     };
     fields.finish()?;
-    Ok(Box::new(create))
+    let target = TargetIntent::New { confirms: confirm };
+    Ok(Operation::new(target, |txn| create.execute(txn)))
 }
 
-impl Operation for Create {
-    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+impl Create {
+    fn execute(self, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
         if let Some(method) = &self.payment_method {
             find_card(txn, method)?;
         }
@@ -93,12 +93,9 @@ impl Operation for Create {
         };
         self.details.apply(&mut intent)?;
         // Check before storing anything, so that an invalid confirmation creates no intent.
-        let card = match &self.confirmation {
-            Some(confirmation) => {
-                Some(confirmation.check(txn, &intent).map_err(|error| ApiError { details: None, ..error })?)
-            }
-            None => None,
-        };
+        let card =
+            self.confirmation.as_ref().map(|confirmation| check_confirmable(txn, &intent, confirmation));
+        let card = card.transpose().map_err(|error| ApiError { details: None, ..error })?;
         (intent.id, intent.serial) = txn.next_id("pi");
         intent.order = txn.assign_order();
         txn.put_intent(intent.clone());
@@ -107,9 +104,5 @@ impl Operation for Create {
             intent = authorize(txn, intent, card, confirmation)?;
         }
         Ok(txn.renderer().intent(&intent, &self.expand))
-    }
-
-    fn target_intent(&self) -> TargetIntent {
-        TargetIntent::New { confirms: self.confirmation.is_some() }
     }
 }

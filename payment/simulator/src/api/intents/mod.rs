@@ -1,7 +1,6 @@
 //! Payment intent endpoints: one module per call, plus shared authorization and parameter parsing.
 
 mod accepted_methods;
-mod authenticate;
 mod authorize;
 mod cancel;
 mod capture;
@@ -12,7 +11,7 @@ mod read;
 mod status;
 mod update;
 
-pub(crate) use authenticate::complete_authentication;
+pub(crate) use authorize::complete_authentication;
 pub(super) use cancel::cancel;
 pub(super) use capture::capture;
 pub(super) use confirm::confirm;

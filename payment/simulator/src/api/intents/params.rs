@@ -3,8 +3,7 @@
 use crate::card::TestCard;
 use crate::currency;
 use crate::form::{Fields, MetadataUpdate};
-use crate::object::error::ApiError;
-use crate::object::intent::{CaptureMethod, Intent};
+use crate::object::{ApiError, CaptureMethod, Intent};
 use crate::store::Transaction;
 
 const DESCRIPTION_MAX: usize = 1_000;
@@ -41,9 +40,9 @@ impl IntentDetails {
     }
 
     /// Reads `receipt_email`, the only one of these fields that the confirm call accepts.
-    pub(super) fn with_receipt_email(mut self, fields: &mut Fields) -> Result<IntentDetails, ApiError> {
-        self.receipt_email = fields.text_max("receipt_email", EMAIL_MAX)?;
-        Ok(self)
+    pub(super) fn for_confirm(fields: &mut Fields) -> Result<IntentDetails, ApiError> {
+        let receipt_email = fields.text_max("receipt_email", EMAIL_MAX)?;
+        Ok(IntentDetails { receipt_email, ..IntentDetails::default() })
     }
 
     /// Reads the fields that the capture call accepts: metadata and statement descriptors.
@@ -74,6 +73,41 @@ impl IntentDetails {
     }
 }
 
+/// Confirmation parameters, shared by the confirm call and by create with `confirm=true`.
+#[derive(Debug)]
+pub(super) struct ConfirmParams {
+    pub(super) payment_method: Option<String>,
+    pub(super) return_url: Option<String>,
+    /// Whether the cardholder is absent. If so, a card that requires authentication is declined.
+    pub(super) off_session: bool,
+    pub(super) error_on_requires_action: bool,
+}
+
+impl ConfirmParams {
+    /// Reads all confirmation parameters except the payment method. Also returns the name of the first one
+    /// that was present.
+    pub(super) fn read(fields: &mut Fields) -> Result<(ConfirmParams, Option<&'static str>), ApiError> {
+        let return_url = fields.text_max("return_url", 2_048)?;
+        let off_session = fields.one_of("off_session", &["true", "false", "one_off", "recurring"])?;
+        let error_on_requires_action = fields.boolean("error_on_requires_action")?;
+        let use_stripe_sdk = fields.boolean("use_stripe_sdk")?;
+        let present = [
+            (return_url.is_some(), "return_url"),
+            (off_session.is_some(), "off_session"),
+            (error_on_requires_action.is_some(), "error_on_requires_action"),
+            (use_stripe_sdk.is_some(), "use_stripe_sdk"),
+        ];
+        let confirmation = ConfirmParams {
+            payment_method: None,
+            // A client that handles actions through the SDK must not be redirected.
+            return_url: return_url.filter(|_| use_stripe_sdk != Some(true)),
+            off_session: off_session.is_some_and(|value| value != "false"),
+            error_on_requires_action: error_on_requires_action.unwrap_or(false),
+        };
+        Ok((confirmation, present.into_iter().find(|(present, _)| *present).map(|(_, name)| name)))
+    }
+}
+
 /// Reads a supported currency and converts it to lowercase.
 pub(super) fn read_currency(fields: &mut Fields) -> Result<Option<String>, ApiError> {
     let Some(given) = fields.text("currency")? else { return Ok(None) };
@@ -91,12 +125,10 @@ pub(super) fn read_currency(fields: &mut Fields) -> Result<Option<String>, ApiEr
 pub(super) fn check_amount(amount: i64, currency: &str) -> Result<(), ApiError> {
     let min = currency::amount_min(currency);
     if amount < min {
-        return Err(ApiError::invalid(format!(
-            "Amount must be at least {}",
-            currency::format_amount(min, currency)
-        ))
-        .code("amount_too_small")
-        .param("amount"));
+        let min = currency::format_amount(min, currency);
+        return Err(ApiError::invalid(format!("Amount must be at least {min}"))
+            .code("amount_too_small")
+            .param("amount"));
     }
     let max = currency::amount_max(currency);
     if amount > max {
@@ -136,7 +168,7 @@ pub(super) fn read_three_d_secure(fields: &mut Fields) -> Result<Option<String>,
 
 /// Returns the test card behind a payment method of this account.
 pub(super) fn find_card(txn: &Transaction<'_>, method: &str) -> Result<&'static TestCard, ApiError> {
-    let stored = txn.store.methods.get(method);
-    TestCard::by_name(stored.map_or(method, |method| method.card.as_str()))
+    txn.store
+        .card(method)
         .ok_or_else(|| ApiError::resource_missing(400, "PaymentMethod", method, "payment_method"))
 }

@@ -1,8 +1,7 @@
 //! Intent lookup and status checks.
 
-use crate::object::error::{ApiError, PaymentErrorDetails};
-use crate::object::intent::{Intent, IntentStatus};
-use crate::render::Expand;
+use crate::expand::Expand;
+use crate::object::{ApiError, Intent, IntentStatus, PaymentErrorDetails};
 use crate::store::Transaction;
 
 /// Returns the intent with this id, or a 404 error.

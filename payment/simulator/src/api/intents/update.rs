@@ -8,10 +8,9 @@ use super::params::{
 };
 use super::status::{find_intent, is_confirmable, unexpected_state_error};
 use crate::api::operation::{Operation, TargetIntent};
+use crate::expand::{Expand, ObjectKind};
 use crate::form::Fields;
-use crate::object::error::ApiError;
-use crate::object::intent::{AcceptedMethods, CaptureMethod, Intent, IntentStatus};
-use crate::render::{Expand, ObjectKind};
+use crate::object::{AcceptedMethods, ApiError, CaptureMethod, Intent, IntentStatus};
 use crate::store::Transaction;
 
 struct Update {
@@ -26,9 +25,9 @@ struct Update {
     expand: Expand,
 }
 
-pub(in crate::api) fn update(id: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
+pub(in crate::api) fn update(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
     let update = Update {
-        id: id.to_owned(),
+        id,
         amount: fields.integer_min("amount", 1)?,
         currency: read_currency(&mut fields)?,
         capture_method: read_capture_method(&mut fields)?,
@@ -39,7 +38,8 @@ pub(in crate::api) fn update(id: &str, mut fields: Fields) -> Result<Box<dyn Ope
         expand: Expand::read(&mut fields, ObjectKind::Intent)?,
     };
     fields.finish()?;
-    Ok(Box::new(update))
+    let target = TargetIntent::Intent(update.id.clone());
+    Ok(Operation::new(target, |txn| update.execute(txn)))
 }
 
 impl Update {
@@ -59,25 +59,20 @@ impl Update {
 
     fn check(&self, txn: &Transaction<'_>, intent: &Intent) -> Result<(), ApiError> {
         if let (Some(name), false) = (self.first_payment_param(), is_confirmable(intent.status)) {
-            return Err(unexpected_state_error(
-                txn,
-                intent,
-                format!(
-                    "This PaymentIntent's {name} could not be updated because it has a status of {}. You may only update \
-                 the {name} of a PaymentIntent with one of the following statuses: requires_payment_method, \
-                 requires_confirmation, requires_action.",
-                    intent.status.as_str()
-                ),
-            ));
+            let message = format!(
+                "This PaymentIntent's {name} could not be updated because it has a status of {}. You may only \
+                 update the {name} of a PaymentIntent with one of the following statuses: \
+                 requires_payment_method, requires_confirmation, requires_action.",
+                intent.status.as_str()
+            );
+            return Err(unexpected_state_error(txn, intent, message));
         }
         let currency = self.currency.as_deref().unwrap_or(&intent.currency);
         check_amount(self.amount.unwrap_or(intent.amount), currency)?;
         self.payment_method.as_deref().map_or(Ok(()), |method| find_card(txn, method).map(|_| ()))
     }
-}
 
-impl Operation for Update {
-    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+    fn execute(self, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
         let mut intent = find_intent(txn, &self.id)?;
         self.check(txn, &intent)?;
         self.details.apply(&mut intent)?;
@@ -93,9 +88,5 @@ impl Operation for Update {
         }
         txn.put_intent(intent.clone());
         Ok(txn.renderer().intent(&intent, &self.expand))
-    }
-
-    fn target_intent(&self) -> TargetIntent {
-        TargetIntent::Intent(self.id.clone())
     }
 }

@@ -1,7 +1,7 @@
 //! The `expand[]` parameter, which replaces ids with full objects.
 
 use crate::form::Fields;
-use crate::object::error::ApiError;
+use crate::object::ApiError;
 
 /// Maximum number of expansions per request.
 const COUNT_MAX: usize = 20;
@@ -86,12 +86,5 @@ impl Expand {
 }
 
 fn is_expandable(kind: ObjectKind, path: &[String]) -> bool {
-    let mut kind = kind;
-    for name in path {
-        match kind.property(name) {
-            Some(inner) => kind = inner,
-            None => return false,
-        }
-    }
-    !path.is_empty()
+    !path.is_empty() && path.iter().try_fold(kind, |kind, name| kind.property(name)).is_some()
 }

@@ -1,0 +1,154 @@
+//! HTTP requests and responses, independent of the connection that carries them.
+
+use bytes::Bytes;
+use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, LOCATION, WWW_AUTHENTICATE};
+use http::{HeaderMap, Method, Request, Response, StatusCode};
+use serde_json::Value;
+
+use crate::idempotency::StoredResponse;
+use crate::object::ApiError;
+use crate::version::ApiVersion;
+
+/// An unparsed request with its body fully read.
+#[derive(Debug)]
+pub(crate) struct IncomingRequest {
+    pub(crate) method: Method,
+    pub(crate) path: String,
+    pub(crate) query: String,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Bytes,
+}
+
+impl From<Request<Bytes>> for IncomingRequest {
+    fn from(request: Request<Bytes>) -> IncomingRequest {
+        let (head, body) = request.into_parts();
+        IncomingRequest {
+            method: head.method,
+            path: head.uri.path().to_owned(),
+            query: head.uri.query().unwrap_or_default().to_owned(),
+            headers: head.headers,
+            body,
+        }
+    }
+}
+
+impl IncomingRequest {
+    /// Returns the value of a header, if it is present and is visible ASCII.
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name).and_then(|value| value.to_str().ok())
+    }
+
+    /// Returns whether the body can be decoded as a form: it is empty, or its content type is absent or
+    /// URL-encoded.
+    pub(crate) fn is_form(&self) -> bool {
+        self.body.is_empty()
+            || self
+                .header("content-type")
+                .is_none_or(|content_type| content_type.starts_with("application/x-www-form-urlencoded"))
+    }
+}
+
+/// The result of handling a request.
+#[derive(Debug)]
+pub(crate) enum Reply {
+    Respond(ApiResponse),
+    /// Resets the connection without a response.
+    Reset,
+}
+
+/// An HTTP response with a text body.
+#[derive(Clone, Debug)]
+pub(crate) struct ApiResponse {
+    status: u16,
+    body: String,
+    headers: Vec<(HeaderName, String)>,
+}
+
+impl ApiResponse {
+    pub(crate) fn json(status: u16, body: &Value) -> ApiResponse {
+        let body = serde_json::to_string_pretty(body).expect("JSON values serialize");
+        ApiResponse::text(status, "application/json", body)
+    }
+
+    pub(crate) fn text(status: u16, content_type: &str, body: String) -> ApiResponse {
+        ApiResponse { status, body, headers: vec![(CONTENT_TYPE, content_type.to_owned())] }
+    }
+
+    /// Builds an error response, including its retry and authentication headers.
+    pub(crate) fn error(error: &ApiError) -> ApiResponse {
+        let mut response = ApiResponse::json(error.status, &error.body());
+        if let Some(retry) = error.should_retry {
+            response = response.with_header("stripe-should-retry", retry.to_string());
+        }
+        if let Some(reason) = error.rate_limit_reason {
+            response = response.with_header("stripe-rate-limited-reason", reason);
+        }
+        if error.status == 401 {
+            response.headers.push((WWW_AUTHENTICATE, "Basic realm=\"Stripe\"".to_owned()));
+        }
+        response
+    }
+
+    /// Builds a 303 redirect.
+    pub(crate) fn see_other(location: &str) -> ApiResponse {
+        let mut response = ApiResponse::text(303, "text/plain; charset=utf-8", String::new());
+        response.headers.push((LOCATION, location.to_owned()));
+        response
+    }
+
+    pub(crate) fn with_header(mut self, name: &'static str, value: impl Into<String>) -> ApiResponse {
+        self.headers.push((HeaderName::from_static(name), value.into()));
+        self
+    }
+
+    pub(crate) fn into_http(self) -> Response<Bytes> {
+        let mut response = Response::new(Bytes::from(self.body));
+        *response.status_mut() =
+            StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        for (name, value) in self.headers {
+            // Skip echoed client input that is not a valid header value.
+            if let Ok(value) = HeaderValue::try_from(value) {
+                response.headers_mut().insert(name, value);
+            }
+        }
+        response
+    }
+}
+
+/// The request properties that are echoed in response headers.
+pub(crate) struct RequestMeta {
+    pub(crate) version: ApiVersion,
+    pub(crate) idempotency_key: Option<String>,
+    pub(crate) request_id: String,
+}
+
+impl RequestMeta {
+    pub(crate) fn error_reply(&self, error: &ApiError) -> Reply {
+        self.reply(ApiResponse::error(error))
+    }
+
+    fn reply(&self, reply: ApiResponse) -> Reply {
+        let mut response = reply
+            .with_header("request-id", &self.request_id)
+            .with_header("stripe-version", self.version.name());
+        if let Some(idempotency_key) = &self.idempotency_key {
+            response = response.with_header("idempotency-key", idempotency_key);
+        }
+        Reply::Respond(response)
+    }
+
+    /// Builds the reply from a stored response, for the original request or a replay.
+    pub(crate) fn reply_from_record(&self, record: &StoredResponse, replayed: bool) -> Reply {
+        let mut response = ApiResponse::text(record.status, "application/json", record.body.clone());
+        if let Some(retry) = record.should_retry {
+            response = response.with_header("stripe-should-retry", retry.to_string());
+        }
+        if self.idempotency_key.is_some() {
+            response = response.with_header("original-request", &record.request);
+        }
+        if replayed {
+            response = response.with_header("idempotent-replayed", "true");
+        }
+        self.reply(response)
+    }
+}

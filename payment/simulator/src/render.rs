@@ -1,0 +1,368 @@
+//! Renders stored objects as Stripe API JSON, applying `expand`.
+
+use serde_json::{Value, json};
+
+use crate::expand::Expand;
+use crate::object::{
+    AcceptedMethods, Charge, ChargeStatus, Event, EventObject, Intent, LastPaymentError, NextAction, Refund,
+    WebhookEndpoint,
+};
+use crate::store::AccountStore;
+
+/// Renders the objects of one account.
+#[derive(Clone, Copy)]
+pub(crate) struct Renderer<'a> {
+    pub(crate) store: &'a AccountStore,
+    /// Prefix of the URLs that the simulator generates.
+    pub(crate) base_url: &'a str,
+}
+
+impl Renderer<'_> {
+    pub(crate) fn intent(&self, intent: &Intent, expand: &Expand) -> Value {
+        let latest_charge =
+            expandable(intent.latest_charge.as_deref(), expand, "latest_charge", |id, inner| {
+                self.store.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, inner))
+            });
+        let payment_method =
+            expandable(intent.payment_method.as_deref(), expand, "payment_method", |id, _| self.method(id));
+        json!({
+            "id": intent.id,
+            "object": "payment_intent",
+            "allowed_payment_method_types": (intent.accepts == AcceptedMethods::Allowed).then_some(["card"]),
+            "amount": intent.amount,
+            "amount_capturable": intent.capturable(),
+            "amount_details": { "tip": {} },
+            "amount_received": intent.amount_received,
+            "application": null,
+            "application_fee_amount": null,
+            "automatic_payment_methods": automatic_payment_methods(intent.accepts),
+            "canceled_at": intent.canceled_at,
+            "cancellation_reason": intent.cancellation_reason,
+            "capture_method": intent.capture_method,
+            "client_secret": intent.client_secret(),
+            "confirmation_method": "automatic",
+            "created": intent.created,
+            "currency": intent.currency,
+            "customer": null,
+            "description": intent.description,
+            "last_payment_error": intent.failure.as_ref().map(|failure| self.last_payment_error(failure)),
+            "latest_charge": latest_charge,
+            "livemode": false,
+            "metadata": intent.metadata,
+            "next_action": self.next_action(intent),
+            "on_behalf_of": null,
+            "payment_method": payment_method,
+            "payment_method_configuration_details": null,
+            "payment_method_options": { "card": {
+                "installments": null,
+                "mandate_options": null,
+                "network": null,
+                "request_three_d_secure": intent.request_three_d_secure,
+            }},
+            "payment_method_types": ["card"],
+            "processing": null,
+            "receipt_email": intent.receipt_email,
+            "review": null,
+            "setup_future_usage": null,
+            "shipping": null,
+            "source": null,
+            "statement_descriptor": intent.statement_descriptor,
+            "statement_descriptor_suffix": intent.statement_descriptor_suffix,
+            "status": intent.status.as_str(),
+            "transfer_data": null,
+            "transfer_group": intent.transfer_group,
+        })
+    }
+
+    /// Points to the 3-D Secure page, if authentication is pending.
+    fn next_action(&self, intent: &Intent) -> Option<Value> {
+        let NextAction { token, return_url } = intent.action.as_ref()?;
+        let url =
+            format!("{}/redirect/authenticate/{}/{}?token={token}", self.base_url, self.store.id, intent.id);
+        Some(match return_url {
+            Some(return_url) => json!({
+                "type": "redirect_to_url",
+                "redirect_to_url": { "return_url": return_url, "url": url },
+            }),
+            None => json!({
+                "type": "use_stripe_sdk",
+                "use_stripe_sdk": { "type": "three_d_secure_redirect", "stripe_js": url },
+            }),
+        })
+    }
+
+    fn last_payment_error(&self, failure: &LastPaymentError) -> Value {
+        let kind = if failure.card { "card_error" } else { "invalid_request_error" };
+        let slug = failure.code.replace('_', "-");
+        let mut error = json!({
+            "code": failure.code,
+            "doc_url": format!("https://stripe.com/docs/error-codes/{slug}"),
+            "message": failure.message,
+            "payment_method": self.method(&failure.payment_method),
+            "type": kind,
+        });
+        for (name, value) in [("charge", &failure.charge), ("decline_code", &failure.decline_code)] {
+            if let Some(value) = value {
+                error[name] = json!(value);
+            }
+        }
+        error
+    }
+
+    pub(crate) fn charge(&self, charge: &Charge, expand: &Expand) -> Value {
+        let payment_intent = expandable(Some(&charge.intent), expand, "payment_intent", |id, inner| {
+            self.store.intents.get(id).map_or(Value::Null, |intent| self.intent(intent, inner))
+        });
+        let paid = charge.status == ChargeStatus::Succeeded;
+        let mut rendered = json!({
+            "id": charge.id,
+            "object": "charge",
+            "amount": charge.amount,
+            "amount_captured": charge.amount_captured,
+            "amount_refunded": charge.amount_refunded,
+            "application": null,
+            "application_fee": null,
+            "application_fee_amount": null,
+            "balance_transaction": null,
+            "billing_details": empty_billing_details(),
+            "calculated_statement_descriptor": charge.statement_descriptor.as_deref().unwrap_or("FLASHSALE"),
+            "captured": charge.captured,
+            "created": charge.created,
+            "currency": charge.currency,
+            "customer": null,
+            "description": charge.description,
+            "disputed": false,
+            "failure_balance_transaction": null,
+            "failure_code": charge.failure_code,
+            "failure_message": charge.failure_message,
+            "fraud_details": {},
+            "livemode": false,
+            "metadata": charge.metadata,
+            "on_behalf_of": null,
+            "outcome": outcome(charge),
+            "paid": paid,
+            "payment_intent": payment_intent,
+            "payment_method": charge.payment_method,
+            "payment_method_details": self.payment_method_details(charge),
+            "receipt_email": charge.receipt_email,
+            "receipt_number": null,
+            "receipt_url": null,
+            // Since 2025-03-31.basil, releasing all or part of an authorization does not count as a refund.
+            "refunded": charge.captured && charge.amount_refunded >= charge.amount_captured,
+            "review": null,
+            "shipping": null,
+            "source": null,
+            "source_transfer": null,
+            "statement_descriptor": charge.statement_descriptor,
+            "statement_descriptor_suffix": charge.statement_descriptor_suffix,
+            "status": charge.status,
+            "transfer_data": null,
+            "transfer_group": charge.transfer_group,
+        });
+        if expand.nested("refunds").is_some() {
+            rendered["refunds"] = self.refunds_of(charge);
+        }
+        rendered
+    }
+
+    fn refunds_of(&self, charge: &Charge) -> Value {
+        let newest_first = charge.refunds.iter().rev().filter_map(|id| self.store.refunds.get(id));
+        let data: Vec<Value> = newest_first.map(|refund| self.refund(refund, &Expand::default())).collect();
+        let url = format!("/v1/charges/{}/refunds", charge.id);
+        json!({ "object": "list", "data": data, "has_more": false, "url": url })
+    }
+
+    fn payment_method_details(&self, charge: &Charge) -> Value {
+        let stored = self.store.methods.get(&charge.payment_method);
+        let Some(card) = self.store.card(&charge.payment_method) else { return Value::Null };
+        let mut details = json!({
+            "amount_authorized": if charge.status == ChargeStatus::Succeeded { charge.amount } else { 0 },
+            "authorization_code": null,
+            "brand": card.brand,
+            "checks": { "address_line1_check": null, "address_postal_code_check": null, "cvc_check": null },
+            "country": "US",
+            "exp_month": stored.map_or(12, |method| method.exp_month),
+            "exp_year": stored.map_or(2034, |method| method.exp_year),
+            "extended_authorization": { "status": "disabled" },
+            "fingerprint": format!("flashsale{}", card.last4()),
+            "funding": if card.name.ends_with("debit") { "debit" } else { "credit" },
+            "incremental_authorization": { "status": "unavailable" },
+            "installments": null,
+            "last4": card.last4(),
+            "mandate": null,
+            "multicapture": { "status": "unavailable" },
+            "network": card.brand,
+            "network_token": { "used": false },
+            "overcapture": { "maximum_amount_capturable": charge.amount, "status": "unavailable" },
+            "three_d_secure": null,
+            "wallet": null,
+        });
+        if let Some(before) = charge.capture_before {
+            details["capture_before"] = json!(before);
+        }
+        json!({ "card": details, "type": "card" })
+    }
+
+    pub(crate) fn refund(&self, refund: &Refund, expand: &Expand) -> Value {
+        let charge = expandable(Some(&refund.charge), expand, "charge", |id, inner| {
+            self.store.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, inner))
+        });
+        let payment_intent = expandable(Some(&refund.intent), expand, "payment_intent", |id, inner| {
+            self.store.intents.get(id).map_or(Value::Null, |intent| self.intent(intent, inner))
+        });
+        let mut rendered = json!({
+            "id": refund.id,
+            "object": "refund",
+            "amount": refund.amount,
+            "balance_transaction": null,
+            "charge": charge,
+            "created": refund.created,
+            "currency": refund.currency,
+            "destination_details": { "card": { "reference_status": "pending", "reference_type": "acquirer_reference_number", "type": "refund" }, "type": "card" },
+            "metadata": refund.metadata,
+            "payment_intent": payment_intent,
+            "reason": refund.reason,
+            "receipt_number": null,
+            "source_transfer_reversal": null,
+            "status": refund.status.as_str(),
+            "transfer_reversal": null,
+        });
+        if let Some(reason) = &refund.failure_reason {
+            rendered["failure_reason"] = json!(reason);
+        }
+        rendered
+    }
+
+    /// Renders a tokenized payment method or a built-in test card. Returns null for an unknown id.
+    pub(crate) fn method(&self, id: &str) -> Value {
+        let stored = self.store.methods.get(id);
+        let Some(card) = self.store.card(id) else { return Value::Null };
+        json!({
+            "id": id,
+            "object": "payment_method",
+            "allow_redisplay": "unspecified",
+            "billing_details": empty_billing_details(),
+            "card": {
+                "brand": card.brand,
+                "checks": { "address_line1_check": null, "address_postal_code_check": null, "cvc_check": "pass" },
+                "country": "US",
+                "display_brand": card.brand,
+                "exp_month": stored.map_or(12, |method| method.exp_month),
+                "exp_year": stored.map_or(2034, |method| method.exp_year),
+                "fingerprint": format!("flashsale{}", card.last4()),
+                "funding": if card.name.ends_with("debit") { "debit" } else { "credit" },
+                "generated_from": null,
+                "last4": card.last4(),
+                "networks": { "available": [card.brand], "preferred": null },
+                "three_d_secure_usage": { "supported": true },
+                "wallet": null,
+            },
+            "created": stored.map_or(0, |method| method.created),
+            "customer": null,
+            "livemode": false,
+            "metadata": {},
+            "type": "card",
+        })
+    }
+
+    /// Renders an event in the API version that it was created with.
+    pub(crate) fn event(&self, event: &Event) -> Value {
+        self.event_for_version(&event.api_version, event)
+    }
+
+    /// Renders an event for an endpoint that uses `version`.
+    pub(crate) fn event_for_version(&self, version: &str, event: &Event) -> Value {
+        let unexpanded = Expand::default();
+        let object = match &event.object {
+            EventObject::Intent(intent) => self.intent(intent, &unexpanded),
+            EventObject::Charge(charge) => self.charge(charge, &unexpanded),
+            EventObject::Refund(refund) => self.refund(refund, &unexpanded),
+        };
+        json!({
+            "id": event.id,
+            "object": "event",
+            "api_version": version,
+            "created": event.created,
+            "data": { "object": object },
+            "livemode": false,
+            "pending_webhooks": self.store.pending_webhooks(&event.id),
+            "request": { "id": event.request, "idempotency_key": event.idempotency_key },
+            "type": event.kind,
+        })
+    }
+}
+
+/// Renders a webhook endpoint. The secret is included only when it is created or rolled.
+pub(crate) fn endpoint(endpoint: &WebhookEndpoint, with_secret: bool) -> Value {
+    if endpoint.deleted {
+        return json!({ "id": endpoint.id, "object": "webhook_endpoint", "deleted": true });
+    }
+    let mut rendered = json!({
+        "id": endpoint.id,
+        "object": "webhook_endpoint",
+        "api_version": endpoint.api_version,
+        "application": null,
+        "created": endpoint.created,
+        "description": endpoint.description,
+        "enabled_events": endpoint.enabled_events,
+        "livemode": false,
+        "metadata": endpoint.metadata,
+        "status": if endpoint.disabled { "disabled" } else { "enabled" },
+        "url": endpoint.url,
+    });
+    if with_secret {
+        rendered["secret"] = json!(endpoint.secret.0);
+    }
+    rendered
+}
+
+/// Renders an expandable field: the id, or the full object if `name` is expanded.
+fn expandable(
+    id: Option<&str>,
+    expand: &Expand,
+    name: &str,
+    render_object: impl FnOnce(&str, &Expand) -> Value,
+) -> Value {
+    match (id, expand.nested(name)) {
+        (None, _) => Value::Null,
+        (Some(id), None) => Value::from(id),
+        (Some(id), Some(inner)) => render_object(id, &inner),
+    }
+}
+
+fn automatic_payment_methods(accepts: AcceptedMethods) -> Value {
+    match accepts {
+        AcceptedMethods::Named | AcceptedMethods::Allowed => Value::Null,
+        AcceptedMethods::Automatic => json!({ "allow_redirects": "always", "enabled": true }),
+        AcceptedMethods::AutomaticWithoutRedirects => json!({ "allow_redirects": "never", "enabled": true }),
+    }
+}
+
+fn outcome(charge: &Charge) -> Value {
+    let (kind, network_status, seller_message) = match charge.status {
+        ChargeStatus::Succeeded => ("authorized", "approved_by_network", "Payment complete."),
+        ChargeStatus::Failed => (
+            "issuer_declined",
+            "declined_by_network",
+            "The bank did not return any further details with this decline.",
+        ),
+    };
+    json!({
+        "advice_code": null,
+        "network_advice_code": null,
+        "network_decline_code": null,
+        "network_status": network_status,
+        "reason": charge.decline_code,
+        "risk_level": "normal",
+        "risk_score": 20,
+        "seller_message": seller_message,
+        "type": kind,
+    })
+}
+
+fn empty_billing_details() -> Value {
+    json!({
+        "address": { "city": null, "country": null, "line1": null, "line2": null, "postal_code": null, "state": null },
+        "email": null, "name": null, "phone": null, "tax_id": null,
+    })
+}
