@@ -1,36 +1,37 @@
 //! Cluster configuration: one file for all nodes, with per-setting overrides from the environment.
 //!
-//! [`schema`] lists all settings. The file ([`document`]) and the environment ([`overrides`]) are flattened
-//! to its keys. [`values`] parses single values, [`build`] assembles the typed configuration, [`validate`]
-//! checks constraints across settings, and [`warnings`] reports valid but risky choices.
+//! [`schema`] lists all settings. [`sources`] flattens the file and the environment into [`settings`], from which
+//! serde deserializes each section. [`validate`] checks constraints across settings, and [`warnings`] reports
+//! valid but risky choices.
+//!
+//! To add a setting, add a field to its section's struct and a row to the schema.
 
-mod build;
+mod auth;
 pub(crate) mod check;
-mod document;
 mod error;
-mod jwt;
+mod limits;
+mod load;
 mod model;
-mod overrides;
+mod nodes;
+mod outbound;
 mod provider;
-mod rate_limits;
 mod schema;
 mod secret;
 mod settings;
+mod sources;
 mod tls;
-mod traces;
 mod validate;
 mod values;
 mod warnings;
 mod webhook;
 
+pub(crate) use auth::{BuyerAuthConfig, JwtConfig};
 pub(crate) use error::Error;
-pub(crate) use jwt::JwtConfig;
-pub(crate) use model::{BuyerAuthConfig, CaptchaConfig, Config, NodeSection, StorageConfig, Topology};
-pub(crate) use overrides::env_var;
-pub(crate) use secret::{Error as SecretError, Secret};
+pub(crate) use limits::CaptchaConfig;
+pub(crate) use model::{Config, StorageConfig, Topology};
+pub(crate) use nodes::NodeSection;
+pub(crate) use secret::{Error as SecretError, Secret, env_var};
 pub(crate) use tls::{CertKeyPaths, TlsConfig, TlsPaths};
 pub(crate) use validate::CLUSTER_SIZES;
 pub(crate) use warnings::NO_FAILOVER;
 pub(crate) use webhook::WebhookConfig;
-
-pub(crate) use self::traces::TracesConfig;

@@ -2,84 +2,93 @@
 
 use std::time::Duration;
 
-use super::schema::ACCOUNTS;
-use super::settings::Settings;
-use super::{Error, Secret};
+use payment::config::{Account, AccountRateLimits, Accounts, BaseUrl, Config, Timeouts, WebhookSecret};
+use serde::{Deserialize, Deserializer};
 
-/// Reads the payment provider settings, or returns `None` if there are none.
-pub(super) fn config(settings: &Settings) -> Result<Option<payment::config::Config>, Error> {
-    let names = settings.items(&ACCOUNTS);
-    if names.is_empty() && !settings.has_section("payment") {
+use super::error::Error;
+use super::schema::ACCOUNTS;
+use super::secret::Secret;
+use super::settings::Settings;
+use super::values::{convert, duration, number, public_key};
+
+#[derive(Deserialize)]
+struct PaymentSection {
+    base_url: String,
+    #[serde(deserialize_with = "signing_secrets")]
+    webhook_secrets: Vec<Secret>,
+    #[serde(deserialize_with = "duration::<_, 1_000, { 7 * 86_400_000 }>")]
+    refund_recheck: Duration,
+}
+
+#[derive(Deserialize)]
+struct AccountSection {
+    #[serde(deserialize_with = "account_name")]
+    name: engine::AccountName,
+    secret_key: Secret,
+    #[serde(deserialize_with = "public_key")]
+    publishable_key: String,
+    #[serde(deserialize_with = "signing_secrets")]
+    webhook_secrets: Vec<Secret>,
+    #[serde(deserialize_with = "number::<_, _, 1, 100_000>")]
+    requests_per_second: u32,
+    #[serde(deserialize_with = "number::<_, _, 1, 100_000>")]
+    requests_per_second_per_endpoint: u32,
+    retired: bool,
+}
+
+/// Returns `None` if there are no payment settings. `insecure` allows a remote provider over plain HTTP.
+pub(super) fn read(settings: &Settings, insecure: bool) -> Result<Option<Config>, Error> {
+    if !settings.is_set("payment") {
         return Ok(None);
     }
-    let accounts = names.iter().map(|name| account(settings, name)).collect::<Result<_, _>>()?;
-    let accounts = payment::config::Accounts::new(accounts)
-        .map_err(|source| Error::Accounts { path: settings.path.clone(), source })?;
-    let mut webhook_secrets = webhook_secrets(settings, "payment.webhook_secrets", None)?;
-    for account in accounts.iter() {
-        let key = format!("{}.webhook_secrets", ACCOUNTS.item(&account.name));
-        webhook_secrets.extend(self::webhook_secrets(settings, &key, Some(&account.name))?);
+    let section: PaymentSection = settings.section("payment")?;
+    let webhook_secret = |account, secret| WebhookSecret { account, secret: to_payment_secret(secret) };
+    let mut webhook_secrets: Vec<_> =
+        section.webhook_secrets.into_iter().map(|secret| webhook_secret(None, secret)).collect();
+    let mut accounts = Vec::new();
+    for name in settings.items(&ACCOUNTS) {
+        let account: AccountSection = settings.section(&ACCOUNTS.item(name))?;
+        let secrets = account.webhook_secrets.into_iter();
+        webhook_secrets.extend(secrets.map(|secret| webhook_secret(Some(account.name.clone()), secret)));
+        accounts.push(Account {
+            name: account.name,
+            secret_key: to_payment_secret(account.secret_key),
+            publishable_key: account.publishable_key,
+            rates: AccountRateLimits {
+                account: account.requests_per_second.into(),
+                endpoint: account.requests_per_second_per_endpoint.into(),
+            },
+            retired: account.retired,
+        });
     }
-    let key = "payment.base_url";
-    let url = settings.text(key)?;
-    let base_url = payment::config::BaseUrl::new(&url, settings.flag("cluster.insecure")?)
-        .map_err(|source| Error::BaseUrl { origin: settings.origin(key), got: redact_url(&url), source })?;
-    Ok(Some(payment::config::Config {
-        base_url,
-        accounts,
-        webhook_secrets,
-        timeouts: payment::config::Timeouts::default(),
-        refund_recheck_interval: settings
-            .duration("payment.refund_recheck", Duration::from_secs(1)..=Duration::from_secs(7 * 86_400))?,
-    }))
+    let accounts =
+        Accounts::new(accounts).map_err(|error| settings.reject("payment", format!("[payment]: {error}")))?;
+    let base_url = BaseUrl::new(&section.base_url, insecure).map_err(|error| {
+        let got = settings.describe("payment.base_url").unwrap_or_default();
+        settings.reject("payment.base_url", format!("`payment.base_url` cannot be {got}: {error}"))
+    })?;
+    if webhook_secrets.is_empty() {
+        let message = "[payment] has no `webhook_secrets`, so the provider's events cannot be authenticated; \
+                       add at least one";
+        return Err(settings.reject("payment", message));
+    }
+    let (timeouts, refund_recheck_interval) = (Timeouts::default(), section.refund_recheck);
+    Ok(Some(Config { base_url, accounts, webhook_secrets, timeouts, refund_recheck_interval }))
 }
 
-/// Formats an invalid URL for an error message. Hides a URL with an `@`, which may contain a password.
-pub(super) fn redact_url(url: &str) -> String {
-    if url.contains('@') { "a URL with credentials".to_owned() } else { format!("{url:?}") }
+fn account_name<'de, D: Deserializer<'de>>(input: D) -> Result<engine::AccountName, D::Error> {
+    convert(input, |name: String| engine::AccountName::new(&name).ok())
 }
 
-fn account(settings: &Settings, name: &str) -> Result<payment::config::Account, Error> {
-    let key = |leaf: &str| format!("{}.{leaf}", ACCOUNTS.item(name));
-    let rate = |leaf: &str| {
-        let rate = settings.number(&key(leaf), 1..=100_000)?;
-        Ok::<_, Error>(f64::from(u32::try_from(rate).unwrap_or(u32::MAX)))
-    };
-    let name_key = key("name");
-    Ok(payment::config::Account {
-        name: engine::AccountName::new(name).map_err(|_| settings.invalid(&name_key))?,
-        secret_key: to_payment_secret(&settings.secret(&key("secret_key"))?),
-        publishable_key: settings.publishable_key(&key("publishable_key"))?,
-        rates: payment::config::AccountRateLimits {
-            account: rate("requests_per_second")?,
-            endpoint: rate("requests_per_second_per_endpoint")?,
-        },
-        retired: settings.flag(&key("retired"))?,
-    })
-}
-
-fn webhook_secrets(
-    settings: &Settings,
-    key: &str,
-    account: Option<&engine::AccountName>,
-) -> Result<Vec<payment::config::WebhookSecret>, Error> {
-    let secrets = settings.secrets(key)?;
-    // Reject API keys pasted here by mistake: they verify no real event, and with a publishable key anyone
-    // could forge events.
+/// Rejects API keys pasted here by mistake: they verify no real event, and with a publishable key anyone could
+/// forge events.
+fn signing_secrets<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Secret>, D::Error> {
     let is_api_key =
         |secret: &Secret| ["pk_", "sk_", "rk_"].iter().any(|prefix| secret.expose().starts_with(prefix));
-    if secrets.iter().any(is_api_key) {
-        return Err(settings.invalid(key));
-    }
-    let secret = |secret: Secret| payment::config::WebhookSecret {
-        account: account.cloned(),
-        secret: to_payment_secret(&secret),
-    };
-    Ok(secrets.into_iter().map(secret).collect())
+    convert(input, |secrets: Vec<Secret>| (!secrets.iter().any(is_api_key)).then_some(secrets))
 }
 
-/// Converts a secret to the payment client's type.
-fn to_payment_secret(secret: &Secret) -> payment::config::Secret {
+fn to_payment_secret(secret: Secret) -> payment::config::Secret {
     payment::config::Secret::new(secret.expose())
         .expect("both types accept 1 to 256 visible ASCII characters")
 }

@@ -1,74 +1,83 @@
-//! Schema of all settings: key, type, default and accepted values.
+//! The table of all settings. It has what serde cannot list: keys, defaults and descriptions of accepted values.
 
-use super::tls;
+use serde_json::Value as Json;
+
+use self::DefaultValue::{Derived, Required, Value};
+use self::Kind::{Flag, Integer, PublicKey, Secret, Secrets, Text, Texts, Url};
 
 /// Definition of one setting.
-#[derive(Debug)]
 pub(super) struct Setting {
     /// Dotted path in the file. `*` stands for the name of a [`SectionList`] item.
     pub(super) key: &'static str,
-    pub(super) kind: ValueKind,
+    pub(super) kind: Kind,
     pub(super) default: DefaultValue,
     /// Description of the accepted values, for error messages.
     pub(super) expected: &'static str,
 }
 
+impl Setting {
+    /// Returns the default, or null if there is no fixed one.
+    pub(super) fn default_value(&self) -> Json {
+        let Value(text) = self.default else { return Json::Null };
+        self.kind.parse(text).expect("a default has its setting's type")
+    }
+}
+
 /// Type of a setting's value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ValueKind {
+#[derive(Clone, Copy)]
+pub(super) enum Kind {
     Text,
+    /// Text that is not printed if it contains credentials.
+    Url,
+    /// Text that is not printed if it is invalid, because it may be a secret pasted by mistake.
+    PublicKey,
     Integer,
     Flag,
-    /// List of non-secret strings.
     Texts,
-    /// A secret string.
     Secret,
-    /// List of secret strings.
     Secrets,
 }
 
-impl ValueKind {
-    /// Returns whether the value must be masked in output.
-    pub(super) fn is_secret(self) -> bool {
-        matches!(self, ValueKind::Secret | ValueKind::Secrets)
+impl Kind {
+    /// Returns whether a value from the file has this type.
+    pub(super) fn accepts(self, value: &Json) -> bool {
+        match self {
+            Text | Url | PublicKey | Secret => value.is_string(),
+            Integer => value.is_i64(),
+            Flag => value.is_boolean(),
+            Texts | Secrets => value.is_array(),
+        }
+    }
+
+    /// Parses the value of an environment variable. Lists are comma-separated.
+    pub(super) fn parse(self, text: &str) -> Option<Json> {
+        Some(match self {
+            Text | Url | PublicKey => text.into(),
+            Secret => text.trim().into(),
+            Integer => text.trim().parse::<i64>().ok()?.into(),
+            Flag => text.trim().parse::<bool>().ok()?.into(),
+            Texts | Secrets => text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect(),
+        })
     }
 }
 
 /// Default of a setting.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum DefaultValue {
     /// No default.
     Required,
-    /// A string, such as a duration or a rate.
-    Text(&'static str),
-    Integer(i64),
-    Flag(bool),
-    /// An empty list.
-    EmptyList,
+    /// Written as in an environment variable.
+    Value(&'static str),
     /// Derived from other settings, as the string describes.
     Derived(&'static str),
 }
 
-/// Whether a setting may differ between nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scope {
-    /// May differ between nodes.
-    Node,
-    /// Must be identical on all nodes.
-    Cluster,
-}
-
-impl Setting {
-    /// Returns `Cluster` for settings where a difference would make nodes behave inconsistently.
-    pub(super) fn scope(&self) -> Scope {
-        let shared =
-            ["cluster.", "auth.", "payment.", "webhook."].iter().any(|section| self.key.starts_with(section));
-        if shared { Scope::Cluster } else { Scope::Node }
-    }
-}
+const EMPTY: DefaultValue = Value("");
+pub(super) const TLS_CA: &str = "ca.crt";
+pub(super) const TLS_CERTIFICATE: &str = "node-{node}.crt";
+pub(super) const TLS_KEY: &str = "node-{node}.key";
 
 /// TOML array of tables whose items are identified by one of their settings.
-#[derive(Debug)]
 pub(super) struct SectionList {
     /// Dotted path in the file.
     pub(super) path: &'static str,
@@ -119,92 +128,89 @@ const RATE: &str =
     "a rate like \"10/s\", \"100/m\" or \"10/s burst 20\", each number from 1 to 1000000, or \"off\"";
 const NETWORKS: &str = "a list of IP addresses or networks like \"10.0.0.0/8\"";
 
-const fn setting(
-    key: &'static str,
-    kind: ValueKind,
-    default: DefaultValue,
-    expected: &'static str,
-) -> Setting {
+const fn setting(key: &'static str, kind: Kind, default: DefaultValue, expected: &'static str) -> Setting {
     Setting { key, kind, default, expected }
 }
 
 /// All settings, in the order in which `config check` prints them.
 #[rustfmt::skip]
 pub(super) const SETTINGS: &[Setting] = &[
-    setting("cluster.name", ValueKind::Text, DefaultValue::Required, "1 to 64 characters of A-Z a-z 0-9 _ . -"),
-    setting("cluster.shards", ValueKind::Integer, DefaultValue::Integer(3), "a number from 1 to 4096, fixed at cluster creation"),
-    setting("cluster.heartbeat", ValueKind::Text, DefaultValue::Text("100ms"), "a duration from \"5ms\" to \"10s\""),
-    setting("cluster.election_timeout_min", ValueKind::Text, DefaultValue::Text("300ms"), "a duration from \"20ms\" to \"60s\""),
-    setting("cluster.election_timeout_max", ValueKind::Text, DefaultValue::Text("600ms"), "a duration from \"20ms\" to \"60s\""),
-    setting("cluster.insecure", ValueKind::Flag, DefaultValue::Flag(false), "true or false"),
-    setting("cluster.keep_events", ValueKind::Flag, DefaultValue::Flag(true), "true or false"),
-    setting("node.*.id", ValueKind::Integer, DefaultValue::Required, "a number from 1 to 4294967295"),
-    setting("node.*.http.listen", ValueKind::Text, DefaultValue::Required, LISTEN),
-    setting("node.*.http.advertise", ValueKind::Text, DefaultValue::Derived(AS_LISTEN), ADVERTISE),
-    setting("node.*.peer.listen", ValueKind::Text, DefaultValue::Required, LISTEN),
-    setting("node.*.peer.advertise", ValueKind::Text, DefaultValue::Derived(AS_LISTEN), ADVERTISE),
-    setting("node.*.admin.listen", ValueKind::Text, DefaultValue::Derived("none: operator routes use `http.listen`"), LISTEN),
-    setting("node.*.admin.advertise", ValueKind::Text, DefaultValue::Derived(AS_LISTEN), ADVERTISE),
-    setting("node.*.data", ValueKind::Text, DefaultValue::Derived("node-ID in `storage.data`"), "a directory"),
-    setting("storage.data", ValueKind::Text, DefaultValue::Required, "a directory, relative to the configuration file"),
-    setting("storage.segment_bytes", ValueKind::Integer, DefaultValue::Integer(64 << 20), "a multiple of 4096 bytes from 1048576 to 1073741824"),
-    setting("storage.cache_bytes", ValueKind::Integer, DefaultValue::Integer(64 << 20), "a number of bytes from 1048576 to 68719476736"),
-    setting("storage.snapshot_log_bytes", ValueKind::Integer, DefaultValue::Integer(64 << 20), "a number of bytes from 1048576 to 68719476736"),
-    setting("storage.prefault_bytes", ValueKind::Integer, DefaultValue::Integer(0), "a number of bytes from 0 to 68719476736"),
-    setting("auth.buyers", ValueKind::Text, DefaultValue::Text("service"), "\"service\", \"jwt\" or \"open\""),
-    setting("tls.directory", ValueKind::Text, DefaultValue::Derived("none: TLS is disabled"), "a directory, relative to the configuration file"),
-    setting("tls.ca", ValueKind::Text, DefaultValue::Text(tls::CA), PEM_FILE),
-    setting("tls.certificate", ValueKind::Text, DefaultValue::Text(tls::CERTIFICATE), PEM_FILE),
-    setting("tls.key", ValueKind::Text, DefaultValue::Text(tls::KEY), PEM_FILE),
-    setting("tls.http", ValueKind::Flag, DefaultValue::Flag(true), "true or false"),
-    setting("tls.http_certificate", ValueKind::Text, DefaultValue::Derived("same as `tls.certificate`"), PEM_FILE),
-    setting("tls.http_key", ValueKind::Text, DefaultValue::Derived("same as `tls.key`"), PEM_FILE),
-    setting("auth.tokens.viewer", ValueKind::Secrets, DefaultValue::EmptyList, TOKENS),
-    setting("auth.tokens.service", ValueKind::Secrets, DefaultValue::EmptyList, TOKENS),
-    setting("auth.tokens.admin", ValueKind::Secrets, DefaultValue::EmptyList, TOKENS),
-    setting("auth.jwt.keys", ValueKind::Text, DefaultValue::Derived("none"), "a JWKS or PEM file of public keys, relative to the configuration file"),
-    setting("auth.jwt.secrets", ValueKind::Secrets, DefaultValue::EmptyList, "a list of secrets of 32 characters or more, each plain, \"file:PATH\" or \"env:NAME\""),
-    setting("auth.jwt.issuers", ValueKind::Texts, DefaultValue::EmptyList, "a list of accepted `iss` values"),
-    setting("auth.jwt.audiences", ValueKind::Texts, DefaultValue::EmptyList, "a list of accepted `aud` values"),
-    setting("auth.jwt.leeway", ValueKind::Text, DefaultValue::Text("30s"), "a duration from \"0s\" to \"5m\""),
-    setting("cors.origins", ValueKind::Texts, DefaultValue::EmptyList, "a list of origins like \"https://shop.example\", or \"*\" for all"),
-    setting("limits.body_bytes", ValueKind::Integer, DefaultValue::Integer(16 << 10), "a number of bytes from 1024 to 1048576"),
-    setting("limits.in_flight", ValueKind::Integer, DefaultValue::Integer(20_000), "a number from 1 to 1000000"),
-    setting("limits.request_timeout", ValueKind::Text, DefaultValue::Text("5s"), "a duration from \"100ms\" to \"60s\""),
-    setting("limits.connections", ValueKind::Integer, DefaultValue::Integer(20_000), "a number from 1 to 1000000"),
-    setting("limits.streams", ValueKind::Integer, DefaultValue::Integer(10_000), "a number from 0 to 1000000"),
-    setting("limits.threads", ValueKind::Integer, DefaultValue::Integer(0), "a number from 1 to 1024, or 0 for one per CPU"),
-    setting("limits.drain_notice", ValueKind::Text, DefaultValue::Text("0s"), "a duration from \"0s\" to \"5m\""),
-    setting("limits.client_timeout", ValueKind::Text, DefaultValue::Text("30s"), "a duration from \"1s\" to \"10m\""),
-    setting("limits.per_ip", ValueKind::Text, DefaultValue::Text("10/s burst 20"), RATE),
-    setting("limits.per_buyer", ValueKind::Text, DefaultValue::Text("5/s burst 10"), RATE),
-    setting("limits.global", ValueKind::Text, DefaultValue::Text("off"), RATE),
-    setting("limits.connections_per_ip", ValueKind::Integer, DefaultValue::Integer(256), "a number from 1 to 1000000"),
-    setting("limits.queue_delay", ValueKind::Text, DefaultValue::Text("500ms"), "a duration from \"10ms\" to \"60s\""),
-    setting("limits.suspicious", ValueKind::Text, DefaultValue::Text("100/m"), RATE),
-    setting("limits.challenge_always", ValueKind::Texts, DefaultValue::EmptyList, "a list of product ids or group names"),
-    setting("limits.verifier.url", ValueKind::Text, DefaultValue::Derived("none: browsers solve a proof of work"), "the https:// URL of a `siteverify` endpoint"),
-    setting("limits.verifier.site_key", ValueKind::Text, DefaultValue::Required, "1 to 256 visible ASCII characters"),
-    setting("limits.verifier.secret", ValueKind::Secret, DefaultValue::Required, SECRET),
-    setting("limits.unlimited", ValueKind::Texts, DefaultValue::EmptyList, NETWORKS),
-    setting("limits.trusted_proxies", ValueKind::Texts, DefaultValue::EmptyList, NETWORKS),
-    setting("limits.forwarded_by", ValueKind::Text, DefaultValue::Text("x-forwarded-for"), "\"x-forwarded-for\" or \"forwarded\""),
-    setting("traces.collector", ValueKind::Text, DefaultValue::Derived("none: tracing is disabled"), "http://HOST:PORT of an OTLP/HTTP collector"),
-    setting("traces.one_in", ValueKind::Integer, DefaultValue::Integer(1_000), "a number from 1 to 1000000000"),
-    setting("payment.base_url", ValueKind::Text, DefaultValue::Text("https://api.stripe.com"), "https://HOST, or http:// on loopback, with an optional port"),
-    setting("payment.webhook_secrets", ValueKind::Secrets, DefaultValue::EmptyList, PROVIDER_WEBHOOK_SECRETS),
-    setting("payment.refund_recheck", ValueKind::Text, DefaultValue::Text("24h"), "a duration from \"1s\" to \"7d\""),
-    setting("payment.account.*.name", ValueKind::Text, DefaultValue::Required, "1 to 64 characters of a-z 0-9 _ -"),
-    setting("payment.account.*.secret_key", ValueKind::Secret, DefaultValue::Required, SECRET),
-    setting("payment.account.*.publishable_key", ValueKind::Text, DefaultValue::Required, "1 to 256 visible ASCII characters"),
-    setting("payment.account.*.webhook_secrets", ValueKind::Secrets, DefaultValue::EmptyList, PROVIDER_WEBHOOK_SECRETS),
-    setting("payment.account.*.requests_per_second", ValueKind::Integer, DefaultValue::Integer(100), "a number from 1 to 100000"),
-    setting("payment.account.*.requests_per_second_per_endpoint", ValueKind::Integer, DefaultValue::Integer(25), "a number from 1 to 100000"),
-    setting("payment.account.*.retired", ValueKind::Flag, DefaultValue::Flag(false), "true or false"),
-    setting("webhook.*.name", ValueKind::Text, DefaultValue::Required, "1 to 48 characters of a-z 0-9 _ -"),
-    setting("webhook.*.url", ValueKind::Text, DefaultValue::Required, "an https:// or http:// URL"),
-    setting("webhook.*.secrets", ValueKind::Secrets, DefaultValue::Required, WEBHOOK_SECRETS),
-    setting("webhook.*.events", ValueKind::Texts, DefaultValue::EmptyList, "a list of \"product\", \"adjustment\", \"reservation\", \"order\" and \"refund\"; empty means all"),
+    setting("cluster.name", Text, Required, "1 to 64 characters of A-Z a-z 0-9 _ . -"),
+    setting("cluster.shards", Integer, Value("3"), "a number from 1 to 4096, fixed at cluster creation"),
+    setting("cluster.heartbeat", Text, Value("100ms"), "a duration from \"5ms\" to \"10s\""),
+    setting("cluster.election_timeout_min", Text, Value("300ms"), "a duration from \"20ms\" to \"60s\""),
+    setting("cluster.election_timeout_max", Text, Value("600ms"), "a duration from \"20ms\" to \"60s\""),
+    setting("cluster.insecure", Flag, Value("false"), "true or false"),
+    setting("cluster.keep_events", Flag, Value("true"), "true or false"),
+    setting("node.*.id", Integer, Required, "a number from 1 to 4294967295"),
+    setting("node.*.http.listen", Text, Required, LISTEN),
+    setting("node.*.http.advertise", Text, Derived(AS_LISTEN), ADVERTISE),
+    setting("node.*.peer.listen", Text, Required, LISTEN),
+    setting("node.*.peer.advertise", Text, Derived(AS_LISTEN), ADVERTISE),
+    setting("node.*.admin.listen", Text, Derived("none: operator routes use `http.listen`"), LISTEN),
+    setting("node.*.admin.advertise", Text, Derived(AS_LISTEN), ADVERTISE),
+    setting("node.*.data", Text, Derived("node-ID in `storage.data`"), "a directory"),
+    setting("storage.data", Text, Required, "a directory, relative to the configuration file"),
+    setting("storage.segment_bytes", Integer, Value("67108864"), "a multiple of 4096 bytes from 1048576 to 1073741824"),
+    setting("storage.cache_bytes", Integer, Value("67108864"), "a number of bytes from 1048576 to 68719476736"),
+    setting("storage.snapshot_log_bytes", Integer, Value("67108864"), "a number of bytes from 1048576 to 68719476736"),
+    setting("storage.prefault_bytes", Integer, Value("0"), "a number of bytes from 0 to 68719476736"),
+    setting("auth.buyers", Text, Value("service"), "\"service\", \"jwt\" or \"open\""),
+    setting("tls.directory", Text, Derived("none: TLS is disabled"), "a directory, relative to the configuration file"),
+    setting("tls.ca", Text, Value(TLS_CA), PEM_FILE),
+    setting("tls.certificate", Text, Value(TLS_CERTIFICATE), PEM_FILE),
+    setting("tls.key", Text, Value(TLS_KEY), PEM_FILE),
+    setting("tls.http", Flag, Value("true"), "true or false"),
+    setting("tls.http_certificate", Text, Derived("same as `tls.certificate`"), PEM_FILE),
+    setting("tls.http_key", Text, Derived("same as `tls.key`"), PEM_FILE),
+    setting("auth.tokens.viewer", Secrets, EMPTY, TOKENS),
+    setting("auth.tokens.service", Secrets, EMPTY, TOKENS),
+    setting("auth.tokens.admin", Secrets, EMPTY, TOKENS),
+    setting("auth.jwt.keys", Text, Derived("none"), "a JWKS or PEM file of public keys, relative to the configuration file"),
+    setting("auth.jwt.secrets", Secrets, EMPTY, "a list of secrets of 32 characters or more, each plain, \"file:PATH\" or \"env:NAME\""),
+    setting("auth.jwt.issuers", Texts, EMPTY, "a list of accepted `iss` values"),
+    setting("auth.jwt.audiences", Texts, EMPTY, "a list of accepted `aud` values"),
+    setting("auth.jwt.leeway", Text, Value("30s"), "a duration from \"0s\" to \"5m\""),
+    setting("cors.origins", Texts, EMPTY, "a list of origins like \"https://shop.example\", or \"*\" for all"),
+    setting("limits.body_bytes", Integer, Value("16384"), "a number of bytes from 1024 to 1048576"),
+    setting("limits.in_flight", Integer, Value("20000"), "a number from 1 to 1000000"),
+    setting("limits.request_timeout", Text, Value("5s"), "a duration from \"100ms\" to \"60s\""),
+    setting("limits.connections", Integer, Value("20000"), "a number from 1 to 1000000"),
+    setting("limits.streams", Integer, Value("10000"), "a number from 0 to 1000000"),
+    setting("limits.threads", Integer, Value("0"), "a number from 1 to 1024, or 0 for one per CPU"),
+    setting("limits.drain_notice", Text, Value("0s"), "a duration from \"0s\" to \"5m\""),
+    setting("limits.client_timeout", Text, Value("30s"), "a duration from \"1s\" to \"10m\""),
+    setting("limits.per_ip", Text, Value("10/s burst 20"), RATE),
+    setting("limits.per_buyer", Text, Value("5/s burst 10"), RATE),
+    setting("limits.global", Text, Value("off"), RATE),
+    setting("limits.connections_per_ip", Integer, Value("256"), "a number from 1 to 1000000"),
+    setting("limits.queue_delay", Text, Value("500ms"), "a duration from \"10ms\" to \"60s\""),
+    setting("limits.suspicious", Text, Value("100/m"), RATE),
+    setting("limits.challenge_always", Texts, EMPTY, "a list of product ids or group names"),
+    setting("limits.verifier.url", Url, Derived("none: browsers solve a proof of work"), "the https:// URL of a `siteverify` endpoint"),
+    setting("limits.verifier.site_key", PublicKey, Required, "1 to 256 visible ASCII characters"),
+    setting("limits.verifier.secret", Secret, Required, SECRET),
+    setting("limits.unlimited", Texts, EMPTY, NETWORKS),
+    setting("limits.trusted_proxies", Texts, EMPTY, NETWORKS),
+    setting("limits.forwarded_by", Text, Value("x-forwarded-for"), "\"x-forwarded-for\" or \"forwarded\""),
+    setting("traces.collector", Url, Derived("none: tracing is disabled"), "http://HOST:PORT of an OTLP/HTTP collector"),
+    setting("traces.one_in", Integer, Value("1000"), "a number from 1 to 1000000000"),
+    setting("outbound.proxy", Secret, Derived("none: calls are direct"), "the http:// or https:// URL of a proxy, without a path: plain, \"file:PATH\" or \"env:NAME\""),
+    setting("outbound.no_proxy", Texts, EMPTY, "a list of hosts, domains or networks like \"10.0.0.0/8\", without ports or wildcards"),
+    setting("payment.base_url", Url, Value("https://api.stripe.com"), "https://HOST, or http:// on loopback, with an optional port"),
+    setting("payment.webhook_secrets", Secrets, EMPTY, PROVIDER_WEBHOOK_SECRETS),
+    setting("payment.refund_recheck", Text, Value("24h"), "a duration from \"1s\" to \"7d\""),
+    setting("payment.account.*.name", Text, Required, "1 to 64 characters of a-z 0-9 _ -"),
+    setting("payment.account.*.secret_key", Secret, Required, SECRET),
+    setting("payment.account.*.publishable_key", PublicKey, Required, "1 to 256 visible ASCII characters"),
+    setting("payment.account.*.webhook_secrets", Secrets, EMPTY, PROVIDER_WEBHOOK_SECRETS),
+    setting("payment.account.*.requests_per_second", Integer, Value("100"), "a number from 1 to 100000"),
+    setting("payment.account.*.requests_per_second_per_endpoint", Integer, Value("25"), "a number from 1 to 100000"),
+    setting("payment.account.*.retired", Flag, Value("false"), "true or false"),
+    setting("webhook.*.name", Text, Required, "1 to 48 characters of a-z 0-9 _ -"),
+    setting("webhook.*.url", Url, Required, "an https:// or http:// URL"),
+    setting("webhook.*.secrets", Secrets, Required, WEBHOOK_SECRETS),
+    setting("webhook.*.events", Texts, EMPTY, "a list of \"product\", \"adjustment\", \"reservation\", \"order\" and \"refund\"; empty means all"),
 ];
 
 /// Returns the setting for a concrete key like `node.1.http.listen`.
@@ -213,9 +219,18 @@ pub(super) fn find(key: &str) -> Option<&'static Setting> {
     SETTINGS.iter().find(|setting| setting.key == pattern)
 }
 
-/// Returns the list whose path is `key`.
-pub(super) fn list(key: &str) -> Option<&'static SectionList> {
-    LISTS.iter().find(|list| list.path == key)
+/// Returns the accepted values of `key`.
+pub(super) fn expected(key: &str) -> &'static str {
+    find(key).map_or("nothing", |setting| setting.expected)
+}
+
+/// Returns the names of the settings that are directly in `section`.
+pub(super) fn names(section: &str) -> impl Iterator<Item = &'static str> {
+    let prefix = format!("{}.", pattern(section));
+    SETTINGS
+        .iter()
+        .filter_map(move |setting| setting.key.strip_prefix(&prefix))
+        .filter(|name| !name.contains('.'))
 }
 
 /// Returns whether `key` is a section that contains settings.
@@ -231,7 +246,7 @@ pub(super) fn may_hold_secrets(key: &str) -> bool {
     let within = |setting: &Setting| {
         setting.key.strip_prefix(&pattern).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
-    SETTINGS.iter().any(|setting| setting.kind.is_secret() && within(setting))
+    SETTINGS.iter().any(|setting| matches!(setting.kind, Secret | Secrets) && within(setting))
 }
 
 /// Returns the known section or setting with the smallest edit distance to `key`.
@@ -306,13 +321,10 @@ mod tests {
                 continue;
             }
             let Some(setting) = find(&format!("{section}.{key}")) else { continue };
-            let default: toml::Value = match setting.default {
-                DefaultValue::Text(text) => text.into(),
-                DefaultValue::Integer(number) => number.into(),
-                DefaultValue::Flag(flag) => flag.into(),
-                DefaultValue::Required | DefaultValue::EmptyList | DefaultValue::Derived(_) => continue,
-            };
-            assert_eq!(value, default, "{section}.{key}");
+            if matches!(setting.default, Required | EMPTY | Derived(_)) {
+                continue;
+            }
+            assert_eq!(serde_json::json!(value), setting.default_value(), "{section}.{key}");
             checked += 1;
         }
         assert!(checked > 30, "only {checked} defaults are documented");

@@ -1,20 +1,21 @@
 //! Secret values and their sources.
 
+use std::ffi::OsStr;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use super::env_var;
+use serde::Deserialize;
 
 const LENGTH_MAX: usize = 256;
 
-/// A secret string, redacted in `Debug` output.
-#[derive(Clone, PartialEq, Eq)]
+/// A secret string, redacted in `Debug` output. Deserialize it only from the result of [`Secret::resolve`].
+#[derive(Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct Secret(String);
 
 /// Error resolving a secret.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    #[error("cannot read the file {path}: {source}", path = .path.display())]
+    #[error("cannot read the file {path}: {source}")]
     File { path: PathBuf, source: std::io::Error },
     #[error("the environment variable {name} is not set")]
     Env { name: String },
@@ -68,6 +69,20 @@ impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("(secret)")
     }
+}
+
+/// Reads a variable that may have been set with `$(cat FILE)`.
+pub(crate) fn env_var(name: &str) -> Option<String> {
+    std::env::var_os(name).as_deref().map(decode)
+}
+
+/// Drops the byte order mark and carriage return of a Windows file. Shells drop NUL bytes, so ASCII from a UTF-16 file
+/// arrives intact after its mark.
+pub(super) fn decode(value: &OsStr) -> String {
+    const MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
+    let bytes = value.as_encoded_bytes();
+    let bytes = MARKS.into_iter().find_map(|mark| bytes.strip_prefix(mark)).unwrap_or(bytes);
+    String::from_utf8_lossy(bytes).trim_end_matches(['\r', '\n']).to_owned()
 }
 
 #[cfg(test)]

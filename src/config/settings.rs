@@ -1,66 +1,106 @@
-//! Raw settings: values by key, each with its origin.
+//! Raw settings by key, each with its origin, and their deserialization into typed sections.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
-use std::fmt;
 use std::path::{Path, PathBuf};
 
-use super::schema::{SectionList, ValueKind};
-use super::{Error, document, overrides};
+use serde::de::DeserializeOwned;
+use serde::de::value::MapDeserializer;
+use serde_json::Value as Json;
 
-/// Value of a setting.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Value {
-    Text(String),
-    Integer(i64),
-    Flag(bool),
-    Texts(Vec<String>),
-    Secret(String),
-    Secrets(Vec<String>),
-}
+use super::error::{Error, Origin};
+use super::schema::{self, Kind, SectionList};
+use super::secret::{self, Secret};
+use super::values;
 
-/// Source of a value, for error messages and `config check`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
-    File {
-        path: PathBuf,
-        line: usize,
-    },
-    /// The key is missing from this file.
-    Absent(PathBuf),
-    Env(String),
-}
-
-/// A value and its origin.
-#[derive(Clone, Debug)]
-pub(super) struct Entry {
-    pub(super) value: Value,
-    pub(super) origin: Origin,
-}
+/// Stands in an error message for a value that may be a secret.
+pub(super) const HIDDEN: &str = "the given value";
 
 /// Merged settings from the file and the environment.
-#[derive(Debug)]
+#[derive(Default)]
 pub(super) struct Settings {
     /// Path of the configuration file.
     pub(super) path: PathBuf,
     /// Item names by list path, in file order.
-    items: BTreeMap<&'static str, Vec<String>>,
-    entries: BTreeMap<String, Entry>,
+    pub(super) items: BTreeMap<&'static str, Vec<String>>,
+    /// The settings that are set explicitly.
+    pub(super) entries: BTreeMap<String, (Json, Origin)>,
 }
 
 impl Settings {
-    /// Reads the file at `path` and applies the overrides in `env`.
-    pub(super) fn load(
-        path: &Path,
-        env: impl IntoIterator<Item = (OsString, OsString)>,
-    ) -> Result<Settings, Error> {
-        let text = catalog::text::read(path)
-            .map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
-        let mut settings =
-            Settings { path: path.to_owned(), items: BTreeMap::new(), entries: BTreeMap::new() };
-        document::read(&text, &mut settings)?;
-        overrides::apply(env, &mut settings)?;
-        Ok(settings)
+    /// Deserializes the settings that are directly in `section`. Other sections' secrets stay unresolved.
+    pub(super) fn section<T: DeserializeOwned>(&self, section: &str) -> Result<T, Error> {
+        let field = |name| Ok((name, self.resolve(&format!("{section}.{name}"))?));
+        let fields = schema::names(section).map(field).collect::<Result<Vec<_>, Error>>()?;
+        let fields = MapDeserializer::<_, serde_json::Error>::new(fields.into_iter());
+        // serde's message is dropped, because it may quote a secret.
+        serde_path_to_error::deserialize(fields).map_err(|error| {
+            let name = error.path().iter().next().map(ToString::to_string).unwrap_or_default();
+            self.invalid(&format!("{section}.{name}"))
+        })
+    }
+
+    /// Deserializes one setting with a function from [`values`].
+    pub(super) fn value<T>(&self, key: &str, with: fn(Json) -> serde_json::Result<T>) -> Result<T, Error> {
+        with(self.resolve(key)?).map_err(|_| self.invalid(key))
+    }
+
+    /// Returns a path, resolved against the configuration file's directory.
+    pub(super) fn path(&self, key: &str) -> Result<PathBuf, Error> {
+        Ok(self.base_dir().join(self.value(key, values::non_empty)?))
+    }
+
+    /// Returns the value of `key` with its secrets resolved, or its default, or null.
+    fn resolve(&self, key: &str) -> Result<Json, Error> {
+        let setting = schema::find(key).expect("the schema lists every key that is read");
+        let Some((value, _)) = self.entries.get(key) else { return Ok(setting.default_value()) };
+        let resolve = |text: &Json| match Secret::resolve(text.as_str().unwrap_or_default(), self.base_dir())
+        {
+            Ok(secret) => Ok(Json::from(secret.expose())),
+            Err(source) => Err(self.secret_error(key, source)),
+        };
+        match (setting.kind, value) {
+            (Kind::Secret, _) => resolve(value),
+            (Kind::Secrets, Json::Array(items)) => items.iter().map(resolve).collect(),
+            _ => Ok(value.clone()),
+        }
+    }
+
+    /// Returns the error for an invalid or missing value of `key`.
+    pub(super) fn invalid(&self, key: &str) -> Error {
+        let Some(got) = self.describe(key) else { return self.missing(key, key) };
+        let expected = schema::expected(key).to_owned();
+        Error::Invalid { origin: self.origin(key), key: key.to_owned(), got, expected }
+    }
+
+    /// Returns the error for a missing `key`, located at the setting that requires it.
+    pub(super) fn missing(&self, key: &str, required_by: &str) -> Error {
+        Error::Missing {
+            origin: self.origin(required_by),
+            key: key.to_owned(),
+            expected: schema::expected(key),
+        }
+    }
+
+    pub(super) fn secret_error(&self, key: &str, source: secret::Error) -> Error {
+        self.reject(key, format!("`{key}`: {source}; expected {}", schema::expected(key)))
+    }
+
+    /// Returns an error located at the setting `key`, or at the file if `key` is a section or is not set.
+    pub(super) fn reject(&self, key: &str, message: impl Into<String>) -> Error {
+        Error::Rejected { origin: self.origin(key), message: message.into() }
+    }
+
+    /// Formats an invalid value for an error message, without secrets. Returns `None` if `key` is not set.
+    pub(super) fn describe(&self, key: &str) -> Option<String> {
+        let (kind, (value, _)) = (schema::find(key)?.kind, self.entries.get(key)?);
+        Some(match kind {
+            // The URL may not parse, so any `@` may follow a password.
+            Kind::Url if value.as_str()?.contains('@') => "a URL with credentials".to_owned(),
+            Kind::PublicKey => HIDDEN.to_owned(),
+            Kind::Secrets if value.as_array()?.is_empty() => "an empty list".to_owned(),
+            Kind::Secret | Kind::Secrets => show(&mask(kind, value)),
+            _ => quote(value),
+        })
     }
 
     /// Returns the item names of `list` in file order.
@@ -68,35 +108,15 @@ impl Settings {
         self.items.get(list.path).map_or(&[], Vec::as_slice)
     }
 
-    /// Adds an item to `list`. Returns `false` if the name already exists.
-    pub(super) fn add_item(&mut self, list: &SectionList, name: &str) -> bool {
-        let items = self.items.entry(list.path).or_default();
-        let is_new = !items.iter().any(|item| item == name);
-        if is_new {
-            items.push(name.to_owned());
-        }
-        is_new
-    }
-
-    /// Returns the entry for `key`, or `None` if it is not set explicitly.
-    pub(super) fn get(&self, key: &str) -> Option<&Entry> {
-        self.entries.get(key)
-    }
-
-    /// Sets a value, replacing any previous one.
-    pub(super) fn insert(&mut self, key: &str, entry: Entry) {
-        self.entries.insert(key.to_owned(), entry);
-    }
-
-    /// Returns whether any key in `section` is set.
-    pub(super) fn has_section(&self, section: &str) -> bool {
-        let prefix = format!("{section}.");
-        self.entries.range(prefix.clone()..).next().is_some_and(|(key, _)| key.starts_with(&prefix))
+    /// Returns whether the setting `key`, or any setting in the section `key`, is set explicitly.
+    pub(super) fn is_set(&self, key: &str) -> bool {
+        let prefix = format!("{key}.");
+        self.entries.keys().any(|set| set == key || set.starts_with(&prefix))
     }
 
     /// Returns the origin of a key's value, or just the file if the key is not set.
-    pub(super) fn origin(&self, key: &str) -> Origin {
-        self.get(key).map_or_else(|| Origin::Absent(self.path.clone()), |entry| entry.origin.clone())
+    fn origin(&self, key: &str) -> Origin {
+        self.entries.get(key).map_or_else(|| Origin::Absent(self.path.clone()), |(_, origin)| origin.clone())
     }
 
     /// Returns the directory against which relative paths are resolved.
@@ -105,59 +125,29 @@ impl Settings {
     }
 }
 
-impl Value {
-    /// Converts the value to `kind`, or returns `None` if the types are incompatible.
-    pub(super) fn coerce(self, kind: ValueKind) -> Option<Value> {
-        match (self, kind) {
-            (Value::Text(secret), ValueKind::Secret) => Some(Value::Secret(secret)),
-            (Value::Texts(secrets), ValueKind::Secrets) => Some(Value::Secrets(secrets)),
-            (value @ Value::Text(_), ValueKind::Text)
-            | (value @ Value::Integer(_), ValueKind::Integer)
-            | (value @ Value::Flag(_), ValueKind::Flag)
-            | (value @ Value::Texts(_), ValueKind::Texts) => Some(value),
-            _ => None,
+/// Replaces literal secrets and URLs with credentials.
+pub(super) fn mask(kind: Kind, value: &Json) -> Json {
+    match (kind, value) {
+        (Kind::Secret, Json::String(text)) => Secret::mask(text).into(),
+        (Kind::Secrets, Json::Array(items)) => items.iter().map(|item| mask(Kind::Secret, item)).collect(),
+        (Kind::Url, Json::String(url)) if url.parse().is_ok_and(|url| values::has_credentials(&url)) => {
+            Secret::mask(url).into()
         }
+        _ => value.clone(),
     }
 }
 
-impl Value {
-    /// Converts the value to JSON with secrets masked.
-    pub(super) fn to_json(&self) -> serde_json::Value {
-        let mask = |secret: &String| super::Secret::mask(secret).to_owned();
-        match self {
-            Value::Text(text) => text.as_str().into(),
-            Value::Integer(number) => (*number).into(),
-            Value::Flag(flag) => (*flag).into(),
-            Value::Texts(texts) => texts.as_slice().into(),
-            Value::Secret(secret) => mask(secret).into(),
-            Value::Secrets(secrets) => secrets.iter().map(mask).collect(),
-        }
+/// Formats a value as in the file.
+pub(super) fn quote(value: &Json) -> String {
+    match value {
+        Json::String(text) => format!("{text:?}"),
+        Json::Array(items) => format!("[{}]", items.iter().map(quote).collect::<Vec<_>>().join(", ")),
+        other => other.to_string(),
     }
 }
 
-/// Formats the value as in the file, with secrets masked.
-impl fmt::Display for Value {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Value::Text(text) => write!(f, "{text:?}"),
-            Value::Integer(number) => number.fmt(f),
-            Value::Flag(flag) => flag.fmt(f),
-            Value::Texts(texts) => write!(f, "{texts:?}"),
-            Value::Secret(secret) => write!(f, "{:?}", super::Secret::mask(secret)),
-            Value::Secrets(secrets) => {
-                let masked: Vec<&str> = secrets.iter().map(|secret| super::Secret::mask(secret)).collect();
-                write!(f, "[{}]", masked.join(", "))
-            }
-        }
-    }
-}
-
-impl fmt::Display for Origin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Origin::File { path, line } => write!(f, "{}:{line}", path.display()),
-            Origin::Absent(path) => path.display().fmt(f),
-            Origin::Env(name) => f.write_str(name),
-        }
-    }
+/// Formats a value without quotes around list items.
+pub(super) fn show(value: &Json) -> String {
+    let Json::Array(items) = value else { return value.to_string() };
+    format!("[{}]", items.iter().filter_map(Json::as_str).collect::<Vec<_>>().join(", "))
 }

@@ -2,31 +2,24 @@
 
 use std::path::{Path, PathBuf};
 
-use super::Error;
+use serde::Deserialize;
+
+use super::error::Error;
+use super::schema::{TLS_CA, TLS_CERTIFICATE, TLS_KEY};
 use super::settings::Settings;
 
-/// Placeholder for the node id in file names.
-const NODE_PLACEHOLDER: &str = "{node}";
-/// Default file names.
-pub(super) const CA: &str = "ca.crt";
-pub(super) const CERTIFICATE: &str = "node-{node}.crt";
-pub(super) const KEY: &str = "node-{node}.key";
-
-/// TLS settings. The files have not been read or checked yet.
-#[derive(Clone, Debug)]
+/// TLS settings. The files have not been read or checked yet. In their names, `{node}` stands for the node id.
+#[derive(Clone, Debug, Deserialize)]
 pub(crate) struct TlsConfig {
     /// Base directory for relative file names.
+    #[serde(skip)]
     pub(crate) directory: PathBuf,
     ca: String,
-    peer: FileNames,
-    http: Option<FileNames>,
-}
-
-/// File name templates of a certificate and its key.
-#[derive(Clone, Debug)]
-struct FileNames {
     certificate: String,
     key: String,
+    http: bool,
+    http_certificate: Option<String>,
+    http_key: Option<String>,
 }
 
 /// Resolved TLS paths of one node.
@@ -48,30 +41,24 @@ pub(crate) struct CertKeyPaths {
 }
 
 /// Reads the section, if present.
-pub(super) fn config(settings: &Settings) -> Result<Option<TlsConfig>, Error> {
-    if !settings.has_section("tls") {
+pub(super) fn read(settings: &Settings) -> Result<Option<TlsConfig>, Error> {
+    if !settings.is_set("tls") {
         return Ok(None);
     }
-    let directory = settings.path("tls.directory")?;
-    let peer = FileNames { certificate: settings.text("tls.certificate")?, key: settings.text("tls.key")? };
-    let has_http_override =
-        ["tls.http_certificate", "tls.http_key"].iter().any(|key| settings.get(key).is_some());
-    let http = match (settings.flag("tls.http")?, has_http_override) {
-        (false, _) => None,
-        (true, false) => Some(peer.clone()),
-        (true, true) => Some(FileNames {
-            certificate: settings.text("tls.http_certificate")?,
-            key: settings.text("tls.http_key")?,
-        }),
-    };
-    Ok(Some(TlsConfig { directory, ca: settings.text("tls.ca")?, peer, http }))
+    let tls = TlsConfig { directory: settings.path("tls.directory")?, ..settings.section("tls")? };
+    match (&tls.http_certificate, &tls.http_key) {
+        (None, Some(_)) if tls.http => Err(settings.invalid("tls.http_certificate")),
+        (Some(_), None) if tls.http => Err(settings.invalid("tls.http_key")),
+        _ => Ok(Some(tls)),
+    }
 }
 
 impl Default for TlsConfig {
     /// Uses the default file names in the current directory.
     fn default() -> TlsConfig {
-        let peer = FileNames { certificate: CERTIFICATE.to_owned(), key: KEY.to_owned() };
-        TlsConfig { directory: PathBuf::new(), ca: CA.to_owned(), http: Some(peer.clone()), peer }
+        let [ca, certificate, key] = [TLS_CA, TLS_CERTIFICATE, TLS_KEY].map(str::to_owned);
+        let directory = PathBuf::new();
+        TlsConfig { directory, ca, certificate, key, http: true, http_certificate: None, http_key: None }
     }
 }
 
@@ -83,14 +70,17 @@ impl TlsConfig {
 
     /// Returns whether clients connect over HTTPS.
     pub(crate) fn is_https_enabled(&self) -> bool {
-        self.http.is_some()
+        self.http
     }
 
     /// Returns the paths for `node`.
     pub(crate) fn files(&self, node: u64) -> TlsPaths {
-        let file = |name: &str| self.directory.join(name.replace(NODE_PLACEHOLDER, &node.to_string()));
-        let pair =
-            |names: &FileNames| CertKeyPaths { certificate: file(&names.certificate), key: file(&names.key) };
-        TlsPaths { ca: file(&self.ca), peer: pair(&self.peer), http: self.http.as_ref().map(pair) }
+        let file = |name: &str| self.directory.join(name.replace("{node}", &node.to_string()));
+        let peer = CertKeyPaths { certificate: file(&self.certificate), key: file(&self.key) };
+        let http = self.http.then(|| CertKeyPaths {
+            certificate: file(self.http_certificate.as_ref().unwrap_or(&self.certificate)),
+            key: file(self.http_key.as_ref().unwrap_or(&self.key)),
+        });
+        TlsPaths { ca: file(&self.ca), peer, http }
     }
 }

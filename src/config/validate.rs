@@ -1,8 +1,12 @@
 //! Validation across settings: distinct addresses, consistent timeouts and secured listeners.
 
-use super::model::{BuyerAuthConfig, Config, NodeSection};
+use std::collections::BTreeMap;
+
+use super::auth::{AuthConfig, BuyerAuthConfig};
+use super::error::Error;
+use super::model::Config;
+use super::nodes::NodeSection;
 use super::settings::Settings;
-use super::{Error, Secret};
 
 /// Supported cluster sizes. An even size tolerates no more failures than the odd size below it.
 pub(crate) const CLUSTER_SIZES: [u64; 4] = [1, 3, 5, 7];
@@ -11,140 +15,120 @@ pub(super) const TOKEN_LENGTH_MIN: usize = 16;
 
 /// Validates the configuration as a whole.
 pub(super) fn check(config: &Config, settings: &Settings) -> Result<(), Error> {
-    if !CLUSTER_SIZES.contains(&(config.nodes.len() as u64)) {
-        return Err(Error::NodeCount { path: settings.path.clone(), count: config.nodes.len() });
+    let count = config.nodes.len() as u64;
+    if !CLUSTER_SIZES.contains(&count) {
+        let message = format!("found {count} [[node]] sections; a cluster must have 1, 3, 5 or 7 nodes");
+        return Err(settings.reject("node", message));
     }
     check_timeouts(config, settings)?;
     check_addresses(config, settings)?;
     check_peers(config, settings)?;
-    check_unique_tokens(config, settings)?;
-    check_service(config, settings)?;
-    check_webhooks(config, settings)?;
+    check_tokens(config, settings)?;
     config.nodes.iter().try_for_each(|node| check_exposed_listeners(node, config, settings))
 }
 
 fn check_timeouts(config: &Config, settings: &Settings) -> Result<(), Error> {
     let cluster = &config.cluster;
+    let (min, max) = (cluster.election_timeout_min, cluster.election_timeout_max);
     let rules = [
-        ("election_timeout_min", cluster.election_timeout_min, cluster.heartbeat * 2, "two heartbeats"),
-        (
-            "election_timeout_max",
-            cluster.election_timeout_max,
-            cluster.election_timeout_min,
-            "`cluster.election_timeout_min`",
-        ),
+        ("cluster.election_timeout_min", min, cluster.heartbeat * 2, "two heartbeats"),
+        ("cluster.election_timeout_max", max, min, "`cluster.election_timeout_min`"),
     ];
-    let violated = rules.into_iter().find(|(_, value, min, _)| value <= min);
-    violated.map_or(Ok(()), |(key, value, min, reason)| {
-        Err(Error::TimeoutTooShort {
-            origin: settings.origin(&format!("cluster.{key}")),
-            key,
-            got: humantime::format_duration(value).to_string(),
-            min: humantime::format_duration(min).to_string(),
-            reason,
-        })
-    })
+    for (key, got, min, reason) in rules {
+        if got <= min {
+            let [got, min] = [got, min].map(humantime::format_duration);
+            let message = format!("`{key}` = {got} is too short; it must be more than {min} ({reason})");
+            return Err(settings.reject(key, message));
+        }
+    }
+    Ok(())
 }
 
 /// Checks that advertised addresses are unique in the cluster and listen addresses are unique per node.
 /// Different nodes may share a listen address such as `0.0.0.0:8080`, because they can run on different
 /// machines.
 fn check_addresses(config: &Config, settings: &Settings) -> Result<(), Error> {
-    let mut advertised: Vec<(String, String)> = Vec::new();
+    let claim = |keys_by_address: &mut BTreeMap<String, String>, key: String, address: String| {
+        let Some(other) = keys_by_address.insert(address.clone(), key.clone()) else { return Ok(()) };
+        let message =
+            format!("`{key}` is {address}, the same as `{other}`; each listener needs its own address");
+        Err(settings.reject(&key, message))
+    };
+    let mut advertised = BTreeMap::new();
     for node in &config.nodes {
-        let mut listening: Vec<(String, String)> = Vec::new();
+        let mut listening = BTreeMap::new();
         for (section, endpoint) in node.endpoints() {
             let key = |leaf| format!("node.{}.{section}.{leaf}", node.id);
-            claim(&mut listening, key("listen"), endpoint.listen.to_string(), settings)?;
-            let leaf = if settings.get(&key("advertise")).is_some() { "advertise" } else { "listen" };
-            claim(&mut advertised, key(leaf), endpoint.advertise.clone(), settings)?;
+            claim(&mut listening, key("listen"), endpoint.listen.to_string())?;
+            let leaf = if settings.is_set(&key("advertise")) { "advertise" } else { "listen" };
+            claim(&mut advertised, key(leaf), endpoint.advertise.clone())?;
         }
     }
-    Ok(())
-}
-
-fn claim(
-    claimed: &mut Vec<(String, String)>,
-    key: String,
-    address: String,
-    settings: &Settings,
-) -> Result<(), Error> {
-    if let Some((other, _)) = claimed.iter().find(|(_, used)| *used == address) {
-        return Err(Error::DuplicateAddress {
-            origin: settings.origin(&key),
-            other: other.clone(),
-            key,
-            address,
-        });
-    }
-    claimed.push((key, address));
     Ok(())
 }
 
 fn check_peers(config: &Config, settings: &Settings) -> Result<(), Error> {
     let allows_remote_peers = config.cluster.insecure || config.tls.is_some();
     let mut peers = config.nodes.iter().filter_map(|node| Some((node, node.peer.as_ref()?)));
-    peers.find(|(_, peer)| !allows_remote_peers && !peer.is_loopback()).map_or(Ok(()), |(node, peer)| {
-        let key = format!("node.{}.peer.listen", node.id);
-        Err(Error::UnencryptedPeers { origin: settings.origin(&key), listen: peer.listen.to_string(), key })
-    })
+    let Some((node, peer)) = peers.find(|(_, peer)| !allows_remote_peers && !peer.is_loopback()) else {
+        return Ok(());
+    };
+    let (key, listen) = (format!("node.{}.peer.listen", node.id), peer.listen);
+    let message = format!(
+        "`{key}` is {listen}, which is not loopback, and peer traffic is unencrypted without `tls.directory`; \
+         create certificates with `flashsale certs`, or set cluster.insecure = true on a dedicated network"
+    );
+    Err(settings.reject(&key, message))
 }
 
-fn check_service(config: &Config, settings: &Settings) -> Result<(), Error> {
+/// Checks that each token has one role, and that some client can buy.
+fn check_tokens(config: &Config, settings: &Settings) -> Result<(), Error> {
+    let mut keys_by_token = BTreeMap::new();
+    for (key, token) in tokens(config) {
+        if let Some(other) = keys_by_token.insert(token, key) {
+            let message =
+                format!("`{key}` has a token that is also in `{other}`; each token may appear only once");
+            return Err(settings.reject(key, message));
+        }
+    }
     let auth = &config.auth;
     if matches!(auth.buyers, BuyerAuthConfig::Service) && auth.service.is_empty() && auth.admin.is_empty() {
-        return Err(Error::NoServiceToken { path: settings.path.clone() });
+        let message = "`auth.buyers` = \"service\", but `auth.tokens.service` and `auth.tokens.admin` are empty, \
+                       so no client can buy; add at least one service token";
+        return Err(settings.reject("auth", message));
     }
     Ok(())
-}
-
-fn check_webhooks(config: &Config, settings: &Settings) -> Result<(), Error> {
-    match &config.payment {
-        Some(payment) if payment.webhook_secrets.is_empty() => {
-            Err(Error::NoWebhookSecret { path: settings.path.clone() })
-        }
-        _ => Ok(()),
-    }
 }
 
 /// Checks the authentication requirements for a node with a non-loopback HTTP or admin listener.
 fn check_exposed_listeners(node: &NodeSection, config: &Config, settings: &Settings) -> Result<(), Error> {
-    let exposed = [Some(&node.http), node.admin.as_ref()]
-        .into_iter()
-        .flatten()
-        .find(|listener| !listener.is_loopback());
-    let Some(listener) = exposed else { return Ok(()) };
-    let listen = listener.listen.to_string();
+    let mut listeners = [&node.http].into_iter().chain(&node.admin);
+    let Some(listener) = listeners.find(|listener| !listener.is_loopback()) else { return Ok(()) };
+    let reject = |key, problem: &str, remedy: &str| {
+        let exposure = format!("node {} listens on {}, which is not loopback", node.id, listener.listen);
+        Err(settings.reject(key, format!("{problem}, and {exposure}; {remedy}")))
+    };
     if matches!(config.auth.buyers, BuyerAuthConfig::Open) && !config.cluster.insecure {
-        return Err(Error::OpenBuyers { origin: settings.origin("auth.buyers"), node: node.id, listen });
+        let problem = "`auth.buyers` = \"open\" lets anyone buy as any buyer";
+        return reject("auth.buyers", problem, "use \"service\", or set cluster.insecure = true");
     }
     if config.auth.admin.is_empty() {
-        return Err(Error::NoAdminToken { path: settings.path.clone(), node: node.id, listen });
+        return reject("auth", "`auth.tokens.admin` is empty", "add at least one token");
     }
-    let short = tokens(config).find(|(_, token)| token.expose().len() < TOKEN_LENGTH_MIN);
-    short.map_or(Ok(()), |(role, token)| {
-        let key = format!("auth.tokens.{role}");
-        let (length, min) = (token.expose().len(), TOKEN_LENGTH_MIN);
-        Err(Error::ShortToken { origin: settings.origin(&key), key, length, min, node: node.id, listen })
-    })
+    let Some((key, length)) = short_tokens(config).next() else { return Ok(()) };
+    let problem = format!("`{key}` has a token of {length} characters");
+    reject(key, &problem, &format!("use at least {TOKEN_LENGTH_MIN} characters"))
 }
 
-/// Rejects duplicate tokens, whose role would be ambiguous.
-fn check_unique_tokens(config: &Config, settings: &Settings) -> Result<(), Error> {
-    let mut seen: Vec<(&str, &Secret)> = Vec::new();
-    for (role, token) in tokens(config) {
-        if let Some((other, _)) = seen.iter().find(|(_, known)| *known == token) {
-            let (key, other) = (format!("auth.tokens.{role}"), format!("auth.tokens.{other}"));
-            return Err(Error::DuplicateToken { origin: settings.origin(&key), key, other });
-        }
-        seen.push((role, token));
-    }
-    Ok(())
+/// Returns every token with the key of its setting.
+pub(super) fn tokens(config: &Config) -> impl Iterator<Item = (&'static str, &str)> {
+    let AuthConfig { viewer, service, admin, .. } = &config.auth;
+    [("auth.tokens.viewer", viewer), ("auth.tokens.service", service), ("auth.tokens.admin", admin)]
+        .into_iter()
+        .flat_map(|(key, tokens)| tokens.iter().map(move |token| (key, token.expose())))
 }
 
-/// Returns every token with the name of its role.
-pub(super) fn tokens(config: &Config) -> impl Iterator<Item = (&'static str, &Secret)> {
-    let auth = &config.auth;
-    let roles = [("viewer", &auth.viewer), ("service", &auth.service), ("admin", &auth.admin)];
-    roles.into_iter().flat_map(|(role, tokens)| tokens.iter().map(move |token| (role, token)))
+/// Returns the key and length of every token that is too short for a non-loopback listener.
+pub(super) fn short_tokens(config: &Config) -> impl Iterator<Item = (&'static str, usize)> {
+    tokens(config).map(|(key, token)| (key, token.len())).filter(|&(_, length)| length < TOKEN_LENGTH_MIN)
 }

@@ -1,170 +1,67 @@
-//! Typed accessors that parse and validate single settings.
+//! Functions for `deserialize_with` that parse and check values. Const parameters are inclusive bounds.
 
-use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::net::IpAddr;
 use std::time::Duration;
 
-use super::model::ListenerConfig;
-use super::schema::{self, DefaultValue};
-use super::settings::{Settings, Value};
-use super::{Error, Secret, SecretError};
+use gateway::Rate;
+use http::Uri;
+use ipnet::IpNet;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
 
-impl Settings {
-    /// Returns the value of `key`, or its default.
-    fn value(&self, key: &str) -> Result<Value, Error> {
-        if let Some(entry) = self.get(key) {
-            return Ok(entry.value.clone());
-        }
-        match schema::find(key).map(|setting| setting.default) {
-            Some(DefaultValue::Text(text)) => Ok(Value::Text(text.to_owned())),
-            Some(DefaultValue::Integer(number)) => Ok(Value::Integer(number)),
-            Some(DefaultValue::Flag(flag)) => Ok(Value::Flag(flag)),
-            Some(DefaultValue::EmptyList) => Ok(Value::Texts(Vec::new())),
-            _ => Err(self.missing(key, key)),
-        }
-    }
-
-    /// Returns the error for a missing `key`, located at the origin of the key `at`.
-    fn missing(&self, key: &str, at: &str) -> Error {
-        Error::Missing { origin: self.origin(at), key: key.to_owned(), expected: expected_values(key) }
-    }
-
-    /// Returns the error for an invalid value of `key`.
-    pub(super) fn invalid(&self, key: &str) -> Error {
-        self.invalid_with(key, self.get(key).map(|entry| entry.value.to_string()).unwrap_or_default())
-    }
-
-    /// Like `invalid`, but prints `got` instead of the value.
-    pub(super) fn invalid_with(&self, key: &str, got: String) -> Error {
-        Error::Invalid { origin: self.origin(key), key: key.to_owned(), got, expected: expected_values(key) }
-    }
-
-    pub(super) fn text(&self, key: &str) -> Result<String, Error> {
-        match self.value(key)? {
-            Value::Text(text) => Ok(text),
-            _ => Err(self.invalid(key)),
-        }
-    }
-
-    pub(super) fn flag(&self, key: &str) -> Result<bool, Error> {
-        match self.value(key)? {
-            Value::Flag(flag) => Ok(flag),
-            _ => Err(self.invalid(key)),
-        }
-    }
-
-    pub(super) fn number(&self, key: &str, range: std::ops::RangeInclusive<u64>) -> Result<u64, Error> {
-        match self.value(key)? {
-            Value::Integer(number) => u64::try_from(number)
-                .ok()
-                .filter(|number| range.contains(number))
-                .ok_or_else(|| self.invalid(key)),
-            _ => Err(self.invalid(key)),
-        }
-    }
-
-    pub(super) fn duration(
-        &self,
-        key: &str,
-        range: std::ops::RangeInclusive<Duration>,
-    ) -> Result<Duration, Error> {
-        let duration = humantime::parse_duration(&self.text(key)?).map_err(|_| self.invalid(key))?;
-        if range.contains(&duration) { Ok(duration) } else { Err(self.invalid(key)) }
-    }
-
-    pub(super) fn name(&self, key: &str) -> Result<String, Error> {
-        let name = self.text(key)?;
-        // Cluster names have the same syntax as product ids.
-        if engine::ProductId::new(&name).is_ok() { Ok(name) } else { Err(self.invalid(key)) }
-    }
-
-    pub(super) fn endpoint(&self, section: &str) -> Result<ListenerConfig, Error> {
-        let listen_key = format!("{section}.listen");
-        let advertise_key = format!("{section}.advertise");
-        let listen: SocketAddr = self.text(&listen_key)?.parse().map_err(|_| self.invalid(&listen_key))?;
-        if listen.port() == 0 {
-            return Err(self.invalid(&listen_key));
-        }
-        if self.get(&advertise_key).is_none() {
-            // A wildcard address is not reachable, so `advertise` is required.
-            return match listen.ip().is_unspecified() {
-                true => Err(self.missing(&advertise_key, &listen_key)),
-                false => Ok(ListenerConfig { listen, advertise: listen.to_string() }),
-            };
-        }
-        let advertise = self.text(&advertise_key)?;
-        if is_host_and_port(&advertise) {
-            Ok(ListenerConfig { listen, advertise })
-        } else {
-            Err(self.invalid(&advertise_key))
-        }
-    }
-
-    /// Returns a path, resolved against the configuration file's directory.
-    pub(super) fn path(&self, key: &str) -> Result<PathBuf, Error> {
-        match self.text(key)?.as_str() {
-            "" => Err(self.invalid(key)),
-            path => Ok(self.base_dir().join(path)),
-        }
-    }
-
-    pub(super) fn data_dir(&self, node: u64) -> Result<PathBuf, Error> {
-        let key = format!("node.{node}.data");
-        if self.get(&key).is_some() {
-            self.path(&key)
-        } else {
-            Ok(self.path("storage.data")?.join(format!("node-{node}")))
-        }
-    }
-
-    /// Returns a list of non-secret, non-empty strings.
-    pub(super) fn texts(&self, key: &str) -> Result<Vec<String>, Error> {
-        match self.value(key)? {
-            Value::Texts(texts) if texts.iter().all(|text| !text.is_empty()) => Ok(texts),
-            _ => Err(self.invalid(key)),
-        }
-    }
-
-    pub(super) fn publishable_key(&self, key: &str) -> Result<String, Error> {
-        let text = self.text(key)?;
-        let is_valid = (1..=256).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
-        // Do not echo the value: it may be a secret pasted here by mistake.
-        if is_valid { Ok(text) } else { Err(self.invalid_with(key, "the given value".to_owned())) }
-    }
-
-    pub(super) fn secret(&self, key: &str) -> Result<Secret, Error> {
-        let Value::Secret(text) = self.value(key)? else { return Err(self.invalid(key)) };
-        let resolved = Secret::resolve(&text, self.base_dir());
-        resolved.map_err(|source| self.secret_error(key, source))
-    }
-
-    pub(super) fn secret_error(&self, key: &str, source: SecretError) -> Error {
-        Error::Secret {
-            origin: self.origin(key),
-            key: key.to_owned(),
-            source,
-            expected: expected_values(key),
-        }
-    }
-
-    pub(super) fn secrets(&self, key: &str) -> Result<Vec<Secret>, Error> {
-        let (Value::Secrets(texts) | Value::Texts(texts)) = self.value(key)? else {
-            return Err(self.invalid(key));
-        };
-        let resolve = |text: &String| Secret::resolve(text, self.base_dir());
-        texts.iter().map(resolve).collect::<Result<_, _>>().map_err(|source| self.secret_error(key, source))
-    }
+/// Deserializes a raw value and converts it. The schema, not the error, describes the accepted values.
+pub(super) fn convert<'de, D: Deserializer<'de>, Raw: Deserialize<'de>, T>(
+    input: D,
+    convert: impl FnOnce(Raw) -> Option<T>,
+) -> Result<T, D::Error> {
+    convert(Raw::deserialize(input)?).ok_or_else(|| D::Error::custom("invalid value"))
 }
 
-fn expected_values(key: &str) -> String {
-    schema::find(key).map_or("nothing", |setting| setting.expected).to_owned()
+pub(super) fn number<'de, D: Deserializer<'de>, T: TryFrom<u64>, const MIN: u64, const MAX: u64>(
+    input: D,
+) -> Result<T, D::Error> {
+    convert(input, |number: u64| T::try_from(number).ok().filter(|_| (MIN..=MAX).contains(&number)))
 }
 
-/// Returns whether `text` is `host:port`, where the host is a name, an IPv4 address or a bracketed IPv6
-/// address.
-fn is_host_and_port(text: &str) -> bool {
-    let Some((host, port)) = text.rsplit_once(':') else { return false };
-    let name = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_'));
-    let bracketed = text.parse::<SocketAddr>().is_ok();
-    port.parse::<u16>().is_ok_and(|port| port > 0) && !host.is_empty() && (name || bracketed)
+pub(super) fn duration<'de, D: Deserializer<'de>, const MIN_MS: u64, const MAX_MS: u64>(
+    input: D,
+) -> Result<Duration, D::Error> {
+    let range = Duration::from_millis(MIN_MS)..=Duration::from_millis(MAX_MS);
+    convert(input, |text: String| humantime::parse_duration(&text).ok().filter(|time| range.contains(time)))
+}
+
+/// A rate, or `None` for "off".
+pub(super) fn rate<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Rate>, D::Error> {
+    convert(input, |text: String| if text == "off" { Some(None) } else { text.parse().ok().map(Some) })
+}
+
+pub(super) fn non_empty<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
+    convert(input, |text: String| (!text.is_empty()).then_some(text))
+}
+
+pub(super) fn non_empty_items<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
+    convert(input, |texts: Vec<String>| texts.iter().all(|text| !text.is_empty()).then_some(texts))
+}
+
+pub(super) fn public_key<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
+    convert(input, |key: String| {
+        ((1..=256).contains(&key.len()) && key.bytes().all(|byte| byte.is_ascii_graphic())).then_some(key)
+    })
+}
+
+pub(super) fn networks<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<IpNet>, D::Error> {
+    convert(input, |texts: Vec<String>| texts.iter().map(|text| parse_network(text)).collect())
+}
+
+/// Parses a network in CIDR notation or a single address.
+pub(super) fn parse_network(text: &str) -> Option<IpNet> {
+    text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
+}
+
+pub(super) fn is_host_name(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
+}
+
+pub(super) fn has_credentials(url: &Uri) -> bool {
+    url.authority().is_some_and(|authority| authority.as_str().contains('@'))
 }

@@ -1,17 +1,26 @@
 //! Warnings about valid but risky configurations.
 
-use super::model::{BuyerAuthConfig, Config, NodeSection};
+use super::auth::BuyerAuthConfig;
+use super::model::Config;
+use super::nodes::NodeSection;
 use super::tls::TlsConfig;
-use super::validate::{TOKEN_LENGTH_MIN, tokens};
+use super::validate::{TOKEN_LENGTH_MIN, short_tokens, tokens};
 
 /// Shown wherever a single node is configured, started or inspected.
 pub(crate) const NO_FAILOVER: &str = "a single node has no failover: sales stop while it is down, and its disk holds the \
                                       only copy of the data; run `flashsale backup` regularly";
 
+impl Config {
+    /// Returns the warnings that apply to node `id`.
+    pub(crate) fn warnings(&self, id: u64) -> Vec<String> {
+        let nodes: Vec<&NodeSection> = self.nodes.iter().filter(|node| node.id == id).collect();
+        collect(self, &nodes)
+    }
+}
+
 /// Returns the warnings for `config` that apply to `nodes`.
 pub(super) fn collect(config: &Config, nodes: &[&NodeSection]) -> Vec<String> {
-    let short = tokens(config).filter(|(_, token)| token.expose().len() < TOKEN_LENGTH_MIN);
-    let short = short.map(|(role, token)| short_token(role, token.expose().len()));
+    let short = short_tokens(config).map(|(key, length)| short_token(key, length));
     let has_tokens = tokens(config).next().is_some();
     let is_plain = !config.tls.as_ref().is_some_and(TlsConfig::is_https_enabled);
     let exposed = nodes.iter().filter(|_| has_tokens && is_plain).flat_map(|node| plaintext_listeners(node));
@@ -37,9 +46,9 @@ fn single_node(config: &Config) -> Vec<String> {
     [NO_FAILOVER.to_owned()].into_iter().chain(unused).collect()
 }
 
-fn short_token(role: &str, length: usize) -> String {
+fn short_token(key: &str, length: usize) -> String {
     format!(
-        "`auth.tokens.{role}` has a token of {length} characters, which is guessable; non-loopback \
+        "`{key}` has a token of {length} characters, which is guessable; non-loopback \
          listeners require at least {TOKEN_LENGTH_MIN}"
     )
 }

@@ -2,11 +2,14 @@
 
 use gateway::EventType;
 use http::Uri;
-use node::webhooks::{Endpoint, SigningKey};
+use node::webhooks::Endpoint;
+use serde::{Deserialize, Deserializer};
 
+use super::error::Error;
 use super::schema::WEBHOOKS;
+use super::secret::{self, Secret};
 use super::settings::Settings;
-use super::{Error, Secret, SecretError};
+use super::values::{convert, has_credentials};
 
 /// Maximum number of webhooks. One of a shard's outbox consumers is reserved for `GET /v1/events`.
 const COUNT_MAX: usize = engine::limits::CONSUMERS_MAX - 1;
@@ -20,56 +23,51 @@ pub(crate) struct WebhookConfig {
     pub(crate) events: Vec<EventType>,
 }
 
+#[derive(Deserialize)]
+struct WebhookSection {
+    #[serde(deserialize_with = "name")]
+    name: String,
+    #[serde(deserialize_with = "url")]
+    url: Uri,
+    secrets: Vec<Secret>,
+    #[serde(deserialize_with = "events")]
+    events: Vec<EventType>,
+}
+
 /// Reads all webhooks in file order.
-pub(super) fn config(settings: &Settings) -> Result<Vec<WebhookConfig>, Error> {
+pub(super) fn read(settings: &Settings) -> Result<Vec<WebhookConfig>, Error> {
     let names = settings.items(&WEBHOOKS);
     if names.len() > COUNT_MAX {
-        return Err(Error::TooManyWebhooks {
-            path: settings.path.clone(),
-            count: names.len(),
-            max: COUNT_MAX,
-        });
+        let message = format!("found {} [[webhook]] sections; at most {COUNT_MAX} are allowed", names.len());
+        return Err(settings.reject("webhook", message));
     }
-    names.iter().map(|name| webhook(settings, name)).collect()
+    names.iter().map(|name| webhook(settings, &WEBHOOKS.item(name))).collect()
 }
 
-fn webhook(settings: &Settings, name: &str) -> Result<WebhookConfig, Error> {
-    let key = |leaf: &str| format!("{}.{leaf}", WEBHOOKS.item(name));
-    if name.len() > 48 {
-        return Err(settings.invalid(&key("name")));
-    }
-    let endpoint = Endpoint {
-        name: name.to_owned(),
-        url: url(settings, &key("url"))?,
-        keys: keys(settings, &key("secrets"))?,
-    };
-    Ok(WebhookConfig { endpoint, events: events(settings, &key("events"))? })
-}
-
-fn url(settings: &Settings, key: &str) -> Result<Uri, Error> {
-    let url: Uri = settings.text(key)?.parse().map_err(|_| settings.invalid(key))?;
-    let is_http_url = matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some();
-    // Reject credentials in the URL: they would not be sent, and the error must not echo them.
-    let has_credentials = url.authority().is_some_and(|authority| authority.as_str().contains('@'));
-    match (is_http_url, has_credentials) {
-        (true, false) => Ok(url),
-        (_, true) => Err(settings.invalid_with(key, "a URL with credentials".to_owned())),
-        _ => Err(settings.invalid(key)),
-    }
-}
-
-fn keys(settings: &Settings, key: &str) -> Result<Vec<SigningKey>, Error> {
-    let secrets = settings.secrets(key)?;
+fn webhook(settings: &Settings, section: &str) -> Result<WebhookConfig, Error> {
+    let WebhookSection { name, url, secrets, events } = settings.section(section)?;
+    let key = format!("{section}.secrets");
     if secrets.is_empty() {
-        return Err(settings.invalid_with(key, "an empty list".to_owned()));
+        return Err(settings.invalid(&key));
     }
-    let parse = |secret: &Secret| secret.expose().parse();
-    let parsed: Result<Vec<SigningKey>, _> = secrets.iter().map(parse).collect();
-    parsed.map_err(|_| settings.secret_error(key, SecretError::InvalidSigningKey))
+    let keys = secrets.iter().map(|secret| secret.expose().parse()).collect::<Result<_, _>>();
+    let keys = keys.map_err(|_| settings.secret_error(&key, secret::Error::InvalidSigningKey))?;
+    Ok(WebhookConfig { endpoint: Endpoint { name, url, keys }, events })
 }
 
-fn events(settings: &Settings, key: &str) -> Result<Vec<EventType>, Error> {
-    let events: Result<Vec<EventType>, _> = settings.texts(key)?.iter().map(|text| text.parse()).collect();
-    let events = events.map_err(|_| settings.invalid(key))?;
-    Ok(if events.is_empty() { EventType::ALL.to_vec() } else { events })
+fn name<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
+    convert(input, |name: String| (name.len() <= 48).then_some(name))
+}
+
+/// Rejects credentials in the URL, because they would not be sent.
+fn url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
+    let is_http = |url: &Uri| matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some();
+    convert(input, |text: String| text.parse().ok().filter(|url| is_http(url) && !has_credentials(url)))
+}
+
+fn events<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<EventType>, D::Error> {
+    convert(input, |names: Vec<String>| match names.is_empty() {
+        true => Some(EventType::ALL.to_vec()),
+        false => names.iter().map(|name| name.parse().ok()).collect(),
+    })
 }

@@ -18,7 +18,7 @@ fn all_files_accept_windows_encodings() {
     // A short token, so that a warning shows the length that was read.
     std::fs::write(file.path.with_file_name("token"), "short\n").expect("write file");
     assert_eq!(flashsale(&["certs", "--config", path_str(&file.path)], &[]).status, 0);
-    let check = || flashsale(&["config", "check", "--config", path_str(&file.path), "--node", "1"], &[]);
+    let check = || file.check(&["--node", "1"], &[]);
     let expected = check();
     assert_eq!(expected.status, 0, "{}", expected.stderr);
     for name in ["cluster.toml", "token", "jwks", "ca.crt", "node-1.crt", "node-1.key"] {

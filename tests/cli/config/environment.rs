@@ -4,33 +4,27 @@ use super::*;
 
 #[test]
 fn environment_overrides_file() {
-    let file = config_file(VALID);
     let env = [
         ("FLASHSALE__NODE__1__HTTP__LISTEN", "127.0.0.1:8090"),
         ("FLASHSALE__CLUSTER__SHARDS", "5"),
         ("FLASHSALE__AUTH__TOKENS__ADMIN", "env:TOKEN, the-second-token-of-all"),
         ("TOKEN", "the-first-token-of-all"),
     ];
-    let run = flashsale(&["config", "check", "--config", path_str(&file.path), "--json"], &env);
-    assert_eq!(run.status, 0, "{}", run.stderr);
-    let report: serde_json::Value = serde_json::from_str(&run.stdout).expect("valid JSON");
-    let line = |key: &str| {
-        let lines = report["settings"].as_array().expect("JSON array");
-        lines.iter().find(|line| line["key"] == key).unwrap_or_else(|| panic!("{key} is missing")).clone()
-    };
-    assert_eq!((&report["ok"], &report["warnings"]), (&true.into(), &serde_json::json!([])));
+    let report = report(VALID, &env);
+    let line = |key| setting(&report, key);
+    assert_eq!((&report["ok"], &report["warnings"]), (&true.into(), &json!([])));
     assert_eq!(line("cluster.shards")["value"], 5);
     assert_eq!(line("cluster.insecure")["value"], false);
     assert_eq!(line("cluster.heartbeat")["value"], "100ms");
-    assert_eq!(line("node.1.admin.listen")["value"], serde_json::Value::Null);
-    assert_eq!(line("auth.tokens.viewer")["value"], serde_json::json!([]));
+    assert_eq!(line("node.1.admin.listen")["value"], Value::Null);
+    assert_eq!(line("auth.tokens.viewer")["value"], json!([]));
     assert_eq!(line("cluster.shards")["from"], "FLASHSALE__CLUSTER__SHARDS");
     assert_eq!(line("cluster.shards")["scope"], "cluster");
     assert_eq!(line("node.1.http.advertise")["value"], "127.0.0.1:8090");
     assert_eq!(line("node.1.http.advertise")["from"], "default");
     assert_eq!(line("node.1.http.advertise")["scope"], "node");
-    assert_eq!(line("auth.tokens.admin")["value"], serde_json::json!(["env:TOKEN", "(secret)"]));
-    assert!(!run.stdout.contains("first-token") && !run.stdout.contains("second-token"));
+    assert_eq!(line("auth.tokens.admin")["value"], json!(["env:TOKEN", "(secret)"]));
+    assert!(!report.to_string().contains("first-token") && !report.to_string().contains("second-token"));
 }
 
 #[test]

@@ -41,11 +41,7 @@ fn jwt_settings_are_validated() {
         ),
         (with_jwt("key = \"a\""), &["nearest is `auth.jwt.keys`"]),
     ];
-    for (content, expected) in cases {
-        let run = check(content, &[]);
-        assert_usage_error(&run, expected);
-        assert!(!run.stderr.contains("c2VjcmV0") && !run.stderr.contains("four"), "{}", run.stderr);
-    }
+    assert_rejected(cases, &["c2VjcmV0", "four"]);
     let valid = with_jwt(&format!(
         "{}\nsecrets = [\"{secret}\"]\nissuers = [\"https://id.example/\"]",
         key("good", &jwks)

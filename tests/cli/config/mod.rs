@@ -3,11 +3,13 @@
 mod encodings;
 mod environment;
 mod jwt;
+mod outbound;
 mod single_node;
 mod webhooks;
 
 use std::path::PathBuf;
 
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::runner::{CliOutput, assert_usage_error, flashsale, path_str};
@@ -45,9 +47,36 @@ fn config_file(content: &str) -> ConfigFile {
     ConfigFile { _dir: dir, path }
 }
 
+impl ConfigFile {
+    /// Runs `config check` with additional arguments.
+    fn check(&self, args: &[&str], env: &[(&str, &str)]) -> CliOutput {
+        flashsale(&[&["config", "check", "--config", path_str(&self.path)], args].concat(), env)
+    }
+}
+
 fn check(content: &str, env: &[(&str, &str)]) -> CliOutput {
-    let file = config_file(content);
-    flashsale(&["config", "check", "--config", path_str(&file.path)], env)
+    config_file(content).check(&[], env)
+}
+
+/// Returns the `--json` report of a valid configuration.
+fn report(content: &str, env: &[(&str, &str)]) -> Value {
+    let run = config_file(content).check(&["--json"], env);
+    assert_eq!(run.status, 0, "{}", run.stderr);
+    serde_json::from_str(&run.stdout).expect("valid JSON")
+}
+
+fn setting<'r>(report: &'r Value, key: &str) -> &'r Value {
+    let rows = report["settings"].as_array().expect("JSON array");
+    rows.iter().find(|row| row["key"] == key).unwrap_or_else(|| panic!("{key} is missing"))
+}
+
+/// Checks that each configuration is rejected with the given fragments, and that no error shows any of `secrets`.
+fn assert_rejected(cases: &[(String, &[&str])], secrets: &[&str]) {
+    for (content, expected) in cases {
+        let run = check(content, &[]);
+        assert_usage_error(&run, expected);
+        assert!(!secrets.iter().any(|secret| run.stderr.contains(secret)), "{}", run.stderr);
+    }
 }
 
 /// The settings of a valid payment provider account.
@@ -59,7 +88,7 @@ webhook_secrets = [\"whsec-secret\"]
 
 /// Returns `VALID` with a payment provider account.
 fn with_account(settings: &str) -> String {
-    replaced("[auth]", &format!("[[payment.account]]\n{settings}\n[auth]"))
+    with_section("[[payment.account]]", settings)
 }
 
 /// Returns `VALID` with the first occurrence of `pattern` replaced by `other`.
@@ -68,31 +97,29 @@ fn replaced(pattern: &str, other: &str) -> String {
     VALID.replacen(pattern, other, 1)
 }
 
-/// Returns `VALID` with a `[limits]` section.
+/// Returns `VALID` with a section that starts on line 3.
+fn with_section(header: &str, settings: &str) -> String {
+    replaced("[auth]", &format!("{header}\n{settings}\n[auth]"))
+}
+
 fn with_limits(settings: &str) -> String {
-    replaced("[auth]", &format!("[limits]\n{settings}\n[auth]"))
+    with_section("[limits]", settings)
 }
 
 #[test]
 fn errors_report_line_and_expected_value() {
     let secret = "sixteen-letters-1";
+    let with_base_url = |url: &str| {
+        with_section("[payment]", &format!("base_url = \"{url}\"\n[[payment.account]]\n{VALID_ACCOUNT}"))
+    };
     let cases: &[(String, &[&str])] = &[
         ("[cluster".to_owned(), &["cluster.toml:1", "TOML"]),
         (replaced("name =", "nmae ="), &["cluster.toml:2", "`cluster.nmae`", "nearest is `cluster.name`"]),
         (replaced("[storage]", "[storag]"), &["cluster.toml:5", "`storag`", "nearest is `storage`"]),
         (replaced("[auth]", "[webhok]\n[auth]"), &["cluster.toml:3", "`webhok` is not a setting"]),
-        (
-            replaced("[auth]", "[payment]\nbase_url = 1\n[auth]"),
-            &["cluster.toml:4", "`payment.base_url` cannot be 1"],
-        ),
-        (
-            replaced("[auth]", "[payment]\naccount = 1\n[auth]"),
-            &["cluster.toml:4", "[[payment.account]] sections"],
-        ),
-        (
-            replaced("[auth]", "[payment]\nwebhook_secrets = [\"whsec\"]\n[auth]"),
-            &["no payment account accepts buyers"],
-        ),
+        (with_section("[payment]", "base_url = 1"), &["cluster.toml:4", "`payment.base_url` cannot be 1"]),
+        (with_section("[payment]", "account = 1"), &["cluster.toml:4", "[[payment.account]] sections"]),
+        (with_section("[payment]", "webhook_secrets = [\"whsec\"]"), &["no payment account accepts buyers"]),
         (with_account("name = \"EU\""), &["`payment.account.name` cannot be \"EU\"", "a-z 0-9 _ -"]),
         (with_account("name = \"eu\""), &["`payment.account.eu.secret_key` is missing", "env:NAME"]),
         (with_account("name = \"eu\"\nsecretkey = \"a\""), &["nearest is `payment.account.eu.secret_key`"]),
@@ -128,22 +155,9 @@ fn errors_report_line_and_expected_value() {
             )),
             &["payment accounts eu and us have the same secret_key", "leave one of them out"],
         ),
+        (with_base_url("http://pay.example"), &["cluster.toml:4", "http is for loopback"]),
         (
-            replaced(
-                "[auth]",
-                &format!(
-                    "[payment]\nbase_url = \"http://pay.example\"\n[[payment.account]]\n{VALID_ACCOUNT}[auth]"
-                ),
-            ),
-            &["cluster.toml:4", "http is for loopback"],
-        ),
-        (
-            replaced(
-                "[auth]",
-                &format!(
-                    "[payment]\nbase_url = \"http://user:{secret}@127.0.0.1\"\n[[payment.account]]\n{VALID_ACCOUNT}[auth]"
-                ),
-            ),
+            with_base_url(&format!("http://user:{secret}@127.0.0.1")),
             &["cluster.toml:4", "a URL with credentials", "https://HOST or https://HOST:PORT"],
         ),
         (
@@ -233,7 +247,7 @@ fn errors_report_line_and_expected_value() {
             &["`auth.tokens.admin`", "`auth.tokens.viewer`", "each token may appear only once"],
         ),
         (
-            replaced("[auth]", "[traces]\ncollector = \"https://traces.example\"\n[auth]"),
+            with_section("[traces]", "collector = \"https://traces.example\""),
             &[
                 "cluster.toml:4",
                 "`traces.collector` cannot be \"https://traces.example\"",
@@ -245,18 +259,15 @@ fn errors_report_line_and_expected_value() {
             &["`traces.collector` cannot be a URL with credentials"],
         ),
         (
-            replaced("[auth]", "[cors]\norigins = [\"https://shop.example/cart\"]\n[auth]"),
+            with_section("[cors]", "origins = [\"https://shop.example/cart\"]"),
             &[
                 "cluster.toml:4",
                 "`cors.origins` cannot contain \"https://shop.example/cart\"",
                 "without a path",
             ],
         ),
-        (replaced("[auth]", "[limits]\nbody_bytes = 1\n[auth]"), &["cluster.toml:4", "bytes from 1024 to"]),
-        (
-            replaced("[auth]", "[limits]\ndrain_notice = \"1h\"\n[auth]"),
-            &["cluster.toml:4", "\"0s\" to \"5m\""],
-        ),
+        (with_limits("body_bytes = 1"), &["cluster.toml:4", "bytes from 1024 to"]),
+        (with_limits("drain_notice = \"1h\""), &["cluster.toml:4", "\"0s\" to \"5m\""]),
         (
             with_limits("per_ip = \"10\""),
             &["cluster.toml:4", "`limits.per_ip` cannot be \"10\"", "\"10/s burst 20\"", "\"off\""],
@@ -279,11 +290,24 @@ fn errors_report_line_and_expected_value() {
             &["`limits.verifier.url`", "https:// URL"],
         ),
     ];
-    for (content, expected) in cases {
-        let run = check(content, &[]);
-        assert_usage_error(&run, expected);
-        assert!(!run.stderr.contains(secret), "{}", run.stderr);
+    assert_rejected(cases, &[secret]);
+}
+
+#[test]
+fn url_passwords_are_never_printed() {
+    let verifier =
+        |url: &str| with_limits(&format!("verifier = {{ url = {url}, site_key = \"k\", secret = \"s\" }}"));
+    let webhook = |url: &str| with_section("[[webhook]]", &format!("name = \"books\"\nurl = {url}"));
+    for (url, expected) in [
+        (r#""http://me:hidden@shop.example/""#, "a URL with credentials"),
+        (r#""https://me:hidden word@shop.example/""#, "a URL with credentials"),
+        (r#""ftp://me:hidden/word@shop.example/""#, "a URL with credentials"),
+        (r#"["https://me:hidden@shop.example/"]"#, "the given value"),
+    ] {
+        assert_rejected(&[(verifier(url), &[expected]), (webhook(url), &[expected])], &["hidden"]);
     }
+    let report = report(&verifier(r#""https://me:hidden@shop.example/""#), &[]);
+    assert_eq!(setting(&report, "limits.verifier.url")["value"], "(secret)");
 }
 
 #[test]
@@ -335,31 +359,23 @@ fn insecure_flag_allows_exposed_listeners() {
 
 #[test]
 fn limits_are_shown_in_config_syntax() {
-    let file = config_file(&with_limits("trusted_proxies = [\"10.0.0.0/8\", \"::1\"]\nper_buyer = \"off\""));
-    let env = [("FLASHSALE__LIMITS__UNLIMITED", "127.0.0.0/8, 192.0.2.7")];
-    let run = flashsale(&["config", "check", "--config", path_str(&file.path), "--json"], &env);
-    assert_eq!(run.status, 0, "{}", run.stderr);
-    let report: serde_json::Value = serde_json::from_str(&run.stdout).expect("valid JSON");
-    let value = |key: &str| {
-        let lines = report["settings"].as_array().expect("JSON array");
-        lines.iter().find(|line| line["key"] == key).unwrap_or_else(|| panic!("{key} is missing"))["value"]
-            .clone()
-    };
+    let content = with_limits("trusted_proxies = [\"10.0.0.0/8\", \"::1\"]\nper_buyer = \"off\"");
+    let report = report(&content, &[("FLASHSALE__LIMITS__UNLIMITED", "127.0.0.0/8, 192.0.2.7")]);
+    let value = |key| setting(&report, key)["value"].clone();
     assert_eq!(value("limits.per_ip"), "10/s burst 20");
     assert_eq!(value("limits.per_buyer"), "off");
-    assert_eq!(value("limits.trusted_proxies"), serde_json::json!(["10.0.0.0/8", "::1"]));
-    assert_eq!(value("limits.unlimited"), serde_json::json!(["127.0.0.0/8", "192.0.2.7"]));
+    assert_eq!(value("limits.trusted_proxies"), json!(["10.0.0.0/8", "::1"]));
+    assert_eq!(value("limits.unlimited"), json!(["127.0.0.0/8", "192.0.2.7"]));
 }
 
 #[test]
 fn payment_settings_are_shown_without_secrets() {
-    let file = config_file(&with_account(VALID_ACCOUNT));
     let env = [
         ("FLASHSALE__PAYMENT__ACCOUNT__EU__REQUESTS_PER_SECOND", "50"),
         ("FLASHSALE__PAYMENT__ACCOUNT__EU__SECRET_KEY", "env:EU_KEY"),
         ("EU_KEY", "sk-other"),
     ];
-    let run = flashsale(&["config", "check", "--config", path_str(&file.path)], &env);
+    let run = check(&with_account(VALID_ACCOUNT), &env);
     assert_eq!(run.status, 0, "{}", run.stderr);
     let has_setting = |key: &str, value: &str| {
         run.stdout
@@ -379,7 +395,7 @@ fn payment_settings_are_shown_without_secrets() {
 #[test]
 fn node_flag_shows_only_that_node() {
     let file = config_file(VALID);
-    let check = |node| flashsale(&["config", "check", "--config", path_str(&file.path), "--node", node], &[]);
+    let check = |node| file.check(&["--node", node], &[]);
     let run = check("2");
     assert_eq!(run.status, 0, "{}", run.stderr);
     assert!(run.stdout.contains("node.2.http.listen") && !run.stdout.contains("node.1."), "{}", run.stdout);

@@ -31,6 +31,6 @@ fn https_needs_no_cluster_ca() {
     let site = rcgen::generate_simple_self_signed(["shop.example".to_owned()]).expect("generate certificate");
     let pem = site.cert.pem() + &site.signing_key.serialize_pem();
     std::fs::write(file.path.with_file_name("a.pem"), pem).expect("write file");
-    let run = flashsale(&["config", "check", "--config", path_str(&file.path), "--node", "1"], &ENV);
+    let run = file.check(&["--node", "1"], &ENV);
     assert!(run.stdout.contains("node 1 presents to clients"), "{}{}", run.stdout, run.stderr);
 }

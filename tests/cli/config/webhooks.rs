@@ -6,7 +6,7 @@ const KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
 /// Returns a configuration with `settings` in a `[[webhook]]` section that starts on line 3.
 fn with_webhook(settings: &str) -> String {
-    replaced("[auth]", &format!("[[webhook]]\n{settings}\n[auth]"))
+    with_section("[[webhook]]", settings)
 }
 
 #[test]
@@ -46,11 +46,7 @@ fn webhook_settings_are_validated() {
         ),
         (replaced("[auth]", &format!("{too_many}[auth]")), &["16 [[webhook]] sections", "at most 15"]),
     ];
-    for (content, expected) in cases {
-        let run = check(content, &[]);
-        assert_usage_error(&run, expected);
-        assert!(!run.stderr.contains("hidden") && !run.stderr.contains(KEY), "{}", run.stderr);
-    }
+    assert_rejected(cases, &["hidden", KEY]);
     let valid = with_webhook(&format!("{}\nevents = [\"order\"]", settings("books", url, KEY)));
     let run = check(&valid, &[("FLASHSALE__WEBHOOK__BOOKS__URL", "http://127.0.0.1:3000/")]);
     assert_eq!(run.status, 0, "{}", run.stderr);

@@ -1,0 +1,145 @@
+//! The `[limits]` section.
+
+use std::time::Duration;
+
+use gateway::{ChallengeConfig, ForwardedHeader, Limits, Rate, TrustedProxies};
+use http::Uri;
+use ipnet::IpNet;
+use serde::{Deserialize, Deserializer};
+
+use super::error::Error;
+use super::secret::Secret;
+use super::settings::Settings;
+use super::values::{convert, duration, networks, number, public_key, rate};
+
+/// Resource limits of a node.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct LimitsConfig {
+    #[serde(deserialize_with = "number::<_, _, 1_024, { 1 << 20 }>")]
+    pub(crate) body_bytes: usize,
+    /// Maximum concurrent requests.
+    #[serde(deserialize_with = "number::<_, _, 1, 1_000_000>")]
+    pub(crate) in_flight: usize,
+    #[serde(deserialize_with = "duration::<_, 100, 60_000>")]
+    pub(crate) request_timeout: Duration,
+    /// Maximum open client connections.
+    #[serde(deserialize_with = "number::<_, _, 1, 1_000_000>")]
+    pub(crate) connections: usize,
+    /// Maximum open streams.
+    #[serde(deserialize_with = "number::<_, _, 0, 1_000_000>")]
+    pub(crate) streams: usize,
+    /// Number of worker threads; at least one.
+    #[serde(deserialize_with = "threads")]
+    pub(crate) threads: usize,
+    /// Time for which connections are still accepted after the shutdown signal, while `/readyz` fails.
+    #[serde(deserialize_with = "duration::<_, 0, 300_000>")]
+    pub(crate) drain_notice: Duration,
+    /// Timeout for a client to send the headers of its next request or to read a response.
+    #[serde(deserialize_with = "duration::<_, 1_000, 600_000>")]
+    pub(crate) client_timeout: Duration,
+    /// Rate limits and per-client limits.
+    #[serde(skip)]
+    pub(crate) rate_limits: Limits,
+    /// Rules for which attempts require a challenge.
+    #[serde(skip)]
+    pub(crate) challenges: ChallengeConfig,
+    /// External CAPTCHA service to use instead of the proof of work.
+    #[serde(skip)]
+    pub(crate) verifier: Option<CaptchaConfig>,
+}
+
+/// External CAPTCHA service, such as Turnstile or hCaptcha.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct CaptchaConfig {
+    /// URL of the `siteverify` endpoint.
+    #[serde(deserialize_with = "verifier_url")]
+    pub(crate) url: Uri,
+    /// Public key that browsers send to the service.
+    #[serde(deserialize_with = "public_key")]
+    pub(crate) site_key: String,
+    /// Secret that nodes send to the service.
+    pub(crate) secret: Secret,
+}
+
+/// The settings that the gateway's types hold.
+#[derive(Deserialize)]
+struct GatewayLimits {
+    #[serde(deserialize_with = "rate")]
+    per_ip: Option<Rate>,
+    #[serde(deserialize_with = "rate")]
+    per_buyer: Option<Rate>,
+    #[serde(deserialize_with = "rate")]
+    global: Option<Rate>,
+    #[serde(deserialize_with = "number::<_, _, 1, 1_000_000>")]
+    connections_per_ip: usize,
+    #[serde(deserialize_with = "duration::<_, 10, 60_000>")]
+    queue_delay: Duration,
+    #[serde(deserialize_with = "rate")]
+    suspicious: Option<Rate>,
+    #[serde(deserialize_with = "products")]
+    challenge_always: Vec<String>,
+    #[serde(deserialize_with = "networks")]
+    unlimited: Vec<IpNet>,
+    #[serde(deserialize_with = "networks")]
+    trusted_proxies: Vec<IpNet>,
+    #[serde(deserialize_with = "forwarded_header")]
+    forwarded_by: ForwardedHeader,
+}
+
+pub(super) fn read(settings: &Settings) -> Result<LimitsConfig, Error> {
+    let limits: GatewayLimits = settings.section("limits")?;
+    let GatewayLimits { per_ip, per_buyer, global, connections_per_ip, queue_delay, unlimited, .. } = limits;
+    let proxies = TrustedProxies { trusted: limits.trusted_proxies, header: limits.forwarded_by };
+    Ok(LimitsConfig {
+        rate_limits: Limits {
+            per_ip,
+            per_buyer,
+            global,
+            connections_per_ip,
+            unlimited,
+            proxies,
+            queue_delay,
+        },
+        challenges: ChallengeConfig {
+            suspicious: limits.suspicious,
+            always: limits.challenge_always,
+            verifier: None,
+        },
+        verifier: settings
+            .is_set("limits.verifier")
+            .then(|| settings.section("limits.verifier"))
+            .transpose()?,
+        ..settings.section("limits")?
+    })
+}
+
+fn threads<'de, D: Deserializer<'de>>(input: D) -> Result<usize, D::Error> {
+    Ok(match number::<_, _, 0, 1_024>(input)? {
+        0 => std::thread::available_parallelism().map_or(1, usize::from),
+        threads => threads,
+    })
+}
+
+/// Product ids or group names, which have the same syntax.
+fn products<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
+    convert(input, |ids: Vec<String>| ids.iter().all(|id| engine::ProductId::new(id).is_ok()).then_some(ids))
+}
+
+fn forwarded_header<'de, D: Deserializer<'de>>(input: D) -> Result<ForwardedHeader, D::Error> {
+    convert(input, |name: String| match name.as_str() {
+        "x-forwarded-for" => Some(ForwardedHeader::XForwardedFor),
+        "forwarded" => Some(ForwardedHeader::Forwarded),
+        _ => None,
+    })
+}
+
+/// Every call carries the secret, so plain HTTP is allowed only on loopback.
+fn verifier_url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
+    let is_allowed = |url: &Uri| {
+        matches!(
+            (url.scheme_str(), url.host()),
+            (Some("https"), _) | (Some("http"), Some("127.0.0.1" | "localhost"))
+        )
+    };
+    convert(input, |text: String| text.parse().ok().filter(is_allowed))
+}

@@ -1,0 +1,101 @@
+//! The `[[node]]` sections.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use serde::Deserialize;
+
+use super::error::Error;
+use super::schema::NODES;
+use super::settings::Settings;
+use super::values::is_host_name;
+
+/// One `[[node]]` section.
+#[derive(Clone, Debug)]
+pub(crate) struct NodeSection {
+    pub(crate) id: u64,
+    pub(crate) http: ListenerConfig,
+    /// `None` for a single node, which opens no peer port.
+    pub(crate) peer: Option<ListenerConfig>,
+    /// Separate listener for operator routes and metrics. If `None`, they are served on `http`.
+    pub(crate) admin: Option<ListenerConfig>,
+    /// Data directory.
+    pub(crate) data: PathBuf,
+}
+
+/// Listen address and advertised address of a listener.
+#[derive(Clone, Debug)]
+pub(crate) struct ListenerConfig {
+    pub(crate) listen: SocketAddr,
+    /// `host:port`.
+    pub(crate) advertise: String,
+}
+
+impl NodeSection {
+    /// Returns the node's endpoints with their section names.
+    pub(crate) fn endpoints(&self) -> impl Iterator<Item = (&'static str, &ListenerConfig)> {
+        let admin = self.admin.as_ref().map(|admin| ("admin", admin));
+        let peer = self.peer.as_ref().map(|peer| ("peer", peer));
+        [("http", &self.http)].into_iter().chain(peer).chain(admin)
+    }
+}
+
+impl ListenerConfig {
+    /// Returns whether the listen address is loopback.
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.listen.ip().is_loopback()
+    }
+
+    /// Returns the advertised host, without IPv6 brackets.
+    pub(crate) fn host(&self) -> Option<String> {
+        let (host, _port) = self.advertise.rsplit_once(':')?;
+        Some(host.trim_start_matches('[').trim_end_matches(']').to_owned())
+    }
+}
+
+#[derive(Deserialize)]
+struct ListenerSection {
+    listen: SocketAddr,
+    advertise: Option<String>,
+}
+
+/// Reads all nodes, sorted by id.
+pub(super) fn read(settings: &Settings) -> Result<Vec<NodeSection>, Error> {
+    let mut ids: Vec<u64> = settings.items(&NODES).iter().filter_map(|id| id.parse().ok()).collect();
+    ids.sort_unstable();
+    ids.iter().map(|&id| node(settings, id, ids.len() > 1)).collect()
+}
+
+fn node(settings: &Settings, id: u64, has_peers: bool) -> Result<NodeSection, Error> {
+    let [http, peer, admin, data] = ["http", "peer", "admin", "data"].map(|name| format!("node.{id}.{name}"));
+    Ok(NodeSection {
+        id,
+        http: listener(settings, &http)?,
+        peer: has_peers.then(|| listener(settings, &peer)).transpose()?,
+        admin: settings.is_set(&admin).then(|| listener(settings, &admin)).transpose()?,
+        data: match settings.is_set(&data) {
+            true => settings.path(&data)?,
+            false => settings.path("storage.data")?.join(format!("node-{id}")),
+        },
+    })
+}
+
+fn listener(settings: &Settings, section: &str) -> Result<ListenerConfig, Error> {
+    let ListenerSection { listen, advertise } = settings.section(section)?;
+    let (listen_key, advertise_key) = (format!("{section}.listen"), format!("{section}.advertise"));
+    match advertise {
+        _ if listen.port() == 0 => Err(settings.invalid(&listen_key)),
+        // A wildcard address is not reachable, so `advertise` is required.
+        None if listen.ip().is_unspecified() => Err(settings.missing(&advertise_key, &listen_key)),
+        None => Ok(ListenerConfig { listen, advertise: listen.to_string() }),
+        Some(advertise) if is_host_and_port(&advertise) => Ok(ListenerConfig { listen, advertise }),
+        Some(_) => Err(settings.invalid(&advertise_key)),
+    }
+}
+
+/// Returns whether `text` is `host:port`, where the host is a name, an IPv4 address or a bracketed IPv6 address.
+fn is_host_and_port(text: &str) -> bool {
+    let Some((host, port)) = text.rsplit_once(':') else { return false };
+    port.parse::<u16>().is_ok_and(|port| port > 0)
+        && (is_host_name(host) || text.parse::<SocketAddr>().is_ok())
+}

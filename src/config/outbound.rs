@@ -1,0 +1,94 @@
+//! The `[outbound]` and `[traces]` sections.
+
+use std::fmt;
+
+use reqwest::{NoProxy, Proxy, Url};
+use serde::Deserialize;
+
+use super::error::Error;
+use super::secret::Secret;
+use super::settings::Settings;
+use super::values::{is_host_name, number, parse_network};
+
+/// Settings for calls to the payment provider, webhook endpoints and the CAPTCHA verifier.
+#[derive(Clone)]
+pub(crate) struct OutboundConfig {
+    /// Do not log it: its `Debug` output includes the password.
+    #[expect(dead_code)]
+    pub(crate) proxy: Option<Proxy>,
+}
+
+impl fmt::Debug for OutboundConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OutboundConfig").finish_non_exhaustive()
+    }
+}
+
+#[derive(Deserialize)]
+struct OutboundSection {
+    proxy: Option<Secret>,
+    no_proxy: Vec<String>,
+}
+
+pub(super) fn read(settings: &Settings) -> Result<OutboundConfig, Error> {
+    let OutboundSection { proxy, no_proxy } = settings.section("outbound")?;
+    // reqwest accepts any entry, but one with a port or a `*.` prefix never matches.
+    if !no_proxy.iter().all(|entry| is_host_name(entry) || parse_network(entry).is_some()) {
+        return Err(settings.invalid("outbound.no_proxy"));
+    }
+    let proxy = match proxy {
+        None if no_proxy.is_empty() => None,
+        None => return Err(settings.missing("outbound.proxy", "outbound.no_proxy")),
+        Some(url) => Some(parse_proxy(url.expose()).ok_or_else(|| settings.invalid("outbound.proxy"))?),
+    };
+    Ok(OutboundConfig { proxy: proxy.map(|proxy| proxy.no_proxy(NoProxy::from_string(&no_proxy.join(",")))) })
+}
+
+fn parse_proxy(text: &str) -> Option<Proxy> {
+    let url = parse_bare_url(text).filter(|url| matches!(url.scheme(), "http" | "https"))?;
+    // reqwest silently connects directly if the proxy's URL is not also a valid `Uri`.
+    url.as_str().parse::<http::Uri>().ok()?;
+    Proxy::all(url).ok()
+}
+
+/// Parses a URL that has no path, query or fragment.
+fn parse_bare_url(text: &str) -> Option<Url> {
+    Url::parse(text).ok().filter(|url| url.path() == "/" && !text.contains(['?', '#']))
+}
+
+/// Trace export settings.
+#[derive(Clone, Debug)]
+pub(crate) struct TracesConfig {
+    /// OTLP/HTTP URL of the collector.
+    pub(crate) endpoint: String,
+    /// Sampling ratio: one in this many requests is traced.
+    pub(crate) one_in: u64,
+}
+
+#[derive(Deserialize)]
+struct TracesSection {
+    collector: Option<String>,
+    #[serde(deserialize_with = "number::<_, _, 1, 1_000_000_000>")]
+    one_in: u64,
+}
+
+/// Returns `None` if no collector is set.
+pub(super) fn read_traces(settings: &Settings) -> Result<Option<TracesConfig>, Error> {
+    let TracesSection { collector: Some(text), one_in } = settings.section("traces")? else {
+        return Ok(None);
+    };
+    let url = parse_bare_url(&text).filter(|url| url.scheme() == "http" && !text.contains('@'));
+    let url = url.ok_or_else(|| settings.invalid("traces.collector"))?;
+    Ok(Some(TracesConfig { endpoint: format!("{url}v1/traces"), one_in }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn debug_output_hides_the_proxy_password() {
+        let proxy = parse_proxy("http://me:hidden@proxy.example:3128").expect("a valid proxy");
+        assert!(!format!("{:?}", OutboundConfig { proxy: Some(proxy) }).contains("hidden"));
+    }
+}

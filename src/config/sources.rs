@@ -1,0 +1,175 @@
+//! Reads the TOML file and the `FLASHSALE__SECTION__KEY` variables into flat keys. Rejects unknown keys and values
+//! of the wrong type.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::Value as Json;
+use toml::de::{DeTable, DeValue};
+
+use super::error::{Error, Origin};
+use super::schema::{self, LISTS, SectionList};
+use super::secret;
+use super::settings::{HIDDEN, Settings, quote};
+
+const ENV_PREFIX: &str = "FLASHSALE__";
+
+/// Reads the file at `path` and applies environment overrides.
+pub(super) fn read(path: &Path) -> Result<Settings, Error> {
+    let text =
+        catalog::text::read(path).map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
+    let mut file = File { text: &text, settings: Settings { path: path.to_owned(), ..Settings::default() } };
+    let root = DeTable::parse(&text).map_err(|error| {
+        let offset = error.span().map_or(0, |span| span.start);
+        let (problem, hint) =
+            (error.message().replace('\n', " "), pasted_character(&text, offset).unwrap_or_default());
+        let message = format!("{problem}{hint}; the configuration must be valid TOML");
+        Error::Rejected { origin: file.origin(offset), message }
+    })?;
+    file.read_table("", root.get_ref())?;
+    let mut settings = file.settings;
+    // Sorted, so that the first reported error does not depend on the order of the environment.
+    let variables: BTreeMap<String, String> = std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, secret::decode(&value))))
+        .collect();
+    variables.iter().try_for_each(|(name, text)| apply_variable(name, text, &mut settings))?;
+    Ok(settings)
+}
+
+/// Overrides a setting if the variable has the prefix.
+fn apply_variable(name: &str, text: &str, settings: &mut Settings) -> Result<(), Error> {
+    let Some(key) = name.strip_prefix(ENV_PREFIX) else { return Ok(()) };
+    let (key, origin) = (key.to_ascii_lowercase().replace("__", "."), Origin::Env(name.to_owned()));
+    let item = LISTS.iter().find_map(|list| Some((list, list.split(&key)?)));
+    // A variable can change a list item, but not rename or add one.
+    let renames_item = item.is_some_and(|(list, (_, rest))| rest == list.name);
+    let Some(setting) = schema::find(&key).filter(|_| !renames_item) else {
+        return Err(Error::Unknown { origin, nearest: schema::nearest(&key), key });
+    };
+    if let Some((list, (item, _))) = item
+        && !settings.items(list).iter().any(|known| known == item)
+    {
+        let known = settings.items(list);
+        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+        let expected =
+            format!("the {} of a [[{}]] in {}: {known}", list.name, list.path, settings.path.display());
+        return Err(Error::Invalid { origin, key: list.item(list.name), got: item.to_owned(), expected });
+    }
+    let Some(value) = setting.kind.parse(text) else {
+        return Err(Error::Invalid {
+            origin,
+            key,
+            got: format!("{text:?}"),
+            expected: setting.expected.to_owned(),
+        });
+    };
+    settings.entries.insert(key, (value, origin));
+    Ok(())
+}
+
+/// Names a character in the line at `offset` that looks like TOML syntax but is not. Web pages and word processors add these.
+fn pasted_character(text: &str, offset: usize) -> Option<&'static str> {
+    let start = text.get(..offset)?.rfind('\n').map_or(0, |newline| newline + 1);
+    text[start..].lines().next()?.chars().find_map(|character| match character {
+        '\u{a0}' | '\u{202f}' => Some(" (the line has a non-breaking space; use a plain one)"),
+        '\u{2018}'..='\u{201e}' => Some(" (the line has typographic quotes; use straight ones)"),
+        _ => None,
+    })
+}
+
+/// The file's text and the settings read so far. Each `start` below is a byte offset in the text.
+struct File<'t> {
+    text: &'t str,
+    settings: Settings,
+}
+
+impl File<'_> {
+    fn read_table(&mut self, prefix: &str, table: &DeTable<'_>) -> Result<(), Error> {
+        table.iter().try_for_each(|(name, value)| {
+            self.read_value(format!("{prefix}{}", name.get_ref()), name.span().start, value.get_ref())
+        })
+    }
+
+    fn read_value(&mut self, key: String, start: usize, value: &DeValue<'_>) -> Result<(), Error> {
+        if let Some(list) = LISTS.iter().find(|list| list.path == key) {
+            let items = value.as_array().ok_or_else(|| self.wrong_type(start, &key, value, list.expected))?;
+            return items.iter().try_for_each(|item| self.read_item(list, item.span().start, item.get_ref()));
+        }
+        if schema::is_section(&key) {
+            let table = value
+                .as_table()
+                .ok_or_else(|| self.wrong_type(start, &key, value, "a section of settings"))?;
+            return self.read_table(&format!("{key}."), table);
+        }
+        let origin = self.origin(start);
+        let Some(setting) = schema::find(&key) else {
+            return Err(Error::Unknown { origin, nearest: schema::nearest(&key), key });
+        };
+        let Some(value) = convert(value).filter(|value| setting.kind.accepts(value)) else {
+            return Err(self.wrong_type(start, &key, value, setting.expected));
+        };
+        self.settings.entries.insert(key, (value, origin));
+        Ok(())
+    }
+
+    fn read_item(&mut self, list: &SectionList, start: usize, item: &DeValue<'_>) -> Result<(), Error> {
+        let table = item.as_table().ok_or_else(|| self.wrong_type(start, list.path, item, list.expected))?;
+        let (origin, key) = (self.origin(start), list.item(list.name));
+        let expected = schema::expected(&format!("{}.{}", list.item("*"), list.name));
+        let Some(name) = table.get(list.name) else { return Err(Error::Missing { origin, key, expected }) };
+        let name = match convert(name.get_ref()) {
+            Some(id) if id.as_u64().is_some_and(|id| (1..=u64::from(u32::MAX)).contains(&id)) => {
+                id.to_string()
+            }
+            Some(Json::String(name)) if is_valid_item_name(&name) => name,
+            // An item name is safe to print, even though its section may hold secrets.
+            _ => return Err(self.invalid(name.span().start, &key, describe(name.get_ref()), expected)),
+        };
+        if self.settings.items(list).contains(&name) {
+            let SectionList { path, name: key, .. } = list;
+            let message = format!("{path} {name} is defined twice; each [[{path}]] needs a unique `{key}`");
+            return Err(Error::Rejected { origin, message });
+        }
+        self.read_table(&format!("{}.", list.item(&name)), table)?;
+        self.settings.items.entry(list.path).or_default().push(name);
+        Ok(())
+    }
+
+    fn wrong_type(&self, start: usize, key: &str, value: &DeValue<'_>, expected: &str) -> Error {
+        let got = describe(value);
+        // An `@` may follow the password in a URL.
+        let is_secret = got.contains('@') || (schema::may_hold_secrets(key) && convert(value).is_some());
+        self.invalid(start, key, if is_secret { HIDDEN.to_owned() } else { got }, expected)
+    }
+
+    fn invalid(&self, start: usize, key: &str, got: String, expected: &str) -> Error {
+        Error::Invalid { origin: self.origin(start), key: key.to_owned(), got, expected: expected.to_owned() }
+    }
+
+    fn origin(&self, start: usize) -> Origin {
+        let line = 1 + self.text.bytes().take(start).filter(|&byte| byte == b'\n').count();
+        Origin::Line(self.settings.path.clone(), line)
+    }
+}
+
+fn describe(value: &DeValue<'_>) -> String {
+    convert(value).map_or_else(|| format!("a TOML {}", value.type_str()), |value| quote(&value))
+}
+
+/// Returns whether `text` can be part of an environment variable name and survive case folding.
+fn is_valid_item_name(text: &str) -> bool {
+    let allowed =
+        |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'_' | b'-');
+    (1..=64).contains(&text.len()) && text.bytes().all(allowed) && !text.contains("__")
+}
+
+/// Converts a TOML value, or returns `None` if no setting has that type.
+fn convert(value: &DeValue<'_>) -> Option<Json> {
+    match value {
+        DeValue::String(text) => Some(text.to_string().into()),
+        DeValue::Boolean(flag) => Some((*flag).into()),
+        DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix()).ok().map(Json::from),
+        DeValue::Array(items) => items.iter().map(|item| item.get_ref().as_str()).collect(),
+        _ => None,
+    }
+}

@@ -1,0 +1,35 @@
+//! Tests the outbound proxy settings.
+
+use super::*;
+
+#[test]
+fn invalid_proxy_settings_are_rejected() {
+    let proxy = |url: &str| with_section("[outbound]", &format!("proxy = \"{url}\""));
+    let no_proxy = |entry: &str| with_section("[outbound]", &format!("no_proxy = [\"{entry}\"]"));
+    let invalid_url: &[&str] = &["cluster.toml:4", "`outbound.proxy`", "http:// or https://"];
+    let cases: &[(String, &[&str])] = &[
+        (proxy("socks5://me:hidden@proxy.example"), invalid_url),
+        (proxy("me:hidden@proxy.example:3128"), invalid_url),
+        (proxy("http://me:1/hidden@proxy.example"), invalid_url),
+        (proxy("http://me:hidden word@proxy.example"), invalid_url),
+        (proxy("http://me:hidden@{proxy}"), invalid_url),
+        (no_proxy("shop.example"), &["cluster.toml:4", "`outbound.proxy` is missing"]),
+        (no_proxy("shop.example:443"), &["`outbound.no_proxy` cannot be", "without ports"]),
+        (no_proxy("*.example"), &["`outbound.no_proxy` cannot be"]),
+    ];
+    assert_rejected(cases, &["hidden"]);
+}
+
+#[test]
+fn proxy_is_optional_and_masked() {
+    assert_eq!(setting(&report(VALID, &[]), "outbound.proxy")["value"], Value::Null);
+    let env = [
+        ("FLASHSALE__OUTBOUND__PROXY", "https://me:hidden@proxy.example:3128"),
+        ("FLASHSALE__OUTBOUND__NO_PROXY", ".example, 10.0.0.0/8, ::1"),
+    ];
+    let report = report(VALID, &env);
+    let proxy = setting(&report, "outbound.proxy");
+    assert_eq!((&proxy["value"], &proxy["scope"]), (&json!("(secret)"), &json!("node")));
+    assert_eq!(setting(&report, "outbound.no_proxy")["value"], json!([".example", "10.0.0.0/8", "::1"]));
+    assert!(!report.to_string().contains("hidden") && !check(VALID, &env).stdout.contains("hidden"));
+}
