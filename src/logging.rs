@@ -1,14 +1,19 @@
-//! Logging to stderr, filtered by `RUST_LOG`.
+//! The `tracing` subscriber: logs to stderr, filtered by `RUST_LOG`, and passes sampled spans to OpenTelemetry.
 
 use std::fmt;
 
 use gateway::RequestId;
+use opentelemetry::global::{self, BoxedSpan};
+use opentelemetry::trace::{SpanBuilder, Tracer};
+use telemetry::traces;
 use tracing::dispatcher::set_global_default;
-use tracing::{Dispatch, Event, Subscriber};
-use tracing_subscriber::EnvFilter;
+use tracing::{Dispatch, Event, Level, Subscriber};
+use tracing_subscriber::filter::{FilterExt, filter_fn};
 use tracing_subscriber::fmt::format::{self, JsonFields, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
+use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
+use tracing_subscriber::{EnvFilter, Layer};
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -38,16 +43,39 @@ fn subscriber<W>(writer: W, filter: EnvFilter, format: Format, use_ansi: bool) -
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    let (builder, inner) =
-        (tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer), format::format());
-    match format {
+    let (logs, inner) =
+        (tracing_subscriber::fmt::layer().log_internal_errors(true).with_writer(writer), format::format());
+    let logs = match format {
         Format::Text => {
-            builder.event_format(WithRequestIds { inner: inner.with_ansi(use_ansi), format }).into()
+            logs.event_format(WithRequestIds { inner: inner.with_ansi(use_ansi), format }).boxed()
         }
-        Format::Json => builder
+        Format::Json => logs
             .fmt_fields(JsonFields::new())
             .event_format(WithRequestIds { inner: inner.json(), format })
-            .into(),
+            .boxed(),
+    };
+    let spans = tracing_opentelemetry::layer()
+        .with_tracer(GlobalTracer)
+        .with_location(false)
+        .with_target(false)
+        .with_threads(false)
+        .with_tracked_inactivity(false);
+    // Each layer has its own filter, so `RUST_LOG` does not affect export, and neither sees the other's data.
+    // Without the level hints, disabled log statements would lose their cheapest check.
+    let only_spans = filter_fn(|site| site.target() == traces::TARGET).with_max_level_hint(Level::INFO);
+    let except_spans = filter_fn(|site| site.target() != traces::TARGET).with_max_level_hint(Level::TRACE);
+    let logs = logs.with_filter(filter.and(except_spans));
+    tracing_subscriber::registry().with(logs).with(spans.with_filter(only_spans)).into()
+}
+
+/// Looks up the global tracer provider for each span, because it is installed after the subscriber.
+struct GlobalTracer;
+
+impl Tracer for GlobalTracer {
+    type Span = BoxedSpan;
+
+    fn build_with_context(&self, builder: SpanBuilder, parent: &opentelemetry::Context) -> BoxedSpan {
+        global::tracer("flashsale").build_with_context(builder, parent)
     }
 }
 
@@ -73,7 +101,7 @@ where
         event: &Event<'_>,
     ) -> fmt::Result {
         let request = RequestId::current().map(|request| ("request_id", request.to_string()));
-        let trace = telemetry::traces::TraceParent::current().map(|trace| ("trace_id", trace.trace_id()));
+        let trace = traces::TraceParent::current().map(|trace| ("trace_id", trace.trace_id()));
         if request.is_none() && trace.is_none() {
             return self.inner.format_event(context, writer, event);
         }
@@ -100,7 +128,12 @@ mod tests {
     use std::io::{self, Write};
     use std::sync::{Arc, Mutex};
 
+    use opentelemetry::KeyValue;
+    use opentelemetry::trace::{SpanKind, Status};
+    use opentelemetry_sdk::error::OTelSdkResult;
+    use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
     use reqwest::header::HeaderMap;
+    use traces::{Span, TraceParent};
 
     use super::*;
 
@@ -117,30 +150,77 @@ mod tests {
         }
     }
 
-    /// Logs one line inside request `cart-7` and one outside it, and returns both.
-    async fn capture_logs(format: Format) -> Vec<String> {
-        let (buffer, mut headers) = (LogBuffer::default(), HeaderMap::new());
-        headers.insert("x-request-id", "cart-7".parse().expect("a header"));
+    /// Runs `work` and returns the lines that it logs.
+    async fn capture(filter: &str, format: Format, work: impl Future<Output = ()>) -> Vec<String> {
+        let buffer = LogBuffer::default();
         let writer = buffer.clone();
-        let dispatch = subscriber(move || writer.clone(), EnvFilter::new("info"), format, false);
+        let dispatch = subscriber(move || writer.clone(), EnvFilter::new(filter), format, false);
         let _guard = tracing::dispatcher::set_default(&dispatch);
-        RequestId::from_headers(&headers).scope(async { tracing::info!(unit = "{}", "sold") }).await;
-        tracing::info!("closed");
+        work.await;
         let text = String::from_utf8(buffer.0.lock().expect("lock is not poisoned").clone()).expect("text");
         text.lines().map(str::to_owned).collect()
     }
 
+    /// Logs one line inside request `cart-7` and one outside it.
+    async fn log_request() {
+        let mut headers = HeaderMap::new();
+        headers.insert("x-request-id", "cart-7".parse().expect("a header"));
+        RequestId::from_headers(&headers).scope(async { tracing::info!(unit = "{}", "sold") }).await;
+        tracing::info!("closed");
+    }
+
     #[tokio::test]
     async fn log_lines_include_request_id() {
-        let text = capture_logs(Format::Text).await;
+        let text = capture("info", Format::Text, log_request()).await;
         assert!(text[0].contains("sold") && text[0].ends_with(" request_id=cart-7"), "{text:?}");
         assert!(text[1].ends_with("closed"), "{text:?}");
-        let json: Vec<serde_json::Value> = capture_logs(Format::Json)
+        let json: Vec<serde_json::Value> = capture("info", Format::Json, log_request())
             .await
             .iter()
             .map(|line| serde_json::from_str(line).expect("an object"))
             .collect();
         assert_eq!((&json[0]["request_id"], &json[0]["fields"]["unit"]), (&"cart-7".into(), &"{}".into()));
         assert_eq!((&json[1]["request_id"], &json[1]["fields"]["message"]), (&().into(), &"closed".into()));
+    }
+
+    #[derive(Debug)]
+    struct Collector(std::sync::mpsc::Sender<Vec<SpanData>>);
+
+    impl SpanExporter for Collector {
+        async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
+            self.0.send(batch).expect("the test is running");
+            Ok(())
+        }
+    }
+
+    #[tokio::test]
+    async fn spans_and_logs_are_independent() {
+        let (sender, exported) = std::sync::mpsc::channel();
+        global::set_tracer_provider(
+            SdkTracerProvider::builder().with_simple_exporter(Collector(sender)).build(),
+        );
+        traces::set_sample_interval(1);
+        let parent = TraceParent([7; 24]);
+        for (filter, line_count) in [("info", 1), ("off", 0)] {
+            let work = async {
+                let span = Span::current().expect("the task is traced");
+                span.rename("renamed");
+                span.set_attribute("unit", "shoe");
+                span.set_error();
+                tracing::info!("sold");
+            };
+            let traced = async { traces::in_span(Span::for_forwarded(parent, "lead"), work).await };
+            let lines = capture(filter, Format::Text, traced).await;
+            let end = format!(" INFO {}: sold trace_id={}", module_path!(), parent.trace_id());
+            assert!(lines.len() == line_count && lines.iter().all(|line| line.ends_with(&end)), "{lines:?}");
+            let span = exported.try_recv().expect("the span is exported").remove(0);
+            assert_eq!(
+                (&*span.name, span.span_kind, span.status),
+                ("renamed", SpanKind::Server, Status::error(""))
+            );
+            assert_eq!(span.attributes, [KeyValue::new("unit", "shoe")]);
+            assert_eq!((span.parent_span_id.to_bytes(), span.events.len()), ([7; 8], 0));
+        }
+        traces::set_sample_interval(0);
     }
 }

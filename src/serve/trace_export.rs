@@ -7,7 +7,7 @@ use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig, Wit
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 
-use crate::config::{Config, TracesConfig};
+use crate::config::Config;
 
 /// Timeout for flushing the remaining spans at shutdown.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -15,32 +15,24 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 /// Exports spans in batches from a dedicated thread. Spans are dropped if the collector is slow or down.
 pub(super) struct TraceExporter(SdkTracerProvider);
 
-/// Builds a blocking HTTP client that ignores proxy environment variables. It is built on another thread
-/// because it must not be created inside a runtime.
+/// Builds a blocking client for plain HTTP, which needs no root certificates and ignores proxy variables. It is
+/// built on another thread because it must not be created inside a runtime.
 fn http_client() -> reqwest::blocking::Client {
-    let client =
-        || reqwest::blocking::Client::builder().no_proxy().build().expect("a client without TLS builds");
-    std::thread::spawn(client).join().expect("the thread does not panic")
+    let build = || reqwest::blocking::Client::builder().no_proxy().tls_certs_only([]).build();
+    std::thread::spawn(build).join().expect("the thread does not panic").expect("the client builds")
 }
 
 impl TraceExporter {
     /// Starts tracing requests, if a collector is configured.
     pub(super) fn start(config: &Config, node: u64) -> Result<Option<TraceExporter>, ExporterBuildError> {
-        config
-            .traces
-            .as_ref()
-            .map(|traces| TraceExporter::open(traces, &config.cluster.name, node))
-            .transpose()
-    }
-
-    fn open(traces: &TracesConfig, cluster: &str, node: u64) -> Result<TraceExporter, ExporterBuildError> {
+        let Some(traces) = &config.traces else { return Ok(None) };
         let exporter = SpanExporter::builder()
             .with_http()
             .with_http_client(http_client())
             .with_endpoint(&traces.endpoint);
         let exporter = exporter.build()?;
         let attributes = [
-            KeyValue::new("service.namespace", cluster.to_owned()),
+            KeyValue::new("service.namespace", config.cluster.name.clone()),
             KeyValue::new("service.instance.id", node.to_string()),
             KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
         ];
@@ -50,7 +42,7 @@ impl TraceExporter {
             SdkTracerProvider::builder().with_batch_exporter(exporter).with_resource(resource).build();
         global::set_tracer_provider(provider.clone());
         telemetry::traces::set_sample_interval(traces.one_in);
-        Ok(TraceExporter(provider))
+        Ok(Some(TraceExporter(provider)))
     }
 
     /// Flushes the remaining spans and stops the exporter.
