@@ -5,41 +5,47 @@
 
 use std::time::Duration;
 
-use cluster::invariants::{Violations, check_replays, check_state, conservation, recovery};
+use cluster::invariants::{check_replays, check_state};
 use cluster::{
-    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, KillCycle, LoadProfile, Product, Settings,
-    StockSampler, TestRng,
+    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, KillCycle, KillTarget, LoadProfile, Product,
+    Settings, TestRng, count_ambiguous, count_granted, env_number, sized,
 };
 
 /// Units per product.
 const STOCK: u64 = 60;
 /// Number of kills between invariant checks.
 const KILLS_PER_ROUND: u64 = 5;
-/// Default for `FLASHSALE_KILLS`.
+/// Default for `FLASHSALE_KILLS`. A short run stops after `SHORT_KILLS` once a kill has interrupted a request.
 const KILLS: u64 = 10;
+const SHORT_KILLS: u64 = 3;
 
 #[tokio::test]
 async fn invariants_hold_under_random_kills() {
-    let kills = std::env::var("FLASHSALE_KILLS").map_or(KILLS, |kills| kills.parse().expect("a number"));
+    let kills = env_number("FLASHSALE_KILLS");
+    let (kills_min, kills_max) = (kills.unwrap_or(sized(SHORT_KILLS, KILLS)), kills.unwrap_or(KILLS));
     let mut cluster = Cluster::start(Settings::small()).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX);
-    let mut probe = AvailabilityProbe::start(&cluster.api).await;
+    let mut probe = AvailabilityProbe::start(&cluster).await;
     let (mut all_records, mut done) = (Vec::new(), 0);
-    while done < kills {
-        let count = KILLS_PER_ROUND.min(kills - done);
+    while done < kills_min || (done < kills_max && count_ambiguous(&all_records) == 0) {
+        let goal = if done < kills_min { kills_min } else { kills_max };
+        let count = KILLS_PER_ROUND.min(goal - done);
         let records = run_round(&mut cluster, &mut probe, &mut rng, done, count).await;
         check_state(&cluster, &records).await;
         all_records.extend(records);
         done += count;
-        let granted = all_records.iter().filter(|record| record.reservation().is_some()).count();
-        let ambiguous = all_records.iter().filter(|record| record.is_ambiguous).count();
-        let attempts = all_records.len();
-        eprintln!("{done} of {kills} kills: {attempts} attempts, {granted} granted, {ambiguous} ambiguous");
+        let (attempts, granted) = (all_records.len(), count_granted(&all_records));
+        let ambiguous = count_ambiguous(&all_records);
+        eprintln!(
+            "{done} of {kills_min} kills: {attempts} attempts, {granted} granted, {ambiguous} ambiguous"
+        );
     }
-    // Writes acknowledged in earlier rounds must have survived all later kills.
-    check_state(&cluster, &all_records).await;
+    if done > kills_min.min(KILLS_PER_ROUND) {
+        // Writes acknowledged in earlier rounds must have survived all later kills.
+        check_state(&cluster, &all_records).await;
+    }
     check_replays(&cluster, &all_records).await;
-    assert!(all_records.iter().any(|record| record.is_ambiguous), "no kill interrupted a request");
+    assert!(count_ambiguous(&all_records) > 0, "no kill interrupted a request");
 }
 
 /// Runs `count` kills under load and returns the attempt records.
@@ -52,22 +58,10 @@ async fn run_round(
 ) -> Vec<AttemptRecord> {
     let product = Product::new(format!("drop-{done}"), STOCK);
     let profile = LoadProfile { buyers: 32, pause: Duration::from_millis(5), ..LoadProfile::default() };
-    let load = BuyerLoad::start(cluster, product, profile).await;
-    let sampler = StockSampler::for_load(cluster, &load);
-    let mut outages = Vec::new();
+    let load = BuyerLoad::start_sampled(cluster, product, profile).await;
     for _ in 0..count {
         load.wait_for_grants(1).await;
-        outages.push(KillCycle::run_random(cluster, probe, rng, &load.product()).await.outage);
+        KillCycle::run(cluster, probe, rng, &load.product(), KillTarget::Random).await;
     }
-    let (records, samples) = (load.stop().await, sampler.stop().await);
-    cluster
-        .timeline
-        .record(format!("{count} kills, {} attempts, recovered after {outages:?}", records.len()));
-    assert!(records.iter().any(|record| record.reservation().is_some()), "nothing was sold");
-    let mut violations = Violations::default();
-    violations
-        .add(conservation::violations(&samples, STOCK))
-        .add(recovery::violations(&outages))
-        .assert_none();
-    records
+    load.stop().await
 }

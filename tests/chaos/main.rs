@@ -1,8 +1,8 @@
 //! Fault-injection tests on clusters of real processes under load. They cover node, network, disk, clock and
 //! payment provider faults.
 //!
-//! The tests share one binary so that two clusters are always running. `tests/cluster/src/slot.rs` explains
-//! that limit.
+//! The tests share one binary so that several clusters are always running. `tests/cluster/src/slot.rs` limits
+//! their number. Repeated and timed campaigns are short unless `FLASHSALE_FULL=1` is set.
 
 mod faults;
 mod kills;

@@ -2,34 +2,27 @@
 
 use std::process::Stdio;
 
-use cluster::{ADMIN_TOKEN, ApiRequest, Cluster, NODES, Product, ProviderSimulator, Settings};
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, CliOutput, Cluster, NODES, Product, ProviderSimulator, RunningCommand, Settings,
+    binary,
+};
 use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use crate::runner::{CliOutput, assert_usage_error, flashsale};
+use crate::runner::assert_usage_error;
 
 const STOCK: u64 = 40;
 
-fn urls(cluster: &Cluster) -> String {
-    cluster.nodes.iter().map(|node| format!("http://{}", node.http)).collect::<Vec<_>>().join(",")
-}
-
 /// Runs `flashsale rehearse` against all nodes.
-async fn rehearse(cluster: &Cluster, args: &[&str]) -> CliOutput {
-    let urls = urls(cluster);
-    let args: Vec<String> = ["rehearse"].iter().chain(args).map(|arg| (*arg).to_owned()).collect();
-    let rehearsal = tokio::task::spawn_blocking(move || {
-        let args: Vec<&str> = args.iter().map(String::as_str).collect();
-        flashsale(&args, &[("FLASHSALE_URL", &urls), ("FLASHSALE_TOKEN", ADMIN_TOKEN)])
-    });
-    rehearsal.await.expect("task does not panic")
+async fn rehearse(cluster: &Cluster, args: &str) -> CliOutput {
+    cluster.cli(&cluster.running_nodes(), &format!("rehearse {args}")).await
 }
 
 fn parse_report(run: &CliOutput) -> Value {
-    assert_eq!(run.status, 0, "{}\n{}", run.stdout, run.stderr);
-    serde_json::from_str(&run.stdout).expect("one JSON object")
+    run.assert_success();
+    run.json()
 }
 
 /// The documented fields of the JSON report.
@@ -60,9 +53,8 @@ async fn paid_run_sells_out_and_passes_audit() {
     let provider = ProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", STOCK).with_provider_payment()).await;
-    let run =
-        rehearse(&cluster, &["--product", "shoe", "--rate", "100", "--duration", "2", "--pay", "--json"]);
-    let report = parse_report(&run.await);
+    let report =
+        parse_report(&rehearse(&cluster, "--product shoe --rate 100 --duration 2 --pay --json").await);
     for field in REPORT_FIELDS {
         assert!(report.get(field).is_some(), "no {field}: {report}");
     }
@@ -86,7 +78,7 @@ async fn paid_run_sells_out_and_passes_audit() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn supports_separate_admin_listener() {
-    let mut cluster = Cluster::prepare(Settings::default());
+    let mut cluster = Cluster::prepare(Settings::light());
     // The harness's usual ports become the admin listeners, and buyers use separate ports.
     let urls = NODES.map(|node| format!("http://{}", cluster.ports.http(node + 3))).join(" ");
     for node in NODES {
@@ -96,19 +88,19 @@ async fn supports_separate_admin_listener() {
     }
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", STOCK)).await;
-    let run = ["--product", "shoe", "--rate", "100", "--duration", "1", "--buyers-url", &urls];
-    let run = rehearse(&cluster, &run).await;
-    assert_eq!(run.status, 0, "{}\n{}", run.stdout, run.stderr);
+    let mut command = cluster.command(binary(), &NODES);
+    command.args("rehearse --product shoe --rate 100 --duration 1 --buyers-url".split(' ')).arg(urls);
+    let run = RunningCommand::spawn(&mut command).wait().await;
+    run.assert_success();
     assert!(run.stdout.contains("granted    40"), "{}", run.stdout);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unpaid_run_cancels_all_holds() {
-    let cluster = Cluster::start(Settings::default()).await;
+    let cluster = Cluster::start(Settings::light()).await;
     cluster.api.put_product(&Product::new("shoe", STOCK)).await;
-    let run = ["--product", "shoe", "--buyers", "10", "--rate", "100", "--duration", "1"];
-    let run = rehearse(&cluster, &run).await;
-    assert_eq!(run.status, 0, "{}\n{}", run.stdout, run.stderr);
+    let run = rehearse(&cluster, "--product shoe --buyers 10 --rate 100 --duration 1").await;
+    run.assert_success();
     // The per-buyer limit is one unit, so each of the ten buyers gets one hold.
     for line in
         ["attempts   100 by 10 buyers", "granted    10", "refused    90 limit_reached", "audit      passed"]
@@ -118,23 +110,22 @@ async fn unpaid_run_cancels_all_holds() {
     let stock = cluster.api.stock(1, "shoe").await.expect("node responds");
     assert_eq!((&stock["available"], &stock["held"], &stock["sold"]), (&STOCK.into(), &0.into(), &0.into()));
 
-    let with_pay = rehearse(&cluster, &["--product", "shoe", "--pay"]).await;
+    let with_pay = rehearse(&cluster, "--product shoe --pay").await;
     assert_usage_error(&with_pay, &["--pay", "shoe", "external"]);
-    let unknown = rehearse(&cluster, &["--product", "boot"]).await;
-    assert_eq!(unknown.status, 1);
-    assert!(unknown.stderr.contains("boot"), "{}", unknown.stderr);
+    rehearse(&cluster, "--product boot").await.assert_fails(1, "boot");
 }
 
 #[tokio::test]
 async fn terminal_shows_live_progress() {
-    let cluster = Cluster::start(Settings::default()).await;
+    let cluster = Cluster::start(Settings::light()).await;
     cluster.api.put_product(&Product::new("shoe", STOCK)).await;
     let flashsale = env!("CARGO_BIN_EXE_flashsale");
     // `script` provides a pseudo-terminal and captures its output.
     let rehearsal = format!("stty cols 200; {flashsale} rehearse --product shoe --rate 100 --duration 2");
     let mut terminal = tokio::process::Command::new("script");
     terminal.args(["--quiet", "--return", "--command", &rehearsal, "/dev/null"]);
-    terminal.env("FLASHSALE_URL", urls(&cluster)).env("FLASHSALE_TOKEN", ADMIN_TOKEN).env("TERM", "xterm");
+    let urls = NODES.map(|node| format!("http://{}", cluster.ports.http(node))).join(",");
+    terminal.env("FLASHSALE_URL", urls).env("FLASHSALE_TOKEN", ADMIN_TOKEN).env("TERM", "xterm");
     let output = terminal.output().await.expect("`script` from util-linux is installed");
     let screen = String::from_utf8(output.stdout).expect("valid UTF-8");
     assert!(output.status.success(), "{screen}");
@@ -146,32 +137,20 @@ async fn terminal_shows_live_progress() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copy_of_scheduled_product_is_archived_even_after_ctrl_c() {
-    let cluster = Cluster::start(Settings { nodes: 1, ..Settings::default() }).await;
-    let send = async |request: ApiRequest| {
-        cluster
-            .api
-            .send_with_retry(1, &request.token(ADMIN_TOKEN))
-            .await
-            .response
-            .expect("definite response")
-            .body
-    };
+    let cluster = Cluster::start(Settings { nodes: 1, ..Settings::light() }).await;
+    let send = async |request: ApiRequest| cluster.api.call(1, &request.admin()).await.body;
     let product = json!({
         "name": "Shoe", "price": {"amount": 900, "currency": "eur"}, "stock": STOCK, "payment": "none",
         "max_per_buyer": 3, "max_per_buyer_in_group": 2, "opens_at": "2099-01-01T00:00:00Z", "sku": "SHOE-42",
     });
     let before = send(ApiRequest::new(Method::PUT, "/v1/products/shoe.42").body(product)).await;
-    let args = ["--product", "shoe.42", "--copy", "--buyers", "10", "--rate", "50", "--json", "--duration"];
-    let report = parse_report(&rehearse(&cluster, &[&args[..], &["1s"]].concat()).await);
+    let args = "--product shoe.42 --copy --buyers 10 --rate 50 --json --duration";
+    let report = parse_report(&rehearse(&cluster, &format!("{args} 1s")).await);
     assert_eq!(report["granted"], 20, "the group limit applies to the copy: {report}");
-    assert_usage_error(&rehearse(&cluster, &[&args[..], &["2h"]].concat()).await, &["1s to 1h"]);
+    assert_usage_error(&rehearse(&cluster, &format!("{args} 2h")).await, &["1s to 1h"]);
 
-    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_flashsale"));
-    command
-        .arg("rehearse")
-        .args(args)
-        .args(["10m", "--url", &urls(&cluster)])
-        .env("FLASHSALE_TOKEN", ADMIN_TOKEN);
+    let mut command = tokio::process::Command::from(cluster.command(binary(), &[1]));
+    command.arg("rehearse").args(args.split(' ')).arg("10m");
     let mut child = command
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
@@ -185,7 +164,7 @@ async fn copy_of_scheduled_product_is_archived_even_after_ctrl_c() {
     kill_process(pid, Signal::INT).expect("send SIGINT");
     child.wait().await.expect("wait for child process");
 
-    let list = send(ApiRequest::new(Method::GET, "/v1/products")).await;
+    let list = send(ApiRequest::get("/v1/products")).await;
     let products = list["data"].as_array().expect("JSON array");
     let (original, copies): (Vec<_>, Vec<_>) =
         products.iter().partition(|product| product["id"] == "shoe.42");

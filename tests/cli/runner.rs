@@ -1,36 +1,20 @@
 //! Runs the `flashsale` binary and captures its output.
-#![allow(dead_code, reason = "each test binary uses only part of this module")]
 
 use std::path::Path;
 use std::process::Command;
 
-/// The exit status and output of one run.
-pub(crate) struct CliOutput {
-    pub(crate) status: i32,
-    pub(crate) stdout: String,
-    pub(crate) stderr: String,
-}
+pub(crate) use cluster::CliOutput;
 
 /// Runs the binary with only `env` in its environment.
 pub(crate) fn flashsale(args: &[&str], env: &[(&str, &str)]) -> CliOutput {
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
-    let output = command.args(args).env_clear().envs(env.iter().copied()).output().expect("run flashsale");
-    CliOutput {
-        status: output.status.code().expect("process was not killed by a signal"),
-        stdout: String::from_utf8(output.stdout).expect("valid UTF-8"),
-        stderr: String::from_utf8(output.stderr).expect("valid UTF-8"),
-    }
+    command.args(args).env_clear().envs(env.iter().copied()).output().expect("run flashsale").into()
 }
 
 /// Asserts a usage error: status 2, empty stdout, and one line on stderr that contains all of `expected`.
 #[track_caller]
 pub(crate) fn assert_usage_error(run: &CliOutput, expected: &[&str]) {
-    let CliOutput { status, stdout, stderr } = run;
-    assert_eq!((*status, stdout.as_str()), (2, ""), "{stderr}");
-    assert_eq!(stderr.lines().count(), 1, "{stderr}");
-    for fragment in expected {
-        assert!(stderr.contains(fragment), "`{fragment}` is not in: {stderr}");
-    }
+    run.assert_one_line_error(2, expected);
 }
 
 /// Converts a path to a command-line argument.

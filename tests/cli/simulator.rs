@@ -4,8 +4,9 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use cluster::http_client_builder;
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::runner::{path_str, windows_encodings};
 
@@ -45,7 +46,7 @@ impl SimulatorProcess {
     /// Sends a GET to `path`, or a POST if `form` is given. Returns the status and the JSON body.
     async fn send(&self, path: &str, form: Option<&'static str>) -> (u16, Value) {
         let url = format!("{}{path}", self.ready["url"].as_str().expect("ready line has a URL"));
-        let http = reqwest::Client::builder().no_proxy().build().expect("build HTTP client");
+        let http = http_client_builder().build().expect("build HTTP client");
         let request = match form {
             Some(form) => {
                 http.post(url).header("content-type", "application/x-www-form-urlencoded").body(form)
@@ -71,7 +72,7 @@ impl Drop for SimulatorProcess {
 }
 
 fn frozen_at(now_ms: i64) -> Value {
-    serde_json::json!({ "now_ms": now_ms, "virtual": true })
+    json!({ "now_ms": now_ms, "virtual": true })
 }
 
 #[tokio::test]

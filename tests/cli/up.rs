@@ -26,7 +26,9 @@ impl UpProcess {
     fn start(data: &Path, options: &[&str]) -> UpProcess {
         let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
         command.args(["up", "--http-port", "0", "--data"]).arg(data).args(options);
-        command.env_clear().stdout(Stdio::piped()).stderr(Stdio::piped());
+        // Segments are written in full when created, so small ones speed up startup.
+        command.env_clear().env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576");
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("run flashsale");
         let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
         let mut up = UpProcess { child, output, nodes: Vec::new(), url: String::new() };
@@ -152,19 +154,15 @@ fn tls_nodes_are_verified_with_generated_ca() {
     let mut up = UpProcess::start(&data, &["--tls"]);
     assert!(up.url.starts_with("https://127.0.0.1:"), "{}", up.url);
     let token = std::fs::read_to_string(data.join("admin.token")).expect("read admin token");
-    let audit = |url: &str, ca: Option<&Path>| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
-        command.args(["audit", "--url", url]).env_clear().env("FLASHSALE_TOKEN", token.trim());
-        let output =
-            command.args(ca.map(|ca| format!("--ca={}", ca.display()))).output().expect("run flashsale");
-        (output.status.code(), String::from_utf8(output.stderr).expect("valid UTF-8"))
+    let audit = |args: &[&str]| {
+        flashsale(&[&["audit", "--url"], args].concat(), &[("FLASHSALE_TOKEN", token.trim())])
     };
-    let ca = data.join("tls").join("ca.crt");
-    assert_eq!(audit(&up.url, Some(&ca)), (Some(0), String::new()));
-    let (status, stderr) = audit(&up.url, Some(&data.join("tls").join("node-1.crt")));
-    assert!(status == Some(1) && stderr.contains("pass the cluster's CA certificate with --ca"), "{stderr}");
-    let (status, stderr) = audit(&up.url.replace("https", "http"), None);
-    assert!(status == Some(2) && stderr.contains("https://"), "{stderr}");
+    let [ca, not_a_ca] = ["ca.crt", "node-1.crt"].map(|name| data.join("tls").join(name));
+    let trusted = audit(&[&up.url, "--ca", path_str(&ca)]);
+    assert_eq!((trusted.status, trusted.stderr.as_str()), (0, ""));
+    audit(&[&up.url, "--ca", path_str(&not_a_ca)])
+        .assert_fails(1, "pass the cluster's CA certificate with --ca");
+    audit(&[&up.url.replace("https", "http")]).assert_fails(2, "https://");
     up.signal(Signal::INT);
     assert!(up.wait_for_exit(2 * EXIT_TIMEOUT).is_some_and(|status| status.success()));
 }

@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use crate::runner::{CliOutput, assert_usage_error, flashsale, path_str};
+use crate::runner::{assert_usage_error, flashsale, path_str};
 
 const COMMANDS: &[&[&str]] = &[
     &[],
@@ -131,11 +131,8 @@ fn malformed_token_is_rejected() {
 
 #[test]
 fn unreachable_cluster_exits_with_status_1() {
-    let CliOutput { status, stdout, stderr } =
-        flashsale(&["product", "list", "--url", "http://127.0.0.1:9"], &[]);
-    assert_eq!((status, stdout.as_str()), (1, ""), "{stderr}");
-    assert_eq!(stderr.lines().count(), 1, "{stderr}");
-    assert!(stderr.contains("http://127.0.0.1:9") && stderr.contains("refused"), "{stderr}");
+    let run = flashsale(&["product", "list", "--url", "http://127.0.0.1:9"], &[]);
+    run.assert_one_line_error(1, &["http://127.0.0.1:9", "refused"]);
 }
 
 #[test]
@@ -154,6 +151,5 @@ fn up_reports_port_in_use() {
     let port = listener.local_addr().expect("local address").port();
     let run =
         flashsale(&["up", "--data", path_str(dir.path()), "--http-port", &port.min(64_000).to_string()], &[]);
-    assert_eq!(run.status, 1, "{}", run.stderr);
-    assert!(run.stderr.contains(&format!("port {port}")), "{}", run.stderr);
+    run.assert_fails(1, &format!("port {port}"));
 }

@@ -1,17 +1,12 @@
 //! Runs the command line against a test cluster.
 
-use cluster::{ADMIN_TOKEN, Cluster, NODES, binary};
+use cluster::{Cluster, NODES, binary};
 use tokio::process::Command;
 
 /// A `flashsale` command that runs in the cluster's directory. `args` is split at spaces.
 pub(crate) fn command(cluster: &Cluster, args: &str) -> Command {
-    let mut command = Command::new(binary());
-    command.args(args.split_whitespace()).current_dir(cluster.file("")).env_clear().kill_on_drop(true);
-    let ca = Some(cluster.file("tls/ca.crt")).filter(|ca| ca.exists());
-    let scheme = if ca.is_some() { "https" } else { "http" };
-    let urls = NODES.map(|node| format!("{scheme}://{}", cluster.ports.http(node)));
-    command.env("FLASHSALE_URL", urls.join(",")).env("FLASHSALE_TOKEN", ADMIN_TOKEN);
-    command.envs(ca.map(|ca| ("FLASHSALE_CA", ca)));
+    let mut command = Command::from(cluster.command(binary(), &NODES));
+    command.args(args.split_whitespace()).kill_on_drop(true);
     command
 }
 

@@ -97,7 +97,7 @@ async fn verify_limits(cluster: &Cluster) {
     for (buyer, status, code) in
         [("holds", 403, "limit_reached"), ("keeps", 403, "limit_reached"), ("new", 201, "")]
     {
-        let attempt = ReserveAttempt { product: shoe(), buyer: buyer.to_owned(), key: "another".to_owned() };
+        let attempt = ReserveAttempt::new(&shoe(), buyer, "another");
         let response = send(&cluster.api, 1, attempt.request()).await;
         assert_eq!((response.status, response.text("code")), (status, code), "{buyer}");
     }

@@ -1,7 +1,6 @@
 //! Recorded API calls, and the additive comparison of their responses.
 
-use cluster::{ADMIN_TOKEN, Api, ApiRequest, ApiResponse};
-use reqwest::Method;
+use cluster::{Api, ApiRequest, ApiResponse};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -42,12 +41,11 @@ impl Exchange {
 
 /// Sends a request with the admin token until the response is definite.
 pub(crate) async fn send(api: &Api, node: u64, request: ApiRequest) -> ApiResponse {
-    let result = api.send_with_retry(node, &request.token(ADMIN_TOKEN)).await;
-    result.response.unwrap_or_else(|| panic!("no definite response: {:?}", result.failures))
+    api.call(node, &request.admin()).await
 }
 
 pub(crate) async fn get(api: &Api, node: u64, path: &str) -> Exchange {
-    Exchange::record(api, node, ApiRequest::new(Method::GET, path)).await
+    Exchange::record(api, node, ApiRequest::get(path)).await
 }
 
 pub(crate) fn text(value: &Value) -> &str {

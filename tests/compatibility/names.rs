@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::process::Stdio;
 
 use cluster::invariants::wait_until_caught_up;
-use cluster::{ADMIN_TOKEN, ApiRequest, Cluster, NODES, ProviderSimulator, Settings};
-use reqwest::Method;
+use cluster::{ApiRequest, Cluster, NODES, ProviderSimulator, Settings};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -74,12 +73,7 @@ async fn collect(metrics_reference: &str) -> (Names, Value) {
 }
 
 async fn page(cluster: &Cluster, node: u64, path: &str) -> String {
-    cluster
-        .api
-        .client
-        .send_for_text(node, &ApiRequest::new(Method::GET, path).token(ADMIN_TOKEN))
-        .await
-        .expect("a response")
+    cluster.api.client.send_for_text(node, &ApiRequest::get(path).admin()).await.expect("a response")
 }
 
 #[derive(Default)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::{Output, Stdio};
 
-use cluster::{ApiRequest, Cluster, NODES, Product, Settings};
+use cluster::{ApiRequest, Cluster, Product, Settings};
 use futures_util::{StreamExt, stream};
 use jiff::Timestamp;
 use reqwest::Method;
@@ -36,7 +36,7 @@ async fn add_products(cluster: &Cluster) {
 /// Returns the order's id.
 async fn buy(cluster: &Cluster, product: &str, buyer: &str, metadata: Value) -> String {
     let body = json!({"quantity": 1, "reference": format!("cart/{buyer}"), "metadata": metadata});
-    let reserve = ApiRequest::new(Method::POST, format!("/v1/products/{product}/reservations"));
+    let reserve = ApiRequest::post(format!("/v1/products/{product}/reservations"));
     let held = Exchange::record(&cluster.api, 1, reserve.buyer(buyer).key("key").body(body)).await.response;
     let paid = Exchange::record(&cluster.api, 1, cluster::confirm(text(&held["id"]), buyer)).await.response;
     text(&paid["order_id"]).to_owned()
@@ -64,7 +64,7 @@ fn assert_fails(output: &Output, code: i32, message: &str) {
 
 #[tokio::test]
 async fn orders_are_exported_listed_and_shown() {
-    let cluster = Cluster::start(Settings::default()).await;
+    let cluster = Cluster::start(Settings::light()).await;
     add_products(&cluster).await;
     assert_eq!(run(&cluster, "order export").await.lines().count(), 1, "only the header");
     let metadata = json!({"street": HOSTILE, "phone": "+49 30 1", "=key": "=1+1", "sku": "forged"});
@@ -179,10 +179,8 @@ async fn an_export_is_complete_or_fails() {
         ("LIMITS__UNLIMITED", ""),
         ("LIMITS__PER_IP", "4/s burst 1"),
     ];
-    for node in NODES {
-        cluster
-            .node(node)
-            .add_env(limits.map(|(key, value)| (format!("FLASHSALE__{key}"), value.to_owned())).into());
+    for (key, value) in limits {
+        cluster.set_env(&format!("FLASHSALE__{key}"), value);
     }
     cluster.start_all().await;
     add_products(&cluster).await;

@@ -112,8 +112,7 @@ impl Sale<'_> {
     }
 
     async fn post(&mut self, path: String, buyer: Option<&str>, body: Option<Value>) -> Value {
-        let request =
-            ApiRequest { buyer: buyer.map(str::to_owned), body, ..ApiRequest::new(Method::POST, path) };
+        let request = ApiRequest { buyer: buyer.map(str::to_owned), body, ..ApiRequest::post(path) };
         let key = format!("{}-{}", self.name, self.exchanges.len());
         let exchange = Exchange::record(self.api, self.node, request.key(key)).await;
         self.exchanges.push(exchange.clone());

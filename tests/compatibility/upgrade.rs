@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use cluster::invariants::{check_replays, check_state, replica_hashes};
 use cluster::{
-    ADMIN_TOKEN, Api, ApiRequest, AttemptRecord, BuyerLoad, Cluster, LoadProfile, NODES, Product,
-    ProviderSimulator, Settings, until, until_empty,
+    Api, ApiRequest, AttemptRecord, BackgroundTask, BuyerLoad, Cluster, LoadProfile, NODES, Product,
+    ProviderSimulator, Settings, StopSignal, until, until_empty,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio_util::sync::CancellationToken;
 
 use crate::TIMEOUT;
 use crate::exchange::{Exchange, differences, get, send, text};
@@ -29,16 +28,15 @@ enum Build {
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
 async fn a_rolling_upgrade_loses_nothing() {
     let receiver = Receiver::start().await;
-    let (webhook, also_logs) = (Some(receiver.url.clone()), Settings::small().extra_log_filter);
-    let mut cluster =
-        Cluster::prepare(Settings { webhook, extra_log_filter: also_logs, ..Settings::with_provider() });
+    let webhook = Some(receiver.url.clone());
+    let extra_log_filter = Settings::small().extra_log_filter;
+    let mut cluster = Cluster::prepare(Settings { webhook, extra_log_filter, ..Settings::with_provider() });
     let _provider = ProviderSimulator::start(&cluster, "").await;
     NODES.into_iter().for_each(|node| install(&mut cluster, node, Build::Released));
     cluster.start_all().await;
     let api = cluster.api.clone();
     let mut start = sale::await_subscription(&cluster, &receiver).await;
-    let stop = CancellationToken::new();
-    let consumer = tokio::spawn(consume(api.clone(), start.clone(), stop.clone()));
+    let consumer = BackgroundTask::spawn(|stop| consume(api.clone(), start.clone(), stop));
     let mut loads = Vec::new();
     for shard in SHARDS {
         let profile = LoadProfile { buyers: 3, pay_percent: 60, ..LoadProfile::default() };
@@ -70,10 +68,9 @@ async fn a_rolling_upgrade_loses_nothing() {
     cluster.stop(3).await;
     install(&mut cluster, 3, Build::Released);
     let exit = cluster.start_expecting_exit(3).await;
-    assert!(exit.status != Some(0) && exit.stderr.contains("newer flashsale"), "{exit:?}");
+    assert!(exit.status != 0 && exit.stderr.contains("newer flashsale"), "{exit:?}");
     install(&mut cluster, 3, Build::Current);
-    cluster.start_node(3);
-    cluster.wait_until_ready().await;
+    cluster.start_and_wait(&[3]).await;
 
     let mut records = Vec::new();
     for load in loads {
@@ -81,8 +78,7 @@ async fn a_rolling_upgrade_loses_nothing() {
         records.extend(load.stop().await);
     }
     check_state(&cluster, &records).await;
-    stop.cancel();
-    let polled = consumer.await.expect("the consumer's cursor stays valid");
+    let polled = consumer.stop().await;
     let stored = poll_events(&api, 3, &mut start).await;
     verify_events(&stored, &polled, &receiver, &records).await;
     check_replays(&cluster, &records).await;
@@ -103,8 +99,7 @@ fn install(cluster: &mut Cluster, node: u64, build: Build) {
 async fn restart(cluster: &mut Cluster, node: u64, build: Build) {
     assert!(cluster.stop(node).await.success());
     install(cluster, node, build);
-    cluster.start_node(node);
-    cluster.wait_until_ready().await;
+    cluster.start_and_wait(&[node]).await;
 }
 
 /// Keeps node 3 down until the upgraded nodes have compacted the entries it needs.
@@ -130,8 +125,7 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
         })
         .await;
     }
-    cluster.start_node(3);
-    cluster.wait_until_ready().await;
+    cluster.start_and_wait(&[3]).await;
     // Node 3's log is far below the size at which it would take a snapshot itself.
     for shard in SHARDS {
         until("the released node installs an upgraded leader's snapshot", TIMEOUT, || async {
@@ -149,8 +143,7 @@ async fn verify_mixed(cluster: &Cluster, name: &str, writes: &mut Vec<Exchange>)
     let api = &cluster.api;
     for (request, _) in new_features() {
         for (node, status) in [(1, 503), (3, 400)] {
-            let response =
-                api.client.send(node, &request.clone().token(ADMIN_TOKEN)).await.expect("a response");
+            let response = api.client.send(node, &request.clone().admin()).await.expect("a response");
             assert_eq!(response.status, status, "{request:?}: {response:?}");
         }
     }
@@ -165,7 +158,7 @@ async fn verify_mixed(cluster: &Cluster, name: &str, writes: &mut Vec<Exchange>)
         .await;
         assert!(has_rules(api, node, 1).await, "new rules are active in a mixed cluster");
     }
-    assert_eq!(send(api, 1, ApiRequest::new(Method::GET, "/v1/products/with-sku")).await.status, 404);
+    assert_eq!(send(api, 1, ApiRequest::get("/v1/products/with-sku")).await.status, 404);
     assert_eq!(get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
 }
 
@@ -181,7 +174,7 @@ async fn verify_replays(api: &Api, writes: &[Exchange]) {
 fn new_features() -> [(ApiRequest, Value); 3] {
     let mut product = Product::new("with-sku", 10).to_json();
     product["sku"] = json!("Größe-M");
-    let reserve = ApiRequest::new(Method::POST, "/v1/products/plain/reservations").key("new");
+    let reserve = ApiRequest::post("/v1/products/plain/reservations").key("new");
     let (metadata, buyer) = (json!({"quantity": 1, "metadata": {"city": "Köln"}}), "b".repeat(70));
     [
         (ApiRequest::new(Method::PUT, "/v1/products/with-sku").body(product.clone()), product),
@@ -191,11 +184,11 @@ fn new_features() -> [(ApiRequest, Value); 3] {
 }
 
 /// Polls the nodes in turn with one cursor, so that each build reads the other's cursors.
-async fn consume(api: Api, mut cursor: Option<String>, stop: CancellationToken) -> Vec<Value> {
+async fn consume(api: Api, mut cursor: Option<String>, stop: StopSignal) -> Vec<Value> {
     let (mut events, mut interval) = (Vec::new(), tokio::time::interval(Duration::from_millis(50)));
     for node in NODES.into_iter().cycle() {
         interval.tick().await;
-        let is_last = stop.is_cancelled();
+        let is_last = stop.is_set();
         events.extend(poll_events(&api, node, &mut cursor).await);
         if is_last {
             break;
@@ -232,8 +225,7 @@ pub(crate) async fn await_current_rules(cluster: &Cluster) {
 pub(crate) async fn take_snapshots(cluster: &Cluster, nodes: &[u64]) {
     for &node in nodes {
         for shard in SHARDS {
-            let request = ApiRequest::new(Method::GET, format!("/v1/cluster/shards/{shard}/snapshot"))
-                .token(ADMIN_TOKEN);
+            let request = ApiRequest::get(format!("/v1/cluster/shards/{shard}/snapshot")).admin();
             until("a snapshot is written", TIMEOUT, || async {
                 cluster.api.client.send_for_text(node, &request).await.is_some()
             })

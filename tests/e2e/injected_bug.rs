@@ -6,15 +6,13 @@
 use std::panic::AssertUnwindSafe;
 
 use cluster::invariants::check_state;
-use cluster::{BuyerLoad, Cluster, LoadProfile, NODES, Product, Settings};
+use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings};
 use futures_util::FutureExt;
 
 #[tokio::test]
 async fn double_release_of_units_is_detected() {
     let mut cluster = Cluster::prepare(Settings::default());
-    for node in NODES {
-        cluster.node(node).add_env(vec![("FLASHSALE_INJECTED_BUG".to_owned(), "units-twice".to_owned())]);
-    }
+    cluster.set_env("FLASHSALE_INJECTED_BUG", "units-twice");
     cluster.start_all().await;
     let payload = AssertUnwindSafe(sell(&cluster))
         .catch_unwind()

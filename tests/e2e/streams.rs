@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster::{Cluster, Product, ReserveAttempt, Settings, confirm};
+use cluster::{Cluster, Product, ReserveAttempt, Settings, confirm, http_client_builder};
 use reqwest::{Response, StatusCode};
 use serde_json::Value;
 
@@ -21,7 +21,8 @@ impl EventStream {
     /// reconnects.
     async fn open(node: SocketAddr, path: &str, last_event: &str) -> EventStream {
         let url = format!("http://{node}{path}");
-        let response = reqwest::Client::new().get(url).header("Last-Event-ID", last_event).send().await;
+        let http = http_client_builder().build().expect("HTTP client builds");
+        let response = http.get(url).header("Last-Event-ID", last_event).send().await;
         let response = response.expect("node responds");
         assert_eq!(response.status(), StatusCode::OK, "{path}");
         EventStream { response, buffer: String::new() }
@@ -61,7 +62,7 @@ impl EventStream {
 
 #[tokio::test]
 async fn changes_are_streamed_by_every_node() {
-    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut cluster = Cluster::start(Settings::light()).await;
     let api = cluster.api.clone();
     api.put_product(&Product::new("shoe", 10)).await;
     let nodes = [1, 2, 3].map(|node| cluster.ports.http(node));
@@ -69,8 +70,8 @@ async fn changes_are_streamed_by_every_node() {
     for node in nodes {
         stock_streams.push(EventStream::open(node, "/v1/products/shoe/stock/stream", "").await);
     }
-    let attempt = ReserveAttempt { product: "shoe".to_owned(), buyer: "b-1".to_owned(), key: "k".to_owned() };
-    let reserved = api.send_with_retry(1, &attempt.request()).await.response.expect("definite response");
+    let attempt = ReserveAttempt::new("shoe", "b-1", "k");
+    let reserved = api.call(1, &attempt.request()).await;
     let url = reserved.text("stream_url").to_owned();
     let mut reservation_streams = Vec::new();
     for node in nodes {
@@ -92,8 +93,7 @@ async fn changes_are_streamed_by_every_node() {
     reservation_streams.push((resumed, ticket));
 
     let reservation = reserved.text("id");
-    let confirmed = api.send_with_retry(2, &confirm(reservation, "b-1")).await;
-    assert!(confirmed.response.is_some_and(|response| response.is_success()));
+    assert!(api.call(2, &confirm(reservation, "b-1")).await.is_success());
     for (mut stream, _) in reservation_streams {
         assert_eq!(stream.wait_for("status", "paid").await.as_deref(), Some("end"));
         assert!(stream.next().await.is_none(), "the stream should end after a final status");

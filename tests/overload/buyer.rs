@@ -1,4 +1,4 @@
-//! A closed-loop buyer that sends attempts back to back on a persistent connection and honors `Retry-After`.
+//! Closed-loop buyers that send attempts back to back on a persistent connection and honor `Retry-After`.
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicU64;
@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::task::JoinSet;
 
 use crate::stats::LoadStats;
 
@@ -17,7 +18,7 @@ static NEXT_ATTEMPT: AtomicU64 = AtomicU64::new(0);
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// A buyer. Its backoff does not elapse between calls to [`Buyer::run_until`].
-pub(crate) struct Buyer {
+struct Buyer {
     address: SocketAddr,
     stream: Option<TcpStream>,
     buffer: Vec<u8>,
@@ -26,12 +27,12 @@ pub(crate) struct Buyer {
 }
 
 impl Buyer {
-    pub(crate) fn new(address: SocketAddr) -> Buyer {
+    fn new(address: SocketAddr) -> Buyer {
         Buyer { address, stream: None, buffer: Vec::new(), backoff: Duration::ZERO }
     }
 
     /// Sends attempts until `deadline`, then waits for the last response.
-    pub(crate) async fn run_until(&mut self, deadline: Instant) -> LoadStats {
+    async fn run_until(&mut self, deadline: Instant) -> LoadStats {
         let mut stats = LoadStats::default();
         loop {
             let remaining = deadline.saturating_duration_since(Instant::now());
@@ -112,5 +113,32 @@ async fn read_response(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> std::io:
         if stream.read_buf(buffer).await? == 0 {
             return Err(std::io::ErrorKind::UnexpectedEof.into());
         }
+    }
+}
+
+/// Concurrent buyers that keep their connections and backoff between runs.
+pub(crate) struct BuyerPool(Vec<Buyer>);
+
+impl BuyerPool {
+    /// Creates `buyers` buyers, spread evenly over `addresses`.
+    pub(crate) fn new(addresses: &[SocketAddr], buyers: usize) -> BuyerPool {
+        BuyerPool(addresses.iter().copied().cycle().take(buyers).map(Buyer::new).collect())
+    }
+
+    /// Runs all buyers for `duration`, then waits for the outstanding responses.
+    pub(crate) async fn run_for(&mut self, duration: Duration) -> LoadStats {
+        let started_at = Instant::now();
+        let run_buyer =
+            |mut buyer: Buyer| async move { (buyer.run_until(started_at + duration).await, buyer) };
+        let results = self.0.drain(..).map(run_buyer).collect::<JoinSet<_>>().join_all().await;
+        // A buyer whose backoff extends past the deadline returns early, and all of them may do so.
+        tokio::time::sleep_until((started_at + duration).into()).await;
+        let mut total = LoadStats::default();
+        total.elapsed = started_at.elapsed();
+        for (stats, buyer) in results {
+            total += stats;
+            self.0.push(buyer);
+        }
+        total
     }
 }

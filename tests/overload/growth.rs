@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use cluster::{Cluster, NODES, Product, Settings};
 
-use crate::buyer::PRODUCT;
-use crate::buyer_pool::BuyerPool;
+use crate::buyer::{BuyerPool, PRODUCT};
 use crate::stats::LoadStats;
 
 /// The memory that node 1 prefaults.
@@ -22,9 +21,7 @@ const STEP: Duration = Duration::from_millis(200);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn prefaulting_reduces_page_faults() {
     let mut cluster = Cluster::prepare(Settings::default());
-    cluster
-        .node(1)
-        .add_env(vec![("FLASHSALE__STORAGE__PREFAULT_BYTES".to_owned(), PREFAULT_BYTES.to_string())]);
+    cluster.node(1).set_env("FLASHSALE__STORAGE__PREFAULT_BYTES", PREFAULT_BYTES);
     cluster.start_all().await;
     cluster.api.put_product(&Product::new(PRODUCT, 100_000_000)).await;
     let addresses = NODES.map(|node| cluster.ports.http(node));

@@ -9,14 +9,13 @@
 //! ```
 
 mod buyer;
-mod buyer_pool;
 mod growth;
-mod operator;
 mod run;
 mod stats;
 
 use std::time::Duration;
 
+use cluster::sized;
 use run::{OverloadPlan, OverloadRun};
 
 /// The number of buyers that maximizes throughput on two cores. Fewer produce smaller batches, and more only
@@ -25,7 +24,7 @@ const PEAK_BUYERS: usize = 1_024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn overload_causes_no_elections() {
-    let (baseline, overload) = (Duration::from_secs(2), Duration::from_secs(6));
+    let (baseline, overload) = (Duration::from_secs(sized(1, 2)), Duration::from_secs(sized(3, 6)));
     let run = OverloadRun::execute(OverloadPlan {
         buyers: 128,
         limits: "in_flight = 128\n",

@@ -1,7 +1,7 @@
 //! Measures the nodes' CPU time for the same load with and without TLS. The test is ignored by default:
 //!
 //! ```text
-//! cargo test --release --test tls what_tls_costs -- --ignored --nocapture
+//! cargo test --release --test tls cpu_time_with_and_without_tls -- --ignored --nocapture
 //! ```
 
 use std::net::SocketAddr;
@@ -91,7 +91,7 @@ async fn cpu_micros_per_op<F: Future<Output = ()> + Send + 'static>(
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "benchmark"]
-async fn what_tls_costs() {
+async fn cpu_time_with_and_without_tls() {
     eprintln!("CPU time of all nodes, in µs\n          granted   refused   connection");
     for round in 0..2 * ROUNDS {
         let tls = round % 2 == 1;

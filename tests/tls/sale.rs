@@ -4,10 +4,8 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{check_all, recovery};
 use cluster::{
-    AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, NODES, Product, Settings, StockSampler, run_certs,
-    tls_connector,
+    AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, NODES, Product, Settings, run_certs, tls_connector,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -31,7 +29,6 @@ async fn probe_peer_port(cluster: &Cluster, identity: Option<[&Path; 2]>) -> Vec
 }
 
 async fn assert_untrusted_peers_rejected(cluster: &Cluster, untrusted: [&Path; 2]) {
-    let rejection_count = |cluster: &Cluster| cluster.nodes[1].log_count("rejected a connection");
     assert_eq!(
         probe_peer_port(cluster, None).await,
         b"",
@@ -43,11 +40,14 @@ async fn assert_untrusted_peers_rejected(cluster: &Cluster, untrusted: [&Path; 2
         "a peer with an untrusted certificate must receive nothing"
     );
     let mut plain = TcpStream::connect(cluster.ports.peer(2)).await.expect("node is listening");
-    plain.write_all(b"\x64\0\0\0\x01 who is there, and what is on sale?").await.expect("write to peer port");
+    plain
+        .write_all(b"\x64\0\0\0\x01 a plaintext frame instead of a TLS hello")
+        .await
+        .expect("write to peer port");
     let mut received = Vec::new();
     timeout(TIMEOUT, plain.read_to_end(&mut received)).await.expect("node closes the connection").ok();
     assert!(received.len() <= 7, "expected at most a TLS alert: {received:?}");
-    assert!(rejection_count(cluster) > 0);
+    assert!(cluster.nodes[1].log_count("rejected a connection") > 0);
 }
 
 #[tokio::test]
@@ -62,24 +62,19 @@ async fn sale_survives_leader_kills_and_ca_rotation() {
     std::fs::copy(cluster.certificate_path("node-1.crt"), &old).expect("copy file");
     std::fs::copy(cluster.certificate_path("node-1.key"), &old_key).expect("copy file");
 
-    let mut probe = AvailabilityProbe::start(&cluster.api).await;
-    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
-    let sampler = StockSampler::for_load(&cluster, &load);
-    let mut outages = Vec::new();
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     for change in ["--new-ca", "--renew", "--drop-old-ca"] {
         load.wait_for_grants(50).await;
         cluster.change_certificates(&[change]).await;
         let leader = cluster.leader_of(&load.product()).await;
         cluster.kill(&[leader]);
-        let killed_at = Instant::now();
-        outages.push(recovery::measure(&mut probe, killed_at).await);
+        probe.assert_recovers(Instant::now()).await;
         load.wait_for_grants(1).await;
-        cluster.start_node(leader);
-        cluster.wait_until_ready().await;
+        cluster.start_and_wait(&[leader]).await;
     }
     load.wait_for_grants(50).await;
     assert_untrusted_peers_rejected(&cluster, [&old, &old_key]).await;
     assert_eq!(cluster.running_nodes(), NODES);
-    let (records, samples) = (load.stop().await, sampler.stop().await);
-    check_all(&cluster, &records, &samples, STOCK, &outages).await;
+    load.stop_and_check(&cluster).await;
 }

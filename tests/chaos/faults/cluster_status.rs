@@ -1,5 +1,5 @@
-//! Audit and cluster status while nodes are down: unreachable nodes are listed, and no leader is reported
-//! without a quorum.
+//! Audit, cluster status and readiness while nodes are down: unreachable nodes are listed, and without a quorum
+//! no leader is reported and `/readyz` fails.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::test]
 async fn status_lists_unreachable_nodes_and_no_leader_without_quorum() {
-    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut cluster = Cluster::start(Settings::light()).await;
     let api = cluster.api.clone();
     let all_shards = async |predicate: fn(&ShardState) -> bool| {
         api.shards(1).await.is_some_and(|shards| !shards.is_empty() && shards.iter().all(predicate))
@@ -31,4 +31,17 @@ async fn status_lists_unreachable_nodes_and_no_leader_without_quorum() {
     until("no leader is reported", WAIT_TIMEOUT, || all_shards(|shard| shard.leader.is_none())).await;
     let one_up = api.audit(1).await.expect("an audit");
     assert_eq!((&one_up["ok"], &one_up["not_reached"]), (&json!(false), &json!([2, 3])), "{one_up}");
+}
+
+#[tokio::test]
+async fn node_is_not_ready_without_quorum() {
+    let mut cluster = Cluster::start(Settings::light()).await;
+    let api = cluster.api.clone();
+    cluster.kill(&[1]);
+    assert!(api.is_ready(2).await, "two of three nodes are a quorum");
+    cluster.kill(&[2]);
+    until("node 3 reports not ready", WAIT_TIMEOUT, || async { !api.is_ready(3).await }).await;
+    cluster.start_node(1);
+    until("node 3 is ready again", WAIT_TIMEOUT, || api.is_ready(3)).await;
+    assert_eq!(cluster.running_nodes(), [1, 3]);
 }

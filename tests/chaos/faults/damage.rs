@@ -1,17 +1,29 @@
-//! Corrupt and missing files: the node refuses to start and reports the file and offset, while the other two
-//! keep serving.
+//! Damaged files. With a corrupt or missing file, the node refuses to start and reports the file and offset,
+//! while the other two keep serving. A torn final write is discarded.
 
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::recovery;
-use cluster::{AvailabilityProbe, BuyerLoad, Cluster, Exit, LoadProfile, Product, Settings, shard_of, until};
+use cluster::invariants::check_state;
+use cluster::{
+    AvailabilityProbe, BuyerLoad, CliOutput, Cluster, LoadProfile, Product, Settings, shard_of, until,
+};
+use engine::ShardId;
+use openraft::storage::{RaftLogReader, RaftLogStorage};
+use raft::disk::RealDisk;
+use raft::log::{Log, Options};
+
+/// Offset in the log's third or fourth frame, or in an earlier long one. It is never in the last frame.
+const LOG_OFFSET: u64 = 3 * 4_096 + 1_000;
+/// The shard to which the torn frame belongs.
+const SHARD: u16 = 0;
 
 #[tokio::test]
 async fn node_with_corrupt_file_refuses_to_start() {
     let mut cluster = Cluster::start(Settings::small()).await;
-    let mut probe = AvailabilityProbe::start(&cluster.api).await;
+    let mut probe = AvailabilityProbe::start(&cluster).await;
     let profile =
         LoadProfile { buyers: 64, pause: Duration::ZERO, cancel_percent: 90, ..LoadProfile::default() };
     let load = BuyerLoad::start(&cluster, Product::new("shoe", 1_000_000), profile).await;
@@ -40,22 +52,15 @@ async fn node_with_corrupt_file_refuses_to_start() {
     cluster.timeline.record(format!("move {} away", snapshot.display()));
     std::fs::rename(&snapshot, &moved).expect("rename succeeds");
     let exit = cluster.start_expecting_exit(victim).await;
-    let last_line = exit.stderr.lines().last().unwrap_or_default();
     let directory = snapshot.parent().expect("path has a parent").display().to_string();
-    assert!(exit.status == Some(1) && last_line.contains("a snapshot file is missing"), "{}", exit.stderr);
-    assert!(last_line.contains(&directory), "{last_line}");
+    exit.assert_last_line(1, &["a snapshot file is missing", &directory]);
     std::fs::rename(&moved, &snapshot).expect("rename succeeds");
 
-    let outage = recovery::measure(&mut probe, killed_at).await;
+    probe.measure_recovery(killed_at).await;
     load.wait_for_grants(1).await;
-    cluster.start_node(victim);
-    cluster.wait_until_ready().await;
-    let records = load.stop().await;
-    cluster.timeline.record(format!("{} attempts; recovered after {outage:?}", records.len()));
+    cluster.start_and_wait(&[victim]).await;
+    load.stop().await;
 }
-
-/// Offset in the log's third or fourth frame, or in an earlier long one. It is never in the last frame.
-const LOG_OFFSET: u64 = 3 * 4_096 + 1_000;
 
 /// Corrupts one byte, expects the node to refuse to start, and restores the byte. Returns the offset in the
 /// error message.
@@ -76,7 +81,7 @@ fn flip_bit(file: &Path, offset: u64) {
 }
 
 /// Returns the files in `directory` whose names end with `suffix`, sorted by name.
-pub(super) fn files_with_suffix(directory: &Path, suffix: &str) -> Vec<PathBuf> {
+fn files_with_suffix(directory: &Path, suffix: &str) -> Vec<PathBuf> {
     let entries =
         std::fs::read_dir(directory).expect("a directory").map(|entry| entry.expect("an entry").path());
     let mut files: Vec<PathBuf> = entries.filter(|path| path.to_string_lossy().ends_with(suffix)).collect();
@@ -86,12 +91,55 @@ pub(super) fn files_with_suffix(directory: &Path, suffix: &str) -> Vec<PathBuf> 
 
 /// Parses the offset of the corruption in `file` from the last line of stderr.
 #[track_caller]
-fn reported_offset(exit: &Exit, file: &Path) -> u64 {
-    assert_eq!(exit.status, Some(1), "{}", exit.stderr);
-    let last_line = exit.stderr.lines().last().unwrap_or_default();
+fn reported_offset(exit: &CliOutput, file: &Path) -> u64 {
     let prefix = format!("{} is corrupt at byte ", file.display());
-    let (_, rest) =
-        last_line.split_once(&prefix).unwrap_or_else(|| panic!("`{prefix}` not found in: {last_line}"));
+    exit.assert_last_line(1, &[&prefix]);
+    let (_, rest) = exit.stderr.rsplit_once(&prefix).expect("the last line has the prefix");
     let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
     digits.parse().expect("a number")
+}
+
+#[tokio::test]
+async fn torn_frame_is_discarded_on_restart() {
+    let mut cluster = Cluster::start(Settings::default()).await;
+    let load =
+        BuyerLoad::start(&cluster, Product::on_shard(SHARD, "shoe", 400), LoadProfile::default()).await;
+    load.wait_for_grants(20).await;
+    let leader = cluster.leader_of(&load.product()).await;
+    for victim in [leader, cluster.others(leader)[0]] {
+        cluster.kill(&[victim]);
+        append_torn_frame(&cluster.data_dir(victim).join("log")).await;
+        cluster.start_and_wait(&[victim]).await;
+        assert_eq!(cluster.node(victim).log_count("discarding torn final frame"), 1);
+        load.wait_for_grants(20).await;
+    }
+    check_state(&cluster, &load.stop().await).await;
+}
+
+/// Appends a partial frame (the header and a few more bytes) to the log of a killed node.
+async fn append_torn_frame(directory: &Path) {
+    const TORN_BYTES: usize = 40;
+    // Write a complete frame to a copy of the log, then transfer only its first bytes.
+    let copy = directory.with_extension("whole");
+    std::fs::create_dir(&copy).expect("directory is created");
+    for file in files_with_suffix(directory, "") {
+        std::fs::copy(&file, copy.join(file.file_name().expect("a file"))).expect("file is copied");
+    }
+    let options = Options { segment_bytes: Settings::default().segment_bytes, ..Options::default() };
+    let log = Log::open(Arc::new(RealDisk), &copy, options).expect("log of a killed node opens");
+    let mut shard = log.shard(ShardId(SHARD));
+    let vote = shard.read_vote().await.expect("vote is readable").expect("log has a vote");
+    shard.save_vote(&vote).await.expect("vote is saved");
+    drop(shard);
+    log.close().await;
+    let torn = files_with_suffix(directory, ".log").into_iter().find_map(|file| {
+        let written = std::fs::read(copy.join(file.file_name()?)).ok()?;
+        let before = std::fs::read(&file).expect("file exists");
+        let offset = before.iter().zip(&written).position(|(before, written)| before != written)?;
+        Some((file, offset, written[offset..offset + TORN_BYTES].to_vec()))
+    });
+    let (file, offset, bytes) = torn.expect("saving the vote changed a segment");
+    let file = std::fs::File::options().write(true).open(file).expect("file exists");
+    file.write_all_at(&bytes, offset as u64).expect("file is written");
+    std::fs::remove_dir_all(copy).expect("directory is removed");
 }

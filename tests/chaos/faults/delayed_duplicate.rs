@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster::{ApiRequest, Cluster, Product, ReserveAttempt, Settings, let_time_pass};
+use cluster::{Cluster, Product, ReserveAttempt, Settings, let_time_pass};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -14,27 +14,18 @@ const CLIENT_TIMEOUT: Duration = Duration::from_millis(300);
 
 #[tokio::test]
 async fn request_read_after_pause_is_not_granted_after_refusal() {
-    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut cluster = Cluster::start(Settings::light()).await;
     cluster.api.put_product(&Product::new("shoe", 1)).await;
     let leader = cluster.leader_of("shoe").await;
     let [paused, other] = cluster.others(leader);
-    let attempt =
-        ReserveAttempt { product: "shoe".to_owned(), buyer: "first".to_owned(), key: "first".to_owned() };
-    let held =
-        cluster.api.send_with_retry(leader, &attempt.request()).await.response.expect("definite response");
+    let held = cluster.api.call(leader, &ReserveAttempt::new("shoe", "first", "first").request()).await;
 
     cluster.pause(paused);
     let unread = send_attempt(cluster.ports.http(paused)).await;
     let_time_pass(CLIENT_TIMEOUT).await;
     let refused = read_response(send_attempt(cluster.ports.http(other)).await).await;
     assert!(refused.starts_with("HTTP/1.1 409") && refused.contains("sold_out"), "{refused}");
-    let cancel = ApiRequest::new(reqwest::Method::DELETE, format!("/v1/reservations/{}", held.text("id")));
-    let cancelled = cluster
-        .api
-        .send_with_retry(leader, &cancel.buyer("first"))
-        .await
-        .response
-        .expect("definite response");
+    let cancelled = cluster.api.call(leader, &cluster::cancel(held.text("id"), "first")).await;
     assert_eq!(cancelled.status, 200, "{cancelled:?}");
     cluster.resume(paused);
 

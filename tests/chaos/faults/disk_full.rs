@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use cluster::invariants::check_state;
 use cluster::{
-    ApiRequest, ApiResponse, BuyerLoad, Cluster, LoadProfile, Product, ReserveAttempt, Settings, SmallDisk,
-    until,
+    ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, ReserveAttempt, Settings, SmallDisk, until,
 };
-use reqwest::Method;
 
 /// The shard whose preferred leader is node 1.
 const SHARD: u16 = 0;
@@ -26,16 +24,7 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
     // No snapshot frees a segment here, but the log can free one by rewriting its live entries. Only small
     // segments fill with live entries quickly.
     let profile = LoadProfile { buyers: 48, pause: Duration::from_millis(150), ..LoadProfile::default() };
-    let settings = Settings { segment_bytes: 1 << 20, ..Settings::default() };
-    let mut cluster = Cluster::prepare(settings);
-    // Large enough that the load does not fill the disk while the test waits for the node to report free
-    // space.
-    let disk = SmallDisk::mount(&cluster.data_dir(1), "256m");
-    cluster.node(1).set_launcher(disk.launcher());
-    cluster.start_all().await;
-    let product = Product::on_shard(SHARD, "shoe", 100_000);
-    let name = product.id.clone();
-    until("node 1 leads", WAIT_TIMEOUT, || async { cluster.leader_of(&name).await == 1 }).await;
+    let (mut cluster, disk, product) = start_with_small_disk(1 << 20).await;
     let load = BuyerLoad::start(&cluster, product, profile).await;
     load.wait_for_grants(20).await;
 
@@ -49,11 +38,8 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
         leader(&cluster).await.is_some_and(|leader| leader != 1)
     })
     .await;
-    assert!(
-        not_ready_reason(&cluster).await.contains("no disk space"),
-        "{}",
-        not_ready_reason(&cluster).await
-    );
+    let not_ready = cluster.api.client.send(1, &ApiRequest::get("/readyz")).await.expect("node responds");
+    assert!(not_ready.status == 503 && not_ready.body.to_string().contains("no disk space"), "{not_ready:?}");
     load.wait_for_grants(20).await;
 
     cluster.timeline.record("free space on the disk of 1");
@@ -80,23 +66,16 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
     load.wait_for_grants(20).await;
 
     disk.free();
-    cluster.start_node(1);
-    cluster.wait_until_ready().await;
+    cluster.start_and_wait(&[1]).await;
     load.wait_for_grants(20).await;
-    let records = load.stop().await;
-    check_state(&cluster, &records).await;
+    check_state(&cluster, &load.stop().await).await;
 }
 
 #[tokio::test]
 async fn node_with_full_disk_leads_when_no_other_can() {
-    let mut cluster = Cluster::prepare(Settings { segment_bytes: 2 << 20, ..Settings::default() });
-    let disk = SmallDisk::mount(&cluster.data_dir(1), "256m");
-    cluster.node(1).set_launcher(disk.launcher());
-    cluster.start_all().await;
-    let product = Product::on_shard(SHARD, "shoe", 100_000);
-    let name = product.id.clone();
+    let (mut cluster, disk, product) = start_with_small_disk(2 << 20).await;
     cluster.api.put_product(&product).await;
-    until("node 1 leads", WAIT_TIMEOUT, || async { cluster.leader_of(&name).await == 1 }).await;
+    let name = product.id;
     // Send holds one at a time, so that the last segment does not fill before the test ends.
     let mut held = 0;
     disk.fill();
@@ -130,13 +109,24 @@ async fn node_with_full_disk_leads_when_no_other_can() {
     .await;
 }
 
+/// Starts a cluster in which node 1 has a disk that can be filled, and leads the shard of the returned product.
+async fn start_with_small_disk(segment_bytes: u32) -> (Cluster, SmallDisk, Product) {
+    let mut cluster = Cluster::prepare(Settings { segment_bytes, ..Settings::default() });
+    // Large enough that the load does not fill the disk while a test waits for the node to report free space.
+    let disk = SmallDisk::mount(&cluster.data_dir(1), "256m");
+    cluster.node(1).set_launcher(disk.launcher());
+    cluster.start_all().await;
+    let product = Product::on_shard(SHARD, "shoe", 100_000);
+    until("node 1 leads", WAIT_TIMEOUT, || async { cluster.leader_of(&product.id).await == 1 }).await;
+    (cluster, disk, product)
+}
+
 /// Reserves one unit for a new buyer, trying node `first` first.
 async fn hold(cluster: &Cluster, product: &str, held: &mut u64, first: u64) {
     *held += 1;
-    let buyer = format!("buyer-{held}");
-    let attempt = ReserveAttempt { product: product.to_owned(), buyer, key: "hold".to_owned() };
-    let result = cluster.api.send_with_retry(first, &attempt.request()).await;
-    assert!(result.response.as_ref().is_some_and(ApiResponse::is_success), "{result:?}");
+    let attempt = ReserveAttempt::new(product, format!("buyer-{held}"), "hold");
+    let response = cluster.api.call(first, &attempt.request()).await;
+    assert!(response.is_success(), "{response:?}");
 }
 
 /// Returns the shard's leader according to node 2.
@@ -146,12 +136,4 @@ async fn leader(cluster: &Cluster) -> Option<u64> {
 
 async fn low_disk_gauge(cluster: &Cluster) -> Option<u64> {
     cluster.api.metric(1, "flashsale_log_short_of_room", "").await
-}
-
-/// Returns the body of node 1's 503 response to `/readyz`.
-async fn not_ready_reason(cluster: &Cluster) -> String {
-    let response =
-        cluster.api.client.send(1, &ApiRequest::new(Method::GET, "/readyz")).await.expect("node responds");
-    assert_eq!(response.status, 503);
-    response.body.to_string()
 }

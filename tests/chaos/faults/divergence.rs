@@ -1,10 +1,16 @@
 //! A node whose state has diverged exits once a quorum disagrees with it, and not earlier.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings, until};
-
-use super::log_tampering;
+use engine::{Command, ShardId};
+use openraft::EntryPayload;
+use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
+use openraft::type_config::TypeConfigExt;
+use raft::disk::RealDisk;
+use raft::log::{Log, Options};
+use raft::types::{Entry, Payload, Types};
 
 /// The shard whose preferred leader is node 1.
 const SHARD: u16 = 0;
@@ -21,7 +27,7 @@ async fn diverged_node_exits_and_refuses_to_restart() {
     alter_log(&cluster, 3).await;
 
     let exit = cluster.start_expecting_exit(3).await;
-    assert_eq!(exit.status, Some(1), "{}", exit.stderr);
+    assert_eq!(exit.status, 1, "{}", exit.stderr);
     let lines: Vec<&str> = exit.stderr.lines().filter(|line| line.contains("diverged")).collect();
     let directory = cluster.data_dir(3).display().to_string();
     assert_eq!(lines.len(), 1, "divergence is logged once: {}", exit.stderr);
@@ -29,19 +35,13 @@ async fn diverged_node_exits_and_refuses_to_restart() {
         assert!(lines[0].contains(expected), "`{expected}` not found in: {}", lines[0]);
     }
 
-    let exit = cluster.start_expecting_exit(3).await;
-    let last_line = exit.stderr.lines().last().unwrap_or_default();
-    assert_eq!(exit.status, Some(1), "{}", exit.stderr);
-    assert!(last_line.contains("node 3 diverged") && last_line.contains("refusing to start"), "{last_line}");
+    cluster.start_expecting_exit(3).await.assert_last_line(1, &["node 3 diverged", "refusing to start"]);
 
     load.wait_for_grants(20).await;
-    drop(load.stop().await);
+    load.stop().await;
     for node in [1, 2] {
         assert!(cluster.node(node).describe_status().contains("is running"), "the other nodes keep running");
-        until("the others agree", WAIT_TIMEOUT, || async {
-            differing_replicas(&cluster, node).await == Some(0)
-        })
-        .await;
+        wait_for_differing_replicas(&cluster, node, 0).await;
     }
 }
 
@@ -52,7 +52,7 @@ async fn two_differing_nodes_keep_running_until_third_breaks_tie() {
     let name = product.id.clone();
     let load = BuyerLoad::start(&cluster, product, LoadProfile::default()).await;
     load.wait_for_grants(20).await;
-    drop(load.stop().await);
+    load.stop().await;
     for node in [3, 2, 1] {
         assert!(cluster.stop(node).await.success());
     }
@@ -61,8 +61,7 @@ async fn two_differing_nodes_keep_running_until_third_breaks_tie() {
     cluster.start_node(1);
     cluster.start_node(2);
     for node in [1, 2] {
-        let reports_mismatch = || async { differing_replicas(&cluster, node).await == Some(1) };
-        until("the node detects the mismatch", WAIT_TIMEOUT, reports_mismatch).await;
+        wait_for_differing_replicas(&cluster, node, 1).await;
     }
     until("the diverged node leads", WAIT_TIMEOUT, || async {
         cluster.api.shard(2, SHARD).await.is_some_and(|shard| shard.leader == Some(1))
@@ -84,22 +83,49 @@ async fn two_differing_nodes_keep_running_until_third_breaks_tie() {
     assert!([2, 3].contains(&leader), "unexpected leader: {leader}");
     let load = BuyerLoad::start(&cluster, Product::on_shard(SHARD, "hat", 400), LoadProfile::default()).await;
     load.wait_for_grants(20).await;
-    drop(load.stop().await);
+    load.stop().await;
     for node in [2, 3] {
-        until("the others agree", WAIT_TIMEOUT, || async {
-            differing_replicas(&cluster, node).await == Some(0)
-        })
-        .await;
+        wait_for_differing_replicas(&cluster, node, 0).await;
     }
 }
 
-/// Returns the number of replicas of the shard that `node` has found to differ from its own.
-async fn differing_replicas(cluster: &Cluster, node: u64) -> Option<u64> {
-    cluster.api.metric(node, "flashsale_raft_differing_replicas", "shard=\"0\"").await
+/// Waits until `node` has found `count` replicas of the shard to differ from its own.
+async fn wait_for_differing_replicas(cluster: &Cluster, node: u64, count: u64) {
+    until(&format!("node {node} reports {count} differing replicas"), WAIT_TIMEOUT, || async {
+        cluster.api.metric(node, "flashsale_raft_differing_replicas", "shard=\"0\"").await == Some(count)
+    })
+    .await;
 }
 
+/// Simulates memory corruption (valid checksums, different content) in the log of a stopped node: adds one unit
+/// to the stock in the shard's last `PutProduct` command.
 async fn alter_log(cluster: &Cluster, node: u64) {
     cluster.timeline.record(format!("alter the log of {node}"));
-    log_tampering::alter_stock(&cluster.data_dir(node).join("log"), SHARD, Settings::default().segment_bytes)
-        .await;
+    let options = Options { segment_bytes: Settings::default().segment_bytes, ..Options::default() };
+    let directory = cluster.data_dir(node).join("log");
+    let log = Log::open(Arc::new(RealDisk), &directory, options).expect("log of a stopped node opens");
+    let mut shard = log.shard(ShardId(SHARD));
+    let entries = shard.try_get_log_entries(..).await.expect("entries can be read");
+    let altered =
+        entries.iter().enumerate().rev().find_map(|(index, entry)| Some((index, with_extra_unit(entry)?)));
+    let (index, altered) = altered.expect("log has a PutProduct command");
+    let rest: Vec<Entry> = std::iter::once(altered).chain(entries[index + 1..].iter().cloned()).collect();
+    shard.truncate_after(Some(entries[index - 1].log_id)).await.expect("truncation succeeds");
+    let (sender, synced) = Types::oneshot();
+    shard.append(rest, IOFlushed::signal(sender)).await.expect("append succeeds");
+    synced.await.expect("log reports the flush").expect("sync succeeds");
+    log.close().await;
+}
+
+fn with_extra_unit(entry: &Entry) -> Option<Entry> {
+    let EntryPayload::Normal(payload) = &entry.payload else { return None };
+    let mut numbered = node::entry::decode(&payload.bytes).expect("valid entry");
+    let mut commands = numbered.batch.proposals.iter_mut().map(|proposal| &mut proposal.command);
+    let put = commands.find_map(|command| match command {
+        Command::PutProduct(put) => Some(put),
+        _ => None,
+    })?;
+    put.description.stock += 1;
+    let payload = Payload::from(node::entry::encode(numbered.nonce, &numbered.batch));
+    Some(Entry { log_id: entry.log_id, payload: EntryPayload::Normal(payload) })
 }

@@ -9,11 +9,8 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::post;
 use axum::{Json, Router};
-use cluster::{
-    ADMIN_TOKEN, ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, Settings, until, until_some,
-};
+use cluster::{ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, Settings, until, until_some};
 use engine::{EventId, ShardId};
-use reqwest::Method;
 use serde_json::Value;
 
 const KILLS: usize = 3;
@@ -57,7 +54,7 @@ fn position(event: &EventId) -> (ShardId, u64) {
 async fn read_events(cluster: &Cluster, node: u64) -> Vec<EventId> {
     let (mut all, mut after) = (Vec::new(), String::new());
     loop {
-        let page = ApiRequest::new(Method::GET, format!("/v1/events?limit=100{after}")).token(ADMIN_TOKEN);
+        let page = ApiRequest::get(format!("/v1/events?limit=100{after}")).admin();
         let page = cluster.api.client.send(node, &page).await.expect("node responds").body;
         all.extend(ids(&page["data"]));
         after = format!("&after={}", page["next_cursor"].as_str().expect("every page has a cursor"));
@@ -82,8 +79,7 @@ async fn webhooks_deliver_every_event_in_order_across_failovers() {
         let leader = cluster.leader_of("shoe").await;
         cluster.kill(&[leader]);
         load.wait_for_grants(100).await;
-        cluster.start_node(leader);
-        cluster.wait_until_ready().await;
+        cluster.start_and_wait(&[leader]).await;
     }
     load.stop().await;
 

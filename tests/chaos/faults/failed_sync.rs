@@ -15,7 +15,7 @@ const CHILD_ENV_VAR: &str = "FLASHSALE_TEST_VICTIM";
 #[test]
 fn failed_sync_logs_one_error_and_exits_with_1() {
     let mut child = Command::new(std::env::current_exe().expect("a test binary"));
-    child.args(["--exact", "faults::failed_sync::ends_when_a_sync_fails", "--ignored", "--nocapture"]);
+    child.args(["--exact", "faults::failed_sync::exits_when_a_sync_fails", "--ignored", "--nocapture"]);
     let output = child.env(CHILD_ENV_VAR, "1").output().expect("child process starts");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{stderr}");
@@ -24,12 +24,12 @@ fn failed_sync_logs_one_error_and_exits_with_1() {
     for expected in ["fatal write-ahead log error, exiting", "syncing /log/", "check it"] {
         assert!(lines[0].contains(expected), "`{expected}` not found in: {}", lines[0]);
     }
-    assert!(!stderr.contains("panicked") && !stderr.contains("STILL THERE"), "{stderr}");
+    assert!(!stderr.contains("panicked") && !stderr.contains("STILL RUNNING"), "{stderr}");
 }
 
 #[tokio::test]
 #[ignore = "exits its process; run as a child of the other test"]
-async fn ends_when_a_sync_fails() {
+async fn exits_when_a_sync_fails() {
     assert!(std::env::var_os(CHILD_ENV_VAR).is_some(), "must be run by the other test");
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
     let disk = SimDisk::new();
@@ -40,5 +40,5 @@ async fn ends_when_a_sync_fails() {
     // The caller receives the error before the process exits.
     assert!(saved.is_err());
     tokio::time::sleep(std::time::Duration::from_secs(20)).await;
-    eprintln!("STILL THERE");
+    eprintln!("STILL RUNNING");
 }

@@ -1,83 +1,122 @@
-//! A killed follower catches up from the log, or from a snapshot if the entries it needs were purged.
+//! A killed follower catches up from the log, or from a snapshot if the entries it needs were purged, even
+//! if it is killed again during the transfer.
 
 use std::future::ready;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use cluster::invariants::{check_all, recovery};
+use cluster::invariants::{check_all, check_state};
 use cluster::{
-    AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, ShardState, StockSampler,
-    shard_of, until,
+    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, LinkState, LoadProfile, Product, ReplicaState,
+    Settings, sized, until,
 };
 
 const STOCK: u64 = 5_000;
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn killed_follower_catches_up_from_log() {
     let mut cluster = Cluster::start(Settings::default()).await;
-    let mut probe = AvailabilityProbe::start(&cluster.api).await;
-    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
-    let sampler = StockSampler::for_load(&cluster, &load);
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     load.wait_for_total_grants(50).await;
     let leader = cluster.leader_of("shoe").await;
     let follower = cluster.others(leader)[0];
     cluster.kill(&[follower]);
-    let outage = recovery::measure(&mut probe, std::time::Instant::now()).await;
+    probe.assert_recovers(Instant::now()).await;
     load.wait_for_total_grants(200).await;
-    cluster.start_node(follower);
-    cluster.wait_until_ready().await;
-    let (records, samples) = (load.stop().await, sampler.stop().await);
-    check_all(&cluster, &records, &samples, STOCK, &[outage]).await;
-    let caught_up = shard_state(&cluster, leader).await.replica(follower).expect("replica is reachable");
+    cluster.start_and_wait(&[follower]).await;
+    load.stop_and_check(&cluster).await;
+    let caught_up = replica(&cluster, leader, follower).await;
     assert_eq!(caught_up.snapshot_index, 0, "expected no snapshot: {caught_up:?}");
 }
 
 #[tokio::test]
 async fn follower_behind_purge_point_catches_up_from_snapshot() {
     let mut cluster = Cluster::start(Settings::small()).await;
-    let mut probe = AvailabilityProbe::start(&cluster.api).await;
+    let mut probe = AvailabilityProbe::start(&cluster).await;
     // Maximize the command rate while keeping few holds.
     let profile =
         LoadProfile { buyers: 64, pause: Duration::ZERO, cancel_percent: 90, ..LoadProfile::default() };
-    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), profile).await;
-    let sampler = StockSampler::for_load(&cluster, &load);
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
     load.wait_for_total_grants(50).await;
     let leader = cluster.leader_of("shoe").await;
     let follower = cluster.others(leader)[0];
-    let behind = shard_state(&cluster, leader).await.replica(follower).expect("replica is reachable");
+    let behind = replica(&cluster, leader, follower).await;
     cluster.kill(&[follower]);
-    let outage = recovery::measure(&mut probe, std::time::Instant::now()).await;
-    until("the leader's snapshot is far ahead of the follower", Duration::from_secs(60), || async {
-        let leader = shard_state(&cluster, leader).await.replica(leader);
-        leader.is_some_and(|leader| leader.snapshot_index > behind.last_log_index + RETAINED_ENTRIES)
-    })
-    .await;
-    let (records, samples) = (load.stop().await, sampler.stop().await);
-    // The purge may be delayed until a send to the follower fails.
-    until("the log is purged", Duration::from_secs(10), || {
-        ready(cluster.node(leader).log_count("purge log") > 0)
-    })
-    .await;
-    let purged = shard_state(&cluster, leader).await.replica(leader).expect("replica is reachable");
+    probe.assert_recovers(Instant::now()).await;
+    let records = sell_until_purged(&mut cluster, load, leader, behind).await;
+    let purged = replica(&cluster, leader, leader).await;
     cluster.timeline.record(format!("behind: {behind:?}; purged: {purged:?}"));
-    cluster.start_node(follower);
-    cluster.wait_until_ready().await;
-    check_all(&cluster, &records, &samples, STOCK, &[outage]).await;
-    let shard = shard_state(&cluster, leader).await;
-    let (caught_up, on_leader) = (shard.replica(follower), shard.replica(leader));
-    let (caught_up, on_leader) =
-        (caught_up.expect("replica is reachable"), on_leader.expect("replica is reachable"));
-    assert!(on_leader.snapshot_index >= purged.snapshot_index, "{on_leader:?} after {purged:?}");
-    // The leader may have sent a newer snapshot. A snapshot that the follower took itself would have a
-    // different index.
-    assert_eq!(
-        caught_up.snapshot_index, on_leader.snapshot_index,
-        "expected the leader's snapshot: {caught_up:?}"
-    );
+    cluster.start_and_wait(&[follower]).await;
+    check_all(&cluster, &records).await;
+    let installed = assert_has_leaders_snapshot(&cluster, leader, follower).await;
+    assert!(installed >= purged.snapshot_index, "snapshot {installed} after {purged:?}");
 }
 
-/// Number of entries that the log retains behind its snapshot.
-const RETAINED_ENTRIES: u64 = 256;
+#[tokio::test]
+async fn follower_killed_during_snapshot_transfer_recovers() {
+    let mut cluster = Cluster::start_with_proxies(Settings::small()).await;
+    let profile =
+        LoadProfile { buyers: 64, pause: Duration::ZERO, cancel_percent: 60, ..LoadProfile::default() };
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), profile).await;
+    load.wait_for_total_grants(20).await;
+    let leader = cluster.leader_of("shoe").await;
+    let follower = cluster.others(leader)[0];
+    let behind = replica(&cluster, leader, follower).await;
+    cluster.kill(&[follower]);
+    let records = sell_until_purged(&mut cluster, load, leader, behind).await;
 
-async fn shard_state(cluster: &Cluster, node: u64) -> ShardState {
-    cluster.api.shard(node, shard_of("shoe")).await.expect("node responds")
+    let snapshots = cluster.data_dir(follower).join("snapshots");
+    let has_partial_snapshot = || {
+        let files = std::fs::read_dir(&snapshots).expect("a directory");
+        files.flatten().any(|file| file.file_name().to_string_lossy().ends_with("unfinished"))
+    };
+    // Each chunk waits for the previous one to be acknowledged, so the delay leaves time to kill the follower
+    // mid-transfer.
+    cluster.set_link(leader, follower, LinkState::Delayed(Duration::from_millis(80)));
+    for _ in 0..sized(2, 3) {
+        cluster.start_node(follower);
+        until("the partial snapshot is removed", WAIT_TIMEOUT, || ready(!has_partial_snapshot())).await;
+        until("a snapshot transfer has started", WAIT_TIMEOUT, || ready(has_partial_snapshot())).await;
+        cluster.kill(&[follower]);
+        assert!(has_partial_snapshot(), "the kill must interrupt the transfer");
+    }
+    cluster.set_link(leader, follower, LinkState::Healthy);
+    cluster.start_and_wait(&[follower]).await;
+    check_state(&cluster, &records).await;
+    assert!(!has_partial_snapshot(), "the partial snapshot must be removed");
+    assert_has_leaders_snapshot(&cluster, leader, follower).await;
+}
+
+/// Returns the state of the replica on `node`, as `leader` reports it.
+async fn replica(cluster: &Cluster, leader: u64, node: u64) -> ReplicaState {
+    cluster.shard_state(leader, "shoe").await.replica(node).expect("replica is reachable")
+}
+
+/// Runs the load until `leader` has purged entries that a follower in the state `behind` lacks.
+async fn sell_until_purged(
+    cluster: &mut Cluster,
+    load: BuyerLoad,
+    leader: u64,
+    behind: ReplicaState,
+) -> Vec<AttemptRecord> {
+    let needed = behind.last_log_index + node::Config::RETAINED_ENTRIES;
+    until("the leader's snapshot is far ahead of the follower", WAIT_TIMEOUT, || async {
+        let shard = cluster.shard_state(leader, "shoe").await;
+        shard.replica(leader).is_some_and(|leader| leader.snapshot_index > needed)
+    })
+    .await;
+    let records = load.stop().await;
+    // The purge may be delayed until a send to the follower fails.
+    cluster.node(leader).wait_for_log("purge log").await;
+    records
+}
+
+/// Asserts that the follower has the leader's newest snapshot, and returns its index. A snapshot that the
+/// follower took itself would have a different index.
+async fn assert_has_leaders_snapshot(cluster: &Cluster, leader: u64, follower: u64) -> u64 {
+    let shard = cluster.shard_state(leader, "shoe").await;
+    let index = |node| shard.replica(node).expect("replica is reachable").snapshot_index;
+    assert_eq!(index(follower), index(leader), "expected the leader's snapshot: {shard:?}");
+    index(leader)
 }

@@ -3,15 +3,16 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::hold_expiry::ExpiryObservation;
-use cluster::{Api, ApiResponse, NODES, ReserveAttempt};
+use cluster::invariants::hold_expiry::{ExpiryObservation, violations};
+use cluster::{Api, NODES, ReserveAttempt, assert_no_violations};
+use tokio::task::JoinHandle;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A hold of one unit.
 #[derive(Clone, Debug)]
 pub(crate) struct GrantedHold {
-    pub(crate) product: String,
+    product: String,
     pub(crate) reservation: String,
     buyer: String,
     length: Duration,
@@ -31,12 +32,10 @@ pub(crate) async fn reserve_all(
     buyers: Range<u64>,
 ) -> Vec<GrantedHold> {
     let holds = buyers.map(|number| async move {
-        let buyer = format!("buyer-{number}");
-        let attempt = ReserveAttempt { product: product.to_owned(), buyer, key: format!("key-{number}") };
+        let attempt = ReserveAttempt::new(product, format!("buyer-{number}"), format!("key-{number}"));
         let result = api.send_with_retry(node, &attempt.request()).await;
         let (requested_at, granted_at) = (result.started_at, result.finished_at);
-        let response: ApiResponse =
-            result.response.filter(|response| response.status == 201).expect("a grant");
+        let response = result.response.filter(|response| response.status == 201).expect("a grant");
         let reservation = response.text("id").to_owned();
         let ReserveAttempt { product, buyer, .. } = attempt;
         GrantedHold { product, reservation, buyer, length, requested_at, granted_at, node: response.node }
@@ -44,8 +43,31 @@ pub(crate) async fn reserve_all(
     futures_util::future::join_all(holds).await
 }
 
+/// Tasks that each poll one hold, with the hold's product.
+pub(crate) struct ExpiryPollers(Vec<(String, JoinHandle<ExpiryObservation>)>);
+
+/// Starts polling each hold.
+pub(crate) fn poll_until_expired(api: &Api, holds: Vec<GrantedHold>) -> ExpiryPollers {
+    let spawn = |hold: GrantedHold| (hold.product.clone(), tokio::spawn(observe_expiry(api.clone(), hold)));
+    ExpiryPollers(holds.into_iter().map(spawn).collect())
+}
+
+/// Asserts that no hold expires early or late. `recovered_at` returns when a product's shard became available
+/// again, if it had an outage.
+pub(crate) async fn assert_expire_on_time(
+    pollers: ExpiryPollers,
+    recovered_at: impl Fn(&str) -> Option<Instant>,
+) {
+    let mut observations = Vec::new();
+    for (product, poller) in pollers.0 {
+        let observation = poller.await.expect("poll task does not panic");
+        observations.push(ExpiryObservation { recovered_at: recovered_at(&product), ..observation });
+    }
+    assert_no_violations(&violations(&observations));
+}
+
 /// Polls a hold on each node in turn until it expires.
-pub(crate) async fn poll_until_expired(api: Api, hold: GrantedHold) -> ExpiryObservation {
+async fn observe_expiry(api: Api, hold: GrantedHold) -> ExpiryObservation {
     let GrantedHold { length, requested_at, granted_at, .. } = hold;
     let mut last_held = requested_at;
     for node in NODES.into_iter().cycle() {

@@ -12,7 +12,7 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::test]
 async fn unreachable_node_is_logged_once() {
-    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut cluster = Cluster::start(Settings::light()).await;
     let others = [1, 2];
     let unreachable_counts = others.map(|node| cluster.node(node).log_count("peer is unreachable"));
     let reconnect_counts = others.map(|node| cluster.node(node).log_count("reconnected after"));

@@ -7,17 +7,15 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use cluster::invariants::{Violations, clean_audit, wait_until_caught_up};
-use cluster::{ApiResponse, Cluster, NODES, Product, ReserveAttempt, Settings, until};
+use cluster::invariants::{clean_audit, wait_until_caught_up};
+use cluster::{ApiResponse, Cluster, NODES, Product, ReserveAttempt, Settings, assert_no_violations, until};
 
 const STOCK: u64 = 200;
 const BUYERS: usize = 60;
 
 #[tokio::test]
 async fn same_key_returns_same_result_across_nodes_and_failover() {
-    let mut cluster = Cluster::start(Settings::default()).await;
-    cluster.api.put_product(&Product { max_per_buyer: 5, ..Product::new("shoe", STOCK) }).await;
-    let attempts: Vec<ReserveAttempt> = (0..BUYERS).map(attempt_for).collect();
+    let (mut cluster, attempts) = start_sale().await;
 
     cluster.timeline.record("send each key to all nodes at once");
     let mut reservations = Vec::new();
@@ -39,33 +37,22 @@ async fn same_key_returns_same_result_across_nodes_and_failover() {
     for (reservation, replay) in reservations.iter().zip(resends.await.expect("sending does not panic")) {
         assert_eq!((replay.status, replay.text("id"), replay.replayed), (201, reservation.as_str(), true));
     }
-    cluster.start_node(leader);
-    cluster.wait_until_ready().await;
+    cluster.start_and_wait(&[leader]).await;
 
     for (attempt, node) in attempts.iter().zip(NODES.into_iter().cycle()) {
-        let other = cluster
-            .api
-            .send_with_retry(node, &attempt.request_with_quantity(2))
-            .await
-            .response
-            .expect("definite response");
+        let other = cluster.api.call(node, &attempt.request_with_quantity(2)).await;
         assert_eq!((other.status, other.text("code")), (422, "idempotency_key_reused"), "{other:?}");
     }
-    wait_until_caught_up(&cluster).await;
-    for node in NODES {
-        let stock = cluster.api.stock(node, "shoe").await.expect("node responds");
-        assert_eq!(stock["held"], BUYERS as u64, "each key took effect once: {stock}");
-    }
-    Violations::default().add(clean_audit::violations(1, &audit(&cluster).await)).assert_none();
+    assert_one_hold_per_key(&cluster).await;
+    let audit = cluster.api.audit(1).await.expect("node responds");
+    assert_no_violations(&clean_audit::violations(1, &audit));
 }
 
 #[tokio::test]
 async fn key_first_sent_during_failover_takes_effect_once() {
-    let mut cluster = Cluster::start(Settings::default()).await;
-    cluster.api.put_product(&Product { max_per_buyer: 5, ..Product::new("shoe", STOCK) }).await;
-    let attempts: Vec<ReserveAttempt> = (0..BUYERS).map(attempt_for).collect();
+    let (mut cluster, attempts) = start_sale().await;
     let leader = cluster.leader_of("shoe").await;
-    let sends = attempts.clone().into_iter().map(|attempt| {
+    let sends = attempts.into_iter().map(|attempt| {
         let api = cluster.api.clone();
         async move {
             let request = attempt.request();
@@ -89,28 +76,29 @@ async fn key_first_sent_during_failover_takes_effect_once() {
         assert!(responses.iter().all(ApiResponse::is_success) && ids.len() == 1, "{responses:#?}");
     }
     cluster.timeline.record(format!("{ambiguous} requests had an ambiguous send"));
-    cluster.start_node(leader);
-    cluster.wait_until_ready().await;
-    wait_until_caught_up(&cluster).await;
+    cluster.start_and_wait(&[leader]).await;
+    assert_one_hold_per_key(&cluster).await;
+}
+
+/// Starts a cluster with one product, and returns it with an attempt for each buyer.
+async fn start_sale() -> (Cluster, Vec<ReserveAttempt>) {
+    let cluster = Cluster::start(Settings::default()).await;
+    cluster.api.put_product(&Product { max_per_buyer: 5, ..Product::new("shoe", STOCK) }).await;
+    let attempt = |number| ReserveAttempt::new("shoe", format!("buyer-{number}"), format!("key-{number}"));
+    (cluster, (0..BUYERS).map(attempt).collect())
+}
+
+async fn assert_one_hold_per_key(cluster: &Cluster) {
+    wait_until_caught_up(cluster).await;
     for node in NODES {
         let stock = cluster.api.stock(node, "shoe").await.expect("node responds");
         assert_eq!(stock["held"], BUYERS as u64, "each key took effect once: {stock}");
     }
 }
 
-fn attempt_for(number: usize) -> ReserveAttempt {
-    ReserveAttempt {
-        product: "shoe".to_owned(),
-        buyer: format!("buyer-{number}"),
-        key: format!("key-{number}"),
-    }
-}
-
 async fn send_to_all_nodes(cluster: &Cluster, attempt: &ReserveAttempt) -> Vec<ApiResponse> {
     let request = attempt.request();
-    let sends = NODES.map(|node| cluster.api.send_with_retry(node, &request));
-    let results = futures_util::future::join_all(sends).await;
-    results.into_iter().map(|result| result.response.expect("definite response")).collect()
+    futures_util::future::join_all(NODES.map(|node| cluster.api.call(node, &request))).await
 }
 
 /// Asserts that all responses grant the same reservation and all but one are replays. Returns its id.
@@ -140,8 +128,4 @@ fn resend_across_kill(
         }
         last.expect("definite response")
     }
-}
-
-async fn audit(cluster: &Cluster) -> serde_json::Value {
-    cluster.api.audit(1).await.expect("node responds")
 }

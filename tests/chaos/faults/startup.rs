@@ -4,11 +4,11 @@ use std::future::ready;
 use std::net::TcpListener;
 use std::time::Duration;
 
-use cluster::{Cluster, Exit, Settings, until};
+use cluster::{CliOutput, Cluster, Settings, until};
 
 #[tokio::test]
 async fn startup_error_is_reported_in_one_line() {
-    let mut cluster = Cluster::prepare(Settings::default());
+    let mut cluster = Cluster::prepare(Settings::light());
     let listener = TcpListener::bind(cluster.ports.http(1)).expect("port is free");
     let exit = cluster.start_expecting_exit(1).await;
     assert_refused(&exit, &["http", &cluster.ports.http(1).to_string(), "node.1.http.listen"]);
@@ -42,10 +42,8 @@ async fn startup_error_is_reported_in_one_line() {
 
 #[tokio::test]
 async fn prefault_failure_does_not_prevent_startup() {
-    let mut cluster = Cluster::prepare(Settings::default());
-    cluster
-        .node(1)
-        .add_env(vec![("FLASHSALE__STORAGE__PREFAULT_BYTES".to_owned(), (1_u64 << 30).to_string())]);
+    let mut cluster = Cluster::prepare(Settings::light());
+    cluster.node(1).set_env("FLASHSALE__STORAGE__PREFAULT_BYTES", 1_u64 << 30);
     let cases = [
         // The limit is 1.25 GiB, in KiB. The node may prefault three quarters of the amount above 1 GiB.
         (r#"ulimit -d 1310720 && exec "$@""#, "prefaulting only 201326592 bytes"),
@@ -71,11 +69,7 @@ async fn wait_until_serving(cluster: &Cluster, count: usize) {
 /// Asserts that a node exited with code 1 without panicking, and that the last line of stderr contains all
 /// `fragments`.
 #[track_caller]
-fn assert_refused(exit: &Exit, fragments: &[&str]) {
-    let last_line = exit.stderr.lines().last().unwrap_or_default();
-    assert_eq!(exit.status, Some(1), "{}", exit.stderr);
+fn assert_refused(exit: &CliOutput, fragments: &[&str]) {
+    exit.assert_last_line(1, fragments);
     assert!(!exit.stderr.contains("panicked"), "{}", exit.stderr);
-    for fragment in fragments {
-        assert!(last_line.contains(fragment), "`{fragment}` not found in: {last_line}");
-    }
 }

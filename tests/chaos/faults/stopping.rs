@@ -1,11 +1,12 @@
-//! Graceful shutdown as seen by load balancers and operators: readiness fails first, and the stop message is
-//! logged last.
+//! Graceful shutdown: readiness fails first, the leader transfers leadership and drains its requests, and the
+//! stop message is logged last.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use cluster::{ApiRequest, Cluster, Settings, until};
-use reqwest::Method;
+use cluster::{
+    ApiRequest, AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, sized, until,
+};
 use rustix::process::Signal;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -13,6 +14,9 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 const TRANSFER_MESSAGE: &str = "transferring leadership to the preferred leader";
 /// Shorter than the leadership transfer timeout.
 const SHUTDOWN_TIME_MAX: Duration = Duration::from_millis(1_500);
+/// Shorter than the five-second request deadline, so the test fails if a request keeps waiting for the former
+/// leader.
+const HANDOVER_TIME_MAX: Duration = Duration::from_secs(4);
 
 #[tokio::test]
 async fn node_fails_readiness_before_closing_and_logs_stop_last() {
@@ -29,7 +33,7 @@ async fn node_fails_readiness_before_closing_and_logs_stop_last() {
     };
     let before = transfer_count(&mut cluster);
     cluster.node(1).signal(Signal::TERM);
-    let ready = ApiRequest::new(Method::GET, "/readyz");
+    let ready = ApiRequest::get("/readyz");
     let is_unready = async || client.send(1, &ready).await.is_ok_and(|response| response.status == 503);
     until("node 1 reports not ready", WAIT_TIMEOUT, is_unready).await;
     assert!(TcpStream::connect(address).is_ok(), "connections are accepted during the drain notice");
@@ -51,4 +55,30 @@ async fn last_node_stops_without_waiting_for_transfer() {
     let status = cluster.stop(3).await;
     assert_eq!(status.code(), Some(0), "graceful shutdown failed: {status}");
     assert!(signalled_at.elapsed() < SHUTDOWN_TIME_MAX, "shutdown took {:?}", signalled_at.elapsed());
+}
+
+#[tokio::test]
+async fn graceful_leader_shutdown_loses_no_response() {
+    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", 400), LoadProfile::default()).await;
+    for _ in 0..sized(1, 3) {
+        load.wait_for_grants(60).await;
+        let leader = cluster.leader_of(&load.product()).await;
+        let signalled_at = Instant::now();
+        let (status, _) = tokio::join!(cluster.stop(leader), probe.assert_recovers(signalled_at));
+        let elapsed = signalled_at.elapsed();
+        assert_eq!(status.code(), Some(0), "graceful shutdown failed: {status}");
+        assert!(
+            elapsed < HANDOVER_TIME_MAX,
+            "shutdown took {elapsed:?}; requests waited for the former leader"
+        );
+        assert_eq!(
+            cluster.node(leader).log_count("leadership transfer timed out"),
+            0,
+            "every leadership transfer completes"
+        );
+        cluster.start_and_wait(&[leader]).await;
+    }
+    load.stop_and_check(&cluster).await;
 }

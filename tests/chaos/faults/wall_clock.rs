@@ -3,18 +3,19 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use cluster::invariants::hold_expiry::{ExpiryObservation, violations};
-use cluster::invariants::{Violations, recovery, wait_until_caught_up};
-use cluster::{AvailabilityProbe, Cluster, NODES, NodeClock, Product, Settings, until, until_some};
-use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
+use cluster::invariants::wait_until_caught_up;
+use cluster::{
+    AvailabilityProbe, BackgroundTask, Cluster, NODES, NodeClock, Product, Settings, assert_no_violations,
+    let_time_pass, sized, until,
+};
 
-use super::holds::{GrantedHold, poll_until_expired, reserve_all};
+use super::holds::{GrantedHold, assert_expire_on_time, poll_until_expired, reserve_all};
 
 /// The node with the skewed clock.
 const SKEWED_NODE: u64 = 2;
-/// Duration of the holds that expire during the test. `SHORT_HOLDS` is their number per shard.
-const SHORT_HOLD: Duration = Duration::from_secs(3);
+/// The shard whose preferred leader is the skewed node.
+const SKEWED_SHARD: usize = 1;
+/// Number of holds per shard that expire in each scenario.
 const SHORT_HOLDS: u64 = 8;
 /// Duration of the holds that must not expire. Shorter than the skew, so trusting the skewed clock would
 /// expire them.
@@ -46,7 +47,7 @@ enum Victim {
     Other,
 }
 
-/// Scenarios, run in order. Those that kill the skewed node first wait for it to lead a shard.
+/// Scenarios, run in order. Those that kill the skewed node first wait for it to lead its preferred shard.
 const SCENARIOS: [(Skew, Victim); 5] = [
     (Skew(&[HOUR]), Victim::Skewed),
     (Skew(&[-HOUR]), Victim::Other),
@@ -57,20 +58,27 @@ const SCENARIOS: [(Skew, Victim); 5] = [
 
 #[tokio::test]
 async fn skewed_clock_does_not_affect_hold_expiry() {
-    let mut cluster = Cluster::start_with_clocks(Settings::exclusive()).await;
-    let mut probe = AvailabilityProbe::start(&cluster.api).await;
+    let mut cluster = Cluster::prepare(Settings::exclusive());
+    cluster.install_clocks();
+    cluster.start_all().await;
+    let mut probe = AvailabilityProbe::start(&cluster).await;
     let long_lived = products("kept", LONG_HOLDS, LONG_HOLD);
     reserve_each(&cluster, &long_lived, LONG_HOLD, LONG_HOLDS).await;
     let mut expired = Vec::new();
     for (number, (skew, victim)) in SCENARIOS.into_iter().enumerate() {
-        let products = products(&format!("course-{number}"), SHORT_HOLDS, SHORT_HOLD);
+        let products = products(&format!("scenario-{number}"), SHORT_HOLDS, short_hold());
         run_scenario(&mut cluster, &mut probe, &products, skew, victim).await;
         expired.extend(products);
     }
     wait_until_caught_up(&cluster).await;
     let mut violations = stock_violations(&cluster, &long_lived, (0, LONG_HOLDS)).await;
     violations.extend(stock_violations(&cluster, &expired, (SHORT_HOLDS, 0)).await);
-    Violations::default().add(violations).assert_none();
+    assert_no_violations(&violations);
+}
+
+/// Returns the duration of the holds that expire during the test.
+fn short_hold() -> Duration {
+    Duration::from_secs(sized(2, 3))
 }
 
 /// Creates holds on `products` under `skew`, kills a leader just before they expire, and checks the expiry
@@ -86,20 +94,18 @@ async fn run_scenario(
         .timeline
         .record(format!("node {SKEWED_NODE} clock offsets: {skew:?} ms; next victim: {victim:?}"));
     if victim == Victim::Skewed {
-        wait_until_skewed_node_leads(cluster).await;
+        // Any other shard could move to its own preferred leader before the kill.
+        until("the skewed node leads its preferred shard", LEADER_TIMEOUT, || async {
+            cluster.api.leaders(SKEWED_NODE).await.get(SKEWED_SHARD) == Some(&Some(SKEWED_NODE))
+        })
+        .await;
     }
-    let skew_task = SkewTask::start(cluster.clock(SKEWED_NODE), skew);
-    let holds = reserve_each(cluster, products, SHORT_HOLD, SHORT_HOLDS).await;
+    let skew_task = start_skewing(cluster.clock(SKEWED_NODE), skew);
+    let holds = reserve_each(cluster, products, short_hold(), SHORT_HOLDS).await;
     assert_ids_show_skew(&holds, skew);
     let first = holds.iter().map(|hold| hold.requested_at).min().expect("at least one hold");
-    let pollers: Vec<_> = holds
-        .into_iter()
-        .map(|hold| (hold.product.clone(), tokio::spawn(poll_until_expired(cluster.api.clone(), hold))))
-        .collect();
-    until("the first hold is about to expire", SHORT_HOLD, || {
-        std::future::ready(first.elapsed() >= SHORT_HOLD - KILL_LEAD_TIME)
-    })
-    .await;
+    let pollers = poll_until_expired(&cluster.api, holds);
+    tokio::time::sleep_until((first + short_hold() - KILL_LEAD_TIME).into()).await;
     let mut leaders = Vec::new();
     for product in products {
         leaders.push((product.id.clone(), cluster.leader_of(&product.id).await));
@@ -108,18 +114,10 @@ async fn run_scenario(
     let killed = leaders.iter().map(|(_, leader)| *leader).find(is_victim).expect("each node leads a shard");
     cluster.kill(&[killed]);
     let killed_at = Instant::now();
-    let outage = recovery::measure(probe, killed_at).await;
-    let mut observations: Vec<ExpiryObservation> = Vec::new();
-    for (product, observation) in pollers {
-        let mut observation = observation.await.expect("poll task does not panic");
-        let led_by_killed = leaders.iter().any(|(id, leader)| *id == product && *leader == killed);
-        observation.recovered_at = led_by_killed.then_some(killed_at + outage);
-        observations.push(observation);
-    }
-    cluster.timeline.record(format!("recovered after {outage:?}"));
-    Violations::default().add(violations(&observations)).add(recovery::violations(&[outage])).assert_none();
-    cluster.start_node(killed);
-    cluster.wait_until_ready().await;
+    let recovered_at = killed_at + probe.assert_recovers(killed_at).await;
+    let had_outage = |product: &str| leaders.iter().any(|(id, leader)| id == product && *leader == killed);
+    assert_expire_on_time(pollers, |product| had_outage(product).then_some(recovered_at)).await;
+    cluster.start_and_wait(&[killed]).await;
     skew_task.stop().await;
 }
 
@@ -144,18 +142,6 @@ async fn reserve_each(
         }
     }
     holds
-}
-
-/// Waits until the skewed node leads a shard.
-async fn wait_until_skewed_node_leads(cluster: &Cluster) {
-    let (api, timeline) = (&cluster.api, &cluster.timeline);
-    let leaders = until_some("the skewed node leads a shard", LEADER_TIMEOUT, || async move {
-        let shards = api.shards(SKEWED_NODE).await?;
-        let leaders: Option<Vec<u64>> = shards.iter().map(|shard| shard.leader).collect();
-        leaders.filter(|leaders| leaders.contains(&SKEWED_NODE))
-    })
-    .await;
-    timeline.record(format!("shard leaders: {leaders:?}"));
 }
 
 /// Asserts that the skew took effect, using the timestamps in the ids that the node generated.
@@ -198,37 +184,25 @@ async fn stock_violations(cluster: &Cluster, products: &[Product], expected: (u6
             let stock = cluster.api.stock(node, &product.id).await.expect("node responds");
             let units = (stock["available"].as_u64(), stock["held"].as_u64());
             if units != (Some(expected.0), Some(expected.1)) {
-                violations
-                    .push(format!("I6: at node {node}, {} is {stock}, expected: {expected:?}", product.id));
+                violations.push(format!(
+                    "deadlines (I6): at node {node}, {} is {stock}, expected: {expected:?}",
+                    product.id
+                ));
             }
         }
     }
     violations
 }
 
-/// Background task that cycles a clock through its offsets until stopped.
-struct SkewTask {
-    stop: oneshot::Sender<()>,
-    task: JoinHandle<()>,
-}
-
-impl SkewTask {
-    fn start(clock: NodeClock, Skew(skew_ms): Skew) -> SkewTask {
-        clock.set(skew_ms[0]);
-        let (stop, mut stopped) = oneshot::channel();
-        let task = tokio::spawn(async move {
-            for skew_ms in skew_ms.iter().cycle() {
-                clock.set(*skew_ms);
-                if tokio::time::timeout(JUMP_INTERVAL, &mut stopped).await.is_ok() {
-                    return;
-                }
-            }
-        });
-        SkewTask { stop, task }
-    }
-
-    async fn stop(self) {
-        drop(self.stop);
-        self.task.await.expect("skew task does not panic");
-    }
+/// Cycles a clock through its offsets until stopped.
+fn start_skewing(clock: NodeClock, Skew(skew_ms): Skew) -> BackgroundTask<()> {
+    clock.set(skew_ms[0]);
+    BackgroundTask::spawn(move |stop| async move {
+        let mut step = 0;
+        while !stop.is_set() {
+            clock.set(skew_ms[step % skew_ms.len()]);
+            step += 1;
+            let_time_pass(JUMP_INTERVAL).await;
+        }
+    })
 }

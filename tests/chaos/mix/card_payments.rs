@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use cluster::invariants::{assert_no_violations, charged_once, check_settled};
+use cluster::invariants::{charged_once, check_settled, unknown_outcomes};
 use cluster::{
     AttemptRecord, Card, Checkout, Cluster, Customer, HoldState, NODES, Product, ProviderSimulator, TestRng,
-    until,
 };
-use futures_util::future::BoxFuture;
+use tokio::task::JoinHandle;
 
 /// Units for card payments in each round.
 const STOCK: u64 = 12;
@@ -47,7 +46,7 @@ pub(crate) struct CardPayments {
 }
 
 /// The card payments of a round in progress.
-pub(crate) type PendingPayments = BoxFuture<'static, Vec<AttemptRecord>>;
+pub(crate) type PendingPayments = JoinHandle<Vec<AttemptRecord>>;
 
 impl CardPayments {
     /// Starts the provider simulator. Call this before starting any node.
@@ -77,33 +76,31 @@ impl CardPayments {
         });
         let customers = customers.collect();
         self.products.push(product.id);
-        let task = tokio::spawn(Checkout::new(cluster).run_all(customers, CONCURRENCY));
-        Box::pin(async { task.await.expect("buyer task does not panic") })
+        tokio::spawn(Checkout::new(cluster).run_all(customers, CONCURRENCY))
     }
 
     /// Waits for the round's customers and for their payments to settle, then checks for duplicate charges.
     /// All nodes must be running.
     pub(crate) async fn finish_round(&mut self, cluster: &Cluster, pending: PendingPayments) {
-        let records = pending.await;
-        let unknown = records.iter().filter(|record| record.hold_state == HoldState::Unknown);
-        let mut violations: Vec<String> =
-            unknown.map(|record| format!("I10: no definite outcome: {record:?}")).collect();
+        let records = pending.await.expect("buyer task does not panic");
+        let mut violations = unknown_outcomes(&records);
         self.records.extend(records);
         self.provider.wait_until_settled().await;
-        until("no payment tasks remain", SETTLE_TIMEOUT, || async {
-            cluster.api.payment_tasks(&NODES).await == Some(0)
-        })
-        .await;
+        cluster.api.wait_for_payment_tasks(&NODES, 0, SETTLE_TIMEOUT).await;
         violations.extend(charged_once::violations(&self.provider.ledger()));
-        assert_no_violations(&self.provider, violations);
+        self.provider.assert_no_violations(&violations);
     }
 
     /// Checks the provider's ledger against every node's orders, for all rounds.
     pub(crate) async fn check(&self, cluster: &Cluster) {
         let products: Vec<&str> = self.products.iter().map(String::as_str).collect();
         check_settled(cluster, &self.provider, &products, &self.records).await;
-        assert!(self.paid() > 0, "no payment succeeded");
-        assert!(self.provider.fault_counts().iter().sum::<u64>() > 0, "no provider fault fired");
+        assert!(self.has_coverage(), "no payment succeeded, or no provider fault fired: {}", self.summary());
+    }
+
+    /// Returns whether a payment has succeeded and a provider fault has fired.
+    pub(crate) fn has_coverage(&self) -> bool {
+        self.paid() > 0 && self.provider.fault_counts().iter().any(|&count| count > 0)
     }
 
     /// Formats the totals so far.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{self, Cluster, LinkState, NODES, TestRng};
+use cluster::{Cluster, LinkState, NODES, TestRng, let_time_pass};
 
 /// Upper bound of a fault's duration. Some faults end before an election and some long after.
 const DURATION_MS_MAX: u64 = 2_500;
@@ -127,7 +127,7 @@ impl Nemesis<'_> {
     }
 
     async fn wait_fault_duration(&mut self) {
-        cluster::let_time_pass(Duration::from_millis(self.rng.below(DURATION_MS_MAX))).await;
+        let_time_pass(Duration::from_millis(self.rng.below(DURATION_MS_MAX))).await;
     }
 
     async fn wait_and_heal(&mut self) {

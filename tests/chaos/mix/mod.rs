@@ -1,8 +1,8 @@
 //! Seeded random mix of process, network, clock and payment provider faults under load.
 //!
 //! For the long version, run `FLASHSALE_MINUTES=60 FLASHSALE_SEED=7 cargo test --test chaos mix:: --
-//! --nocapture`. Set `FLASHSALE_BIN` to test a different binary, which must be built with the `offset`
-//! feature of `wall-clock`.
+//! --nocapture`. Set `FLASHSALE_BIN` to test a different binary, which must be built with the `clock-offset`
+//! feature of `telemetry`.
 
 mod card_payments;
 mod fault;
@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use card_payments::CardPayments;
-use cluster::invariants::{Violations, check_replays, check_state, conservation, recovery};
+use cluster::invariants::{check_replays, check_state};
 use cluster::{
-    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler,
-    TestRng,
+    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, TestRng,
+    count_ambiguous, count_granted, env_number, is_full_size, let_time_pass,
 };
 use fault::{FAULTS, Fault, Nemesis};
 
@@ -22,26 +22,33 @@ use fault::{FAULTS, Fault, Nemesis};
 const STOCK: u64 = 60;
 /// Number of faults between invariant checks.
 const FAULTS_PER_ROUND: usize = 5;
-/// Default for `FLASHSALE_MINUTES`.
+/// Default for `FLASHSALE_MINUTES`. A short run stops earlier, after the first round that leaves it with the
+/// required coverage.
 const MINUTES: f64 = 0.5;
 /// Upper bound of the random delay before a fault.
 const DELAY_MS_MAX: u64 = 500;
 
 #[tokio::test]
 async fn invariants_hold_under_random_faults() {
-    let minutes = std::env::var("FLASHSALE_MINUTES").map_or(MINUTES, |text| text.parse().expect("a number"));
+    let minutes = env_number::<f64>("FLASHSALE_MINUTES");
+    let is_short = minutes.is_none() && !is_full_size();
     let mut mix = MixRun::start().await;
-    let deadline = Instant::now() + Duration::from_secs_f64(60.0 * minutes);
+    let deadline = Instant::now() + Duration::from_secs_f64(60.0 * minutes.unwrap_or(MINUTES));
     while Instant::now() < deadline || mix.fired.is_empty() {
         mix.run_round().await;
         mix.print_progress();
+        if is_short && count_ambiguous(&mix.records) > 0 && mix.payments.has_coverage() {
+            break;
+        }
     }
-    // Writes acknowledged in earlier rounds must have survived all later faults.
-    check_state(&mix.cluster, &mix.records).await;
+    if mix.rounds > 1 {
+        // Writes acknowledged in earlier rounds must have survived all later faults.
+        check_state(&mix.cluster, &mix.records).await;
+    }
     check_replays(&mix.cluster, &mix.records).await;
     mix.payments.check(&mix.cluster).await;
     mix.print_progress();
-    assert!(mix.records.iter().any(|record| record.is_ambiguous), "no fault interrupted a request");
+    assert!(count_ambiguous(&mix.records) > 0, "no fault interrupted a request");
 }
 
 struct MixRun {
@@ -61,7 +68,7 @@ impl MixRun {
         cluster.install_proxies().await;
         cluster.install_clocks();
         cluster.start_all().await;
-        let probe = AvailabilityProbe::start(&cluster.api).await;
+        let probe = AvailabilityProbe::start(&cluster).await;
         let rng = TestRng::new(cluster.seed, u64::MAX);
         MixRun { cluster, probe, rng, payments, records: Vec::new(), fired: BTreeMap::new(), rounds: 0 }
     }
@@ -73,35 +80,25 @@ impl MixRun {
         let timeout = Duration::from_millis(1_500);
         let pause = Duration::from_millis(10);
         let profile = LoadProfile { buyers: 24, pause, timeout, ..LoadProfile::default() };
-        let load = BuyerLoad::start(&self.cluster, product, profile).await;
-        let sampler = StockSampler::for_load(&self.cluster, &load);
+        let load = BuyerLoad::start_sampled(&self.cluster, product, profile).await;
         let pending_payments = self.payments.start_round(&self.cluster, self.rounds).await;
-        let mut outages = Vec::new();
         for _ in 0..FAULTS_PER_ROUND {
             load.wait_for_grants(1).await;
-            // This sleep randomizes the time of the fault. It does not wait for a condition.
-            cluster::let_time_pass(Duration::from_millis(self.rng.below(DELAY_MS_MAX))).await;
+            let_time_pass(Duration::from_millis(self.rng.below(DELAY_MS_MAX))).await;
             let fault = self.rng.pick(&FAULTS);
             *self.fired.entry(fault).or_default() += 1;
             self.cluster.timeline.record(format!("{fault:?}"));
             let leader = self.cluster.leader_of(&load.product()).await;
             let (cluster, rng) = (&mut self.cluster, &mut self.rng);
             Nemesis { cluster, rng }.inject(fault, leader).await;
-            outages.push(recovery::measure(&mut self.probe, Instant::now()).await);
+            self.probe.assert_recovers(Instant::now()).await;
             // One time in three, inject the next fault before all nodes are ready.
             if self.rng.below(3) > 0 {
                 self.cluster.wait_until_ready().await;
             }
         }
         self.cluster.wait_until_ready().await;
-        let (records, samples) = (load.stop().await, sampler.stop().await);
-        assert!(records.iter().any(|record| record.reservation().is_some()), "nothing was sold");
-        assert!(!samples.is_empty(), "no stock samples were taken");
-        let mut violations = Violations::default();
-        violations
-            .add(conservation::violations(&samples, STOCK))
-            .add(recovery::violations(&outages))
-            .assert_none();
+        let records = load.stop().await;
         check_state(&self.cluster, &records).await;
         self.records.extend(records);
         self.payments.finish_round(&self.cluster, pending_payments).await;
@@ -111,8 +108,7 @@ impl MixRun {
     /// test.
     fn print_progress(&self) {
         let fired: u64 = self.fired.values().sum();
-        let granted = self.records.iter().filter(|record| record.reservation().is_some()).count();
-        let ambiguous = self.records.iter().filter(|record| record.is_ambiguous).count();
+        let (granted, ambiguous) = (count_granted(&self.records), count_ambiguous(&self.records));
         let sends: u64 = self.records.iter().map(|record| u64::from(record.sends)).sum();
         eprintln!(
             "seed {}: {} rounds, {fired} faults {:?}; {} attempts in {sends} sends, {granted} granted, \

@@ -12,21 +12,19 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{
-    Violations, assert_no_violations, check_settled, conservation, payment_deadlines, recovery,
-};
+use cluster::invariants::{check_settled, payment_deadlines, unknown_outcomes};
 use cluster::{
-    AvailabilityProbe, Cluster, Customer, HoldState, KillCycle, NODES, Product, ProductRotation,
-    ProviderSimulator, Settings, StockSampler, TestRng, shard_of, until, until_empty,
+    AvailabilityProbe, CardSale, Cluster, Customer, KillCycle, KillTarget, MachineShare, NODES, PRODUCT,
+    Product, ProviderSimulator, Settings, StockSampler, TestRng, assert_no_violations, env_number, shard_of,
+    until, until_empty,
 };
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 
 use super::buyers::{ProductIds, generate_customer};
 use super::coverage::{PAYMENTS_PER_KILL_CYCLE, ScenarioCoverage};
-use super::forger::EventForger;
+use super::forger::start_forging;
 use super::provider_faults::ProviderFaults;
-use super::sale::{PRODUCT, SaleFixture};
 use super::session::{BuyerSession, SessionRunner};
 use super::settlement::{FinalState, SettlementReader};
 
@@ -53,17 +51,20 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn payments_settle_under_combined_faults() {
-    let payments =
-        std::env::var("FLASHSALE_PAYMENTS").map_or(PAYMENTS, |payments| payments.parse().expect("a number"));
+    let payments = env_number("FLASHSALE_PAYMENTS").unwrap_or(PAYMENTS);
     let is_long = payments >= LONG_RUN_MIN;
     let script = |seed| ProviderFaults::new(seed, is_long).script();
-    let settings = Settings { refund_recheck: Some(REFUND_RECHECK), ..Settings::with_provider() };
-    let SaleFixture { mut cluster, provider, checkout, sampler } =
-        SaleFixture::start_with(settings, payments as u64, script).await;
+    let settings = Settings {
+        refund_recheck: Some(REFUND_RECHECK),
+        share: MachineShare::Half,
+        ..Settings::with_provider()
+    };
+    let CardSale { mut cluster, provider, checkout, sampler } =
+        CardSale::start_with(settings, payments as u64, script).await;
     let started_at = Instant::now();
     let (provider, provider_faults) = (Arc::new(provider), ProviderFaults::new(cluster.seed, is_long));
     let (products, short_sampler) = create_short_hold_product(&cluster, payments).await;
-    let forger = EventForger::start(&cluster, Arc::clone(&provider));
+    let forger = start_forging(&cluster, Arc::clone(&provider));
     let runner = SessionRunner {
         api: cluster.api.clone(),
         checkout: checkout.with_timeout(PAYMENT_TIMEOUT),
@@ -83,31 +84,28 @@ async fn payments_settle_under_combined_faults() {
         provider_faults.fire_counts(&provider)
     ));
 
-    let mut samples = sampler.stop().await;
-    samples.extend(short_sampler.stop().await);
-    let outages: Vec<Duration> = kill_cycles.iter().map(|cycle| cycle.outage).collect();
-    let mut violations = Violations::default();
-    violations
-        .add(conservation::violations(&samples, payments as u64))
-        .add(recovery::violations(&outages))
-        .assert_none();
+    sampler.stop_and_check().await;
+    short_sampler.stop_and_check().await;
     let final_state = wait_until_settled(&cluster, &provider, &products, &sessions).await;
     check_settled(&cluster, &provider, &[&products.long, &products.short], &final_state.records).await;
     check_alarms(&cluster, &final_state).await;
     check_attempt_replays(&cluster, &customers, &final_state).await;
-    let mut violations = Violations::default();
-    violations
-        .add(payment_deadlines::violations(&final_state.timings))
-        .add(intent_count_violations(&provider, &provider_faults, &final_state))
-        .add(provider_faults.unfired(&provider));
     let coverage = ScenarioCoverage::new(&sessions, &final_state, &kill_cycles, &forged);
-    violations.add(coverage.missing(is_long)).add(forged.violations).assert_none();
+    let violations = [
+        payment_deadlines::violations(&final_state.timings),
+        intent_count_violations(&provider, &provider_faults, &final_state),
+        provider_faults.unfired(&provider),
+        coverage.missing(is_long),
+        forged.violations,
+    ];
+    assert_no_violations(&violations.concat());
     let fired = provider_faults
         .fire_counts(&provider)
         .into_iter()
         .filter(|((kind, _), _)| !kind.starts_with("webhook"));
     let fault_count: u64 = fired.map(|(_, times)| times).sum();
-    let (elapsed, longest_outage) = (started_at.elapsed(), outages.iter().max());
+    let (elapsed, longest_outage) =
+        (started_at.elapsed(), kill_cycles.iter().map(|cycle| cycle.outage).max());
     eprintln!(
         "seed {}, {fault_count} faults in {elapsed:.1?}, longest outage {longest_outage:.1?}: {coverage:?}",
         cluster.seed
@@ -121,8 +119,8 @@ async fn create_short_hold_product(cluster: &Cluster, payments: usize) -> (Produ
         .with_hold_seconds(SHORT_HOLD_SECONDS)
         .with_provider_payment();
     let products = ProductIds { long: PRODUCT.to_owned(), short: short.id.clone() };
-    let rotation = ProductRotation::start(cluster.api.clone(), short, false).await;
-    (products, StockSampler::start(cluster, rotation))
+    cluster.api.put_product(&short).await;
+    (products, StockSampler::start(&cluster.api, short.stock, move || short.id.clone()))
 }
 
 /// Runs all customers, `CONCURRENCY` at a time. Polling an abandoned payment does not hold a permit.
@@ -155,7 +153,7 @@ async fn run_kill_cycles(
     payments: usize,
     completed: &AtomicU64,
 ) -> Vec<KillCycle> {
-    let mut probe = AvailabilityProbe::start(&cluster.api).await;
+    let mut probe = AvailabilityProbe::start(cluster).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX);
     let mut kill_cycles = Vec::new();
     let count = (payments / PAYMENTS_PER_KILL_CYCLE).max(1);
@@ -165,11 +163,9 @@ async fn run_kill_cycles(
             ready(completed.load(Relaxed) >= enough && runner.checkout.in_flight() >= IN_FLIGHT_MIN)
         })
         .await;
-        let target = rng.pick(&[&products.long, &products.short]);
-        let cycle = match number % 2 {
-            1 => KillCycle::run_on_leader(cluster, &mut probe, &mut rng, target).await,
-            _ => KillCycle::run_random(cluster, &mut probe, &mut rng, target).await,
-        };
+        let product = rng.pick(&[&products.long, &products.short]);
+        let target = if number % 2 == 1 { KillTarget::Leader } else { KillTarget::Random };
+        let cycle = KillCycle::run(cluster, &mut probe, &mut rng, product, target).await;
         cluster.timeline.record(format!("{cycle:?}; {} checkouts complete", completed.load(Relaxed)));
         kill_cycles.push(cycle);
     }
@@ -183,13 +179,12 @@ async fn wait_until_settled(
     products: &ProductIds,
     sessions: &[BuyerSession],
 ) -> FinalState {
-    let unknown = sessions.iter().filter(|session| session.record.hold_state == HoldState::Unknown);
-    let unknown = unknown.map(|session| format!("I10: no definite outcome: {session:?}")).collect();
-    assert_no_violations(provider, unknown);
+    let records: Vec<_> = sessions.iter().map(|session| session.record.clone()).collect();
+    provider.assert_no_violations(&unknown_outcomes(&records));
     let reader = SettlementReader { api: &cluster.api, provider, products };
     until_empty("all payments have settled", SETTLE_TIMEOUT, || reader.unsettled()).await;
-    let mut final_state = reader.final_state(sessions).await;
-    assert_no_violations(provider, std::mem::take(&mut final_state.violations));
+    let final_state = reader.final_state(sessions).await;
+    provider.assert_no_violations(&final_state.violations);
     final_state
 }
 
@@ -208,27 +203,28 @@ async fn check_alarms(cluster: &Cluster, final_state: &FinalState) {
             let label = format!("kind=\"{kind}\"");
             let alarms = cluster.api.metric(node, "flashsale_payment_alarms", &label).await;
             if alarms != Some(expected) {
-                violations.push(format!("I5: node {node} has {alarms:?} {kind} alarms, expected {expected}"));
+                violations.push(format!(
+                    "charges and orders (I5): node {node} has {alarms:?} {kind} alarms, expected {expected}"
+                ));
             }
         }
     }
-    Violations::default().add(violations).assert_none();
+    assert_no_violations(&violations);
 }
 
-/// Checks I7: resending a granted attempt replays its result.
+/// Checks that resending a granted attempt replays its result.
 async fn check_attempt_replays(cluster: &Cluster, customers: &[Customer], final_state: &FinalState) {
     let mut violations = Vec::new();
     for (customer, record) in customers.iter().zip(&final_state.records) {
         let Some(reservation) = record.reservation() else { continue };
-        let result = cluster.api.send_with_retry(1, &customer.attempt()).await;
-        let is_replayed = result.response.as_ref().is_some_and(|response| {
-            response.is_success() && response.replayed && response.text("id") == reservation
-        });
-        if !is_replayed {
-            violations.push(format!("I7: granted as {record:?}, but the resend returned {result:?}"));
+        let response = cluster.api.call(1, &customer.attempt()).await;
+        if !(response.is_success() && response.replayed && response.text("id") == reservation) {
+            violations.push(format!(
+                "idempotency (I7): granted as {record:?}, but the resend returned {response:?}"
+            ));
         }
     }
-    Violations::default().add(violations).assert_none();
+    assert_no_violations(&violations);
 }
 
 /// Checks that retries created no extra intents. There may be one per payment attempt, plus one for each
@@ -243,7 +239,7 @@ fn intent_count_violations(
     let is_within_bound = intents <= final_state.payment_attempts + failed_creates;
     let violation = (!is_within_bound).then(|| {
         format!(
-            "I4: {intents} intents for {} payment attempts and {failed_creates} failed creates",
+            "single charge (I4): {intents} intents for {} payment attempts and {failed_creates} failed creates",
             final_state.payment_attempts
         )
     });

@@ -5,13 +5,13 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use cluster::{self, Cluster, Intent, NODES, PROVIDER_WEBHOOK_PATH, ProviderSimulator, TestRng};
+use cluster::{
+    BackgroundTask, Cluster, Intent, NODES, PROVIDER_WEBHOOK_PATH, ProviderSimulator, StopSignal, TestRng,
+    http_client_builder,
+};
 use serde_json::json;
-use tokio::task::JoinHandle;
 
 /// Delay between events. Shorter than a payment takes.
 const SEND_INTERVAL: Duration = Duration::from_millis(100);
@@ -25,12 +25,6 @@ const EVENT_TYPES: [&str; 5] = [
 ];
 /// Signature age beyond the accepted tolerance.
 const STALE_AGE: Duration = Duration::from_secs(600);
-
-/// Background task that sends forged events.
-pub(crate) struct EventForger {
-    stopping: Arc<AtomicBool>,
-    task: JoinHandle<ForgeryResults>,
-}
 
 /// Results of the forged events.
 #[derive(Clone, Debug, Default)]
@@ -52,33 +46,26 @@ enum Forgery {
     FalseContent,
 }
 
-impl EventForger {
-    /// Starts sending events.
-    pub(crate) fn start(cluster: &Cluster, provider: Arc<ProviderSimulator>) -> EventForger {
-        let stopping = Arc::new(AtomicBool::new(false));
-        let addresses = NODES.map(|node| cluster.ports.http(node));
-        let rng = TestRng::new(cluster.seed, u64::MAX - 2);
-        let task = tokio::spawn(forge(addresses, provider, rng, Arc::clone(&stopping)));
-        EventForger { stopping, task }
-    }
-
-    /// Stops sending and returns the results.
-    pub(crate) async fn stop(self) -> ForgeryResults {
-        self.stopping.store(true, Relaxed);
-        self.task.await.expect("forger task does not panic")
-    }
+/// Starts sending forged events.
+pub(crate) fn start_forging(
+    cluster: &Cluster,
+    provider: Arc<ProviderSimulator>,
+) -> BackgroundTask<ForgeryResults> {
+    let addresses = NODES.map(|node| cluster.ports.http(node));
+    let rng = TestRng::new(cluster.seed, u64::MAX - 2);
+    BackgroundTask::spawn(|stop| forge(addresses, provider, rng, stop))
 }
 
 async fn forge(
     addresses: [SocketAddr; 3],
     provider: Arc<ProviderSimulator>,
     mut rng: TestRng,
-    stopping: Arc<AtomicBool>,
+    stop: StopSignal,
 ) -> ForgeryResults {
-    let http = reqwest::Client::builder().no_proxy().build().expect("HTTP client builds");
+    let http = http_client_builder().build().expect("HTTP client builds");
     let mut results = ForgeryResults::default();
     for number in 0_u64.. {
-        if stopping.load(Relaxed) {
+        if stop.is_set() {
             break;
         }
         tokio::time::sleep(SEND_INTERVAL).await;

@@ -1,9 +1,6 @@
 //! Payments under node failures: between each provider call and its commit, and at random times combined with
 //! provider faults.
 
-#[path = "../../e2e/payments/sale.rs"]
-mod sale;
-
 mod buyers;
 mod combined_faults;
 mod coverage;

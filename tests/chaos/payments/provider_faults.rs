@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::{ProviderSimulator, TestRng};
+use cluster::{ProviderSimulator, TestRng, is_full_size};
 
 /// Provider calls that change state. The number of `READ_STEPS` calls is unspecified, so those get only
 /// random faults.
@@ -106,9 +106,12 @@ impl ProviderFaults {
 
     fn add_stalls(&mut self, is_long: bool) {
         let stalls: &[(&str, u64)] = if is_long { &LONG_STALLS } else { &[SHORT_STALL] };
+        // A short run stalls its first calls, so that it does not end by waiting for a stall that began late.
+        let probability = if is_long || is_full_size() { 0.02 } else { 1.0 };
         for &(step, ms) in stalls {
             for kind in ["stall_before", "stall_after"] {
-                self.add(kind, step, format!("times = 2\nprobability = 0.02\nmilliseconds = {ms}"));
+                let options = format!("times = 2\nprobability = {probability:.2}\nmilliseconds = {ms}");
+                self.add(kind, step, options);
             }
         }
     }

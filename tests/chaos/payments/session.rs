@@ -4,10 +4,9 @@
 use std::time::{Duration, SystemTime};
 
 use cluster::{
-    ADMIN_TOKEN, Api, ApiRequest, AttemptRecord, Card, Checkout, Customer, HoldState, NODES, PRICE, TestRng,
-    Timeline, timestamp,
+    Api, ApiRequest, AttemptRecord, Card, Checkout, Customer, HoldState, NODES, PRICE, TestRng, Timeline,
+    timestamp,
 };
-use reqwest::Method;
 use serde_json::{Value, json};
 
 /// Percentage of orders that are fully or partly refunded.
@@ -91,13 +90,8 @@ impl SessionRunner {
         amount: Option<u64>,
         restock: bool,
     ) -> Option<RequestedRefund> {
-        let request = ApiRequest::new(Method::POST, format!("/v1/orders/{order}/refunds")).token(ADMIN_TOKEN);
-        let request = request.key(format!("back-{order}"));
-        let request = request.body(json!({ "amount": amount, "restock": restock }));
-        let result = self.api.send_with_retry(node, &request).await;
-        let response = result.response.unwrap_or_else(|| {
-            panic!("no definite response to the refund of {order}: {:?}", result.failures)
-        });
+        let body = json!({ "amount": amount, "restock": restock });
+        let response = self.api.call(node, &cluster::refund(order, &format!("refund-{order}"), body)).await;
         if response.status == 409 {
             self.timeline.record(format!("cannot refund {order}: {response:?}"));
             return None;
@@ -113,8 +107,8 @@ impl SessionRunner {
         else {
             return session;
         };
-        let poll_request = ApiRequest::new(Method::GET, format!("/v1/reservations/{reservation}"))
-            .buyer(&session.record.buyer);
+        let poll_request =
+            ApiRequest::get(format!("/v1/reservations/{reservation}")).buyer(&session.record.buyer);
         let started_at = SystemTime::now();
         let mut observed = AbandonedPayment { last_payable: started_at, last_paying: started_at };
         for node in NODES.into_iter().cycle() {

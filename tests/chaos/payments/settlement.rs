@@ -6,10 +6,8 @@ use std::time::{Duration, SystemTime};
 use cluster::invariants::order_charges;
 use cluster::invariants::payment_deadlines::PaymentTiming;
 use cluster::{
-    ADMIN_TOKEN, Api, ApiRequest, AttemptRecord, HoldState, NODES, Order, ProviderSimulator, list_orders,
-    timestamp,
+    Api, ApiRequest, AttemptRecord, HoldState, NODES, Order, ProviderSimulator, list_orders, timestamp,
 };
-use reqwest::Method;
 use serde_json::Value;
 
 use super::buyers::ProductIds;
@@ -95,7 +93,7 @@ impl SettlementReader<'_> {
             (sessions.iter().filter(has_alarm).filter(|session| session.restocks()).count(), returned.len());
         if restocking != alarm_count {
             state.violations.push(format!(
-                "I5: {alarm_count} refund_returned alarms, but only {restocking} are for restocking refunds"
+                "charges and orders (I5): {alarm_count} refund_returned alarms, but only {restocking} are for restocking refunds"
             ));
         }
         for session in sessions {
@@ -108,7 +106,9 @@ impl SettlementReader<'_> {
                 state.failed_captures += usize::from(order.is_some_and(|order| order.status == "cancelled"));
                 match self.final_hold_state(session, order, &reservation_json, &returned).await {
                     Some(hold_state) => record.hold_state = hold_state,
-                    None => state.violations.push(format!("I6: {record:?} ended as {reservation_json}")),
+                    None => state
+                        .violations
+                        .push(format!("deadlines (I6): {record:?} ended as {reservation_json}")),
                 }
                 state.add_timing(
                     session,
@@ -123,12 +123,12 @@ impl SettlementReader<'_> {
     }
 
     async fn read(&self, path: String, buyer: Option<&str>) -> Value {
-        let request = ApiRequest::new(Method::GET, path);
+        let request = ApiRequest::get(path);
         let request = match buyer {
             Some(buyer) => request.buyer(buyer),
-            None => request.token(ADMIN_TOKEN),
+            None => request.admin(),
         };
-        self.api.send_with_retry(NODES[0], &request).await.response.expect("definite response").body
+        self.api.call(NODES[0], &request).await.body
     }
 
     /// Returns the final hold state, or `None` if it is inconsistent with what the buyer observed.
@@ -187,7 +187,7 @@ impl FinalState {
     ) {
         let Some((pay_by, release_by)) = deadlines(reservation_json) else {
             if !reservation_json["payment"].is_null() {
-                self.violations.push(format!("I6: payment has no deadlines: {reservation_json}"));
+                self.violations.push(format!("deadlines (I6): payment has no deadlines: {reservation_json}"));
             }
             return;
         };

@@ -4,20 +4,19 @@
 use std::future::ready;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{Violations, check_payments, conservation};
+use cluster::invariants::check_payments;
 use cluster::{
-    ADMIN_TOKEN, ApiRequest, AttemptRecord, Card, Cluster, Customer, HoldState, Intent, NODES, ProviderApi,
-    until, until_some,
+    AttemptRecord, Card, CardSale, Cluster, Customer, HoldState, Intent, NODES, PRODUCT, ProviderApi, until,
+    until_some,
 };
-use reqwest::Method;
 use serde_json::json;
 use simulator::IntentStatus;
-
-use super::sale::{PRODUCT, SaleFixture};
 
 const STOCK: u64 = 10;
 /// Delay of the provider's response, which leaves time to inject the fault.
 const RESPONSE_DELAY: Duration = Duration::from_secs(5);
+/// Delay before the provider executes a cancel call, which leaves time to capture the payment manually.
+const CANCEL_DELAY: Duration = Duration::from_secs(2);
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -88,13 +87,13 @@ async fn stale_and_new_leader_execute_payment_once() {
 }
 
 async fn run_all_scenarios(fault: LeaderFault) {
-    let mut sale = SaleFixture::start(STOCK, &script()).await;
+    let mut sale = CardSale::start(STOCK, &script()).await;
     let mut records = Vec::new();
     for (number, scenario) in (1..).zip(&SCENARIOS) {
         records.push(run_scenario(&mut sale, number, scenario, fault).await);
     }
-    let SaleFixture { cluster, provider, sampler, .. } = sale;
-    Violations::default().add(conservation::violations(&sampler.stop().await, STOCK)).assert_none();
+    let CardSale { cluster, provider, sampler, .. } = sale;
+    sampler.stop_and_check().await;
     check_payments(&cluster, &provider, PRODUCT, &records).await;
     let mut ledger = provider.ledger();
     ledger.sort_by_key(|intent| intent.number);
@@ -115,12 +114,12 @@ async fn run_all_scenarios(fault: LeaderFault) {
 /// Returns a fault script that delays the response to each scenario's step. It also drops all webhooks, which
 /// would otherwise reveal the result.
 fn script() -> String {
-    let ms = RESPONSE_DELAY.as_millis();
     let delayed_responses = (1..).zip(&SCENARIOS).map(|(order, StepScenario { step, .. })| {
+        let ms = RESPONSE_DELAY.as_millis();
         let step = if *step == COMPENSATE { "refund" } else { step };
         format!("[[fault]]\nkind = \"delay_after\"\nstep = \"{step}\"\norder = {order}\ntimes = 1\nmilliseconds = {ms}\n")
     });
-    let manual_capture_order = SCENARIOS.len();
+    let (manual_capture_order, ms) = (SCENARIOS.len(), CANCEL_DELAY.as_millis());
     let delayed_cancel = format!(
         "[[fault]]\nkind = \"delay_before\"\nstep = \"cancel\"\norder = {manual_capture_order}\ntimes = 1\nmilliseconds = {ms}\n"
     );
@@ -130,12 +129,12 @@ fn script() -> String {
 /// Runs one payment and injects `fault` into the leader once the ledger shows the step as executed. The other
 /// nodes finish the payment before the old leader returns.
 async fn run_scenario(
-    sale: &mut SaleFixture,
+    sale: &mut CardSale,
     number: u64,
     scenario: &StepScenario,
     fault: LeaderFault,
 ) -> AttemptRecord {
-    let SaleFixture { cluster, provider, checkout, .. } = sale;
+    let CardSale { cluster, provider, checkout, .. } = sale;
     let customer = Customer::new(
         PRODUCT,
         usize::try_from(number).expect("scenario number fits in usize"),
@@ -147,9 +146,7 @@ async fn run_scenario(
         tokio::spawn(async move {
             let record = checkout.run(&customer.single_request(), number).await;
             if let (true, HoldState::Paid { order }) = (wants_refund, &record.hold_state) {
-                let path = format!("/v1/orders/{order}/refunds");
-                let request = ApiRequest::new(Method::POST, path).token(ADMIN_TOKEN).key("back");
-                api.send_with_retry(1, &request.body(json!({ "restock": false }))).await;
+                api.send_with_retry(1, &cluster::refund(order, "refund", json!({ "restock": false }))).await;
             }
             record
         })
@@ -197,10 +194,7 @@ async fn run_scenario(
     let record = customer_task.await.expect("buyer task does not panic");
     cluster.timeline.record(format!("{}: {record:?}", scenario.step));
     cluster.wait_until_ready().await;
-    until("no payment tasks remain", SETTLE_TIMEOUT, || async {
-        cluster.api.payment_tasks(&NODES).await == Some(0)
-    })
-    .await;
+    cluster.api.wait_for_payment_tasks(&NODES, 0, SETTLE_TIMEOUT).await;
     assert_eq!(
         provider.ledger().len() as u64,
         number,
@@ -216,11 +210,7 @@ async fn wait_for_takeover(cluster: &Cluster, old_leader: u64, scenario: &StepSc
         call_count(cluster, old_leader, scenario).await.is_some_and(|now| now > before)
     })
     .await;
-    let others = cluster.others(old_leader);
-    until(&format!("the {} is complete", scenario.step), SETTLE_TIMEOUT, || async move {
-        cluster.api.payment_tasks(&others).await == Some(0)
-    })
-    .await;
+    cluster.api.wait_for_payment_tasks(&cluster.others(old_leader), 0, SETTLE_TIMEOUT).await;
 }
 
 /// Returns how many of the scenario's provider calls have completed on nodes other than `old_leader`.

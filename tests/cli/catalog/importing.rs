@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use cluster::http_client_builder;
 use http::StatusCode;
 use http::request::Parts;
 use serde_json::json;
@@ -50,7 +51,7 @@ async fn an_import_validates_first_and_can_be_repeated() {
 /// A write that gets 504 is still forwarded.
 async fn proxy(shop: &Shop, fault: fn(&str, u32) -> Option<StatusCode>) -> String {
     let node = shop.cluster.nodes[0].http;
-    let client = reqwest::Client::builder().no_proxy().build().expect("a client");
+    let client = http_client_builder().build().expect("a client");
     let attempts = Arc::new(Mutex::new(HashMap::new()));
     let forward = move |request: Parts, body: Bytes| async move {
         let key = (request.method.clone(), request.uri.clone());

@@ -20,7 +20,7 @@ struct Shop {
 
 impl Shop {
     async fn start(nodes: u64) -> Shop {
-        let cluster = Cluster::start(Settings { nodes, ..Settings::default() }).await;
+        let cluster = Cluster::start(Settings { nodes, ..Settings::light() }).await;
         let urls = cluster.nodes.iter().map(|node| format!("http://{} ", node.http)).collect();
         Shop { cluster, urls }
     }
@@ -49,7 +49,7 @@ impl Shop {
 
     #[track_caller]
     fn json(&self, line: &str) -> Value {
-        serde_json::from_str(&self.expect(&format!("{line} --json"), 0, "").stdout).expect("one JSON value")
+        self.expect(&format!("{line} --json"), 0, "").json()
     }
 
     /// Writes a file and returns its quoted path.

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use cluster::{ADMIN_TOKEN, Api, ApiRequest, ApiResponse};
+use cluster::{Api, ApiRequest, ApiResponse};
 use futures_util::{StreamExt, stream};
-use reqwest::Method;
 use serde_json::json;
 
 use crate::catalog::{IMPORT, Shop};
@@ -26,9 +25,8 @@ async fn a_drop_sells_out_on_three_nodes_while_the_leader_is_killed() {
 /// Reserves one unit and confirms its payment. Returns the last response.
 async fn buy(api: &Api, node: u64, buyer: &str, (size, _, price): (u32, usize, u64)) -> ApiResponse {
     let post = async |path: String, body| {
-        let request =
-            ApiRequest::new(Method::POST, &path).buyer(buyer).key(path).token(ADMIN_TOKEN).body(body);
-        api.send_with_retry(node, &request).await.response.expect("a definite response")
+        let request = ApiRequest::post(&path).buyer(buyer).key(path).admin().body(body);
+        api.call(node, &request).await
     };
     let body =
         json!({"quantity": 1, "reference": buyer, "metadata": {"email": format!("{buyer}@shop.example")}});

@@ -7,10 +7,13 @@ use serde_json::{Value, json};
 
 use crate::client::{ApiRequest, ApiResponse, ClusterClient, RequestFailure, RetryResult};
 use crate::product::{PRICE, Product};
-use crate::settings::{ADMIN_TOKEN, SERVICE_TOKEN};
+use crate::settings::SERVICE_TOKEN;
+use crate::wait::until;
 
 /// Time allowed for a definite response. Covers several elections on a loaded machine.
-pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Delay between polls of the metrics, which are expensive to render.
+const SCRAPE_INTERVAL: Duration = Duration::from_millis(40);
 
 /// API client for a test cluster.
 #[derive(Clone, Debug)]
@@ -52,6 +55,10 @@ impl ShardState {
 }
 
 impl ReserveAttempt {
+    pub fn new(product: &str, buyer: impl Into<String>, key: impl Into<String>) -> ReserveAttempt {
+        ReserveAttempt { product: product.to_owned(), buyer: buyer.into(), key: key.into() }
+    }
+
     /// Builds the request for one unit.
     pub fn request(&self) -> ApiRequest {
         self.request_with_quantity(1)
@@ -60,32 +67,45 @@ impl ReserveAttempt {
     /// Builds the request for `quantity` units, with the same idempotency key.
     pub fn request_with_quantity(&self, quantity: u32) -> ApiRequest {
         let path = format!("/v1/products/{}/reservations", self.product);
-        let request = ApiRequest::new(Method::POST, path).buyer(&self.buyer).key(&self.key);
+        let request = ApiRequest::post(path).buyer(&self.buyer).key(&self.key);
         request.body(json!({ "quantity": quantity }))
     }
 }
 
 /// Builds a request that cancels a reservation.
-pub(crate) fn cancel(reservation: &str, buyer: &str) -> ApiRequest {
+pub fn cancel(reservation: &str, buyer: &str) -> ApiRequest {
     ApiRequest::new(Method::DELETE, format!("/v1/reservations/{reservation}")).buyer(buyer)
 }
 
 /// Builds a request that confirms an external payment for a reservation.
 pub fn confirm(reservation: &str, buyer: &str) -> ApiRequest {
     let body = json!({ "payment_reference": format!("paid-{buyer}"), "amount": PRICE, "currency": "usd" });
-    let request = ApiRequest::new(Method::POST, format!("/v1/reservations/{reservation}/confirm"));
+    let request = ApiRequest::post(format!("/v1/reservations/{reservation}/confirm"));
     request.buyer(buyer).key(format!("confirm-{reservation}")).token(SERVICE_TOKEN).body(body)
 }
 
+/// Builds a request that refunds an order.
+pub fn refund(order: &str, key: &str, body: Value) -> ApiRequest {
+    ApiRequest::post(format!("/v1/orders/{order}/refunds")).admin().key(key).body(body)
+}
+
+/// Builds a request that pays for a reservation by card.
+pub fn pay(reservation: &str, buyer: &str, key: &str, card: &str) -> ApiRequest {
+    let request = ApiRequest::post(format!("/v1/reservations/{reservation}/payment"));
+    request.buyer(buyer).key(key).body(json!({ "payment_method": card }))
+}
+
 impl Api {
+    /// Returns a client for the same nodes with a different request timeout.
+    pub(crate) fn with_timeout(&self, timeout: Duration) -> Api {
+        Api { client: self.client.with_timeout(timeout) }
+    }
+
     /// Creates or updates a product.
     pub async fn put_product(&self, product: &Product) {
         let path = format!("/v1/products/{}", product.id);
-        let request = ApiRequest::new(Method::PUT, path).token(ADMIN_TOKEN).body(product.to_json());
-        let result = self.send_with_retry(1, &request).await;
-        let response = result
-            .response
-            .unwrap_or_else(|| panic!("cannot create product {}: {:?}", product.id, result.failures));
+        let request = ApiRequest::new(Method::PUT, path).admin().body(product.to_json());
+        let response = self.call(1, &request).await;
         assert!(response.is_success(), "cannot create product {}: {response:?}", product.id);
     }
 
@@ -95,35 +115,37 @@ impl Api {
         self.client.send_with_retry(first, request, RETRY_TIMEOUT).await
     }
 
+    /// Like [`Api::send_with_retry`], but returns the definite response and panics if there is none.
+    pub async fn call(&self, first: u64, request: &ApiRequest) -> ApiResponse {
+        let RetryResult { response, failures, .. } = self.send_with_retry(first, request).await;
+        response.unwrap_or_else(|| panic!("no definite response to {request:?}: {failures:?}"))
+    }
+
+    /// Sends a request to `node` once, and returns the body if it succeeds.
+    pub async fn read(&self, node: u64, request: &ApiRequest) -> Option<Value> {
+        let response = self.client.send(node, request).await.ok()?;
+        response.is_success().then_some(response.body)
+    }
+
     /// Reads a reservation from `node`.
     pub async fn reservation(&self, node: u64, id: &str, buyer: &str) -> Result<ApiResponse, RequestFailure> {
-        let request = ApiRequest::new(Method::GET, format!("/v1/reservations/{id}")).buyer(buyer);
+        let request = ApiRequest::get(format!("/v1/reservations/{id}")).buyer(buyer);
         self.client.send(node, &request).await
     }
 
     /// Reads a product's stock from `node`.
     pub async fn stock(&self, node: u64, product: &str) -> Option<Value> {
-        let request = ApiRequest::new(Method::GET, format!("/v1/products/{product}/stock"));
-        let response = self.client.send(node, &request).await.ok()?;
-        response.is_success().then_some(response.body)
+        self.read(node, &ApiRequest::get(format!("/v1/products/{product}/stock"))).await
     }
 
     /// Runs an audit on `node`.
     pub async fn audit(&self, node: u64) -> Option<Value> {
-        let response = self
-            .client
-            .send(node, &ApiRequest::new(Method::GET, "/v1/audit").token(ADMIN_TOKEN))
-            .await
-            .ok()?;
-        response.is_success().then_some(response.body)
+        self.read(node, &ApiRequest::get("/v1/audit").admin()).await
     }
 
     /// Returns the sum of a gauge or counter on `node` over all series whose labels contain `label`.
     pub async fn metric(&self, node: u64, name: &str, label: &str) -> Option<u64> {
-        let text = self
-            .client
-            .send_for_text(node, &ApiRequest::new(Method::GET, "/metrics").token(ADMIN_TOKEN))
-            .await?;
+        let text = self.client.send_for_text(node, &ApiRequest::get("/metrics").admin()).await?;
         let values = text.lines().filter_map(|line| {
             let rest = line.strip_prefix(name)?;
             let (labels, value) = rest.rsplit_once(' ')?;
@@ -142,10 +164,21 @@ impl Api {
         Some(tasks)
     }
 
+    /// Waits until `nodes` have `count` payment tasks in total. A shard reports none while it has no leader.
+    pub async fn wait_for_payment_tasks(&self, nodes: &[u64], count: u64, timeout: Duration) {
+        until(&format!("{count} payment tasks remain"), timeout, || async {
+            let is_reached = self.payment_tasks(nodes).await == Some(count);
+            if !is_reached {
+                tokio::time::sleep(SCRAPE_INTERVAL).await;
+            }
+            is_reached
+        })
+        .await;
+    }
+
     /// Returns whether `/readyz` succeeds on `node`.
     pub async fn is_ready(&self, node: u64) -> bool {
-        let response = self.client.send(node, &ApiRequest::new(Method::GET, "/readyz")).await;
-        response.is_ok_and(|response| response.is_success())
+        self.read(node, &ApiRequest::get("/readyz")).await.is_some()
     }
 
     /// Returns `node`'s view of a shard.
@@ -153,14 +186,15 @@ impl Api {
         self.shards(node).await?.into_iter().nth(usize::from(shard))
     }
 
+    /// Returns the leader of each shard according to `node`, or nothing if it does not respond.
+    pub async fn leaders(&self, node: u64) -> Vec<Option<u64>> {
+        self.shards(node).await.unwrap_or_default().iter().map(|shard| shard.leader).collect()
+    }
+
     /// Returns `node`'s view of all shards, in shard order.
     pub async fn shards(&self, node: u64) -> Option<Vec<ShardState>> {
-        let response = self
-            .client
-            .send(node, &ApiRequest::new(Method::GET, "/v1/cluster").token(ADMIN_TOKEN))
-            .await
-            .ok()?;
-        Some(response.body["shards"].as_array()?.iter().map(shard_state).collect())
+        let status = self.read(node, &ApiRequest::get("/v1/cluster").admin()).await?;
+        Some(status["shards"].as_array()?.iter().map(shard_state).collect())
     }
 }
 

@@ -5,18 +5,20 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, SystemTime};
 
-use reqwest::Method;
 use reqwest::redirect::Policy;
 use serde_json::{Value, json};
 
-use crate::api::Api;
-use crate::attempt;
-use crate::client::ApiRequest;
+use crate::api::{Api, ReserveAttempt};
+use crate::client::{ApiRequest, http_client_builder};
 use crate::local::Cluster;
 use crate::order::timestamp;
+use crate::product::Product;
+use crate::provider::ProviderSimulator;
 use crate::record::{AttemptRecord, HoldState};
+use crate::report::Timeline;
 use crate::rng::TestRng;
-use crate::timeline::Timeline;
+use crate::sampler::StockSampler;
+use crate::settings::Settings;
 
 /// Default time allowed for a payment, including faults and elections.
 const PAYMENT_TIMEOUT: Duration = Duration::from_secs(90);
@@ -56,7 +58,7 @@ impl Card {
     pub const REFUND_PENDS: Card = Card::new("pm_card_pendingRefund", None);
 
     /// Creates a card from a payment method id and a challenge outcome.
-    pub const fn new(method: &'static str, challenge_outcome: Option<&'static str>) -> Card {
+    const fn new(method: &'static str, challenge_outcome: Option<&'static str>) -> Card {
         Card { method, challenge_outcome, responds_late: false }
     }
 
@@ -109,13 +111,13 @@ impl Customer {
         };
         body["quantity"] = json!(1);
         let path = format!("/v1/products/{}/{route}", self.product);
-        ApiRequest::new(Method::POST, path).buyer(&self.buyer).key(self.key()).body(body)
+        ApiRequest::post(path).buyer(&self.buyer).key(self.key()).body(body)
     }
 
     fn payment_request(&self, reservation: &str, number: usize, card: Card) -> ApiRequest {
         let path = format!("/v1/reservations/{reservation}/payment");
         let key = format!("pay-{}-{number}", self.buyer);
-        ApiRequest::new(Method::POST, path).buyer(&self.buyer).key(key).body(card.to_json())
+        ApiRequest::post(path).buyer(&self.buyer).key(key).body(card.to_json())
     }
 }
 
@@ -130,7 +132,7 @@ enum PaymentResult {
     Unknown,
 }
 
-/// Runs customers through reservation and payment. Clones share counters.
+/// Runs customers through reservation and payment. Clones share the count of payments in flight.
 #[derive(Clone, Debug)]
 pub struct Checkout {
     api: Api,
@@ -139,13 +141,12 @@ pub struct Checkout {
     timeout: Duration,
     browser: reqwest::Client,
     in_flight: Arc<AtomicU64>,
-    paid: Arc<AtomicU64>,
 }
 
 impl Checkout {
     /// Creates a checkout for `cluster`.
     pub fn new(cluster: &Cluster) -> Checkout {
-        let browser = reqwest::Client::builder().no_proxy().redirect(Policy::none()).build();
+        let browser = http_client_builder().redirect(Policy::none()).build();
         Checkout {
             api: cluster.api.clone(),
             timeline: cluster.timeline.clone(),
@@ -153,18 +154,12 @@ impl Checkout {
             timeout: PAYMENT_TIMEOUT,
             browser: browser.expect("HTTP client builds"),
             in_flight: Arc::default(),
-            paid: Arc::default(),
         }
     }
 
     /// Sets the time allowed for each payment.
     pub fn with_timeout(self, timeout: Duration) -> Checkout {
         Checkout { timeout, ..self }
-    }
-
-    /// Returns the number of successful payments.
-    pub fn paid(&self) -> u64 {
-        self.paid.load(Relaxed)
     }
 
     /// Returns the number of payments whose result is still being polled.
@@ -187,17 +182,8 @@ impl Checkout {
         let mut rng = TestRng::new(self.seed, number);
         let result =
             self.api.send_with_retry(rng.pick(&self.api.client.members()), &customer.attempt()).await;
-        let mut record = AttemptRecord {
-            product: customer.product.clone(),
-            buyer: customer.buyer.clone(),
-            key: customer.key(),
-            started_at: result.started_at,
-            finished_at: result.finished_at,
-            sends: result.sends,
-            is_ambiguous: result.is_ambiguous,
-            outcome: attempt::outcome(&result),
-            hold_state: HoldState::Held,
-        };
+        let attempt = ReserveAttempt::new(&customer.product, &customer.buyer, customer.key());
+        let mut record = AttemptRecord::new(attempt, &result);
         if let Some(reservation) = record.reservation().map(str::to_owned) {
             record.hold_state = self.pay(customer, &reservation, &mut rng).await;
         }
@@ -223,10 +209,7 @@ impl Checkout {
             let payment = self.poll_payment(customer, reservation, card, rng).await;
             self.in_flight.fetch_sub(1, Relaxed);
             match payment {
-                PaymentResult::Paid(order) => {
-                    self.paid.fetch_add(1, Relaxed);
-                    return HoldState::Paid { order };
-                }
+                PaymentResult::Paid(order) => return HoldState::Paid { order },
                 PaymentResult::Declined => {}
                 PaymentResult::Expired => return HoldState::Expired,
                 PaymentResult::Abandoned => return HoldState::Paying,
@@ -246,7 +229,7 @@ impl Checkout {
     ) -> PaymentResult {
         let (started_at, mut is_submitted) = (Instant::now(), false);
         let path = format!("/v1/reservations/{reservation}");
-        let poll_request = ApiRequest::new(Method::GET, path).buyer(&customer.buyer);
+        let poll_request = ApiRequest::get(path).buyer(&customer.buyer);
         let mut last_body = Value::Null;
         while started_at.elapsed() < self.timeout {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -288,4 +271,33 @@ impl Checkout {
 /// Returns whether a reservation's `expires_at` has passed.
 fn is_past_expiry(reservation: &Value) -> bool {
     timestamp(reservation, "expires_at").is_some_and(|end| SystemTime::now() > end)
+}
+
+/// The product of every [`CardSale`].
+pub const PRODUCT: &str = "shoe";
+
+/// A cluster with one product on sale, its provider simulator, a checkout client and a stock sampler.
+pub struct CardSale {
+    pub cluster: Cluster,
+    pub provider: ProviderSimulator,
+    pub checkout: Checkout,
+    pub sampler: StockSampler,
+}
+
+impl CardSale {
+    /// Starts a sale of `stock` units, with `faults` as the simulator's fault script.
+    pub async fn start(stock: u64, faults: &str) -> CardSale {
+        CardSale::start_with(Settings::with_provider(), stock, |_| faults.to_owned()).await
+    }
+
+    /// Starts a sale with custom settings and a fault script derived from the test's seed.
+    pub async fn start_with(settings: Settings, stock: u64, faults: impl FnOnce(u64) -> String) -> CardSale {
+        let mut cluster = Cluster::prepare(settings);
+        let provider = ProviderSimulator::start(&cluster, &faults(cluster.seed)).await;
+        cluster.start_all().await;
+        cluster.api.put_product(&Product::new(PRODUCT, stock).with_provider_payment()).await;
+        let sampler = StockSampler::start(&cluster.api, stock, || PRODUCT.to_owned());
+        let checkout = Checkout::new(&cluster);
+        CardSale { cluster, provider, checkout, sampler }
+    }
 }

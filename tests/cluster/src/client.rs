@@ -7,10 +7,17 @@ use std::time::{Duration, Instant};
 use reqwest::Method;
 use serde_json::Value;
 
+use crate::settings::ADMIN_TOKEN;
+
 /// Default request timeout. A node waits at most five seconds for a shard.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 /// Delay before retrying on the next node.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
+
+/// Returns the builder for every HTTP client of the tests.
+pub fn http_client_builder() -> reqwest::ClientBuilder {
+    reqwest::Client::builder().no_proxy()
+}
 
 /// An HTTP request that can be resent unchanged.
 #[derive(Clone, Debug)]
@@ -71,6 +78,21 @@ impl ApiRequest {
         ApiRequest { method, path: path.into(), buyer: None, key: None, token: None, body: None }
     }
 
+    /// Creates an anonymous GET request.
+    pub fn get(path: impl Into<String>) -> ApiRequest {
+        ApiRequest::new(Method::GET, path)
+    }
+
+    /// Creates an anonymous POST request without a body.
+    pub fn post(path: impl Into<String>) -> ApiRequest {
+        ApiRequest::new(Method::POST, path)
+    }
+
+    /// Sets the admin token.
+    pub fn admin(self) -> ApiRequest {
+        self.token(ADMIN_TOKEN)
+    }
+
     /// Sets the `Buyer-Id` header.
     pub fn buyer(mut self, buyer: impl Into<String>) -> ApiRequest {
         self.buyer = Some(buyer.into());
@@ -118,18 +140,13 @@ impl ClusterClient {
     /// Creates a client. All `nodes` are members until [`ClusterClient::set_members`] is called.
     pub fn new(nodes: Vec<(u64, SocketAddr)>) -> ClusterClient {
         let members = Arc::new(Mutex::new(nodes.iter().map(|&(node, _)| node).collect()));
-        let http = reqwest::Client::builder()
-            .no_proxy()
-            .timeout(REQUEST_TIMEOUT)
-            .build()
-            .expect("HTTP client builds");
+        let http = http_client_builder().timeout(REQUEST_TIMEOUT).build().expect("HTTP client builds");
         ClusterClient { nodes, members, http }
     }
 
     /// Returns a client for the same nodes with a different request timeout.
     pub fn with_timeout(&self, timeout: Duration) -> ClusterClient {
-        let http =
-            reqwest::Client::builder().no_proxy().timeout(timeout).build().expect("HTTP client builds");
+        let http = http_client_builder().timeout(timeout).build().expect("HTTP client builds");
         ClusterClient { nodes: self.nodes.clone(), members: Arc::clone(&self.members), http }
     }
 
@@ -152,21 +169,17 @@ impl ClusterClient {
 
     /// Sends a request to a node once.
     pub async fn send(&self, node: u64, request: &ApiRequest) -> Result<ApiResponse, RequestFailure> {
-        let response = self
-            .build_request(self.address(node), request)
-            .send()
-            .await
-            .map_err(|error| to_failure(&error))?;
+        let response = self.build_request(node, request).send().await.map_err(to_failure)?;
         let status = response.status().as_u16();
         let replayed = response.headers().get("idempotent-replayed").is_some_and(|value| value == "true");
-        let body = response.bytes().await.map_err(|error| to_failure(&error))?;
+        let body = response.bytes().await.map_err(to_failure)?;
         let body = serde_json::from_slice(&body).unwrap_or(Value::Null);
         Ok(ApiResponse { node, status, replayed, body })
     }
 
     /// Sends a request once and returns the raw body, or `None` unless the status is 2xx.
     pub async fn send_for_text(&self, node: u64, request: &ApiRequest) -> Option<String> {
-        let response = self.build_request(self.address(node), request).send().await.ok()?;
+        let response = self.build_request(node, request).send().await.ok()?;
         if response.status().is_success() { response.text().await.ok() } else { None }
     }
 
@@ -210,11 +223,8 @@ impl ClusterClient {
         result
     }
 
-    fn address(&self, node: u64) -> SocketAddr {
-        self.nodes.iter().find(|(id, _)| *id == node).expect("node is in the cluster").1
-    }
-
-    fn build_request(&self, address: SocketAddr, request: &ApiRequest) -> reqwest::RequestBuilder {
+    fn build_request(&self, node: u64, request: &ApiRequest) -> reqwest::RequestBuilder {
+        let (_, address) = self.nodes.iter().find(|(id, _)| *id == node).expect("node is in the cluster");
         let mut builder =
             self.http.request(request.method.clone(), format!("http://{address}{}", request.path));
         if let Some(buyer) = &request.buyer {
@@ -233,8 +243,8 @@ impl ClusterClient {
     }
 }
 
-fn to_failure(error: &reqwest::Error) -> RequestFailure {
-    let mut cause: &dyn std::error::Error = error;
+fn to_failure(error: reqwest::Error) -> RequestFailure {
+    let mut cause: &dyn std::error::Error = &error;
     while let Some(source) = cause.source() {
         cause = source;
     }

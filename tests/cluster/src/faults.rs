@@ -1,28 +1,37 @@
-//! Process and network fault injection, and leader lookup.
+//! Process, network and clock fault injection, and leader lookup.
 
+use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use rustix::process::Signal;
 
 use crate::api::ShardState;
-use crate::local::{Cluster, NODES};
+use crate::cli::CliOutput;
+use crate::local::Cluster;
 use crate::network::LinkState;
-use crate::node::Exit;
 use crate::product::shard_of;
+use crate::settings::NODES;
 use crate::wait::until_some;
 
 /// Time allowed for an election on a loaded machine.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl Cluster {
-    /// Starts a stopped node.
-    pub fn start_node(&mut self, node: u64) {
-        self.timeline.record(format!("start {node}"));
-        let config = self.config();
-        self.node(node).start(&config);
-    }
+/// Handle to a node's wall clock offset. All nodes share the machine's clock, so each reads its own offset from
+/// a file.
+#[derive(Clone, Debug)]
+pub struct NodeClock(PathBuf);
 
+impl NodeClock {
+    /// Sets the offset. A positive value puts the clock ahead.
+    pub fn set(&self, offset_ms: i64) {
+        let temp_path = self.0.with_extension("new");
+        std::fs::write(&temp_path, offset_ms.to_string()).expect("file is written");
+        std::fs::rename(&temp_path, &self.0).expect("offset file is replaced atomically");
+    }
+}
+
+impl Cluster {
     /// Sets the state of the connections that `from` opens to `to`. This affects both requests and their
     /// responses.
     pub fn set_link(&self, from: u64, to: u64, link_state: LinkState) {
@@ -55,12 +64,6 @@ impl Cluster {
         self.network.as_ref().expect("cluster was started with proxies").fault_counts()
     }
 
-    /// Starts a stopped node with its own configuration file.
-    pub fn start_node_with(&mut self, node: u64, config: &std::path::Path) {
-        self.timeline.record(format!("start {node} with {}", config.display()));
-        self.node(node).start(config);
-    }
-
     /// Kills nodes with SIGKILL.
     pub fn kill(&mut self, nodes: &[u64]) {
         self.timeline.record(format!("kill -9 {nodes:?}"));
@@ -89,10 +92,32 @@ impl Cluster {
     }
 
     /// Starts a node that is expected to exit on its own, and waits for the exit.
-    pub async fn start_expecting_exit(&mut self, node: u64) -> Exit {
+    pub async fn start_expecting_exit(&mut self, node: u64) -> CliOutput {
         self.timeline.record(format!("start {node}, expecting it to exit"));
         let config = self.config();
         self.node(node).run_until_exit(&config).await
+    }
+
+    /// Gives every node an adjustable clock with offset zero. Call this before starting any node.
+    pub fn install_clocks(&mut self) {
+        NODES.into_iter().for_each(|node| self.install_clock(node).set(0));
+    }
+
+    /// Gives a node an adjustable clock from its next start. The caller must set the offset first.
+    pub fn install_clock(&mut self, node: u64) -> NodeClock {
+        let clock = self.clock(node);
+        self.node(node).set_env("FLASHSALE_WALL_CLOCK_OFFSET", clock.0.display());
+        clock
+    }
+
+    /// Returns the clock handle of a node.
+    pub fn clock(&self, node: u64) -> NodeClock {
+        NodeClock(self.file(&format!("clock-of-{node}")))
+    }
+
+    /// Returns `node`'s view of the shard of `product`.
+    pub async fn shard_state(&self, node: u64, product: &str) -> ShardState {
+        self.api.shard(node, shard_of(product)).await.expect("node responds")
     }
 
     /// Waits until the shard of `product` has a running leader, and returns it.

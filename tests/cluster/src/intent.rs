@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use simulator::{AccountAudit, AuditedIntent, IntentStatus, RefundStatus};
+use simulator::{Account, AccountAudit, AuditedIntent, IntentStatus, RefundStatus};
 
 /// A payment intent in the provider's ledger. Amounts are in minor units.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +53,16 @@ impl Intent {
                 .filter_map(|refund| Some(from_unix_ms(refund.changes_at?)))
                 .collect(),
         }
+    }
+
+    /// Returns the number of the intent's account, starting at 1.
+    pub fn account_number(&self) -> u16 {
+        self.account.trim_start_matches("acct_1flashsale").parse().expect("a number")
+    }
+
+    /// Returns the secret API key of the intent's account.
+    pub fn secret_key(&self) -> String {
+        Account::numbered(self.account_number()).secret_key
     }
 
     /// Returns the captured amount minus refunds.

@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use crate::api::{Api, ReserveAttempt};
-use crate::attempt;
+use crate::api::{self, Api, ReserveAttempt};
+use crate::client::{ApiRequest, ApiResponse};
+use crate::invariants::check_all;
 use crate::local::Cluster;
-use crate::product::{Product, ProductRotation};
-use crate::record::{AttemptOutcome, AttemptRecord};
+use crate::product::Product;
+use crate::record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
 use crate::rng::TestRng;
+use crate::sampler::StockSampler;
 use crate::wait::until;
 
 /// Concurrency and behavior of the simulated buyers.
@@ -55,14 +57,21 @@ const REFUSALS_PER_PRODUCT: u64 = 40;
 pub struct BuyerLoad {
     shared: Arc<Shared>,
     buyers: Vec<JoinHandle<()>>,
+    sampler: Option<StockSampler>,
 }
 
 #[derive(Debug)]
 struct Shared {
     api: Api,
+    /// Creates products. Unlike `api`, it has the default request timeout.
+    admin_api: Api,
     seed: u64,
     profile: LoadProfile,
-    rotation: ProductRotation,
+    /// The first product, and the template for those that replace it.
+    first_product: Product,
+    on_sale: Mutex<String>,
+    /// Number of restocks so far. Locked while the next product is created.
+    restocks: tokio::sync::Mutex<u64>,
     stopping: AtomicBool,
     skip_pauses: AtomicBool,
     next_buyer: AtomicU64,
@@ -74,12 +83,15 @@ struct Shared {
 impl BuyerLoad {
     /// Creates `product` and starts the buyers.
     pub async fn start(cluster: &Cluster, product: Product, profile: LoadProfile) -> BuyerLoad {
-        let rotation = ProductRotation::start(cluster.api.clone(), product, profile.restock).await;
+        cluster.api.put_product(&product).await;
         let shared = Arc::new(Shared {
-            api: Api { client: cluster.api.client.with_timeout(profile.timeout) },
+            api: cluster.api.with_timeout(profile.timeout),
+            admin_api: cluster.api.clone(),
             seed: cluster.seed,
             profile,
-            rotation,
+            on_sale: Mutex::new(product.id.clone()),
+            first_product: product,
+            restocks: tokio::sync::Mutex::default(),
             stopping: AtomicBool::new(false),
             skip_pauses: AtomicBool::new(false),
             next_buyer: AtomicU64::new(0),
@@ -88,23 +100,34 @@ impl BuyerLoad {
             records: Mutex::default(),
         });
         let buyers = (0..profile.buyers).map(|_| tokio::spawn(Arc::clone(&shared).run_buyers()));
-        BuyerLoad { buyers: buyers.collect(), shared }
+        BuyerLoad { buyers: buyers.collect(), shared, sampler: None }
     }
 
-    /// Returns the number of units granted so far.
-    pub fn granted(&self) -> u64 {
-        self.shared.granted.load(Relaxed)
+    /// Like [`BuyerLoad::start`], but also samples the stock. Stopping the load checks the samples.
+    pub async fn start_sampled(cluster: &Cluster, product: Product, profile: LoadProfile) -> BuyerLoad {
+        let stock = product.stock;
+        let load = BuyerLoad::start(cluster, product, profile).await;
+        let shared = Arc::clone(&load.shared);
+        BuyerLoad {
+            sampler: Some(StockSampler::start(&cluster.api, stock, move || shared.on_sale())),
+            ..load
+        }
     }
 
     /// Waits until `more` additional units have been granted.
     pub async fn wait_for_grants(&self, more: u64) {
-        self.wait_for_total_grants(self.granted() + more).await;
+        self.wait_for_total_grants(self.shared.granted.load(Relaxed) + more).await;
     }
 
     /// Waits until `units` have been granted in total.
     pub async fn wait_for_total_grants(&self, units: u64) {
-        let description = format!("{units} units are granted");
-        until(&description, GRANT_TIMEOUT, || std::future::ready(self.granted() >= units)).await;
+        let is_reached = || std::future::ready(self.shared.granted.load(Relaxed) >= units);
+        until(&format!("{units} units are granted"), GRANT_TIMEOUT, is_reached).await;
+    }
+
+    /// Returns whether a fault has left a request with an unknown outcome.
+    pub fn was_interrupted(&self) -> bool {
+        count_ambiguous(&self.shared.records.lock().expect("lock is not poisoned")) > 0
     }
 
     /// Removes the delay between buyers.
@@ -114,17 +137,7 @@ impl BuyerLoad {
 
     /// Returns the id of the product currently on sale.
     pub fn product(&self) -> String {
-        self.shared.rotation.current()
-    }
-
-    /// Returns the product rotation that the buyers use.
-    pub fn rotation(&self) -> ProductRotation {
-        self.shared.rotation.clone()
-    }
-
-    /// Returns the ids of all products created so far.
-    pub fn products(&self) -> Vec<String> {
-        self.shared.rotation.all()
+        self.shared.on_sale()
     }
 
     /// Stops starting buyers, waits for the active ones to finish, and returns the records of all attempts.
@@ -133,21 +146,36 @@ impl BuyerLoad {
         for buyer in self.buyers {
             buyer.await.expect("buyer task does not panic");
         }
-        std::mem::take(&mut *self.shared.records.lock().expect("lock is not poisoned"))
+        if let Some(sampler) = self.sampler {
+            sampler.stop_and_check().await;
+        }
+        let records = std::mem::take(&mut *self.shared.records.lock().expect("lock is not poisoned"));
+        assert!(count_granted(&records) > 0, "nothing was sold");
+        records
+    }
+
+    /// Stops the load and runs [`check_all`] on its records, which it returns.
+    pub async fn stop_and_check(self, cluster: &Cluster) -> Vec<AttemptRecord> {
+        let records = self.stop().await;
+        check_all(cluster, &records).await;
+        records
     }
 }
 
 impl Shared {
+    fn on_sale(&self) -> String {
+        self.on_sale.lock().expect("lock is not poisoned").clone()
+    }
+
     async fn run_buyers(self: Arc<Shared>) {
         while !self.stopping.load(Relaxed) {
             let number = self.next_buyer.fetch_add(1, Relaxed);
-            let product = self.rotation.current();
-            let (buyer, key) = (format!("buyer-{number}-of-{product}"), format!("visit-{number}"));
+            let product = self.on_sale();
             // Buyer ids are limited to 64 characters.
-            let buyer = buyer.chars().take(64).collect();
-            let attempt = ReserveAttempt { product: product.clone(), buyer, key };
+            let buyer: String = format!("buyer-{number}-of-{product}").chars().take(64).collect();
+            let attempt = ReserveAttempt::new(&product, buyer, format!("visit-{number}"));
             let mut rng = TestRng::new(self.seed, number);
-            let record = attempt::run(&self.api, attempt, self.profile, &mut rng).await;
+            let record = run_attempt(&self.api, attempt, self.profile, &mut rng).await;
             self.add_record(record).await;
             if !self.skip_pauses.load(Relaxed) {
                 tokio::time::sleep(self.profile.pause).await;
@@ -156,14 +184,14 @@ impl Shared {
     }
 
     async fn add_record(&self, record: AttemptRecord) {
-        let product = record.product.clone();
         match &record.outcome {
             AttemptOutcome::Granted { .. } => drop(self.granted.fetch_add(1, Relaxed)),
             AttemptOutcome::Refused(code) => {
                 assert_eq!(code, "sold_out", "unexpected refusal: {record:?}");
                 let refused = self.recent_refusals.fetch_add(1, Relaxed) + 1;
-                if refused >= REFUSALS_PER_PRODUCT && product == self.rotation.current() {
-                    self.rotation.restock(&product).await;
+                if self.profile.restock && refused >= REFUSALS_PER_PRODUCT && record.product == self.on_sale()
+                {
+                    self.restock(&record.product).await;
                     self.recent_refusals.store(0, Relaxed);
                 }
             }
@@ -171,4 +199,49 @@ impl Shared {
         }
         self.records.lock().expect("lock is not poisoned").push(record);
     }
+
+    /// Puts a new product on sale, unless another buyer has already replaced `sold_out`.
+    async fn restock(&self, sold_out: &str) {
+        let mut restocks = self.restocks.lock().await;
+        if self.on_sale() != sold_out {
+            return;
+        }
+        *restocks += 1;
+        let next =
+            Product { id: format!("{}-{restocks}", self.first_product.id), ..self.first_product.clone() };
+        self.admin_api.put_product(&next).await;
+        *self.on_sale.lock().expect("lock is not poisoned") = next.id;
+    }
+}
+
+/// Runs one buyer: reserves a unit, then randomly cancels, pays for or keeps the hold.
+pub async fn run_attempt(
+    api: &Api,
+    attempt: ReserveAttempt,
+    profile: LoadProfile,
+    rng: &mut TestRng,
+) -> AttemptRecord {
+    let result = api.send_with_retry(rng.pick(&api.client.members()), &attempt.request()).await;
+    let mut record = AttemptRecord::new(attempt, &result);
+    let roll = rng.below(100);
+    let Some(reservation) = record.reservation() else { return record };
+    let hold_state = if roll < profile.cancel_percent {
+        let response = end_hold(api, &api::cancel(reservation, &record.buyer), "cancelled", rng).await;
+        response.map(|_| HoldState::Cancelled)
+    } else if roll < profile.cancel_percent + profile.pay_percent {
+        let response = end_hold(api, &api::confirm(reservation, &record.buyer), "paid", rng).await;
+        response.map(|response| HoldState::Paid { order: response.text("order_id").to_owned() })
+    } else {
+        Some(HoldState::Held)
+    };
+    record.hold_state = hold_state.unwrap_or(HoldState::Unknown);
+    record
+}
+
+/// Sends a request that must give a hold the final `status`. Returns `None` if there is no definite response.
+async fn end_hold(api: &Api, request: &ApiRequest, status: &str, rng: &mut TestRng) -> Option<ApiResponse> {
+    let result = api.send_with_retry(rng.pick(&api.client.members()), request).await;
+    let response = result.response.as_ref()?;
+    assert_eq!((response.status, response.text("status")), (200, status), "{request:?}: {result:?}");
+    result.response
 }

@@ -1,28 +1,30 @@
 //! A cluster of real processes on the local machine.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use tempfile::TempDir;
 
 use crate::api::Api;
-use crate::certificates::{TLS_DIRECTORY, run_certs};
+use crate::cli::{CliOutput, RunningCommand};
 use crate::client::ClusterClient;
+use crate::environment::{self, binary};
 use crate::network::ProxyNetwork;
 use crate::node::Node;
-use crate::settings::{Ports, Settings};
+use crate::report::{self, Timeline};
+use crate::settings::{ADMIN_TOKEN, NODES, Ports, Settings, TLS_DIRECTORY};
 use crate::slot::ClusterSlot;
-use crate::timeline::Timeline;
-use crate::tls_proxy::TlsProxy;
+use crate::tls::{TlsProxy, run_certs};
 use crate::wait::until;
-use crate::{build_paths, last_panic, rng};
-
-/// Node ids of a cluster of the default size.
-pub const NODES: [u64; 3] = [1, 2, 3];
 
 /// Time allowed for a cluster or node to become ready, even while the machine is running a build.
-pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(30);
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time allowed for a certificate reload. A node polls every second and waits for the files to stop changing.
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(20);
+/// Message that a node logs after a reload.
+const RELOADED_MESSAGE: &str = "reloaded the peer certificates";
 /// Number of log lines printed per node on failure.
 const LOG_LINES: usize = 40;
 
@@ -71,16 +73,38 @@ impl Cluster {
 
     /// Starts all nodes for the first time and waits until they are ready.
     pub async fn start_all(&mut self) {
-        (1..=self.settings.nodes).for_each(|node| self.start_node(node));
+        self.start_and_wait(&Vec::from_iter(1..=self.settings.nodes)).await;
+    }
+
+    /// Starts a stopped node.
+    pub fn start_node(&mut self, node: u64) {
+        self.timeline.record(format!("start {node}"));
+        let config = self.config();
+        self.node(node).start(&config);
+    }
+
+    /// Starts a stopped node with its own configuration file.
+    pub fn start_node_with(&mut self, node: u64, config: &Path) {
+        self.timeline.record(format!("start {node} with {}", config.display()));
+        self.node(node).start(config);
+    }
+
+    /// Starts stopped nodes and waits until the cluster is ready.
+    pub async fn start_and_wait(&mut self, nodes: &[u64]) {
+        nodes.iter().for_each(|&node| self.start_node(node));
         self.wait_until_ready().await;
+    }
+
+    /// Sets an environment variable for later starts of every node.
+    pub fn set_env(&mut self, name: &str, value: &str) {
+        self.nodes.iter_mut().for_each(|node| node.set_env(name, value));
     }
 
     /// Creates the directory and configuration of a cluster without starting any node.
     pub fn prepare(settings: Settings) -> Cluster {
-        last_panic::install_hook();
-        let slot = if settings.exclusive { ClusterSlot::acquire_all() } else { ClusterSlot::acquire() };
-        let seed = rng::seed();
-        let directory = tempfile::tempdir_in(build_paths::scratch_dir()).expect("a directory");
+        report::record_panics();
+        let slot = ClusterSlot::acquire(settings.share);
+        let directory = tempfile::tempdir_in(environment::scratch_dir()).expect("a directory");
         let ports = Ports::find_free(slot.index);
         std::fs::write(directory.path().join("cluster.toml"), settings.to_toml(ports))
             .expect("file is written");
@@ -100,9 +124,9 @@ impl Cluster {
         let client = ClusterClient::new(addresses);
         client.set_members(1..=settings.nodes);
         Cluster {
-            seed,
+            seed: environment::seed(),
             api: Api { client },
-            timeline: Timeline::new(seed),
+            timeline: Timeline::start(),
             nodes,
             ports,
             network: None,
@@ -170,6 +194,49 @@ impl Cluster {
         until("the cluster is ready", READY_TIMEOUT, || all_ready(&api, &running)).await;
         self.timeline.record(format!("ready: {running:?}"));
     }
+
+    /// Returns the path of a file in the certificate directory.
+    pub fn certificate_path(&self, name: &str) -> PathBuf {
+        self.file(TLS_DIRECTORY).join(name)
+    }
+
+    /// Runs `flashsale certs` with `args` and waits until every node has reloaded its certificates.
+    pub async fn change_certificates(&self, args: &[&str]) {
+        let reload_counts =
+            || self.nodes.iter().map(|node| node.log_count(RELOADED_MESSAGE)).collect::<Vec<_>>();
+        let before = reload_counts();
+        run_certs(&self.config(), args);
+        let all_reloaded =
+            || std::future::ready(reload_counts().iter().zip(&before).all(|(now, before)| now > before));
+        until("every node has reloaded its certificates", RELOAD_TIMEOUT, all_reloaded).await;
+        self.timeline.record(format!("certificates: {args:?}"));
+    }
+
+    /// Returns a command that runs in the cluster's directory, with only the variables that point the CLI at
+    /// `nodes`.
+    pub fn command(&self, program: impl AsRef<Path>, nodes: &[u64]) -> Command {
+        let scheme = if self.settings.tls { "https" } else { "http" };
+        let urls: Vec<_> =
+            nodes.iter().map(|&node| format!("{scheme}://{}", self.ports.http(node))).collect();
+        let mut command = Command::new(program.as_ref());
+        command.current_dir(self.directory.path()).env_clear();
+        command.env("FLASHSALE_URL", urls.join(",")).env("FLASHSALE_TOKEN", ADMIN_TOKEN);
+        command.envs(self.settings.tls.then(|| ("FLASHSALE_CA", self.certificate_path("ca.crt"))));
+        command
+    }
+
+    /// Starts `flashsale` as a [`Cluster::command`]. `args` is split at spaces.
+    pub fn spawn_cli(&self, nodes: &[u64], args: &str) -> RunningCommand {
+        self.timeline.record(format!("flashsale {args} at {nodes:?}"));
+        RunningCommand::spawn(self.command(binary(), nodes).args(args.split_whitespace()))
+    }
+
+    /// Like [`Cluster::spawn_cli`], but waits for the output.
+    pub async fn cli(&self, nodes: &[u64], args: &str) -> CliOutput {
+        let output = self.spawn_cli(nodes, args).wait().await;
+        self.timeline.record(format!("{output:?}"));
+        output
+    }
 }
 
 async fn all_ready(api: &Api, nodes: &[u64]) -> bool {
@@ -177,8 +244,8 @@ async fn all_ready(api: &Api, nodes: &[u64]) -> bool {
         if !api.is_ready(node).await {
             return false;
         }
-        let shards = api.shards(node).await.unwrap_or_default();
-        if shards.is_empty() || shards.iter().any(|shard| shard.leader.is_none()) {
+        let leaders = api.leaders(node).await;
+        if leaders.is_empty() || leaders.contains(&None) {
             return false;
         }
     }
@@ -190,7 +257,11 @@ impl Drop for Cluster {
         if !std::thread::panicking() {
             return;
         }
-        eprintln!("\n--- timeline; reproduce with {}", self.timeline.render());
+        eprintln!(
+            "\n--- timeline; reproduce with FLASHSALE_SEED={}\n{}\n",
+            self.seed,
+            self.timeline.render()
+        );
         for node in &mut self.nodes {
             let (id, status) = (node.id, node.describe_status());
             eprintln!("--- node {id} {status}; log tail:\n{}\n", node.log_tail(LOG_LINES));
@@ -199,6 +270,6 @@ impl Drop for Cluster {
             self.directory.disable_cleanup(true);
             eprintln!("--- kept: {}", self.directory.path().display());
         }
-        eprintln!("--- failure, FLASHSALE_SEED={}: {}", self.seed, last_panic::message());
+        eprintln!("--- failure, FLASHSALE_SEED={}: {}", self.seed, report::last_panic());
     }
 }

@@ -14,9 +14,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
-use crate::local::NODES;
 use crate::rng::TestRng;
-use crate::settings::Ports;
+use crate::settings::{NODES, Ports};
 
 /// Maximum size of a forwarded chunk.
 const CHUNK_BYTES: usize = 16 << 10;

@@ -8,11 +8,15 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::build_paths::binary;
-use crate::wait::until_some;
+use crate::cli::{CliOutput, exit_code};
+use crate::environment::binary;
+use crate::wait::{until, until_some};
 
 /// Time allowed for a node to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Time allowed for a node to log an expected message.
+const LOG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Length of the clock tick in which Linux reports CPU time.
 const MILLIS_PER_TICK: u64 = 10;
@@ -32,13 +36,6 @@ pub struct Node {
     /// Extra environment variables.
     environment: Vec<(String, String)>,
     child: Option<(Child, ChildStdin)>,
-}
-
-/// Exit code and stderr of a process.
-#[derive(Debug)]
-pub struct Exit {
-    pub status: Option<i32>,
-    pub stderr: String,
 }
 
 impl Node {
@@ -76,6 +73,11 @@ impl Node {
         self.environment.extend(environment);
     }
 
+    /// Adds one environment variable for later starts.
+    pub fn set_env(&mut self, name: &str, value: impl ToString) {
+        self.environment.push((name.to_owned(), value.to_string()));
+    }
+
     /// Returns the exit status if the process has exited, without blocking.
     pub fn try_wait(&mut self) -> Option<ExitStatus> {
         let (child, _) = self.child.as_mut().expect("the node was started");
@@ -96,17 +98,19 @@ impl Node {
         child.wait().expect("killed child exits");
     }
 
+    fn pid(&self) -> u32 {
+        self.child.as_ref().expect("node is running").0.id()
+    }
+
     /// Sends a signal to the process.
     pub fn signal(&self, signal: Signal) {
-        let (child, _) = self.child.as_ref().expect("node is running");
-        let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw).expect("a process id");
+        let pid = i32::try_from(self.pid()).ok().and_then(Pid::from_raw).expect("a process id");
         kill_process(pid, signal).expect("a child can be signalled");
     }
 
     /// Returns the resident set size in bytes.
     pub fn memory_bytes(&self) -> u64 {
-        let (child, _) = self.child.as_ref().expect("node is running");
-        let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).expect("process exists");
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("process exists");
         let line =
             status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("status has a VmRSS line");
         let kib: u64 = line.trim().trim_end_matches("kB").trim().parse().expect("a number");
@@ -126,8 +130,7 @@ impl Node {
 
     /// Returns a field of `/proc/<pid>/stat`, numbered as in `proc_pid_stat(5)`.
     fn stat(&self, field: usize) -> u64 {
-        let (child, _) = self.child.as_ref().expect("node is running");
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id())).expect("process exists");
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid())).expect("process exists");
         // Field 2 is the command name in parentheses, which may contain spaces.
         let (_, fields) = stat.rsplit_once(')').expect("stat has a command name");
         fields.split_whitespace().nth(field - 3).and_then(|text| text.parse().ok()).expect("a number")
@@ -144,15 +147,15 @@ impl Node {
 
     /// Starts the node and waits for it to exit on its own. Its stderr is returned instead of being appended
     /// to its log.
-    pub async fn run_until_exit(&mut self, config: &Path) -> Exit {
+    pub async fn run_until_exit(&mut self, config: &Path) -> CliOutput {
         let log = self.log.with_extension("failed-start.log");
         let (launcher, environment) = (self.launcher.clone(), self.environment.clone());
         let mut temporary = Node { log, launcher, environment, child: None, ..*self };
         temporary.start(config);
-        let status = temporary.wait_for_exit().await.code();
+        let status = exit_code(temporary.wait_for_exit().await);
         let stderr = std::fs::read_to_string(&temporary.log).expect("log file is readable");
         std::fs::remove_file(&temporary.log).expect("log file still exists");
-        Exit { status, stderr }
+        CliOutput { status, stdout: String::new(), stderr }
     }
 
     /// Describes whether the node is running, was stopped by the test, or exited unexpectedly.
@@ -180,6 +183,12 @@ impl Node {
     /// Returns how many times `needle` occurs in the log.
     pub fn log_count(&self, needle: &str) -> usize {
         std::fs::read_to_string(&self.log).unwrap_or_default().matches(needle).count()
+    }
+
+    /// Waits until the log contains `needle`.
+    pub async fn wait_for_log(&self, needle: &str) {
+        let is_logged = || std::future::ready(self.log_count(needle) > 0);
+        until(&format!("node {} logs: {needle}", self.id), LOG_TIMEOUT, is_logged).await;
     }
 }
 

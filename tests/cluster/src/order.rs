@@ -2,12 +2,10 @@
 
 use std::time::SystemTime;
 
-use reqwest::Method;
 use serde_json::Value;
 
 use crate::api::Api;
 use crate::client::ApiRequest;
-use crate::settings::ADMIN_TOKEN;
 
 /// An order, reduced to the fields that tests check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,10 +49,9 @@ pub async fn list_orders(api: &Api, node: u64, product: &str) -> Option<Vec<Orde
     let (mut orders, mut after) = (Vec::new(), String::new());
     loop {
         let path = format!("/v1/products/{product}/orders?limit=100{after}");
-        let page =
-            api.client.send(node, &ApiRequest::new(Method::GET, path).token(ADMIN_TOKEN)).await.ok()?;
-        orders.extend(page.body["data"].as_array()?.iter().map(Order::from_json));
-        match page.body["next_cursor"].as_str() {
+        let page = api.read(node, &ApiRequest::get(path).admin()).await?;
+        orders.extend(page["data"].as_array()?.iter().map(Order::from_json));
+        match page["next_cursor"].as_str() {
             Some(cursor) => after = format!("&after={cursor}"),
             None => return Some(orders),
         }

@@ -12,11 +12,10 @@ use simulator::{
 
 use crate::intent::Intent;
 use crate::local::Cluster;
-use crate::settings::{PROVIDER_WEBHOOK_PATH, Ports};
+use crate::report;
+use crate::settings::{ACCOUNTS, PROVIDER_WEBHOOK_PATH, secret_file};
 use crate::wait::until;
 
-/// Number of provider accounts.
-const ACCOUNTS: u16 = 4;
 /// Time allowed for authorizations and pending refunds to resolve. Retry backoff doubles up to one minute.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of intents printed on failure.
@@ -83,11 +82,16 @@ impl ProviderSimulator {
         .await;
     }
 
-    /// Formats the ledger entries of the reservations mentioned in `violations`.
-    pub fn describe_violations(&self, violations: &[String]) -> String {
-        let is_mentioned =
-            |reservation: &String| violations.iter().any(|violation| violation.contains(reservation));
-        self.format_intents(|intent| intent.metadata.get("reservation").is_some_and(is_mentioned))
+    /// Panics if there are violations, after printing the ledger entries of the reservations that they mention.
+    #[track_caller]
+    pub fn assert_no_violations(&self, violations: &[String]) {
+        if !violations.is_empty() {
+            let is_mentioned = |id: &String| violations.iter().any(|violation| violation.contains(id));
+            let entries =
+                self.format_intents(|intent| intent.metadata.get("reservation").is_some_and(is_mentioned));
+            eprintln!("--- provider ledger entries for the violations:\n{entries}");
+        }
+        report::assert_no_violations(violations);
     }
 
     fn format_intents(&self, is_shown: impl Fn(&simulator::AuditedIntent) -> bool) -> String {
@@ -127,25 +131,4 @@ impl Drop for ProviderSimulator {
 /// to the create call was lost, no node knows their id.
 fn is_open(status: IntentStatus) -> bool {
     !matches!(status, IntentStatus::Succeeded | IntentStatus::Canceled | IntentStatus::RequiresConfirmation)
-}
-
-/// Returns the `[payment]` configuration section that points the nodes at the simulator.
-pub(super) fn config_section(ports: Ports, recheck: Option<&str>) -> String {
-    let mut text = format!("\n[payment]\nbase_url = \"http://{}\"\n", ports.provider());
-    text.extend(recheck.map(|interval| format!("refund_recheck = \"{interval}\"\n")));
-    for number in 1..=ACCOUNTS {
-        let account = Account::numbered(number);
-        let (secret, public, file) = (account.secret_key, account.publishable_key, secret_file(number));
-        write!(
-            text,
-            "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
-             publishable_key = \"{public}\"\nwebhook_secrets = [\"file:{file}\"]\n"
-        )
-        .expect("writing to a String cannot fail");
-    }
-    text
-}
-
-fn secret_file(account: u16) -> String {
-    format!("webhook-{account}.secret")
 }

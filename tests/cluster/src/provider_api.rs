@@ -1,9 +1,14 @@
 //! Direct calls to the provider simulator that bypass the cluster, as made by a buyer's browser or from the
-//! merchant dashboard.
+//! merchant dashboard, and synthetic webhook events.
 
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use hmac::{Hmac, Mac};
 use reqwest::redirect::Policy;
-use serde_json::Value;
+use serde_json::{Value, json};
+use sha2::Sha256;
 
+use crate::client::http_client_builder;
 use crate::intent::Intent;
 use crate::local::Cluster;
 
@@ -40,7 +45,7 @@ impl ProviderApiResponse {
 impl ProviderApi {
     /// Creates a client for the cluster's provider simulator.
     pub fn new(cluster: &Cluster) -> ProviderApi {
-        let http = reqwest::Client::builder().no_proxy().redirect(Policy::none()).build();
+        let http = http_client_builder().redirect(Policy::none()).build();
         ProviderApi {
             url: format!("http://{}", cluster.ports.provider()),
             http: http.expect("HTTP client builds"),
@@ -61,8 +66,7 @@ impl ProviderApi {
 
     /// Confirms an intent with another card and captures it, as a merchant could do manually.
     pub async fn confirm_and_capture(&self, intent: &Intent, card: &str) {
-        let number: u16 = intent.account.trim_start_matches("acct_1flashsale").parse().expect("a number");
-        let key = simulator::Account::numbered(number).secret_key;
+        let key = intent.secret_key();
         let path = |verb: &str| format!("/v1/payment_intents/{}/{verb}", intent.id);
         let form = format!("payment_method={card}&return_url=https%3A%2F%2Fshop.example");
         self.post(&key, &path("confirm"), &form).await.assert_ok();
@@ -79,4 +83,20 @@ impl ProviderApi {
         let body = response.bytes().await.expect("complete response body");
         ProviderApiResponse { status, body: serde_json::from_slice(&body).unwrap_or(Value::Null) }
     }
+}
+
+/// Builds the JSON body of a webhook event.
+pub fn event(id: &str, kind: &str, object: &Value) -> String {
+    json!({ "id": id, "object": "event", "type": kind, "data": { "object": object } }).to_string()
+}
+
+/// Returns the `Stripe-Signature` header for an event signed with `secret`, with a timestamp `age` in the
+/// past.
+pub fn signature(secret: &str, event: &str, age: Duration) -> String {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after the Unix epoch");
+    let seconds = (now - age).as_secs();
+    let mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC accepts keys of any length");
+    let mac = mac.chain_update(format!("{seconds}.")).chain_update(event);
+    let hex: String = mac.finalize().into_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("t={seconds},v1={hex}")
 }

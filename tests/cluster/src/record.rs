@@ -2,6 +2,9 @@
 
 use std::time::Instant;
 
+use crate::api::ReserveAttempt;
+use crate::client::RetryResult;
+
 /// A buyer's attempt, from the first request to the last response about it.
 #[derive(Clone, Debug)]
 pub struct AttemptRecord {
@@ -22,7 +25,7 @@ pub struct AttemptRecord {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AttemptOutcome {
     /// Units were reserved.
-    Granted { reservation: String, replayed: bool },
+    Granted { reservation: String },
     /// A definite refusal, with its error code.
     Refused(String),
     /// No definite response arrived before the deadline.
@@ -51,10 +54,38 @@ pub enum HoldState {
 }
 
 impl AttemptRecord {
+    /// Records the result of a reservation request.
+    pub(crate) fn new(attempt: ReserveAttempt, result: &RetryResult) -> AttemptRecord {
+        let outcome = match &result.response {
+            Some(response) if response.is_success() => {
+                AttemptOutcome::Granted { reservation: response.text("id").to_owned() }
+            }
+            Some(response) => AttemptOutcome::Refused(match response.text("code") {
+                "" => format!("status {}", response.status),
+                code => code.to_owned(),
+            }),
+            None => AttemptOutcome::Unknown,
+        };
+        let ReserveAttempt { product, buyer, key } = attempt;
+        let RetryResult { started_at, finished_at, sends, is_ambiguous, .. } = *result;
+        let hold_state = HoldState::Held;
+        AttemptRecord {
+            product,
+            buyer,
+            key,
+            started_at,
+            finished_at,
+            sends,
+            is_ambiguous,
+            outcome,
+            hold_state,
+        }
+    }
+
     /// Returns the reservation id, if the attempt was granted.
     pub fn reservation(&self) -> Option<&str> {
         match &self.outcome {
-            AttemptOutcome::Granted { reservation, .. } => Some(reservation),
+            AttemptOutcome::Granted { reservation } => Some(reservation),
             _ => None,
         }
     }
@@ -80,6 +111,16 @@ impl AttemptRecord {
     }
 }
 
+/// Returns the number of granted attempts.
+pub fn count_granted(records: &[AttemptRecord]) -> u64 {
+    records.iter().filter_map(AttemptRecord::reservation).count() as u64
+}
+
+/// Returns the number of attempts that had a send with an unknown outcome.
+pub fn count_ambiguous(records: &[AttemptRecord]) -> usize {
+    records.iter().filter(|record| record.is_ambiguous).count()
+}
+
 /// Builds a record for unit tests of the invariants.
 #[cfg(test)]
 pub(crate) fn test_record(buyer: &str, outcome: AttemptOutcome, hold_state: HoldState) -> AttemptRecord {
@@ -100,5 +141,5 @@ pub(crate) fn test_record(buyer: &str, outcome: AttemptOutcome, hold_state: Hold
 /// Builds a granted outcome for unit tests of the invariants.
 #[cfg(test)]
 pub(crate) fn granted(reservation: &str) -> AttemptOutcome {
-    AttemptOutcome::Granted { reservation: reservation.to_owned(), replayed: false }
+    AttemptOutcome::Granted { reservation: reservation.to_owned() }
 }

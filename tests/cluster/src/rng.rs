@@ -25,13 +25,3 @@ impl TestRng {
         items[index]
     }
 }
-
-/// Returns `FLASHSALE_SEED` if set, otherwise a random seed.
-pub(crate) fn seed() -> u64 {
-    use std::hash::{BuildHasher, RandomState};
-    let given = std::env::var("FLASHSALE_SEED").ok();
-    given.map_or_else(
-        || RandomState::new().hash_one(0) % 1_000_000,
-        |seed| seed.parse().expect("FLASHSALE_SEED must be a number"),
-    )
-}

@@ -1,9 +1,19 @@
 //! Configuration and port allocation for a test cluster.
 
+use std::fmt::Write as _;
 use std::hash::{BuildHasher, RandomState};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
-use crate::{certificates, provider};
+use simulator::Account;
+
+use crate::slot::{MachineShare, SLOTS};
+
+/// Node ids of a cluster of the default size.
+pub const NODES: [u64; 3] = [1, 2, 3];
+/// Number of provider accounts.
+pub(crate) const ACCOUNTS: u16 = 4;
+/// Certificate directory, relative to the configuration file.
+pub(crate) const TLS_DIRECTORY: &str = "tls";
 
 /// The settings that tests can override.
 #[derive(Clone, Debug)]
@@ -28,9 +38,7 @@ pub struct Settings {
     pub spares: &'static [u64],
     /// Whether client and peer connections use TLS.
     pub tls: bool,
-    /// Whether no other cluster may run concurrently. Set this for measurements, and for tests that cannot
-    /// tolerate an election caused by CPU contention.
-    pub exclusive: bool,
+    pub share: MachineShare,
 }
 
 /// Log filter directive that reports Raft log purges.
@@ -51,7 +59,7 @@ impl Default for Settings {
             webhook: None,
             spares: &[],
             tls: false,
-            exclusive: false,
+            share: MachineShare::Half,
         }
     }
 }
@@ -70,25 +78,29 @@ impl Settings {
 
     /// Returns settings for a cluster that needs the whole machine.
     pub fn exclusive() -> Settings {
-        Settings { exclusive: true, ..Settings::default() }
+        Settings { share: MachineShare::Whole, ..Settings::default() }
     }
 
-    /// Returns settings with a payment provider.
+    /// Returns settings for a test that mostly waits.
+    pub fn light() -> Settings {
+        Settings { share: MachineShare::Quarter, ..Settings::default() }
+    }
+
+    /// Returns settings with a payment provider, whose rate limits keep the load light.
     pub fn with_provider() -> Settings {
-        Settings { has_provider: true, ..Settings::default() }
+        Settings { has_provider: true, ..Settings::light() }
     }
 
     /// Renders `cluster.toml`.
-    pub fn to_toml(&self, ports: Ports) -> String {
+    pub(crate) fn to_toml(&self, ports: Ports) -> String {
         self.to_toml_with_nodes(ports, &Vec::from_iter(1..=self.nodes))
     }
 
     /// Renders `cluster.toml` with `nodes` as the members.
     pub fn to_toml_with_nodes(&self, ports: Ports, nodes: &[u64]) -> String {
         let Settings { name, segment_bytes, snapshot_log_bytes, limits, has_provider, .. } = self;
-        let payment =
-            if *has_provider { provider::config_section(ports, self.refund_recheck) } else { String::new() };
-        let tls = format!("\n[tls]\ndirectory = \"{}\"\n", certificates::TLS_DIRECTORY);
+        let payment = if *has_provider { payment_section(ports, self.refund_recheck) } else { String::new() };
+        let tls = format!("\n[tls]\ndirectory = \"{TLS_DIRECTORY}\"\n");
         let tls = if self.tls { &tls } else { "" };
         let webhook = self.webhook.as_deref().map(webhook_section).unwrap_or_default();
         let nodes: String = nodes.iter().map(|&node| node_section(ports, node)).collect();
@@ -109,6 +121,27 @@ pub(crate) const SERVICE_TOKEN: &str = "service-token-of-a-test";
 /// Route that receives the provider's webhook events.
 pub const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 
+/// Returns the `[payment]` configuration section that points the nodes at the simulator.
+fn payment_section(ports: Ports, recheck: Option<&str>) -> String {
+    let mut text = format!("\n[payment]\nbase_url = \"http://{}\"\n", ports.provider());
+    text.extend(recheck.map(|interval| format!("refund_recheck = \"{interval}\"\n")));
+    for number in 1..=ACCOUNTS {
+        let account = Account::numbered(number);
+        let (secret, public, file) = (account.secret_key, account.publishable_key, secret_file(number));
+        write!(
+            text,
+            "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
+             publishable_key = \"{public}\"\nwebhook_secrets = [\"file:{file}\"]\n"
+        )
+        .expect("writing to a String cannot fail");
+    }
+    text
+}
+
+pub(crate) fn secret_file(account: u16) -> String {
+    format!("webhook-{account}.secret")
+}
+
 fn webhook_section(url: &str) -> String {
     let key = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
     format!("\n[[webhook]]\nname = \"shop\"\nurl = \"{url}\"\nsecrets = [\"{key}\"]\n")
@@ -121,6 +154,9 @@ fn node_section(ports: Ports, node: u64) -> String {
 
 /// Ports per cluster: two for each possible node and one for the payment provider.
 const PORTS: u64 = 2 * NODES_MAX + 1;
+/// Ports that each slot chooses its clusters' ports from, starting at `PORT_MIN`.
+const PORTS_PER_SLOT: u64 = 20_000 / SLOTS as u64;
+const PORT_MIN: u64 = 10_000;
 /// Highest node id.
 const NODES_MAX: u64 = 7;
 
@@ -134,9 +170,11 @@ impl Ports {
     /// The range lies below the ephemeral ports and apart from the ranges of other slots, so that a killed
     /// node can bind its ports again.
     pub(crate) fn find_free(slot: u16) -> Ports {
-        let first = || 10_000 * (1 + u64::from(slot)) + RandomState::new().hash_one(0) % (10_000 - PORTS);
+        let base = PORT_MIN + PORTS_PER_SLOT * u64::from(slot);
+        let first = || base + RandomState::new().hash_one(0) % (PORTS_PER_SLOT - PORTS);
         let mut candidates = (0..1_000).map(|_| Ports(first().try_into().expect("below 30000")));
-        let all_free = |ports: &Ports| (0..PORTS).all(|offset| is_free(ports.address(offset)));
+        let all_free =
+            |ports: &Ports| (0..PORTS).all(|offset| TcpListener::bind(ports.address(offset)).is_ok());
         candidates.find(all_free).expect("there are free ports")
     }
 
@@ -158,8 +196,4 @@ impl Ports {
     fn address(self, offset: u64) -> SocketAddr {
         (Ipv4Addr::LOCALHOST, self.0 + u16::try_from(offset).expect("offset fits in u16")).into()
     }
-}
-
-fn is_free(address: SocketAddr) -> bool {
-    TcpListener::bind(address).is_ok()
 }

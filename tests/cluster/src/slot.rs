@@ -1,17 +1,27 @@
-//! Limits the machine to two concurrent clusters.
+//! Limits how many clusters run at once, so that CPU contention does not make nodes miss election timeouts.
 //!
-//! One cluster leaves two cores mostly idle while it waits for elections. Three would load the machine enough
-//! to miss election timeouts.
+//! Two cores have room for two clusters under load, or for four that mostly wait. Running more than two needs
+//! more test threads than the default of one per core: set `RUST_TEST_THREADS=4`.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::time::Duration;
 
-use crate::build_paths;
+use crate::environment::scratch_dir;
 
-/// Maximum number of concurrent clusters.
-const SLOTS: u16 = 2;
+/// Number of slots that the machine is divided into.
+pub(crate) const SLOTS: u16 = 4;
 /// Interval between polls for a free slot.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How much of the machine a cluster needs.
+#[derive(Clone, Copy, Debug)]
+pub enum MachineShare {
+    /// For tests that mostly wait, and send at most a few hundred requests per second.
+    Quarter,
+    Half,
+    /// For measurements, and for tests that cannot tolerate an election caused by CPU contention.
+    Whole,
+}
 
 /// Permission to run a cluster, released on drop.
 ///
@@ -19,39 +29,44 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// exits.
 #[derive(Debug)]
 pub(crate) struct ClusterSlot {
-    /// Lowest slot held. Each slot has its own port range.
+    /// One of the slots held. Each slot has its own port range.
     pub(crate) index: u16,
     _locks: Vec<File>,
 }
 
 impl ClusterSlot {
-    /// Blocks until a slot is free, and takes it.
-    pub(crate) fn acquire() -> ClusterSlot {
-        let mut files: Vec<File> = (0..SLOTS).map(open_lock_file).collect();
+    /// Blocks until it holds enough slots for `share`.
+    pub(crate) fn acquire(share: MachineShare) -> ClusterSlot {
+        let needed = usize::from(match share {
+            MachineShare::Quarter => SLOTS / 4,
+            MachineShare::Half => SLOTS / 2,
+            MachineShare::Whole => SLOTS,
+        });
+        // One caller collects slots at a time. Otherwise two could deadlock with some slots each, and small
+        // shares could starve a large one.
+        let queue = open_lock_file("queue");
+        queue.lock().expect("queue file can be locked");
+        let mut locks = Vec::new();
         loop {
             for index in 0..SLOTS {
-                match files[usize::from(index)].try_lock() {
-                    Ok(()) => return ClusterSlot { index, _locks: vec![files.remove(usize::from(index))] },
+                // A lock belongs to the open file, so a slot that this caller already holds counts as taken.
+                let file = open_lock_file(&index.to_string());
+                match file.try_lock() {
+                    Ok(()) => locks.push(file),
                     Err(TryLockError::WouldBlock) => {}
                     Err(TryLockError::Error(error)) => panic!("cannot lock slot file: {error}"),
+                }
+                if locks.len() == needed {
+                    return ClusterSlot { index, _locks: locks };
                 }
             }
             std::thread::sleep(POLL_INTERVAL);
         }
     }
-
-    /// Blocks until it holds all slots, for a test that needs the whole machine.
-    pub(crate) fn acquire_all() -> ClusterSlot {
-        // No deadlock is possible: exclusive callers lock in the same order, and the holder of a single slot
-        // never waits for another.
-        let files: Vec<File> = (0..SLOTS).map(open_lock_file).collect();
-        files.iter().for_each(|file| file.lock().expect("slot file can be locked"));
-        ClusterSlot { index: 0, _locks: files }
-    }
 }
 
-fn open_lock_file(index: u16) -> File {
-    let path = build_paths::scratch_dir().join(format!("cluster-{index}.lock"));
+fn open_lock_file(name: &str) -> File {
+    let path = scratch_dir().join(format!("cluster-{name}.lock"));
     let file = OpenOptions::new().write(true).create(true).truncate(false).open(path);
     file.expect("scratch directory is writable")
 }

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use crate::build_paths;
+use crate::environment::scratch_dir;
 
 /// Delay between ticks.
 const TICK_INTERVAL: Duration = Duration::from_millis(50);
@@ -35,7 +35,7 @@ struct Ticker {
 impl StallDetector {
     /// Starts the detector thread.
     pub(crate) fn start() -> StallDetector {
-        let file = tempfile::tempfile_in(build_paths::scratch_dir()).expect("a file");
+        let file = tempfile::tempfile_in(scratch_dir()).expect("a file");
         let history = Mutex::new((Instant::now(), Vec::new()));
         let ticker = Arc::new(Ticker { stopped: AtomicBool::new(false), history });
         let thread = std::thread::spawn({

@@ -1,7 +1,10 @@
-//! Polling with a deadline. Tests wait for conditions only through these functions; other sleeps are client
-//! retry delays or fault timing.
+//! Polling with a deadline, and background tasks. Tests wait for conditions only through these functions;
+//! other sleeps are client retry delays or fault timing.
 
 use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -10,11 +13,7 @@ pub async fn let_time_pass(time: Duration) {
     tokio::time::sleep(time).await;
 }
 
-/// Polls until `poll` returns a value.
-///
-/// # Panics
-///
-/// Panics with `description` after `timeout`.
+/// Polls until `poll` returns a value. Panics with `description` after `timeout`.
 #[track_caller]
 pub fn until_some<T, F: Future<Output = Option<T>>>(
     description: &str,
@@ -38,11 +37,7 @@ pub fn until_some<T, F: Future<Output = Option<T>>>(
     }
 }
 
-/// Polls until `poll` returns an empty list.
-///
-/// # Panics
-///
-/// Panics with `description` and the remaining items after `timeout`.
+/// Polls until `poll` returns an empty list. Panics with `description` and the remaining items after `timeout`.
 #[track_caller]
 pub fn until_empty<F: Future<Output = Vec<String>>>(
     description: &str,
@@ -67,11 +62,7 @@ pub fn until_empty<F: Future<Output = Vec<String>>>(
     }
 }
 
-/// Polls until `poll` returns true.
-///
-/// # Panics
-///
-/// Panics with `description` after `timeout`.
+/// Polls until `poll` returns true. Panics with `description` after `timeout`.
 #[track_caller]
 pub fn until<F: Future<Output = bool>>(
     description: &str,
@@ -82,4 +73,36 @@ pub fn until<F: Future<Output = bool>>(
         let condition = poll();
         async move { condition.await.then_some(()) }
     })
+}
+
+/// A task that loops until its handle is stopped or dropped.
+#[derive(Debug)]
+pub struct BackgroundTask<T> {
+    running: watch::Sender<()>,
+    task: JoinHandle<T>,
+}
+
+/// Tells a [`BackgroundTask`] when to return.
+#[derive(Debug)]
+pub struct StopSignal(watch::Receiver<()>);
+
+impl<T: Send + 'static> BackgroundTask<T> {
+    pub fn spawn<F: Future<Output = T> + Send + 'static>(
+        run: impl FnOnce(StopSignal) -> F,
+    ) -> BackgroundTask<T> {
+        let (running, receiver) = watch::channel(());
+        BackgroundTask { running, task: tokio::spawn(run(StopSignal(receiver))) }
+    }
+
+    /// Stops the task and returns its result.
+    pub async fn stop(self) -> T {
+        drop(self.running);
+        self.task.await.expect("background task does not panic")
+    }
+}
+
+impl StopSignal {
+    pub fn is_set(&self) -> bool {
+        self.0.has_changed().is_err()
+    }
 }

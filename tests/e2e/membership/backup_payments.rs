@@ -4,7 +4,7 @@
 
 use std::future::ready;
 
-use cluster::invariants::{assert_no_violations, charged_once, check_state, order_charges};
+use cluster::invariants::{charged_once, check_state, order_charges};
 use cluster::{Intent, ProviderApi, until};
 
 use crate::membership::cluster_loss::{
@@ -30,10 +30,8 @@ async fn immediate_restore_completes_inflight_payments() {
     let unpaid = records
         .iter()
         .filter(|record| record.reservation() != Some(&scenario.hold) && record.order().is_none());
-    assert_no_violations(
-        &scenario.provider,
-        unpaid.map(|record| format!("buyer paid but has no order: {record:?}")).collect(),
-    );
+    let unpaid: Vec<_> = unpaid.map(|record| format!("buyer paid but has no order: {record:?}")).collect();
+    scenario.provider.assert_no_violations(&unpaid);
     scenario.wait_until_idle().await;
     check_charges(
         &scenario,
@@ -84,7 +82,7 @@ async fn check_charges(scenario: &ClusterLoss, is_known: impl Fn(&Intent) -> boo
     let is_compared = |intent: &Intent| is_known(intent) && intent.id != scenario.refunded.payment;
     let known: Vec<Intent> = ledger.into_iter().filter(is_compared).collect();
     listed.iter().for_each(|orders| violations.extend(order_charges::violations(&known, orders)));
-    assert_no_violations(&scenario.provider, violations);
+    scenario.provider.assert_no_violations(&violations);
 }
 
 /// Follows the procedure in `docs/operations.md`. A hold that still exists is paid again with the same card,
@@ -99,8 +97,7 @@ async fn resolve_manually(scenario: &ClusterLoss) {
         if !LOST_PAID.contains(&intent.number) && !LOST_HELD.contains(&intent.number) {
             continue;
         }
-        let number = intent.account.trim_start_matches("acct_1flashsale").parse().expect("valid number");
-        let key = simulator::Account::numbered(number).secret_key;
+        let key = intent.secret_key();
         if intent.is_uncaptured() {
             provider_api
                 .post(&key, &format!("/v1/payment_intents/{}/cancel", intent.id), "")
@@ -119,8 +116,6 @@ async fn resolve_manually(scenario: &ClusterLoss) {
         matches!(hold_intents[..], [intent] if intent.charges == 1 && intent.net() > 0),
         "expected exactly one charge: {hold_intents:?}"
     );
-    let mut violations = charged_once::violations(&ledger);
-    violations.extend(provider.violations());
-    assert_no_violations(provider, violations);
+    provider.assert_no_violations(&[charged_once::violations(&ledger), provider.violations()].concat());
     scenario.assert_differences(&[]).await;
 }

@@ -7,14 +7,11 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use cluster::{
-    ADMIN_TOKEN, ApiRequest, AttemptRecord, Card, Checkout, Cluster, Customer, HoldState, Intent, Order,
-    Product, ProviderSimulator, Settings, list_orders, until, until_some,
+    ApiRequest, AttemptRecord, Card, Checkout, Cluster, Customer, HoldState, Intent, Order, Product,
+    ProviderSimulator, Settings, list_orders, until, until_some,
 };
-use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
-
-use crate::membership::operator::spawn;
 
 const PRODUCT: &str = "shoe";
 const STOCK: u64 = 60;
@@ -39,7 +36,7 @@ const COMPLETED_AFTER_BACKUP: usize = 6;
 /// Provider call delays. The old cluster outlives a short delay but not a long one, and no cluster waits out
 /// `FOREVER`.
 const SHORT_DELAY: Duration = Duration::from_secs(5);
-const LONG_DELAY: Duration = Duration::from_secs(12);
+const LONG_DELAY: Duration = Duration::from_secs(9);
 const FOREVER: Duration = Duration::from_secs(120);
 
 pub(crate) const PAYMENT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -74,7 +71,6 @@ pub(crate) struct ClusterLoss {
     pub(crate) payer: Customer,
     /// An order that was partially refunded after the backup.
     pub(crate) refunded: Order,
-    backup: String,
 }
 
 impl ClusterLoss {
@@ -92,19 +88,17 @@ impl ClusterLoss {
             records.last().and_then(AttemptRecord::reservation).expect("reservation is granted").to_owned();
         wait_for_captures(&cluster, &provider, COMPLETED.count()).await;
         let paying = spawn_payments(&checkout, IN_FLIGHT);
-        let backup = back_up(&cluster, &provider).await;
+        back_up(&cluster, &provider).await;
         let refunded = pay_more(&cluster, &provider, &checkout, &payer, &hold).await;
         kill_cluster(&mut cluster, &provider, &checkout).await;
-        ClusterLoss { cluster, provider, records, paying, hold, payer, refunded, backup }
+        ClusterLoss { cluster, provider, records, paying, hold, payer, refunded }
     }
 
     /// Restores the backup onto new nodes whose clocks are `ahead_ms` ahead.
     pub(crate) async fn restore(&mut self, ahead_ms: i64) {
-        let ClusterLoss { cluster, backup, .. } = self;
+        let cluster = &mut self.cluster;
         let config = cluster.other_cluster_config("restored", &NEW, true);
-        let path = config.to_str().expect("valid UTF-8");
-        let run = spawn(cluster, &NEW, &["restore", "--from", backup, "--config", path]).wait().await;
-        assert_eq!(run.status, Some(0), "{}", run.stderr);
+        cluster.cli(&NEW, "restore --from backup --config restored.toml").await.assert_success();
         for (old, new) in OLD.into_iter().zip(NEW) {
             cluster.api.client.replace_member(old, new);
             cluster.install_clock(new).set(ahead_ms);
@@ -116,10 +110,7 @@ impl ClusterLoss {
     /// Waits until no payment tasks are pending. A shard that has no leader at that moment reports none, so
     /// this can return early.
     pub(crate) async fn wait_until_idle(&self) {
-        until("no payment tasks are pending", PAYMENT_TIMEOUT, || async {
-            self.cluster.api.payment_tasks(&NEW).await == Some(0)
-        })
-        .await;
+        self.cluster.api.wait_for_payment_tasks(&NEW, 0, PAYMENT_TIMEOUT).await;
     }
 
     /// Asserts that `flashsale reconcile` reports exactly the payments with these `numbers`, each with the
@@ -131,18 +122,15 @@ impl ClusterLoss {
         let expected = intents.map(|intent| (kind(intent).to_owned(), intent.id.clone()));
         let refund = ("wrong_refund".to_owned(), self.refunded.payment.clone());
         let expected: BTreeSet<_> = expected.chain([refund]).collect();
-        let config = self.cluster.file("restored.toml");
-        let args = ["reconcile", "--json", "--config", config.to_str().expect("valid UTF-8")];
-        let run = spawn(&self.cluster, &NEW, &args).wait().await;
-        let report: Value =
-            serde_json::from_str(&run.stdout).unwrap_or_else(|_| panic!("invalid JSON: {run:?}"));
+        let run = self.cluster.cli(&NEW, "reconcile --json --config restored.toml").await;
+        let report = run.json();
         let listed = report["differences"].as_array().into_iter().flatten();
         let text =
             |difference: &Value, field: &str| difference[field].as_str().unwrap_or_default().to_owned();
         let reported: BTreeSet<_> =
             listed.map(|difference| (text(difference, "kind"), text(difference, "payment_id"))).collect();
         assert_eq!(reported, expected, "{run:?}");
-        assert_eq!(run.status, Some(1), "{run:?}");
+        assert_eq!(run.status, 1, "{run:?}");
     }
 
     /// Waits until a restored node lists `count` captured orders, and returns all but the refunded one.
@@ -160,23 +148,16 @@ impl ClusterLoss {
     }
 }
 
-/// Takes the backup while all [`IN_FLIGHT`] payments are in progress, and returns its directory.
-async fn back_up(cluster: &Cluster, provider: &ProviderSimulator) -> String {
+/// Takes the backup while all [`IN_FLIGHT`] payments are in progress.
+async fn back_up(cluster: &Cluster, provider: &ProviderSimulator) {
     let held = |intent: &Intent| intent.is_uncaptured();
     until("all payments are in flight and 8 are authorized", PAYMENT_TIMEOUT, || {
         let ledger = provider.ledger();
         ready(IN_FLIGHT.end() == &(ledger.len() as u64) && ledger.into_iter().filter(held).count() == 8)
     })
     .await;
-    let out = cluster.file("backup").to_str().expect("valid UTF-8").to_owned();
-    // Poll, because a node reports no tasks for a shard while it transfers leadership.
-    until("all payment tasks are pending before the backup", PAYMENT_TIMEOUT, || async {
-        cluster.api.payment_tasks(&OLD).await == Some(IN_FLIGHT.count() as u64)
-    })
-    .await;
-    let run = spawn(cluster, &OLD, &["backup", "--out", &out]).wait().await;
-    assert_eq!(run.status, Some(0), "{}", run.stderr);
-    out
+    cluster.api.wait_for_payment_tasks(&OLD, IN_FLIGHT.count() as u64, PAYMENT_TIMEOUT).await;
+    cluster.cli(&OLD, "backup --out backup").await.assert_success();
 }
 
 /// Completes the payments with these numbers, one at a time.
@@ -233,10 +214,9 @@ async fn pay_more(
         .expect("first intent exists");
     let all = list_orders(&cluster.api, OLD[0], PRODUCT).await.expect("list orders");
     let order = all.into_iter().find(|order| order.payment == first.id).expect("first payment has an order");
-    let path = format!("/v1/orders/{}/refunds", order.id);
-    let request = ApiRequest::new(Method::POST, path).token(ADMIN_TOKEN).key("back");
-    let result = cluster.api.send_with_retry(1, &request.body(json!({ "amount": REFUND_AMOUNT }))).await;
-    assert_eq!(result.response.as_ref().map(|response| response.status), Some(202), "{result:?}");
+    let refund =
+        cluster.api.call(1, &cluster::refund(&order.id, "refund", json!({ "amount": REFUND_AMOUNT }))).await;
+    assert_eq!(refund.status, 202, "{refund:?}");
     let is_refunded =
         || provider.ledger().iter().any(|intent| intent.id == first.id && intent.refunded == REFUND_AMOUNT);
     until("the refund succeeds", PAYMENT_TIMEOUT, || ready(is_refunded())).await;
@@ -245,14 +225,10 @@ async fn pay_more(
 
 /// Pays a hold and returns the reservation once the payment has finished.
 pub(crate) async fn pay(cluster: &Cluster, payer: &Customer, hold: &str) -> Value {
-    let path = format!("/v1/reservations/{hold}");
-    let body = json!({ "payment_method": Card::GOOD.method });
-    let request =
-        ApiRequest::new(Method::POST, format!("{path}/payment")).buyer(&payer.buyer).key("pays").body(body);
     let first = cluster.api.client.members()[0];
-    let result = cluster.api.send_with_retry(first, &request).await;
-    assert_eq!(result.response.as_ref().map(|response| response.status), Some(202), "{result:?}");
-    let poll_request = ApiRequest::new(Method::GET, path).buyer(&payer.buyer);
+    let started = cluster.api.call(first, &cluster::pay(hold, &payer.buyer, "pays", Card::GOOD.method)).await;
+    assert_eq!(started.status, 202, "{started:?}");
+    let poll_request = ApiRequest::get(format!("/v1/reservations/{hold}")).buyer(&payer.buyer);
     until_some("the payment finishes", PAYMENT_TIMEOUT, || async {
         let reservation = cluster.api.send_with_retry(first, &poll_request).await.response?.body;
         (reservation["status"] != "paying").then_some(reservation)
@@ -269,10 +245,7 @@ async fn kill_cluster(cluster: &mut Cluster, provider: &ProviderSimulator, check
     })
     .await;
     let pending = (IN_FLIGHT.count() - COMPLETED_AFTER_BACKUP + LOST_HELD.count()) as u64;
-    until("half of the in-flight payments are still pending", PAYMENT_TIMEOUT, || async {
-        cluster.api.payment_tasks(&OLD).await == Some(pending)
-    })
-    .await;
+    cluster.api.wait_for_payment_tasks(&OLD, pending, PAYMENT_TIMEOUT).await;
     cluster.kill(&OLD);
     interrupted.abort();
     let interrupted = interrupted.await;

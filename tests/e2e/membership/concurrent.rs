@@ -3,10 +3,9 @@
 
 use std::time::Duration;
 
-use cluster::invariants::check_all;
-use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler, until};
+use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings, until};
 
-use crate::membership::operator::{roles, spawn_replace, try_replace, wait_until_up};
+use crate::membership::operator::{assert_voters, replace_args, roles, start_replacement, try_replace};
 
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -15,36 +14,29 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 async fn concurrent_replacements_both_complete() {
     let mut cluster = Cluster::start(Settings { spares: &[4, 5, 6], ..Settings::small() }).await;
     let profile = LoadProfile { pause: Duration::from_millis(80), ..LoadProfile::default() };
-    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), profile).await;
-    let sampler = StockSampler::for_load(&cluster, &load);
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
     load.wait_for_grants(20).await;
-    let configs = [(2, 4), (3, 5), (3, 6)].map(|(old, new)| (new, cluster.config_replacing(old, new)));
-    for (node, config) in &configs {
-        cluster.start_node_with(*node, config);
-        wait_until_up(&cluster, *node).await;
+    for (old, new) in [(2, 4), (3, 5), (3, 6)] {
+        start_replacement(&mut cluster, old, new).await;
     }
-    let unrelated = spawn_replace(&cluster, &[1], 2, 4);
-    let first = spawn_replace(&cluster, &[1], 3, 5);
+    let unrelated = cluster.spawn_cli(&[1], &replace_args(&cluster, 2, 4));
+    let first = cluster.spawn_cli(&[1], &replace_args(&cluster, 3, 5));
     until("the first replacement has started", TIMEOUT, async || {
         roles(&cluster, 1, 5).await.iter().any(Option::is_some)
     })
     .await;
     let second = try_replace(&cluster, &[1], 3, 6).await;
-    assert_eq!((second.status, second.stderr.lines().count()), (Some(1), 1), "{second:?}");
+    second.assert_one_line_error(1, &[]);
     let messages = ["node 5 is still replacing node 3", "node 3 was already replaced by node 5"];
     assert!(
         messages.iter().any(|message| second.stderr.contains(message)),
         "the error should name the first replacement: {second:?}"
     );
     for (running, old, new) in [(unrelated, 2, 4), (first, 3, 5)] {
-        let run = running.wait().await;
-        cluster.timeline.record(format!("replacing node {old} with node {new} returned {run:?}"));
-        assert_eq!(run.status, Some(0), "{}", run.stderr);
+        running.wait().await.assert_success();
         cluster.api.client.replace_member(old, new);
     }
-    for node in [1, 4, 5] {
-        assert_eq!(roles(&cluster, 4, node).await, vec![Some("voter".to_owned()); 3]);
-    }
+    assert_voters(&cluster, 4, &[1, 4, 5]).await;
     assert_eq!(
         roles(&cluster, 4, 6).await,
         [None, None, None],
@@ -54,6 +46,5 @@ async fn concurrent_replacements_both_complete() {
     cluster.kill(&[2, 3, 6]);
     cluster.wait_until_ready().await;
     load.wait_for_grants(20).await;
-    let (records, samples) = (load.stop().await, sampler.stop().await);
-    check_all(&cluster, &records, &samples, STOCK, &[]).await;
+    load.stop_and_check(&cluster).await;
 }

@@ -1,11 +1,12 @@
 //! Interrupts node replacements at different stages and checks that rerunning the same command resumes them.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use cluster::invariants::check_all;
-use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler, until};
+use cluster::{BuyerLoad, Cluster, LoadProfile, NODES, Product, Settings, until};
 
-use crate::membership::operator::{replace, roles, spawn_replace, wait_until_up};
+use crate::membership::operator::{replace, replace_args, roles, start_replacement, start_until_up};
 
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -33,10 +34,9 @@ enum KillStage {
 #[tokio::test]
 async fn interrupted_replacement_resumes() {
     let mut cluster = Cluster::start(Settings { spares: &[4, 5, 6], ..Settings::small() }).await;
-    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
-    let sampler = StockSampler::for_load(&cluster, &load);
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     load.wait_for_grants(40).await;
-    let mut configs = vec![(1, cluster.config()), (2, cluster.config()), (3, cluster.config())];
+    let mut configs = BTreeMap::from(NODES.map(|node| (node, cluster.config())));
     let replacements = [
         (2, 4, Victim::Coordinator, KillStage::Learner),
         (3, 5, Victim::NewNode, KillStage::Voter),
@@ -44,10 +44,7 @@ async fn interrupted_replacement_resumes() {
         (4, 6, Victim::Both, KillStage::Learner),
     ];
     for (old, new, victim, stage) in replacements {
-        let config = cluster.config_replacing(old, new);
-        configs.push((new, config.clone()));
-        cluster.start_node_with(new, &config);
-        wait_until_up(&cluster, new).await;
+        configs.insert(new, start_replacement(&mut cluster, old, new).await);
         interrupt(&mut cluster, &configs, (old, new), (victim, stage)).await;
         load.wait_for_grants(20).await;
         let remaining: Vec<u64> =
@@ -62,23 +59,22 @@ async fn interrupted_replacement_resumes() {
     let members = cluster.api.client.members();
     assert_eq!(members, [1, 5, 6]);
     cluster.kill(&members);
-    members.into_iter().for_each(|node| start(&mut cluster, &configs, node));
+    members.into_iter().for_each(|node| cluster.start_node_with(node, &configs[&node]));
     cluster.wait_until_ready().await;
     load.wait_for_grants(20).await;
-    let (records, samples) = (load.stop().await, sampler.stop().await);
-    check_all(&cluster, &records, &samples, STOCK, &[]).await;
+    load.stop_and_check(&cluster).await;
 }
 
 /// Starts replacing `old` with `new`, kills the victim at the given stage and restarts it.
 async fn interrupt(
     cluster: &mut Cluster,
-    configs: &[(u64, std::path::PathBuf)],
+    configs: &BTreeMap<u64, PathBuf>,
     (old, new): (u64, u64),
     (victim, stage): (Victim, KillStage),
 ) {
     let remaining: Vec<u64> = cluster.api.client.members().into_iter().filter(|&node| node != old).collect();
     let (coordinator, other) = (remaining[0], remaining[1]);
-    let running = spawn_replace(cluster, &[coordinator], old, new);
+    let running = cluster.spawn_cli(&[coordinator], &replace_args(cluster, old, new));
     let has_reached_stage = |roles: Vec<Option<String>>| {
         roles.into_iter().flatten().any(|role| match stage {
             KillStage::Learner => true,
@@ -99,12 +95,6 @@ async fn interrupt(
     drop(running);
     // The old node is still running, so a quorum is available whichever nodes were killed.
     for victim in victims {
-        start(cluster, configs, victim);
-        wait_until_up(cluster, victim).await;
+        start_until_up(cluster, victim, &configs[&victim]).await;
     }
-}
-
-fn start(cluster: &mut Cluster, configs: &[(u64, std::path::PathBuf)], node: u64) {
-    let (_, config) = configs.iter().rfind(|(id, _)| *id == node).expect("node has a configuration");
-    cluster.start_node_with(node, config);
 }

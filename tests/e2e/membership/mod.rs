@@ -2,7 +2,6 @@
 
 mod backup;
 mod backup_payments;
-mod bootstrap;
 mod cluster_loss;
 mod concurrent;
 mod interrupted;

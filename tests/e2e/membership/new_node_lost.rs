@@ -4,12 +4,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cluster::invariants::check_all;
-use cluster::{
-    ADMIN_TOKEN, ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler, until,
-};
+use cluster::{ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, Settings, until};
 
-use crate::membership::operator::{roles, try_replace, wait_until_up};
+use crate::membership::operator::{assert_voters, roles, start_replacement, try_replace};
 
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -41,12 +38,9 @@ async fn lost_new_node_and_lost_old_node_are_replaced() {
 async fn run_scenario(old: OldNode) {
     let mut cluster = Cluster::start(Settings { spares: &[LOST, NEW], ..Settings::small() }).await;
     let profile = LoadProfile { pause: Duration::from_millis(80), ..LoadProfile::default() };
-    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), profile).await;
-    let sampler = StockSampler::for_load(&cluster, &load);
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
     load.wait_for_grants(20).await;
-    let (with_lost, with_new) = (cluster.config_replacing(OLD, LOST), cluster.config_replacing(OLD, NEW));
-    cluster.start_node_with(LOST, &with_lost);
-    wait_until_up(&cluster, LOST).await;
+    let with_lost = start_replacement(&mut cluster, OLD, LOST).await;
     replace_partially(&cluster).await;
     destroy_node(&mut cluster, LOST);
     if old == OldNode::Lost {
@@ -54,22 +48,15 @@ async fn run_scenario(old: OldNode) {
     }
     load.wait_for_grants(20).await;
 
-    cluster.start_node_with(NEW, &with_new);
-    wait_until_up(&cluster, NEW).await;
+    let with_new = start_replacement(&mut cluster, OLD, NEW).await;
     let premature = try_replace(&cluster, &[1, 2], OLD, NEW).await;
-    assert_eq!((premature.status, premature.stderr.lines().count()), (Some(1), 1), "{premature:?}");
-    assert!(premature.stderr.contains("node 4 is still replacing node 3"), "{premature:?}");
-    assert!(
-        premature.stderr.contains("`--old 4 --new 5`"),
-        "the error should give the remedy: {premature:?}"
-    );
+    premature.assert_one_line_error(1, &["node 4 is still replacing node 3", "`--old 4 --new 5`"]);
     // The old node is listed first. If it is running, it rejects the request and the CLI tries the next node.
-    for (removed, new) in [(LOST, NEW), (OLD, NEW)] {
-        let run = try_replace(&cluster, &[OLD, 1, 2], removed, new).await;
-        assert_eq!(run.status, Some(0), "{}", run.stderr);
+    for removed in [LOST, OLD] {
+        try_replace(&cluster, &[OLD, 1, 2], removed, NEW).await.assert_success();
     }
     cluster.api.client.replace_member(OLD, NEW);
-    assert_eq!(roles(&cluster, 1, NEW).await, vec![Some("voter".to_owned()); 3]);
+    assert_voters(&cluster, 1, &[NEW]).await;
     for removed in [OLD, LOST] {
         assert_eq!(roles(&cluster, 1, removed).await, [None, None, None]);
     }
@@ -78,8 +65,7 @@ async fn run_scenario(old: OldNode) {
         assert_eq!(status.code(), Some(1), "the old node should exit after its removal: {status}");
     }
     let again = try_replace(&cluster, &[1, 2], OLD, LOST).await;
-    assert_eq!(again.status, Some(1), "{again:?}");
-    assert!(again.stderr.contains("node 4 was already replaced, and its id cannot be reused"), "{again:?}");
+    again.assert_fails(1, "node 4 was already replaced, and its id cannot be reused");
 
     // With node 2 down, every quorum needs the new node.
     load.wait_for_grants(20).await;
@@ -87,8 +73,7 @@ async fn run_scenario(old: OldNode) {
     load.wait_for_grants(20).await;
     cluster.start_node_with(2, &with_new);
     cluster.wait_until_ready().await;
-    let (records, samples) = (load.stop().await, sampler.stop().await);
-    check_all(&cluster, &records, &samples, STOCK, &[]).await;
+    load.stop_and_check(&cluster).await;
     if old == OldNode::Lost {
         let removed = [(OLD, cluster.config()), (LOST, with_lost)];
         assert_cannot_rejoin(&mut cluster, &removed).await;
@@ -101,8 +86,7 @@ async fn run_scenario(old: OldNode) {
 /// under load. If all shards complete together, the test's assertions still hold.
 async fn replace_partially(cluster: &Cluster) {
     until("every node leads a shard", TIMEOUT, async || {
-        let shards = cluster.api.shards(1).await.unwrap_or_default();
-        shards.iter().map(|shard| shard.leader).eq([Some(1), Some(2), Some(OLD)])
+        cluster.api.leaders(1).await == [Some(1), Some(2), Some(OLD)]
     })
     .await;
     until("the replacement completes in one shard", TIMEOUT, async || {
@@ -117,7 +101,7 @@ async fn replace_partially(cluster: &Cluster) {
 async fn advance_replacement(cluster: &Cluster) -> Vec<String> {
     let peer = cluster.ports.peer(LOST).to_string();
     let request = ApiRequest::new(reqwest::Method::PUT, format!("/v1/cluster/nodes/{OLD}/replacement"));
-    let request = request.token(ADMIN_TOKEN).body(serde_json::json!({ "new": LOST, "peer": peer }));
+    let request = request.admin().body(serde_json::json!({ "new": LOST, "peer": peer }));
     let Ok(response) = cluster.api.client.send(1, &request).await else { return Vec::new() };
     cluster
         .timeline

@@ -1,33 +1,27 @@
 //! Tests invalid replacements. Each must fail with a one-line reason and leave the membership unchanged.
+//! Likewise, empty nodes must not bootstrap a second cluster beside an existing one.
 
 use std::time::Duration;
 
-use cluster::{Cluster, Settings, until};
+use cluster::{Cluster, MachineShare, Settings, until};
 
-use crate::membership::operator::{replace, roles, try_replace, wait_until_up};
+use crate::membership::operator::{assert_voters, replace, roles, start_until_up, try_replace};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
+fn settings() -> Settings {
+    Settings { spares: &[4, 5, 6], share: MachineShare::Quarter, ..Settings::small() }
+}
+
 /// Asserts that a replacement fails with a one-line error that contains all of `expected`.
 async fn assert_refused(cluster: &Cluster, old: u64, new: u64, expected: &[&str]) {
-    let run = try_replace(cluster, &[1], old, new).await;
-    assert_eq!((run.status, run.stdout.as_str()), (Some(1), ""), "{}", run.stderr);
-    assert_eq!(run.stderr.lines().count(), 1, "{}", run.stderr);
-    expected.iter().for_each(|fragment| {
-        assert!(run.stderr.contains(fragment), "`{fragment}` is not in: {}", run.stderr)
-    });
-    for node in 1..=3 {
-        assert_eq!(
-            roles(cluster, 1, node).await,
-            vec![Some("voter".to_owned()); 3],
-            "membership must be unchanged"
-        );
-    }
+    try_replace(cluster, &[1], old, new).await.assert_one_line_error(1, expected);
+    assert_voters(cluster, 1, &[1, 2, 3]).await;
 }
 
 #[tokio::test]
 async fn unsafe_replacements_are_refused() {
-    let mut cluster = Cluster::start(Settings { spares: &[4, 5, 6], ..Settings::small() }).await;
+    let mut cluster = Cluster::start(settings()).await;
     assert_refused(&cluster, 2, 4, &["node 4 cannot join", "refused"]).await;
     assert_refused(&cluster, 2, 2, &["node 2 cannot replace itself"]).await;
     assert_refused(&cluster, 2, 3, &["node 3 is already a member"]).await;
@@ -37,21 +31,19 @@ async fn unsafe_replacements_are_refused() {
     let other_cluster = cluster.file("foreign.toml");
     let other = text.replace("name = \"test\"", "name = \"another\"").replace("\"nodes\"", "\"others\"");
     std::fs::write(&other_cluster, other).expect("write file");
-    cluster.start_node_with(4, &other_cluster);
-    wait_until_up(&cluster, 4).await;
+    start_until_up(&mut cluster, 4, &other_cluster).await;
     assert_refused(&cluster, 2, 4, &["node 4 cannot join", "cluster \"another\""]).await;
     cluster.kill(&[4]);
 
-    cluster.start_node_with(4, &config);
-    wait_until_up(&cluster, 4).await;
+    start_until_up(&mut cluster, 4, &config).await;
     assert_refused(&cluster, 7, 4, &["node 7 is not a member"]).await;
     // A pair that never took part in a replacement must not be reported as done, and no node may be retired.
     assert_refused(&cluster, 7, 3, &["node 7 is not a member", "`--old` names the node to remove"]).await;
     assert_refused(&cluster, 4, 2, &["node 4 is not a member", "`flashsale cluster status`"]).await;
     cluster.kill(&[3]);
-    check_refused_without_quorum(&cluster).await;
-    let config = cluster.config();
-    cluster.start_node_with(3, &config);
+    try_replace(&cluster, &[1], 2, 4).await.assert_fails(1, "node 3 is not responding");
+    assert_eq!(roles(&cluster, 1, 4).await, [None, None, None]);
+    cluster.start_node(3);
     until("node 3 is ready", TIMEOUT, || cluster.api.is_ready(3)).await;
     replace(&cluster, &[1, 3], 2, 4).await;
     check_after_replacement(&cluster).await;
@@ -67,45 +59,42 @@ async fn check_after_replacement(cluster: &Cluster) {
         (3, 4, "node 4 is already the replacement for node 2"),
     ];
     for (old, new, expected) in refusals {
-        let run = try_replace(cluster, &[4, 1], old, new).await;
-        assert_eq!((run.status, run.stderr.lines().count()), (Some(1), 1), "{run:?}");
-        assert!(run.stderr.contains(expected), "{run:?}");
+        try_replace(cluster, &[4, 1], old, new).await.assert_one_line_error(1, &[expected]);
     }
-    let again = try_replace(cluster, &[3], 2, 4).await;
-    assert_eq!(again.status, Some(0), "{again:?}");
-    for node in [1, 3, 4] {
-        assert_eq!(
-            roles(cluster, 1, node).await,
-            vec![Some("voter".to_owned()); 3],
-            "membership must be unchanged"
-        );
-    }
-}
-
-async fn check_refused_without_quorum(cluster: &Cluster) {
-    let run = try_replace(cluster, &[1], 2, 4).await;
-    assert_eq!(run.status, Some(1), "{}", run.stderr);
-    assert!(run.stderr.contains("node 3 is not responding"), "{}", run.stderr);
-    assert_eq!(roles(cluster, 1, 4).await, [None, None, None]);
+    try_replace(cluster, &[3], 2, 4).await.assert_success();
+    assert_voters(cluster, 1, &[1, 3, 4]).await;
 }
 
 #[tokio::test]
 async fn node_with_different_history_is_refused() {
-    let mut cluster = Cluster::start(Settings { spares: &[4, 5, 6], ..Settings::small() }).await;
-    let text = std::fs::read_to_string(cluster.config()).expect("read config file");
-    let (_, nodes) = text.split_once("\n[[node]]").expect("config has a node section");
-    let others = [4, 5, 6].map(|node| {
-        let (http, peer) = (cluster.ports.http(node), cluster.ports.peer(node));
-        format!(
-            "\n[[node]]\nid = {node}\nhttp = {{ listen = \"{http}\" }}\npeer = {{ listen = \"{peer}\" }}\n"
-        )
-    });
-    let text = text.replace(&format!("\n[[node]]{nodes}"), &others.concat());
-    let separate = cluster.file("apart.toml");
-    std::fs::write(&separate, text).expect("write file");
+    let mut cluster = Cluster::start(settings()).await;
+    let separate = cluster.file("separate.toml");
+    std::fs::write(&separate, Settings::small().to_toml_with_nodes(cluster.ports, &[4, 5, 6]))
+        .expect("write file");
     for node in [4, 5, 6] {
         cluster.start_node_with(node, &separate);
     }
     cluster.wait_until_ready().await;
     assert_refused(&cluster, 2, 4, &["node 4 already has data from a different history"]).await;
+}
+
+/// Two empty nodes form a quorum of their configuration, but the third node in it, which is down, has data.
+#[tokio::test]
+async fn empty_nodes_do_not_bootstrap_while_third_restarts() {
+    let mut cluster = Cluster::start(Settings { spares: &[4, 5], ..Settings::light() }).await;
+    let config = cluster.other_cluster_config("test", &[1, 4, 5], false);
+    cluster.kill(&[1]);
+    let empty_nodes = [4, 5];
+    empty_nodes.into_iter().for_each(|node| cluster.start_node_with(node, &config));
+    for node in empty_nodes {
+        let waiting = "waiting for all configured nodes to respond before bootstrapping the cluster";
+        cluster.node(node).wait_for_log(waiting).await;
+    }
+    cluster.start_node(1);
+    for node in empty_nodes {
+        // A node that had initialized a Raft group by now would not log this.
+        cluster.node(node).wait_for_log("the cluster already exists").await;
+    }
+    cluster.kill(&empty_nodes);
+    cluster.wait_until_ready().await;
 }

@@ -2,10 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{check_all, recovery};
-use cluster::{AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler, until};
+use cluster::{AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, until};
 
-use crate::membership::operator::{replace, roles, spawn, wait_until_up};
+use crate::membership::operator::{replace, replace_args, roles, start_replacement};
 
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -17,21 +16,23 @@ fn settings() -> Settings {
 #[tokio::test]
 async fn lost_node_is_replaced_and_new_node_votes() {
     let mut cluster = Cluster::start(settings()).await;
-    let mut probe = AvailabilityProbe::start(&cluster.api).await;
-    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
-    let sampler = StockSampler::for_load(&cluster, &load);
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     load.wait_for_grants(40).await;
     cluster.kill(&[2]);
     std::fs::remove_dir_all(cluster.data_dir(2)).expect("remove data directory");
     load.wait_for_grants(40).await;
-    let config = cluster.config_replacing(2, 4);
-    cluster.start_node_with(4, &config);
-    wait_until_up(&cluster, 4).await;
+    start_replacement(&mut cluster, 2, 4).await;
     assert!(!cluster.api.is_ready(4).await, "node 4 must not be ready before it is a member");
     let run = replace(&cluster, &[1, 3], 2, 4).await;
     assert!(run.stderr.contains("3 of 3 shards done"), "{}", run.stderr);
-    let again = replace_again(&cluster).await;
-    assert!(again.contains("3 of 3 shards done"), "a repeated command should report completion: {again}");
+    let again = cluster.cli(&[4, 1], &format!("{} --json", replace_args(&cluster, 2, 4))).await;
+    again.assert_success();
+    assert_eq!(again.json()["done"], true);
+    assert!(
+        again.stderr.contains("3 of 3 shards done"),
+        "a repeated command should report completion: {again:?}"
+    );
     load.wait_for_grants(40).await;
     until("the new node is ready", TIMEOUT, || cluster.api.is_ready(4)).await;
 
@@ -39,64 +40,38 @@ async fn lost_node_is_replaced_and_new_node_votes() {
     let leader = cluster.leader_of(&load.product()).await;
     let victim = if leader == 4 { 1 } else { leader };
     cluster.kill(&[victim]);
-    let outage = recovery::measure(&mut probe, Instant::now()).await;
+    probe.assert_recovers(Instant::now()).await;
     load.wait_for_grants(40).await;
     // The node restarts with its original configuration, which still lists the replaced node.
-    cluster.start_node(victim);
-    cluster.wait_until_ready().await;
+    cluster.start_and_wait(&[victim]).await;
 
-    let exit = cluster.start_expecting_exit(2).await;
-    assert_eq!(exit.status, Some(1), "{}", exit.stderr);
-    let last_line = exit.stderr.lines().last().unwrap_or_default();
-    assert!(last_line.contains("node 2 was replaced by another node"), "{last_line}");
-    let status = spawn(&cluster, &[1, 3], &["cluster", "status"]).wait().await.stdout;
+    cluster.start_expecting_exit(2).await.assert_last_line(1, &["node 2 was replaced by another node"]);
+    let status = cluster.cli(&[1, 3], "cluster status").await.stdout;
     assert!(status.contains("1, 3, 4"), "{status}");
     assert!(
         status.contains(&cluster.ports.http(4).to_string()),
         "the status should show node 4's HTTP address: {status}"
     );
-    let (records, samples) = (load.stop().await, sampler.stop().await);
-    check_all(&cluster, &records, &samples, STOCK, &[outage]).await;
-}
-
-async fn replace_again(cluster: &Cluster) -> String {
-    let peer = cluster.ports.peer(4).to_string();
-    let args = ["cluster", "replace", "--old", "2", "--new", "4", "--peer", &peer, "--json"];
-    let run = spawn(cluster, &[4, 1], &args).wait().await;
-    assert_eq!(run.status, Some(0), "{}", run.stderr);
-    let status: serde_json::Value = serde_json::from_str(&run.stdout).expect("valid JSON");
-    assert_eq!(status["done"], true);
-    run.stderr
+    load.stop_and_check(&cluster).await;
 }
 
 #[tokio::test]
 async fn running_node_is_replaced_and_exits() {
     let mut cluster = Cluster::start(settings()).await;
-    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
-    let sampler = StockSampler::for_load(&cluster, &load);
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     // Each node should lead one of the three shards, so node 2 will have to transfer leadership.
-    until("node 2 leads a shard", TIMEOUT, async || {
-        let shards = cluster.api.shards(1).await.unwrap_or_default();
-        shards.iter().any(|shard| shard.leader == Some(2))
-    })
-    .await;
+    until("node 2 leads a shard", TIMEOUT, async || cluster.api.leaders(1).await.contains(&Some(2))).await;
     load.wait_for_grants(40).await;
-    let config = cluster.config_replacing(2, 4);
-    cluster.start_node_with(4, &config);
-    wait_until_up(&cluster, 4).await;
+    start_replacement(&mut cluster, 2, 4).await;
     replace(&cluster, &[1, 2, 3], 2, 4).await;
     assert_eq!(roles(&cluster, 3, 2).await, [None, None, None]);
     let status = cluster.node(2).wait_for_exit().await;
     assert_eq!(status.code(), Some(1), "a replaced node should exit with status 1: {status}");
     assert_eq!(cluster.node(2).log_count("node 2 was replaced by another node"), 1);
     let exit = cluster.start_expecting_exit(2).await;
-    assert_eq!(exit.status, Some(1), "a replaced node must not start again: {}", exit.stderr);
+    assert_eq!(exit.status, 1, "a replaced node must not start again: {}", exit.stderr);
     load.wait_for_grants(40).await;
-    until("the new node leads a shard", TIMEOUT, async || {
-        let shards = cluster.api.shards(1).await.unwrap_or_default();
-        shards.iter().any(|shard| shard.leader == Some(4))
-    })
-    .await;
-    let (records, samples) = (load.stop().await, sampler.stop().await);
-    check_all(&cluster, &records, &samples, STOCK, &[]).await;
+    until("the new node leads a shard", TIMEOUT, async || cluster.api.leaders(1).await.contains(&Some(4)))
+        .await;
+    load.stop_and_check(&cluster).await;
 }

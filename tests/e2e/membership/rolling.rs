@@ -1,15 +1,11 @@
 //! Restarts every node in turn under load. A client that gets a 503 or 504 must soon get a definite response
 //! by retrying with the same idempotency key.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{check_all, recovery};
 use cluster::{
-    AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, NODES, Product, ReserveAttempt, RetryResult,
-    Settings, StockSampler,
+    Api, AvailabilityProbe, BackgroundTask, BuyerLoad, Cluster, LoadProfile, NODES, Product, ReserveAttempt,
+    RetryResult, Settings, StopSignal, sized,
 };
 
 const STOCK: u64 = 400;
@@ -19,22 +15,14 @@ const CLIENTS: u64 = 12;
 const RETRY_LATENCY_MAX: Duration = Duration::from_secs(2);
 /// Time for which clients keep retrying, to distinguish a late response from none.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
-/// Number of times that each node is restarted.
-const ROUNDS: usize = 2;
 
 /// Makes reservations until `stop` is set, and returns the result of each. Each request goes to this client's
 /// preferred node first and fails over to the others.
-async fn run_client(
-    api: cluster::Api,
-    product: String,
-    number: u64,
-    stop: Arc<AtomicBool>,
-) -> Vec<RetryResult> {
+async fn run_client(api: Api, product: String, number: u64, stop: StopSignal) -> Vec<RetryResult> {
     let mut results = Vec::new();
-    while !stop.load(Relaxed) {
-        let (index, product) = (results.len(), product.clone());
-        let buyer = format!("patron-{number}-{index}");
-        let attempt = ReserveAttempt { product, key: format!("of-{buyer}"), buyer };
+    while !stop.is_set() {
+        let buyer = format!("client-{number}-{}", results.len());
+        let attempt = ReserveAttempt::new(&product, &buyer, format!("of-{buyer}"));
         let first = NODES[usize::try_from(number).expect("value is in range") % NODES.len()];
         results.push(api.client.send_with_retry(first, &attempt.request(), RETRY_TIMEOUT).await);
         // Paces the load; this does not wait for any condition.
@@ -46,32 +34,26 @@ async fn run_client(
 #[tokio::test]
 async fn retries_succeed_quickly_during_rolling_restart() {
     let mut cluster = Cluster::start(Settings::exclusive()).await;
-    let mut probe = AvailabilityProbe::start(&cluster.api).await;
-    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
-    let sampler = StockSampler::for_load(&cluster, &load);
-    let stop = Arc::new(AtomicBool::new(false));
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     let mut clients = Vec::new();
     for number in 0..CLIENTS {
         let shard = u16::try_from(number % 3).expect("value is in range");
-        let product = Product::on_shard(shard, &format!("patron{number}"), 1_000_000);
+        let product = Product::on_shard(shard, &format!("client{number}"), 1_000_000);
         cluster.api.put_product(&product).await;
-        clients.push(tokio::spawn(run_client(cluster.api.clone(), product.id, number, Arc::clone(&stop))));
+        clients.push(BackgroundTask::spawn(|stop| run_client(cluster.api.clone(), product.id, number, stop)));
     }
-    let mut outages = Vec::new();
-    for node in NODES.into_iter().cycle().take(ROUNDS * NODES.len()) {
+    for node in NODES.into_iter().cycle().take(sized(1, 2) * NODES.len()) {
         load.wait_for_grants(20).await;
         let stopped_at = Instant::now();
-        let (status, outage) = tokio::join!(cluster.stop(node), recovery::measure(&mut probe, stopped_at));
+        let (status, _) = tokio::join!(cluster.stop(node), probe.assert_recovers(stopped_at));
         assert_eq!(status.code(), Some(0), "a graceful shutdown should exit with status 0: {status}");
-        outages.push(outage);
-        cluster.start_node(node);
-        cluster.wait_until_ready().await;
+        cluster.start_and_wait(&[node]).await;
     }
     load.wait_for_grants(20).await;
-    stop.store(true, Relaxed);
     let mut results = Vec::new();
     for client in clients {
-        results.extend(client.await.expect("client task does not panic"));
+        results.extend(client.stop().await);
     }
     let retried: Vec<&RetryResult> =
         results.iter().filter(|result| result.first_unavailable_at.is_some()).collect();
@@ -80,13 +62,8 @@ async fn retries_succeed_quickly_during_rolling_restart() {
     };
     let longest = retried.iter().map(|result| retry_latency(result)).max();
     let slowest = results.iter().map(|result| result.finished_at - result.started_at).max();
-    cluster.timeline.record(format!(
-        "{} requests, {} retried after 503 or 504, for at most {longest:?}; the slowest took {slowest:?}",
-        results.len(),
-        retried.len()
-    ));
     eprintln!(
-        "{} requests, {} retried for at most {longest:?}; slowest {slowest:?}; outages {outages:?}",
+        "{} requests, {} retried for at most {longest:?}; slowest {slowest:?}",
         results.len(),
         retried.len()
     );
@@ -100,6 +77,5 @@ async fn retries_succeed_quickly_during_rolling_restart() {
             "not granted: {result:?}"
         );
     }
-    let (records, samples) = (load.stop().await, sampler.stop().await);
-    check_all(&cluster, &records, &samples, STOCK, &outages).await;
+    load.stop_and_check(&cluster).await;
 }

@@ -1,17 +1,12 @@
 //! Operating clusters of 1, 3, 5 and 7 nodes.
 
-use std::future::ready;
-use std::time::Duration;
-
 use cluster::invariants::check_state;
-use cluster::{AttemptRecord, BuyerLoad, Cluster, LinkState, LoadProfile, Product, Settings, until};
+use cluster::{AttemptRecord, BuyerLoad, Cluster, LinkState, LoadProfile, Product, Settings};
 use serde_json::Value;
 
-use crate::membership::operator::{CommandOutput, replace, spawn, try_replace, wait_until_up};
+use crate::membership::operator::{replace, start_replacement, try_replace};
 
-async fn check_status(cluster: &Cluster, nodes: &[u64], flags: &[&str]) -> CommandOutput {
-    spawn(cluster, nodes, &[&["cluster", "status", "--check"], flags].concat()).wait().await
-}
+const CHECK: &str = "cluster status --check";
 
 async fn sell(cluster: &Cluster, product: &str) -> Vec<AttemptRecord> {
     let load = BuyerLoad::start(cluster, Product::new(product, 1_000), LoadProfile::default()).await;
@@ -26,32 +21,30 @@ fn configure(cluster: &Cluster, nodes: &[u64]) {
 
 #[tokio::test]
 async fn single_node_leads_and_warns_about_failover() {
-    let mut cluster = Cluster::start(Settings { nodes: 1, ..Settings::default() }).await;
+    let mut cluster = Cluster::start(Settings { nodes: 1, ..Settings::light() }).await;
     assert_eq!(cluster.node(1).log_count("no failover"), 1);
-    let run = check_status(&cluster, &[1], &[]).await;
-    assert!(run.status == Some(0) && run.stdout.contains("no failover"), "{run:?}");
+    let run = cluster.cli(&[1], CHECK).await;
+    assert!(run.status == 0 && run.stdout.contains("no failover"), "{run:?}");
     // The alert for a shard without a leader reads this metric.
     assert_eq!(cluster.api.metric(1, "flashsale_raft_is_leader", "shard=\"0\"").await, Some(1));
-    let run = try_replace(&cluster, &[1], 1, 2).await;
-    assert!(run.status == Some(1) && run.stderr.contains("flashsale backup"), "{run:?}");
+    try_replace(&cluster, &[1], 1, 2).await.assert_fails(1, "flashsale backup");
     assert!(cluster.stop(1).await.success());
-    assert_eq!(check_status(&cluster, &[1], &[]).await.status, Some(1));
+    assert_eq!(cluster.cli(&[1], CHECK).await.status, 1);
 }
 
 #[tokio::test]
 async fn check_fails_as_soon_as_the_quorum_is_lost() {
-    let mut cluster = Cluster::start_with_proxies(Settings::default()).await;
+    let mut cluster = Cluster::start_with_proxies(Settings::light()).await;
     cluster.set_node_links(1, LinkState::Disconnected);
-    let run = check_status(&cluster, &[1, 2, 3], &[]).await;
-    assert_eq!(run.status, Some(0), "the quorum decides, not the isolated node: {run:?}");
+    let run = cluster.cli(&[1, 2, 3], CHECK).await;
+    assert_eq!(run.status, 0, "the quorum decides, not the isolated node: {run:?}");
     cluster.pause(2);
-    let run = check_status(&cluster, &[3], &[]).await;
-    assert!(run.status == Some(1) && run.stderr.contains("no quorum for shard 0, shard 1"), "{run:?}");
+    cluster.cli(&[3], CHECK).await.assert_fails(1, "no quorum for shard 0, shard 1");
     cluster.kill(&[2]);
-    let run = check_status(&cluster, &[1, 2, 3], &["--json"]).await;
-    let status: Value = serde_json::from_str(&run.stdout).expect("valid JSON");
-    assert_eq!((run.status, status["shards"][0].get("leader")), (Some(1), Some(&Value::Null)));
-    assert_eq!(spawn(&cluster, &[3], &["cluster", "status"]).wait().await.status, Some(0));
+    let run = cluster.cli(&[1, 2, 3], &format!("{CHECK} --json")).await;
+    let status = run.json();
+    assert_eq!((run.status, status["shards"][0].get("leader")), (1, Some(&Value::Null)));
+    cluster.cli(&[3], "cluster status").await.assert_success();
 }
 
 #[tokio::test]
@@ -62,28 +55,20 @@ async fn a_changed_node_count_is_refused_and_loses_nothing() {
     for nodes in [&[1][..], &[1, 2, 3, 4, 5]] {
         configure(&cluster, nodes);
         let exit = cluster.start_expecting_exit(1).await;
-        assert_eq!(exit.status, Some(1), "{exit:?}");
-        assert!(
-            exit.stderr.contains("a 3-node cluster") && exit.stderr.contains("flashsale restore"),
-            "{exit:?}"
-        );
+        exit.assert_fails(1, "a 3-node cluster");
+        exit.assert_fails(1, "flashsale restore");
     }
     cluster.start_node(4);
-    let warned = || ready(cluster.nodes[3].log_count("the running cluster has 3 nodes") > 0);
-    until("the added node warns", Duration::from_secs(30), warned).await;
+    cluster.node(4).wait_for_log("the running cluster has 3 nodes").await;
     assert!(!cluster.api.is_ready(4).await);
     cluster.kill(&[4]);
 
     configure(&cluster, &[5]);
-    let config = cluster.config();
-    let run = spawn(&cluster, &[], &["config", "check", "--config", config.to_str().expect("valid UTF-8")])
-        .wait()
-        .await;
+    let run = cluster.cli(&[], "config check --config cluster.toml").await;
     assert!(run.stdout.contains("node-1 holds another node's data"), "{run:?}");
 
     configure(&cluster, &[1, 2, 3]);
-    cluster.start_node(1);
-    cluster.wait_until_ready().await;
+    cluster.start_and_wait(&[1]).await;
     check_state(&cluster, &records).await;
 }
 
@@ -92,15 +77,13 @@ async fn a_backup_restores_into_any_size() {
     let mut cluster = Cluster::start(Settings { spares: &[4, 5, 6, 7], ..Settings::small() }).await;
     let mut records = sell(&cluster, "three").await;
     for (name, size) in [("one", 1), ("seven", 7), ("five", 5)] {
-        let backup = cluster.file(&format!("backup-{name}"));
-        let backup = backup.to_str().expect("valid UTF-8");
-        let run = spawn(&cluster, &[1], &["backup", "--out", backup]).wait().await;
-        assert_eq!(run.status, Some(0), "{run:?}");
+        cluster.cli(&[1], &format!("backup --out backup-{name}")).await.assert_success();
         cluster.kill(&cluster.running_nodes());
         let config = cluster.other_cluster_config(name, &Vec::from_iter(1..=size), false);
-        let restore = ["restore", "--from", backup, "--config", config.to_str().expect("valid UTF-8")];
-        let run = spawn(&cluster, &[], &restore).wait().await;
-        assert_eq!(run.status, Some(0), "{run:?}");
+        cluster
+            .cli(&[], &format!("restore --from backup-{name} --config {name}.toml"))
+            .await
+            .assert_success();
         cluster.api.client.set_members(1..=size);
         (1..=size).for_each(|node| cluster.start_node_with(node, &config));
         cluster.wait_until_ready().await;
@@ -115,8 +98,7 @@ async fn two_lost_nodes_of_five_are_replaced() {
     let records = sell(&cluster, "shoe").await;
     cluster.kill(&[1, 2]);
     for (old, new) in [(1, 6), (2, 7)] {
-        cluster.start_node_with(new, &cluster.config_replacing(old, new));
-        wait_until_up(&cluster, new).await;
+        start_replacement(&mut cluster, old, new).await;
         replace(&cluster, &[3, 4, 5], old, new).await;
     }
     check_state(&cluster, &records).await;

@@ -1,5 +1,119 @@
-//! Tests the metrics of real node processes.
+//! Checks that the metrics after a sale match `docs/metrics.md` and have the correct values.
 
 mod exposition;
 mod reference;
-mod sale;
+
+use std::time::Duration;
+
+use cluster::{
+    ApiRequest, Card, Checkout, Cluster, Customer, PRICE, Product, ProviderSimulator, Settings, list_orders,
+    until, until_some,
+};
+use serde_json::json;
+
+use crate::metrics::exposition::Metric;
+
+const PRODUCT: &str = "shoe";
+const STOCK: u64 = 20;
+/// Numbers of buyers that pay and that only reserve.
+const PAYING: usize = 6;
+const IDLE: usize = 3;
+/// A webhook URL with no listener.
+const UNREACHABLE_URL: &str = "http://127.0.0.1:9/";
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+type Metrics = std::collections::BTreeMap<String, Metric>;
+
+async fn metrics(cluster: &Cluster) -> Metrics {
+    let mut texts = Vec::new();
+    for node in cluster.running_nodes() {
+        let request = ApiRequest::get("/metrics").admin();
+        texts.push(cluster.api.client.send_for_text(node, &request).await.expect("node responds"));
+    }
+    exposition::parse(&texts)
+}
+
+/// Runs a sale in which some buyers pay (one after a declined card) and some only reserve, then partially
+/// refunds one order.
+async fn sell(cluster: &Cluster) {
+    cluster.api.put_product(&Product::new(PRODUCT, STOCK).with_provider_payment()).await;
+    let cards: &[Card] = &[Card::INSUFFICIENT_FUNDS, Card::GOOD];
+    let customers =
+        (0..PAYING).map(|number| Customer::new(PRODUCT, number, &cards[usize::from(number > 0)..]));
+    let records = Checkout::new(cluster).run_all(customers.collect(), 2).await;
+    assert_eq!(records.len(), PAYING);
+    for number in 0..IDLE {
+        let buyer = Customer::new(PRODUCT, PAYING + number, &[]);
+        let held = cluster.api.call(1, &buyer.attempt()).await;
+        assert_eq!(held.status, 201, "{held:?}");
+    }
+    let captured = until_some("an order is captured", TIMEOUT, async || {
+        list_orders(&cluster.api, 1, PRODUCT).await?.into_iter().find(|order| order.capture == "captured")
+    })
+    .await;
+    let refund = cluster::refund(&captured.id, "refund", json!({ "amount": 1, "restock": false }));
+    let refunded = cluster.api.call(2, &refund).await;
+    assert_eq!(refunded.status, 202, "{refunded:?}");
+}
+
+#[tokio::test]
+async fn metrics_are_documented_and_correct() {
+    let mut cluster = Cluster::prepare(Settings {
+        tls: true,
+        webhook: Some(UNREACHABLE_URL.to_owned()),
+        ..Settings::with_provider()
+    });
+    let _provider = ProviderSimulator::start(&cluster, "").await;
+    cluster.start_all().await;
+    sell(&cluster).await;
+    let refunds = async || metrics(&cluster).await["flashsale_refunds_minor_units"].sum(&[]);
+    until("the refund is counted", TIMEOUT, async || refunds().await == 1.0).await;
+
+    let metrics = metrics(&cluster).await;
+    assert_matches_reference(&metrics);
+    assert_values(&metrics);
+}
+
+/// Asserts that every exported metric is documented and every documented metric is exported.
+fn assert_matches_reference(metrics: &Metrics) {
+    let rows = reference::rows();
+    assert_eq!(Vec::from_iter(metrics.keys()), Vec::from_iter(rows.keys()));
+    for (name, row) in rows {
+        let metric = &metrics[&name];
+        assert_eq!(metric.kind, row.kind, "{name}");
+        assert!(!metric.samples.is_empty(), "{name} has no series");
+        assert_eq!(
+            metric.labels.keys().collect::<Vec<_>>(),
+            row.labels.keys().collect::<Vec<_>>(),
+            "the labels of {name}"
+        );
+        for (label, values) in row.labels {
+            let unknown = |values| metric.labels[&label].difference(&values).cloned().collect::<Vec<_>>();
+            assert_eq!(values.map(unknown).unwrap_or_default(), Vec::<String>::new(), "{label} of {name}");
+        }
+    }
+}
+
+/// Checks the metrics whose values the sale determines.
+fn assert_values(metrics: &Metrics) {
+    let sum = |name: &str, labels: &[(&str, &str)]| metrics[name].sum(labels);
+    let (paid, held) = (PAYING as f64, IDLE as f64);
+    let product = ("product", PRODUCT);
+    assert_eq!(sum("flashsale_attempts_total", &[("outcome", "granted")]), paid + held);
+    let units = |state| sum("flashsale_stock_units", &[product, ("state", state)]);
+    assert_eq!(["available", "held", "sold"].map(units), [STOCK as f64 - paid - held, held, paid]);
+    let reservations = |status| sum("flashsale_reservations", &[product, ("status", status)]);
+    assert_eq!(["held", "paying", "paid"].map(reservations), [held, 0.0, paid]);
+    assert_eq!(sum("flashsale_orders", &[("status", "partially_refunded")]), 1.0);
+    assert_eq!(sum("flashsale_orders", &[product]), paid);
+    assert_eq!(sum("flashsale_revenue_minor_units", &[product, ("currency", "usd")]), paid * PRICE as f64);
+    let shards = metrics["flashsale_raft_is_leader"].labels["shard"].len();
+    assert_eq!(sum("flashsale_raft_is_leader", &[]), shards as f64, "one leader for each shard");
+    let confirmed =
+        |result| sum("flashsale_payment_calls_total", &[("endpoint", "confirm_intent"), ("result", result)]);
+    assert_eq!((confirmed("done"), confirmed("declined")), (paid, 1.0));
+    for stage in ["gateway", "queue", "commit", "apply"] {
+        let count = sum("flashsale_stage_duration_seconds", &[("stage", stage)]);
+        assert!(count >= paid + held, "{stage}: {count}");
+    }
+}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{Cluster, until_some};
+use cluster::{Cluster, http_client_builder, until_some};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
@@ -17,9 +17,9 @@ pub(crate) struct Buyer {
 }
 
 impl Buyer {
-    pub(crate) fn new(cluster: &mut Cluster, node: u64, name: &'static str) -> Buyer {
-        let http = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build().expect("build HTTP client");
-        Buyer { http, url: format!("http://{}", cluster.node(node).http), name, headers: Vec::new() }
+    pub(crate) fn new(cluster: &Cluster, node: u64, name: &'static str) -> Buyer {
+        let http = http_client_builder().timeout(TIMEOUT).build().expect("build HTTP client");
+        Buyer { http, url: format!("http://{}", cluster.ports.http(node)), name, headers: Vec::new() }
     }
 
     /// Adds a header to every later request.

@@ -19,11 +19,11 @@ async fn logs_have_request_ids_and_no_secrets() {
     cluster.api.put_product(&Product::new("shoe", 10).with_provider_payment()).await;
 
     let operator =
-        Buyer::new(&mut cluster, 1, "alice").with_header("Authorization", &format!("Bearer {ADMIN_TOKEN}"));
+        Buyer::new(&cluster, 1, "alice").with_header("Authorization", &format!("Bearer {ADMIN_TOKEN}"));
     let paid = operator.with_header("X-Request-Id", "cart-77").buy("shoe", Card::GOOD.method).await;
-    let alice = Buyer::new(&mut cluster, 2, "alice");
+    let alice = Buyer::new(&cluster, 2, "alice");
     alice.wait_for(&paid, |reservation| reservation["status"] == "paid").await;
-    let bob = Buyer::new(&mut cluster, 3, "bob");
+    let bob = Buyer::new(&cluster, 3, "bob");
     let path = bob.buy("shoe", Card::AUTH_ABANDONED.method).await;
     let challenged =
         bob.wait_for(&path, |reservation| reservation["payment"]["next_action"].is_object()).await;

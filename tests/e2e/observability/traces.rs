@@ -3,7 +3,7 @@
 use std::future::ready;
 use std::time::Duration;
 
-use cluster::{ADMIN_TOKEN, Card, Cluster, NODES, Product, ProviderSimulator, Settings, shard_of, until};
+use cluster::{ADMIN_TOKEN, Card, Cluster, NODES, Product, ProviderSimulator, Settings, until};
 use engine::ReservationId;
 use reqwest::Method;
 
@@ -18,18 +18,12 @@ async fn traces_cover_leader_and_provider_calls() {
     let (collector, url) = FakeCollector::start().await;
     let mut cluster = Cluster::prepare(Settings::with_provider());
     let _provider = ProviderSimulator::start(&cluster, "").await;
-    for node in NODES {
-        let env = [
-            ("FLASHSALE__TRACES__COLLECTOR", &*url),
-            ("FLASHSALE__TRACES__ONE_IN", "1"),
-            ("OTEL_BSP_SCHEDULE_DELAY", "50"),
-        ];
-        cluster.node(node).add_env(env.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
-    }
+    cluster.set_env("FLASHSALE__TRACES__COLLECTOR", &url);
+    cluster.set_env("FLASHSALE__TRACES__ONE_IN", "1");
+    cluster.set_env("OTEL_BSP_SCHEDULE_DELAY", "50");
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", 10).with_provider_payment()).await;
-    let shards = cluster.api.shards(1).await.expect("node responds");
-    let leader = shards[usize::from(shard_of("shoe"))].leader.expect("shard has a leader");
+    let leader = cluster.shard_state(1, "shoe").await.leader.expect("shard has a leader");
     let follower = NODES.into_iter().find(|node| *node != leader).expect("cluster has a follower");
 
     // Only a caller with a token can turn sampling off. For other callers the node's own rate applies, which
@@ -37,7 +31,7 @@ async fn traces_cover_leader_and_provider_calls() {
     let [opted_out, anonymous] = [TRACE + 1, TRACE + 2];
     for (trace, token) in [(opted_out, Some(ADMIN_TOKEN)), (anonymous, None)] {
         let parent = format!("00-{trace:032x}-00f067aa0ba902b7-00");
-        let mut buyer = Buyer::new(&mut cluster, follower, "bob").with_header("traceparent", &parent);
+        let mut buyer = Buyer::new(&cluster, follower, "bob").with_header("traceparent", &parent);
         if let Some(token) = token {
             buyer = buyer.with_header("Authorization", &format!("Bearer {token}"));
         }
@@ -49,7 +43,7 @@ async fn traces_cover_leader_and_provider_calls() {
     .await;
 
     let parent = format!("00-{TRACE:032x}-00f067aa0ba902b7-01");
-    let alice = Buyer::new(&mut cluster, follower, "alice").with_header("traceparent", &parent);
+    let alice = Buyer::new(&cluster, follower, "alice").with_header("traceparent", &parent);
     let path = alice.buy("shoe", Card::GOOD.method).await;
     alice.wait_for(&path, |view| view["status"] == "paid").await;
     let reservation: ReservationId = path.rsplit('/').next().expect("valid id").parse().expect("valid id");

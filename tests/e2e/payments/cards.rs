@@ -1,15 +1,14 @@
-//! Tests declined cards, and 3-D Secure challenges that are approved, declined or abandoned.
+//! Tests valid and declined cards, and 3-D Secure challenges that are approved, declined or abandoned.
 
 use std::future::ready;
 use std::time::Duration;
 
-use cluster::invariants::{Violations, check_payments, conservation};
-use cluster::{ApiRequest, AttemptRecord, Card, Cluster, Customer, HoldState, ProviderSimulator, until};
-use reqwest::Method;
-use serde_json::json;
+use cluster::invariants::check_payments;
+use cluster::{
+    AttemptRecord, Card, CardSale, Cluster, Customer, HoldState, PRODUCT, ProviderSimulator,
+    assert_no_violations, until,
+};
 use simulator::IntentStatus;
-
-use crate::payments::sale::{PRODUCT, SaleFixture};
 
 const STOCK: u64 = 100;
 /// Buyers per scenario. One reserves and pays in two calls, and the others use one call.
@@ -29,15 +28,35 @@ const SCENARIOS: [(&[Card], &str); 8] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_granted_reservation_is_paid() {
+    let (stock, buyers) = (80, 100);
+    let CardSale { cluster, provider, checkout, sampler } = CardSale::start(stock, "").await;
+    let customer = |number| match number % 2 {
+        0 => Customer::new(PRODUCT, number, &[Card::GOOD]).single_request(),
+        _ => Customer::new(PRODUCT, number, &[Card::GOOD]),
+    };
+    let records = checkout.run_all((0..buyers).map(customer).collect(), 32).await;
+    sampler.stop_and_check().await;
+    check_payments(&cluster, &provider, PRODUCT, &records).await;
+    let paid = records.iter().filter(|record| matches!(record.hold_state, HoldState::Paid { .. })).count();
+    assert_eq!(paid as u64, stock, "every unit is paid");
+    assert_eq!(
+        provider.ledger().len() as u64,
+        stock,
+        "expected one intent per order and none for refused buyers"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn card_outcome_determines_reservation_status() {
-    let SaleFixture { cluster, provider, checkout, sampler } = SaleFixture::start(STOCK, "").await;
+    let CardSale { cluster, provider, checkout, sampler } = CardSale::start(STOCK, "").await;
     let customers = (0..BUYERS_PER_SCENARIO * SCENARIOS.len()).map(customer).collect();
     let records = checkout.run_all(customers, 16).await;
     let mismatches =
         records.iter().filter(|record| record.expected_status() != Some(expected_status(record)));
     let mismatches = mismatches.map(|record| format!("expected {}: {record:?}", expected_status(record)));
-    Violations::default().add(mismatches.collect()).assert_none();
-    Violations::default().add(conservation::violations(&sampler.stop().await, STOCK)).assert_none();
+    assert_no_violations(&Vec::from_iter(mismatches));
+    sampler.stop_and_check().await;
     check_payments(&cluster, &provider, PRODUCT, &records).await;
     check_intents(&provider, &records).await;
     check_no_fourth_card(&cluster, &records).await;
@@ -88,10 +107,8 @@ async fn check_no_fourth_card(cluster: &Cluster, records: &[AttemptRecord]) {
             continue;
         }
         let reservation = record.reservation().expect("reservation is granted");
-        let path = format!("/v1/reservations/{reservation}/payment");
-        let request = ApiRequest::new(Method::POST, path).buyer(&record.buyer).key("one-more");
-        let request = request.body(json!({ "payment_method": Card::GOOD.method }));
-        let response = cluster.api.send_with_retry(1, &request).await.response.expect("definite response");
+        let request = cluster::pay(reservation, &record.buyer, "one-more", Card::GOOD.method);
+        let response = cluster.api.call(1, &request).await;
         assert_eq!((response.status, response.text("code")), (409, "conflict"), "{record:?}: {response:?}");
         refused += 1;
     }

@@ -4,13 +4,11 @@
 
 use std::time::Duration;
 
-use cluster::invariants::{Violations, charged_once, clean_audit, conservation, order_charges};
+use cluster::invariants::{charged_once, clean_audit, order_charges};
 use cluster::{
-    Api, Card, Cluster, Customer, HoldState, Intent, NODES, PRICE, ProviderApi, ProviderSimulator, Settings,
-    until, until_some,
+    Card, CardSale, Cluster, Customer, HoldState, Intent, NODES, PRICE, PRODUCT, ProviderApi,
+    ProviderSimulator, Settings, assert_no_violations, until, until_some,
 };
-
-use crate::payments::sale::{PRODUCT, SaleFixture};
 
 const STOCK: u64 = 5;
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,7 +19,7 @@ const FAULT_SCRIPT: &str = r#"
     kind = "delay_before"
     step = "cancel"
     times = 1
-    milliseconds = 3000
+    milliseconds = 2000
 
     [[fault]]
     kind = "webhook_drop"
@@ -29,11 +27,11 @@ const FAULT_SCRIPT: &str = r#"
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn manual_capture_is_refunded() {
-    let SaleFixture { cluster, provider, checkout, sampler } = SaleFixture::start(STOCK, FAULT_SCRIPT).await;
+    let CardSale { cluster, provider, checkout, sampler } = CardSale::start(STOCK, FAULT_SCRIPT).await;
     let customer = Customer::new(PRODUCT, 0, &[Card::INSUFFICIENT_FUNDS]).single_request();
     let records = checkout.run_all(vec![customer], 1).await;
     assert_eq!(records[0].hold_state, HoldState::Held, "the hold should survive the declined card");
-    let captured = capture_manually(&cluster, &provider, "pm_card_visa").await;
+    let captured = capture_manually(&cluster, &provider).await;
     let refunded = until_some("the capture is refunded", TIMEOUT, || async {
         provider.ledger().into_iter().find(|intent| intent.refunded == captured.captured)
     })
@@ -43,60 +41,48 @@ async fn manual_capture_is_refunded() {
         (i64::try_from(PRICE).expect("value is in range"), 1),
         "expected exactly one refund: {refunded:?}"
     );
-    wait_for_alarms(&cluster.api, 0).await;
-    until("no payment tasks are pending", TIMEOUT, || async {
-        cluster.api.payment_tasks(&NODES).await == Some(0)
-    })
-    .await;
+    for node in NODES {
+        until("no `compensating` alarm is open", TIMEOUT, || async {
+            cluster.api.metric(node, "flashsale_payment_alarms", "kind=\"compensating\"").await == Some(0)
+        })
+        .await;
+    }
+    cluster.api.wait_for_payment_tasks(&NODES, 0, TIMEOUT).await;
     let ledger = provider.ledger();
-    let mut violations = Violations::default();
-    violations.add(charged_once::violations(&ledger)).add(order_charges::violations(&ledger, &[]));
+    let mut violations =
+        [charged_once::violations(&ledger), order_charges::violations(&ledger, &[])].concat();
     for node in NODES {
         let audit = cluster.api.audit(node).await.expect("node responds");
-        violations.add(clean_audit::violations(node, &audit));
+        violations.extend(clean_audit::violations(node, &audit));
     }
-    violations
-        .add(provider.violations())
-        .add(conservation::violations(&sampler.stop().await, STOCK))
-        .assert_none();
+    violations.extend(provider.violations());
+    assert_no_violations(&violations);
+    sampler.stop_and_check().await;
 }
 
-/// The bank returns each refund five seconds after it succeeds. The cluster must detect that without a
+/// The bank returns each refund two seconds after it succeeds. The cluster must detect that without a
 /// webhook event and refund again, one refund at a time and never more than was captured.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn returned_compensation_is_retried() {
     let settings = Settings { refund_recheck: Some("1s"), ..Settings::with_provider() };
-    let script = |_| FAULT_SCRIPT.to_owned();
-    let SaleFixture { cluster, provider, checkout, sampler } =
-        SaleFixture::start_with(settings, STOCK, script).await;
+    let script = |_| format!("{FAULT_SCRIPT}[[fault]]\nkind = \"refund_fails\"\nseconds = 2\n");
+    let CardSale { cluster, provider, checkout, sampler } =
+        CardSale::start_with(settings, STOCK, script).await;
     let customer = Customer::new(PRODUCT, 0, &[Card::INSUFFICIENT_FUNDS]).single_request();
     let records = checkout.run_all(vec![customer], 1).await;
     assert_eq!(records[0].hold_state, HoldState::Held, "the hold should survive the declined card");
-    capture_manually(&cluster, &provider, "pm_card_refundFail").await;
+    capture_manually(&cluster, &provider).await;
     until("a third refund follows two returned ones", TIMEOUT, || {
         std::future::ready(provider.ledger().iter().any(|intent| intent.refunds >= 3))
     })
     .await;
-    Violations::default()
-        .add(provider.violations())
-        .add(conservation::violations(&sampler.stop().await, STOCK))
-        .assert_none();
+    assert_no_violations(&provider.violations());
+    sampler.stop_and_check().await;
 }
 
 /// Manually captures the only intent and returns its new state.
-async fn capture_manually(cluster: &Cluster, provider: &ProviderSimulator, card: &str) -> Intent {
+async fn capture_manually(cluster: &Cluster, provider: &ProviderSimulator) -> Intent {
     let intent = provider.ledger().pop().expect("the payment attempt created an intent");
-    ProviderApi::new(cluster).confirm_and_capture(&intent, card).await;
+    ProviderApi::new(cluster).confirm_and_capture(&intent, Card::GOOD.method).await;
     provider.ledger().pop().expect("intent exists")
-}
-
-/// Waits until every node reports `expected` open `compensating` alarms.
-async fn wait_for_alarms(api: &Api, expected: u64) {
-    for node in NODES {
-        until("the alarm count is as expected", TIMEOUT, || async {
-            let alarms = api.metric(node, "flashsale_payment_alarms", "kind=\"compensating\"").await;
-            alarms == Some(expected)
-        })
-        .await;
-    }
 }

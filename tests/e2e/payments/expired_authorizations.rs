@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
-use cluster::invariants::{Violations, charged_once, clean_audit, conservation, order_charges};
-use cluster::{Card, Cluster, Customer, HoldState, Intent, NODES, list_orders, until};
+use cluster::invariants::{charged_once, clean_audit, order_charges};
+use cluster::{
+    Card, CardSale, Cluster, Customer, HoldState, Intent, NODES, PRODUCT, assert_no_violations, list_orders,
+    until,
+};
 use serde_json::json;
-
-use crate::payments::sale::{PRODUCT, SaleFixture};
 
 const STOCK: u64 = 20;
 const BUYERS: usize = 12;
@@ -30,12 +31,12 @@ const FAULT_SCRIPT: &str = r#"
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expired_authorization_cancels_order() {
-    let SaleFixture { cluster, provider, checkout, sampler } = SaleFixture::start(STOCK, FAULT_SCRIPT).await;
+    let CardSale { cluster, provider, checkout, sampler } = CardSale::start(STOCK, FAULT_SCRIPT).await;
     let customer = |number| Customer::new(PRODUCT, number, &[Card::GOOD]).single_request();
     let records = checkout.run_all((0..BUYERS).map(customer).collect(), BUYERS).await;
     let unpaid = records.iter().filter(|record| !matches!(record.hold_state, HoldState::Paid { .. }));
     let unpaid = unpaid.map(|record| format!("an authorized payment should count as paid: {record:?}"));
-    Violations::default().add(unpaid.collect()).assert_none();
+    assert_no_violations(&Vec::from_iter(unpaid));
     provider.wait_until_settled().await;
     let ledger = provider.ledger();
     let captured = ledger.iter().filter(|intent| intent.net() > 0).count();
@@ -44,14 +45,14 @@ async fn expired_authorization_cancels_order() {
         (BUYERS, BUYERS / 2),
         "half of the authorizations should expire: {ledger:#?}"
     );
-    let mut violations = Violations::default();
-    violations.add(charged_once::violations(&ledger)).add(provider.violations());
+    let mut violations = [charged_once::violations(&ledger), provider.violations()].concat();
     for node in NODES {
         wait_for_orders(&cluster, node, &ledger, captured).await;
         let audit = cluster.api.audit(node).await.expect("node responds");
-        violations.add(clean_audit::violations(node, &audit));
+        violations.extend(clean_audit::violations(node, &audit));
     }
-    violations.add(conservation::violations(&sampler.stop().await, STOCK)).assert_none();
+    assert_no_violations(&violations);
+    sampler.stop_and_check().await;
 }
 
 /// Waits until a node has `captured` confirmed orders, and has cancelled and restocked the rest.

@@ -3,45 +3,20 @@
 use std::time::{Duration, SystemTime};
 
 use cluster::{
-    ADMIN_TOKEN, ApiRequest, Card, Cluster, Customer, Intent, NODES, Order, ProviderApi, list_orders, until,
-    until_some,
+    Card, CardSale, CliOutput, Cluster, Customer, Intent, NODES, Order, PRODUCT, ProviderApi, list_orders,
+    until, until_some,
 };
-use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::process::Command;
 
 use crate::payments::client::{ShopClient, TIMEOUT};
-use crate::payments::sale::{PRODUCT, SaleFixture};
 
-const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The exit status and output of the command.
-#[derive(Debug)]
-struct ReconcileOutput {
-    status: Option<i32>,
-    stdout: String,
-    stderr: String,
-}
-
-impl ReconcileOutput {
-    fn json(&self) -> Value {
-        serde_json::from_str(&self.stdout).unwrap_or_else(|_| panic!("invalid JSON: {self:?}"))
-    }
-}
-
-async fn reconcile(cluster: &Cluster, config: &str, extra_args: &[&str]) -> ReconcileOutput {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
-    command.arg("reconcile").arg("--config").arg(cluster.file(config)).args(extra_args);
-    let urls = NODES.map(|node| format!("http://{}", cluster.ports.http(node))).join(",");
-    command.env_clear().env("FLASHSALE_URL", urls).env("FLASHSALE_TOKEN", ADMIN_TOKEN);
-    let output = command.kill_on_drop(true).output().await.expect("run flashsale");
-    let text = |bytes| String::from_utf8(bytes).expect("valid UTF-8");
-    ReconcileOutput { status: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
+async fn reconcile(cluster: &Cluster, flags: &str) -> CliOutput {
+    cluster.cli(&NODES, &format!("reconcile --config cluster.toml {flags}")).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reports_changes_made_directly_at_provider() {
-    let SaleFixture { cluster, provider, checkout, .. } = SaleFixture::start(20, "").await;
+    let CardSale { cluster, provider, checkout, .. } = CardSale::start(20, "").await;
     let client = ShopClient { cluster: &cluster };
     let cards = [
         Card::GOOD,
@@ -54,9 +29,8 @@ async fn reports_changes_made_directly_at_provider() {
     ];
     let customer = |(number, card)| Customer::new(PRODUCT, number, &[card]).single_request();
     checkout.run_all(cards.into_iter().enumerate().map(customer).collect(), 4).await;
-    let cancelled = client.reserve("who-leaves", PRODUCT).await;
-    let cancel = ApiRequest::new(Method::DELETE, format!("/v1/reservations/{cancelled}")).buyer("who-leaves");
-    assert_eq!(client.send(&cancel).await.text("status"), "cancelled");
+    let cancelled = client.reserve("carol", PRODUCT).await;
+    assert_eq!(client.send(&cluster::cancel(&cancelled, "carol")).await.text("status"), "cancelled");
     provider.wait_until_settled().await;
     let [fully_refunded, partly_refunded, ..] = &wait_for_captures(&cluster, 4).await[..] else {
         panic!("expected four orders")
@@ -66,12 +40,12 @@ async fn reports_changes_made_directly_at_provider() {
     provider.wait_until_settled().await;
     wait_for_refunds(&cluster, [(&fully_refunded.id, 1_000), (&partly_refunded.id, 300)]).await;
 
-    let clean = reconcile(&cluster, "cluster.toml", &[]).await;
-    assert_eq!((clean.status, clean.stderr.as_str()), (Some(0), ""), "{clean:?}");
+    let clean = reconcile(&cluster, "").await;
+    assert_eq!((clean.status, clean.stderr.as_str()), (0, ""), "{clean:?}");
     assert_eq!(clean.stdout, "no differences: 4 orders, 7 payments, 0 unrelated payments\n");
     let later = humantime::format_rfc3339(SystemTime::now() + Duration::from_secs(3_600)).to_string();
-    let since_later = reconcile(&cluster, "cluster.toml", &["--since", &later, "--json"]).await;
-    assert_eq!((since_later.status, &since_later.json()["ok"]), (Some(0), &json!(true)), "{since_later:?}");
+    let since_later = reconcile(&cluster, &format!("--since {later} --json")).await;
+    assert_eq!((since_later.status, &since_later.json()["ok"]), (0, &json!(true)), "{since_later:?}");
     assert_eq!(
         since_later.json()["orders"],
         4,
@@ -79,9 +53,8 @@ async fn reports_changes_made_directly_at_provider() {
     );
 
     let expected = tamper_at_provider(&cluster, partly_refunded, &cancelled, &provider.ledger()).await;
-    let tampered = reconcile(&cluster, "cluster.toml", &["--json"]).await;
-    assert_eq!(tampered.status, Some(1), "{tampered:?}");
-    assert!(tampered.stderr.contains("reconciliation found 3 differences"), "{tampered:?}");
+    let tampered = reconcile(&cluster, "--json").await;
+    tampered.assert_fails(1, "reconciliation found 3 differences");
     let mut report = tampered.json();
     assert_eq!((&report["ok"], &report["unlisted"]), (&json!(false), &json!(0)));
     assert_eq!(
@@ -91,7 +64,7 @@ async fn reports_changes_made_directly_at_provider() {
     let listed = report["differences"].as_array_mut().expect("JSON array");
     listed.sort_by_key(|difference| difference["kind"].to_string());
     assert_eq!(*listed, expected);
-    let text_output = reconcile(&cluster, "cluster.toml", &[]).await;
+    let text_output = reconcile(&cluster, "").await;
     assert!(
         text_output.stdout.lines().count() == 4
             && text_output.stdout.contains("holds 7.00 USD on a card for no order"),
@@ -106,13 +79,14 @@ async fn inflight_payment_is_not_a_difference() {
         [[fault]]
         kind = "delay_after"
         step = "confirm"
-        milliseconds = 8000
+        times = 1
+        milliseconds = 50000
 
         [[fault]]
         kind = "webhook_drop"
         event = "*"
     "#;
-    let SaleFixture { cluster, provider, .. } = SaleFixture::start(2, faults).await;
+    let CardSale { mut cluster, provider, .. } = CardSale::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
     let held = client.reserve("alice", PRODUCT).await;
     assert_eq!(client.pay("alice", &held, "card", Card::GOOD.method).await.status, 202);
@@ -120,7 +94,7 @@ async fn inflight_payment_is_not_a_difference() {
         std::future::ready(provider.ledger().iter().any(Intent::is_uncaptured))
     })
     .await;
-    let in_flight = reconcile(&cluster, "cluster.toml", &[]).await;
+    let in_flight = reconcile(&cluster, "").await;
     assert_eq!(
         client.get_reservation("alice", &held).await["status"],
         "paying",
@@ -130,17 +104,23 @@ async fn inflight_payment_is_not_a_difference() {
         in_flight.stdout, "no differences: 0 orders, 1 payments, 0 unrelated payments\n",
         "{in_flight:?}"
     );
-    assert_eq!(in_flight.status, Some(0));
+    assert_eq!(in_flight.status, 0);
+
+    // The next leader repeats the call, and gets the response without the delay.
+    let leader = cluster.leader_of(PRODUCT).await;
+    cluster.kill(&[leader]);
+    cluster.start_and_wait(&[leader]).await;
+    let client = ShopClient { cluster: &cluster };
     client.wait_for("alice", &held, |reservation| reservation["status"] == "paid").await;
     provider.wait_until_settled().await;
     wait_for_captures(&cluster, 1).await;
-    assert_eq!(reconcile(&cluster, "cluster.toml", &[]).await.status, Some(0));
+    assert_eq!(reconcile(&cluster, "").await.status, 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pending_refund_is_not_a_difference() {
     let faults = "[[fault]]\nkind = \"refund_pends\"\nseconds = 86400\n";
-    let SaleFixture { cluster, provider, checkout, .. } = SaleFixture::start(2, faults).await;
+    let CardSale { cluster, provider, checkout, .. } = CardSale::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
     checkout.run_all(vec![Customer::new(PRODUCT, 0, &[Card::GOOD]).single_request()], 1).await;
     provider.wait_until_settled().await;
@@ -150,26 +130,27 @@ async fn pending_refund_is_not_a_difference() {
         std::future::ready(provider.ledger().iter().any(|intent| intent.refunding == 300))
     })
     .await;
-    let in_flight = reconcile(&cluster, "cluster.toml", &[]).await;
-    assert_eq!(in_flight.status, Some(0), "{in_flight:?}");
+    let in_flight = reconcile(&cluster, "").await;
+    assert_eq!(in_flight.status, 0, "{in_flight:?}");
     assert_eq!(in_flight.stdout, "no differences: 1 orders, 1 payments, 0 unrelated payments\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn setup_errors_have_distinct_exit_statuses() {
-    let SaleFixture { cluster, provider: _provider, .. } = SaleFixture::start(1, "").await;
+    let CardSale { cluster, provider: _provider, .. } = CardSale::start(1, "").await;
     let text = std::fs::read_to_string(cluster.config()).expect("read config file");
     let other_key = text.replace("sk_test_flashsale_0002", "sk_test_of_another_shop");
     std::fs::write(cluster.file("other-key.toml"), other_key).expect("write file");
-    let refused = reconcile(&cluster, "other-key.toml", &["--json"]).await;
-    assert_eq!((refused.status, refused.stdout.as_str()), (Some(1), ""), "{refused:?}");
+    let refused = cluster.cli(&NODES, "reconcile --config other-key.toml --json").await;
+    assert_eq!((refused.status, refused.stdout.as_str()), (1, ""), "{refused:?}");
     assert!(refused.stderr.contains("account-2 cannot be read") && !refused.stderr.contains("another_shop"));
     let (before, _) = text.split_once("[payment]").expect("config has a payment section");
     let (_, nodes) = text.split_once("\n[[node]]").expect("config has a node section");
     std::fs::write(cluster.file("no-provider.toml"), format!("{before}[[node]]{nodes}")).expect("write file");
-    let no_provider = reconcile(&cluster, "no-provider.toml", &[]).await;
-    assert_eq!(no_provider.status, Some(2), "{no_provider:?}");
-    assert!(no_provider.stderr.contains("has no [payment] section"), "{no_provider:?}");
+    cluster
+        .cli(&NODES, "reconcile --config no-provider.toml")
+        .await
+        .assert_fails(2, "has no [payment] section");
 }
 
 /// Makes a refund, an authorization and a charge for a cancelled reservation, and an unrelated charge, all
@@ -181,10 +162,8 @@ async fn tamper_at_provider(
     ledger: &[Intent],
 ) -> [Value; 3] {
     let provider_api = ProviderApi::new(cluster);
-    let account =
-        &ledger.iter().find(|intent| intent.id == order.payment).expect("order has an intent").account;
-    let number: u16 = account.trim_start_matches("acct_1flashsale").parse().expect("valid number");
-    let key = simulator::Account::numbered(number).secret_key;
+    let intent = ledger.iter().find(|intent| intent.id == order.payment).expect("order has an intent");
+    let key = intent.secret_key();
     let refund = format!("payment_intent={}&amount=200", order.payment);
     provider_api.post(&key, "/v1/refunds", &refund).await.assert_ok();
     let card = "currency=usd&confirm=true&payment_method=pm_card_visa&payment_method_types[0]=card";
@@ -194,7 +173,7 @@ async fn tamper_at_provider(
     let charged =
         provider_api.post(&key, "/v1/payment_intents", &format!("{ours}&amount=800")).await.assert_ok();
     provider_api.post(&key, "/v1/payment_intents", &format!("{card}&amount=900")).await.assert_ok();
-    let account = format!("account-{number}");
+    let account = format!("account-{}", intent.account_number());
     [
         json!({
             "kind": "extra_charge", "account": account, "payment_id": charged.str_at("/id"),
@@ -213,7 +192,7 @@ async fn tamper_at_provider(
 
 /// Waits until node 1 lists `count` orders, all captured, and returns them.
 async fn wait_for_captures(cluster: &Cluster, count: usize) -> Vec<Order> {
-    until_some("all orders are captured", SYNC_TIMEOUT, || async {
+    until_some("all orders are captured", TIMEOUT, || async {
         let orders = list_orders(&cluster.api, 1, PRODUCT).await?;
         let is_done = orders.len() == count && orders.iter().all(|order| order.capture == "captured");
         is_done.then_some(orders)
@@ -222,16 +201,14 @@ async fn wait_for_captures(cluster: &Cluster, count: usize) -> Vec<Order> {
 }
 
 async fn refund(client: &ShopClient<'_>, order: &Order, body: Value) {
-    let path = format!("/v1/orders/{}/refunds", order.id);
-    let request = ApiRequest::new(Method::POST, path).token(ADMIN_TOKEN).key(&order.id).body(body);
-    let response = client.send(&request).await;
+    let response = client.send(&cluster::refund(&order.id, &order.id, body)).await;
     assert_eq!(response.status, 202, "{response:?}");
 }
 
 /// Waits until every node lists these orders with the given refunded amounts.
 async fn wait_for_refunds(cluster: &Cluster, refunded: [(&String, i64); 2]) {
     for node in NODES {
-        until("the node lists the refunds", SYNC_TIMEOUT, || async {
+        until("the node lists the refunds", TIMEOUT, || async {
             let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
             refunded
                 .iter()

@@ -2,26 +2,34 @@
 
 use std::time::Duration;
 
-use cluster::invariants::{Violations, charged_once, clean_audit, conservation, order_charges};
+use cluster::invariants::{charged_once, clean_audit, order_charges};
 use cluster::{
-    ADMIN_TOKEN, ApiRequest, ApiResponse, AttemptRecord, Card, Cluster, Customer, HoldState, NODES, PRICE,
-    Settings, list_orders, until,
+    ApiRequest, ApiResponse, AttemptRecord, Card, CardSale, Cluster, Customer, HoldState, Intent, NODES,
+    PRICE, PRODUCT, Settings, assert_no_violations, list_orders, until,
 };
-use reqwest::Method;
 use serde_json::{Value, json};
-
-use crate::payments::sale::{PRODUCT, SaleFixture};
 
 const STOCK: u64 = 10;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The third order's refund succeeds and is then returned by the bank. The fourth order's is pending at first.
+const REFUND_FAULTS: &str = r#"
+    [[fault]]
+    kind = "refund_fails"
+    order = 3
+    seconds = 2
+
+    [[fault]]
+    kind = "refund_pends"
+    order = 4
+    seconds = 2
+"#;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refund_status_follows_provider() {
-    let SaleFixture { cluster, provider, checkout, sampler } = SaleFixture::start(STOCK, "").await;
-    let cards = [Card::GOOD, Card::GOOD, Card::REFUND_FAILS, Card::REFUND_PENDS, Card::GOOD];
-    let customer = |(number, card)| Customer::new(PRODUCT, number, &[card]).single_request();
-    let customers = cards.into_iter().enumerate().map(customer).collect();
-    let mut records = checkout.run_all(customers, 1).await;
+    let CardSale { cluster, provider, checkout, sampler } = CardSale::start(STOCK, REFUND_FAULTS).await;
+    let customer = |number| Customer::new(PRODUCT, number, &[Card::GOOD]).single_request();
+    let mut records = checkout.run_all((0..5).map(customer).collect(), 1).await;
     records.sort_by(|a, b| a.buyer.cmp(&b.buyer));
     let [full, parts, fails, slow, kept] = [0, 1, 2, 3, 4].map(|number| order_of(&records[number]));
     provider.wait_until_settled().await;
@@ -49,10 +57,8 @@ async fn refund_status_follows_provider() {
         refunds.wait_for_order(order, status, refunded).await;
     }
     check_consistency(&cluster, &provider.ledger(), &fails).await;
-    Violations::default()
-        .add(conservation::violations(&sampler.stop().await, STOCK))
-        .add(provider.violations())
-        .assert_none();
+    sampler.stop_and_check().await;
+    assert_no_violations(&provider.violations());
 }
 
 /// All webhook events about the refund are dropped, so only polling can detect the failure.
@@ -61,21 +67,21 @@ async fn returned_refund_is_detected_without_webhook() {
     let events = ["refund.*", "charge.*"];
     let faults =
         events.map(|event| format!("[[fault]]\nkind = \"webhook_drop\"\nevent = \"{event}\"\n")).concat();
+    let faults = faults + "[[fault]]\nkind = \"refund_fails\"\nseconds = 2\n";
     let settings = Settings { refund_recheck: Some("1s"), ..Settings::with_provider() };
-    let SaleFixture { cluster, provider, checkout, sampler } =
-        SaleFixture::start_with(settings, STOCK, |_| faults).await;
-    let customer = Customer::new(PRODUCT, 0, &[Card::REFUND_FAILS]).single_request();
+    let CardSale { cluster, provider, checkout, sampler } =
+        CardSale::start_with(settings, STOCK, |_| faults).await;
+    let customer = Customer::new(PRODUCT, 0, &[Card::GOOD]).single_request();
     let order = order_of(&checkout.run_all(vec![customer], 1).await[0]);
     provider.wait_until_settled().await;
     let refunds = RefundClient { cluster: &cluster };
     let refund = refunds.create("silent", &order, json!({})).await;
     refunds.wait_for_refund(&refund, "failed").await;
     refunds.wait_for_order(&order, "confirmed", 0).await;
-    assert!(provider.fault_counts().iter().any(|count| *count > 0), "no webhook event was dropped");
-    Violations::default()
-        .add(conservation::violations(&sampler.stop().await, STOCK))
-        .add(provider.violations())
-        .assert_none();
+    let drop_counts = &provider.fault_counts()[..events.len()];
+    assert!(drop_counts.iter().any(|count| *count > 0), "no webhook event was dropped");
+    sampler.stop_and_check().await;
+    assert_no_violations(&provider.violations());
 }
 
 fn order_of(record: &AttemptRecord) -> String {
@@ -87,9 +93,8 @@ fn order_of(record: &AttemptRecord) -> String {
 
 /// Checks that the ledger, orders and stock agree on every node. Three units were restocked, and two of them
 /// refunded. The bank returned the third refund, which must be an open alarm.
-async fn check_consistency(cluster: &Cluster, ledger: &[cluster::Intent], returned: &str) {
-    let mut violations = Violations::default();
-    violations.add(charged_once::violations(ledger));
+async fn check_consistency(cluster: &Cluster, ledger: &[Intent], returned: &str) {
+    let mut violations = charged_once::violations(ledger);
     for node in NODES {
         until("a node's lists and stock are up to date", TIMEOUT, || async move {
             let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
@@ -109,9 +114,9 @@ async fn check_consistency(cluster: &Cluster, ledger: &[cluster::Intent], return
             (&alarm["alarm"], &alarm["payment_id"]),
             (&json!("refund_returned"), &json!(returned_order.payment))
         );
-        violations.add(clean_audit::violations(node, &audit));
+        violations.extend(clean_audit::violations(node, &audit));
     }
-    violations.assert_none();
+    assert_no_violations(&violations);
 }
 
 /// A client that issues refunds with the admin token.
@@ -121,9 +126,7 @@ struct RefundClient<'c> {
 
 impl RefundClient<'_> {
     async fn post(&self, key: &str, order: &str, body: Value) -> ApiResponse {
-        let path = format!("/v1/orders/{order}/refunds");
-        let request = ApiRequest::new(Method::POST, path).token(ADMIN_TOKEN).key(key).body(body);
-        self.cluster.api.send_with_retry(1, &request).await.response.expect("definite response")
+        self.cluster.api.call(1, &cluster::refund(order, key, body)).await
     }
 
     /// Creates a refund, checks that the same idempotency key replays it, and returns its id.
@@ -171,14 +174,9 @@ impl RefundClient<'_> {
     }
 
     async fn wait_for(&self, path: &str, condition: impl Fn(&ApiResponse) -> bool, description: &str) {
-        let request = ApiRequest::new(Method::GET, path).token(ADMIN_TOKEN);
+        let request = ApiRequest::get(path).admin();
         until(&format!("{path} is {description}"), TIMEOUT, || async {
-            self.cluster
-                .api
-                .send_with_retry(1, &request)
-                .await
-                .response
-                .is_some_and(|response| condition(&response))
+            condition(&self.cluster.api.call(1, &request).await)
         })
         .await;
     }

@@ -4,20 +4,19 @@
 use std::time::Duration;
 
 use cluster::{
-    ADMIN_TOKEN, ApiRequest, Card, Cluster, PROVIDER_WEBHOOK_PATH, ProviderSimulator, event, signature,
+    ApiRequest, Card, CardSale, Cluster, PRODUCT, PROVIDER_WEBHOOK_PATH, ProviderSimulator, event,
+    http_client_builder, signature,
 };
-use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::payments::client::ShopClient;
-use crate::payments::sale::{PRODUCT, SaleFixture};
 
 /// A well-formed id of a reservation that does not exist.
 const UNKNOWN_RESERVATION: &str = "0193a0c0-7000-7a3b-8000-3f0c5a1d2e4f";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_and_invalid_events_change_nothing() {
-    let SaleFixture { cluster, provider, .. } = SaleFixture::start(2, "").await;
+    let CardSale { cluster, provider, .. } = CardSale::start(2, "").await;
     let client = ShopClient { cluster: &cluster };
     let held = client.reserve("alice", PRODUCT).await;
     let before = client.state("alice", &held).await;
@@ -50,10 +49,7 @@ async fn unknown_and_invalid_events_change_nothing() {
     assert_eq!((event_count(&cluster, "refused").await, event_count(&cluster, "taken").await), (2, 0));
 
     assert_eq!(client.state("alice", &held).await, before);
-    assert_eq!(
-        client.send(&ApiRequest::new(Method::GET, "/v1/orders").token(ADMIN_TOKEN)).await.body["data"],
-        json!([])
-    );
+    assert_eq!(client.send(&ApiRequest::get("/v1/orders").admin()).await.body["data"], json!([]));
     assert_eq!(
         client.pay("alice", &held, "card", Card::GOOD.method).await.status,
         202,
@@ -69,7 +65,7 @@ fn secret(provider: &ProviderSimulator) -> &str {
 }
 
 async fn send(cluster: &Cluster, signature: &str, event: String) -> (u16, String) {
-    let http = reqwest::Client::builder().no_proxy().build().expect("build HTTP client");
+    let http = http_client_builder().build().expect("build HTTP client");
     let request = http.post(format!("http://{}{PROVIDER_WEBHOOK_PATH}", cluster.ports.http(1)));
     let response =
         request.header("Stripe-Signature", signature).body(event).send().await.expect("request succeeds");

@@ -1,12 +1,10 @@
 //! Tests payments that the cluster or the provider refuses. Each returns its error code and has no other
 //! effect.
 
-use cluster::{ApiRequest, Card, NODES, Product, ProviderSimulator, until};
-use reqwest::Method;
+use cluster::{ApiRequest, Card, CardSale, NODES, PRODUCT, Product, ProviderSimulator, until};
 use serde_json::{Value, json};
 
-use crate::payments::client::{ShopClient, TIMEOUT, assert_refused, payment_request};
-use crate::payments::sale::{PRODUCT, SaleFixture};
+use crate::payments::client::{ShopClient, TIMEOUT, assert_refused};
 
 /// The provider refuses the first payment as too small after currency conversion, and the second for an
 /// unsupported currency.
@@ -25,7 +23,7 @@ const REFUSALS: &str = r#"
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn provider_refusal_declines_payment_and_keeps_hold() {
-    let SaleFixture { cluster, provider, .. } = SaleFixture::start(2, REFUSALS).await;
+    let CardSale { cluster, provider, .. } = CardSale::start(2, REFUSALS).await;
     let client = ShopClient { cluster: &cluster };
     let held = client.reserve("alice", PRODUCT).await;
     for (number, card, decline_code) in [
@@ -47,13 +45,13 @@ async fn provider_refusal_declines_payment_and_keeps_hold() {
     assert_refused(&client.pay("alice", &held, "card-4", Card::GOOD.method).await, 409, "conflict");
     assert_eq!(provider.fault_counts(), [1, 1]);
     assert_eq!(provider.ledger(), [], "no intent should exist");
-    let stock = client.send(&ApiRequest::new(Method::GET, format!("/v1/products/{PRODUCT}"))).await.body;
+    let stock = client.send(&ApiRequest::get(format!("/v1/products/{PRODUCT}"))).await.body;
     assert_eq!((&stock["current_stock"]["held"], &stock["current_stock"]["sold"]), (&json!(1), &json!(0)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn finished_or_other_buyers_reservation_cannot_be_paid() {
-    let SaleFixture { cluster, provider, .. } = SaleFixture::start(4, "").await;
+    let CardSale { cluster, provider, .. } = CardSale::start(4, "").await;
     let client = ShopClient { cluster: &cluster };
     cluster.api.put_product(&Product::new("brief", 1).with_provider_payment().with_hold_seconds(1)).await;
     let brief = client.reserve("bob", "brief").await;
@@ -64,8 +62,7 @@ async fn finished_or_other_buyers_reservation_cannot_be_paid() {
     ];
     assert_eq!(client.pay("bob", &paid, "card", Card::GOOD.method).await.status, 202);
     client.wait_for("bob", &paid, |view| view["status"] == "paid").await;
-    let cancel = ApiRequest::new(Method::DELETE, format!("/v1/reservations/{cancelled}")).buyer("carol");
-    assert_eq!(client.send(&cancel).await.text("status"), "cancelled");
+    assert_eq!(client.send(&cluster::cancel(&cancelled, "carol")).await.text("status"), "cancelled");
     client.wait_for("bob", &brief, |view| view["status"] == "expired").await;
     provider.wait_until_settled().await;
     wait_for_capture(&client, "bob", &paid).await;
@@ -79,9 +76,8 @@ async fn finished_or_other_buyers_reservation_cannot_be_paid() {
     ] {
         let before = client.state(holder, reservation).await;
         for node in NODES {
-            let request = payment_request(payer, reservation, &format!("late-{node}"), Card::GOOD.method);
-            let response =
-                cluster.api.send_with_retry(node, &request).await.response.expect("definite response");
+            let request = cluster::pay(reservation, payer, &format!("late-{node}"), Card::GOOD.method);
+            let response = cluster.api.call(node, &request).await;
             assert_refused(&response, status, code);
             assert_eq!(response.body["current_status"], current_status, "{response:?}");
         }
@@ -93,14 +89,12 @@ async fn finished_or_other_buyers_reservation_cannot_be_paid() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_one_of_two_concurrent_payments_starts() {
     let faults = "[[fault]]\nkind = \"delay_before\"\nstep = \"confirm\"\nmilliseconds = 1000\n";
-    let SaleFixture { cluster, provider, .. } = SaleFixture::start(2, faults).await;
+    let CardSale { cluster, provider, .. } = CardSale::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
     let held = client.reserve("alice", PRODUCT).await;
-    let [first, second] =
-        ["left", "right"].map(|key| payment_request("alice", &held, key, Card::GOOD.method));
-    let (first, second) =
-        tokio::join!(cluster.api.send_with_retry(1, &first), cluster.api.send_with_retry(2, &second));
-    let mut responses = [first, second].map(|result| result.response.expect("definite response"));
+    let [first, second] = ["left", "right"].map(|key| cluster::pay(&held, "alice", key, Card::GOOD.method));
+    let (first, second) = tokio::join!(cluster.api.call(1, &first), cluster.api.call(2, &second));
+    let mut responses = [first, second];
     responses.sort_by_key(|response| response.status);
     assert_eq!((responses[0].status, responses[0].text("status")), (202, "paying"), "{responses:?}");
     assert_refused(&responses[1], 409, "conflict");
@@ -117,7 +111,7 @@ async fn wait_for_capture(client: &ShopClient<'_>, buyer: &str, reservation: &st
         .as_str()
         .expect("reservation has an order")
         .to_owned();
-    let request = ApiRequest::new(Method::GET, format!("/v1/orders/{order}")).buyer(buyer);
+    let request = ApiRequest::get(format!("/v1/orders/{order}")).buyer(buyer);
     until("the order is captured", TIMEOUT, || async {
         client.send(&request).await.text("capture") == "captured"
     })

@@ -1,12 +1,11 @@
 //! Tests that a product is refused if its price is outside the range that the provider can charge.
 
-use cluster::{ADMIN_TOKEN, ApiRequest, ApiResponse, Card, Cluster, ProviderApi};
+use cluster::{ApiRequest, ApiResponse, Card, CardSale, Cluster, ProviderApi};
 use payment::AmountLimits;
 use reqwest::Method;
 use serde_json::json;
 
 use crate::payments::client::{ShopClient, assert_refused};
-use crate::payments::sale::SaleFixture;
 
 /// Currencies that cover each kind of amount rule: with and without a minimum, in multiples of 10 or 100, and
 /// with a twelve-digit maximum.
@@ -14,7 +13,7 @@ const CURRENCIES: [&str; 10] = ["usd", "gbp", "huf", "thb", "czk", "jpy", "krw",
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn price_limits_match_provider() {
-    let SaleFixture { cluster, provider, .. } = SaleFixture::start(1, "").await;
+    let CardSale { cluster, provider, .. } = CardSale::start(1, "").await;
     let client = ShopClient { cluster: &cluster };
     let provider_api = ProviderApi::new(&cluster);
     for (number, currency) in CURRENCIES.into_iter().enumerate() {
@@ -44,7 +43,7 @@ async fn price_limits_match_provider() {
     assert_refused(&free, 400, "invalid_request");
     assert!(free.text("detail").contains("`price.amount` must be an integer from 50"), "{free:?}");
     for product in ["unknown", "free"] {
-        let request = ApiRequest::new(Method::GET, format!("/v1/products/{product}"));
+        let request = ApiRequest::get(format!("/v1/products/{product}"));
         assert_refused(&client.send(&request).await, 404, "not_found");
     }
     check_minimum_price(&cluster, &client).await;
@@ -68,7 +67,6 @@ async fn check_minimum_price(cluster: &Cluster, client: &ShopClient<'_>) {
 async fn put(client: &ShopClient<'_>, product: &str, amount: u64, currency: &str) -> ApiResponse {
     let price = json!({ "amount": amount, "currency": currency });
     let body = json!({ "name": product, "price": price, "stock": 1, "payment": "provider" });
-    let request =
-        ApiRequest::new(Method::PUT, format!("/v1/products/{product}")).token(ADMIN_TOKEN).body(body);
+    let request = ApiRequest::new(Method::PUT, format!("/v1/products/{product}")).admin().body(body);
     client.send(&request).await
 }

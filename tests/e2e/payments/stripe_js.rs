@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use cluster::{ADMIN_TOKEN, ApiRequest, ApiResponse, Cluster, NODES, ProviderApi, Settings, until_some};
+use cluster::{
+    ApiRequest, ApiResponse, CardSale, Cluster, NODES, PRODUCT, ProviderApi, Settings, until_some,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
-
-use crate::payments::sale::{PRODUCT, SaleFixture};
 
 const BUYER: &str = "alice";
 const CARD: &str = "pm_card_authenticationRequired";
@@ -18,7 +18,7 @@ const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,engine=tra
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stripe_js_completes_authentication_in_page() {
     let settings = Settings { extra_log_filter: Some(LOG_FILTER), ..Settings::with_provider() };
-    let SaleFixture { cluster, provider, .. } = SaleFixture::start_with(settings, 2, |_| String::new()).await;
+    let CardSale { cluster, provider, .. } = CardSale::start_with(settings, 2, |_| String::new()).await;
     let browser = ProviderApi::new(&cluster);
     let body = json!({ "quantity": 1, "payment_method": CARD, "return_url": null });
     let bought = send(&cluster, Method::POST, &format!("/v1/products/{PRODUCT}/purchases"), Some(body)).await;
@@ -61,7 +61,7 @@ async fn handle_next_action(cluster: &Cluster, browser: &ProviderApi, secret: &s
 async fn check_secret_hidden(cluster: &Cluster, path: &str, secret: &str) {
     for node in NODES {
         for path in [path, "/v1/reservations", &format!("/v1/products/{PRODUCT}/reservations")] {
-            let request = ApiRequest::new(Method::GET, path).token(ADMIN_TOKEN);
+            let request = ApiRequest::get(path).admin();
             let description = format!("node {node} shows the pending action at {path}");
             let text = until_some(&description, TIMEOUT, || async {
                 let text = cluster.api.client.send_for_text(node, &request).await?;
@@ -75,7 +75,7 @@ async fn check_secret_hidden(cluster: &Cluster, path: &str, secret: &str) {
 
 async fn send(cluster: &Cluster, method: Method, path: &str, body: Option<Value>) -> ApiResponse {
     let request = ApiRequest { body, ..ApiRequest::new(method, path).buyer(BUYER).key("only-one") };
-    cluster.api.send_with_retry(1, &request).await.response.expect("definite response")
+    cluster.api.call(1, &request).await
 }
 
 async fn wait_for(cluster: &Cluster, path: &str, condition: impl Fn(&Value) -> bool) -> Value {

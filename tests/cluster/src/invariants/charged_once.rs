@@ -1,4 +1,4 @@
-//! I4: no buyer is charged twice. In the provider's ledger, each reservation has at most one captured charge
+//! No buyer is charged twice. In the provider's ledger, each reservation has at most one captured charge
 //! that was not fully refunded, and every such charge has a reservation.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,9 @@ pub fn violations(ledger: &[Intent]) -> Vec<String> {
     let invalid =
         charged.into_iter().filter(|(reservation, intents)| reservation.is_empty() || intents.len() > 1);
     invalid
-        .map(|(reservation, intents)| format!("I4: reservation {reservation:?} has charges {intents:?}"))
+        .map(|(reservation, intents)| {
+            format!("single charge (I4): reservation {reservation:?} has charges {intents:?}")
+        })
         .collect()
 }
 

@@ -1,159 +1,166 @@
-//! End-of-run checks that combine the invariants and verify that something was sold.
+//! End-of-run checks that combine the invariants. All nodes must be running, and no requests may be in flight.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::conservation::StockSample;
+use serde_json::Value;
+
 use super::unit_counts::Units;
-use super::{clean_audit, conservation, durability, idempotency, recovery, replica_hashes, unit_counts};
+use super::{
+    charged_once, clean_audit, durability, idempotency, order_charges, payment_completion, replica_hashes,
+    unit_counts,
+};
 use crate::api::ShardState;
 use crate::local::Cluster;
+use crate::order::{Order, list_orders};
 use crate::product::SHARDS;
-use crate::record::{AttemptOutcome, AttemptRecord, HoldState};
+use crate::provider::ProviderSimulator;
+use crate::record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
+use crate::report::assert_no_violations;
 use crate::wait::{until, until_some};
 
 /// Time allowed for an audit, a status request, or replicas to catch up.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
-/// Maximum number of violations printed.
-const PRINTED_MAX: usize = 10;
+/// Time allowed for a node's order list to catch up with the provider. Captures with lost responses are
+/// retried with a backoff that doubles up to one minute.
+const LIST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Violations collected from several checks.
-#[derive(Debug, Default)]
-pub struct Violations {
-    messages: Vec<String>,
-}
-
-impl Violations {
-    /// Adds the result of a check.
-    pub fn add(&mut self, violations: Vec<String>) -> &mut Violations {
-        self.messages.extend(violations);
-        self
-    }
-
-    /// Panics if there are any violations.
-    #[track_caller]
-    pub fn assert_none(&self) {
-        let printed: Vec<&String> = self.messages.iter().take(PRINTED_MAX).collect();
-        assert!(printed.is_empty(), "{} violations: {printed:#?}", self.messages.len());
-    }
-}
-
-/// Runs all checks after a sale in which every product had `stock` units. All nodes must be running.
-///
-/// `samples` were taken during the sale, and `outages` are the recovery times after each fault.
-pub async fn check_all(
-    cluster: &Cluster,
-    records: &[AttemptRecord],
-    samples: &[StockSample],
-    stock: u64,
-    outages: &[Duration],
-) {
-    cluster.timeline.record(summary(records, samples, outages));
-    assert!(records.iter().any(|record| record.reservation().is_some()), "nothing was sold");
-    assert!(!samples.is_empty(), "no stock samples were taken");
-    let mut violations = Violations::default();
-    violations.add(conservation::violations(samples, stock)).add(recovery::violations(outages)).assert_none();
+/// Runs [`check_state`] and [`check_replays`].
+pub async fn check_all(cluster: &Cluster, records: &[AttemptRecord]) {
     check_state(cluster, records).await;
     check_replays(cluster, records).await;
 }
 
-/// Formats a one-line summary of a run.
-fn summary(records: &[AttemptRecord], samples: &[StockSample], outages: &[Duration]) -> String {
-    let granted = records.iter().filter(|record| record.reservation().is_some()).count();
-    let ambiguous = records.iter().filter(|record| record.is_ambiguous).count();
-    let (attempts, sample_count) = (records.len(), samples.len());
-    format!(
-        "{attempts} attempts, {granted} granted, {ambiguous} ambiguous, {sample_count} stock samples, recovered after \
-         {outages:?}"
-    )
-}
-
-/// Checks the cluster's state against the acknowledged responses. No requests may be in flight.
+/// Checks the cluster's state against the acknowledged responses.
 pub async fn check_state(cluster: &Cluster, records: &[AttemptRecord]) {
+    let (granted, ambiguous) = (count_granted(records), count_ambiguous(records));
+    cluster.timeline.record(format!("{} attempts, {granted} granted, {ambiguous} ambiguous", records.len()));
     wait_until_caught_up(cluster).await;
     // Make all requests before comparing. Comparison time grows with the number of records, and it would
     // stall the network proxies, which run on this thread.
     let lookups = durability::read_all(&cluster.api, records).await;
+    let members = cluster.api.client.members();
     let mut audits = Vec::new();
-    for node in cluster.api.client.members() {
+    for &node in &members {
         let audit = until_some("a node returns an audit", WAIT_TIMEOUT, || cluster.api.audit(node)).await;
         audits.push((node, audit));
     }
-    let mut violations = Violations::default();
-    let unresolved = records.iter().filter(|record| {
-        record.outcome == AttemptOutcome::Unknown || record.hold_state == HoldState::Unknown
-    });
-    violations.add(unresolved.map(|record| format!("I10: no definite outcome: {record:?}")).collect());
-    violations.add(idempotency::shared_reservations(records));
-    violations.add(durability::violations(records, &lookups));
+    let mut violations = unknown_outcomes(records);
+    violations.extend(idempotency::shared_reservations(records));
+    violations.extend(durability::violations(records, &lookups));
+    let products: BTreeSet<&str> = records.iter().map(|record| record.product.as_str()).collect();
     for (node, audit) in audits {
-        violations.add(clean_audit::violations(node, &audit));
-        violations.add(replica_hashes::violations(
-            &audit,
-            usize::from(SHARDS),
-            cluster.api.client.members().len(),
-        ));
-        for (product, units) in audited_units(&audit, node, records) {
-            let mismatches = unit_counts::violations(records, &BTreeMap::from([(product.clone(), units)]));
-            if !mismatches.is_empty() {
-                violations.add(
-                    unit_counts::unacknowledged_reservations(&cluster.api, node, &product, records).await,
+        violations.extend(clean_audit::violations(node, &audit));
+        violations.extend(replica_hashes::violations(&audit, usize::from(SHARDS), members.len()));
+        for product in &products {
+            let units = audited_units(&audit, node, product);
+            let units =
+                units.unwrap_or_else(|| panic!("the audit of node {node} does not include {product}"));
+            if let Some(mismatch) = unit_counts::violation(records, product, units) {
+                violations.extend(
+                    unit_counts::unacknowledged_reservations(&cluster.api, node, product, records).await,
                 );
+                violations.push(mismatch);
             }
-            violations.add(mismatches);
         }
     }
-    violations.assert_none();
+    assert_no_violations(&violations);
 }
 
 /// Checks that resent attempts replay their original results. This can change the cluster's state, because a
 /// refused attempt is executed again.
 pub async fn check_replays(cluster: &Cluster, records: &[AttemptRecord]) {
-    let resent = idempotency::resend(&cluster.api, records).await;
-    Violations::default().add(idempotency::violations(&resent)).assert_none();
+    assert_no_violations(&idempotency::violations(&idempotency::resend(&cluster.api, records).await));
+}
+
+/// Reports the attempts, cancellations and payments that never got a definite response.
+pub fn unknown_outcomes(records: &[AttemptRecord]) -> Vec<String> {
+    let is_unknown = |record: &&AttemptRecord| {
+        record.outcome == AttemptOutcome::Unknown || record.hold_state == HoldState::Unknown
+    };
+    records
+        .iter()
+        .filter(is_unknown)
+        .map(|record| format!("recovery (I10): no definite outcome: {record:?}"))
+        .collect()
 }
 
 /// Waits until every replica has applied all acknowledged writes.
 pub async fn wait_until_caught_up(cluster: &Cluster) {
-    let mut target_indexes: Vec<u64> = Vec::new();
-    for shard in until_some("a node reports its shards", WAIT_TIMEOUT, || {
-        cluster.api.shards(cluster.api.client.members()[0])
-    })
-    .await
-    {
-        target_indexes.push(shard.replicas.iter().map(|replica| replica.last_log_index).max().unwrap_or(0));
-    }
-    let target_indexes = &target_indexes;
-    until("every replica has caught up", WAIT_TIMEOUT, || async move {
-        let shards = cluster.api.shards(cluster.api.client.members()[0]).await.unwrap_or_default();
+    let members = cluster.api.client.members();
+    let read_shards = || cluster.api.shards(members[0]);
+    let last_index = |shard: &ShardState| shard.replicas.iter().map(|replica| replica.last_log_index).max();
+    let shards = until_some("a node reports its shards", WAIT_TIMEOUT, read_shards).await;
+    let targets: Vec<u64> = shards.iter().map(|shard| last_index(shard).unwrap_or(0)).collect();
+    until("every replica has caught up", WAIT_TIMEOUT, || async {
+        let shards = read_shards().await.unwrap_or_default();
         let is_caught_up = |(shard, target): (&ShardState, &u64)| {
-            shard.replicas.len() == cluster.api.client.members().len()
+            shard.replicas.len() == members.len()
                 && shard.replicas.iter().all(|replica| replica.applied_index >= *target)
         };
-        !shards.is_empty() && shards.iter().zip(target_indexes).all(is_caught_up)
+        !shards.is_empty() && shards.iter().zip(&targets).all(is_caught_up)
     })
     .await;
 }
 
-/// Returns the audited unit counts on `node` for each product in `records`.
-fn audited_units(audit: &serde_json::Value, node: u64, records: &[AttemptRecord]) -> BTreeMap<String, Units> {
-    let rows = audit["products"].as_array().into_iter().flatten();
-    let node_rows = rows.filter(|row| row["node"] == node);
-    let units = node_rows.filter_map(|row| {
-        let units = Units { held: row["held"].as_u64()?, sold: row["sold"].as_u64()? };
-        Some((row["product_id"].as_str()?.to_owned(), units))
-    });
-    let units: BTreeMap<String, Units> = units.collect();
-    let products: std::collections::BTreeSet<&String> =
-        records.iter().map(|record| &record.product).collect();
-    products
-        .into_iter()
-        .map(|product| {
-            let units = units.get(product).copied();
-            (
-                product.clone(),
-                units.unwrap_or_else(|| panic!("the audit of node {node} does not include {product}")),
-            )
-        })
-        .collect()
+fn audited_units(audit: &Value, node: u64, product: &str) -> Option<Units> {
+    let row = audit["products"]
+        .as_array()?
+        .iter()
+        .find(|row| row["node"] == node && row["product_id"] == product)?;
+    Some(Units { held: row["held"].as_u64()?, sold: row["sold"].as_u64()? })
+}
+
+/// Waits for the payments of one product to settle, then checks them.
+pub async fn check_payments(
+    cluster: &Cluster,
+    provider: &ProviderSimulator,
+    product: &str,
+    records: &[AttemptRecord],
+) {
+    // Report unknown outcomes first, because they would cause secondary violations.
+    provider.assert_no_violations(&unknown_outcomes(records));
+    provider.wait_until_settled().await;
+    check_settled(cluster, provider, &[product], records).await;
+}
+
+/// Checks the payments of `products`. All payments must have settled.
+pub async fn check_settled(
+    cluster: &Cluster,
+    provider: &ProviderSimulator,
+    products: &[&str],
+    records: &[AttemptRecord],
+) {
+    let lookups = durability::read_all(&cluster.api, records).await;
+    let mut violations = payment_completion::violations(records, &lookups);
+    let mut orders_by_node = Vec::new();
+    for node in cluster.api.client.members() {
+        let mut orders = Vec::new();
+        for product in products {
+            let sold = records
+                .iter()
+                .filter(|record| record.product == *product && record.order().is_some())
+                .count();
+            orders.extend(wait_for_orders(cluster, node, product, sold).await);
+        }
+        orders_by_node.push(orders);
+    }
+    // Read the ledger last: listing waits for captures, and the ledger must be at least as recent as the
+    // lists.
+    let ledger = provider.ledger();
+    violations.extend(charged_once::violations(&ledger));
+    orders_by_node.iter().for_each(|orders| violations.extend(order_charges::violations(&ledger, orders)));
+    violations.extend(provider.violations());
+    provider.assert_no_violations(&violations);
+    check_state(cluster, records).await;
+}
+
+/// Waits until `node` lists at least `sold` orders and none has a pending capture.
+async fn wait_for_orders(cluster: &Cluster, node: u64, product: &str, sold: usize) -> Vec<Order> {
+    until_some("a node lists all orders with no pending capture", LIST_TIMEOUT, || async move {
+        let orders = list_orders(&cluster.api, node, product).await?;
+        let is_complete = orders.len() >= sold && orders.iter().all(|order| order.capture != "pending");
+        is_complete.then_some(orders)
+    })
+    .await
 }

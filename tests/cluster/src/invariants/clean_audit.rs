@@ -1,5 +1,5 @@
-//! I1 and I2 according to the server's own audit, which recounts every reservation and order on every
-//! replica.
+//! Units are conserved according to the server's own audit, which recounts every reservation and order on
+//! every replica.
 
 use serde_json::Value;
 
@@ -18,7 +18,8 @@ pub fn violations(node: u64, audit: &Value) -> Vec<String> {
         let number = |field: &str| product[field].as_u64().unwrap_or(u64::MAX >> 8);
         let (held, sold) = (number("counted_held"), number("counted_sold"));
         if number("available") + held + sold != number("total") {
-            violations.push(format!("I2: recounted units do not add up to the total: {product}"));
+            violations
+                .push(format!("conservation (I2): recounted units do not add up to the total: {product}"));
         }
     }
     violations

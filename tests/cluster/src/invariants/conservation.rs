@@ -1,4 +1,4 @@
-//! I1 and I2: in every observed sample, the product is not oversold and its units add up to the total.
+//! In every observed sample, the product is not oversold and its units add up to the total.
 
 use std::collections::HashMap;
 
@@ -42,14 +42,16 @@ pub fn violations(samples: &[StockSample], stock: u64) -> Vec<String> {
     let mut by_version: HashMap<(&str, u64), &StockSample> = HashMap::new();
     for sample in samples {
         if sample.held + sample.sold > stock {
-            violations.push(format!("I1: oversold: {sample:?}"));
+            violations.push(format!("oversold (I1): {sample:?}"));
         }
         if sample.available + sample.held + sample.sold != stock || sample.total != stock {
-            violations.push(format!("I2: units do not add up to {stock}: {sample:?}"));
+            violations.push(format!("conservation (I2): units do not add up to {stock}: {sample:?}"));
         }
         let first = by_version.entry((&sample.product, sample.version)).or_insert(sample);
         if first.units() != sample.units() {
-            violations.push(format!("I8: stock differs at the same version: {first:?} and {sample:?}"));
+            violations.push(format!(
+                "replica agreement (I8): stock differs at the same version: {first:?} and {sample:?}"
+            ));
         }
     }
     violations
@@ -66,8 +68,8 @@ mod tests {
     #[test]
     fn detects_extra_or_missing_unit() {
         assert!(violations(&[sample(1, 10, 0, 0), sample(2, 3, 4, 3)], 10).is_empty());
-        assert!(violations(&[sample(1, 0, 6, 5)], 10)[0].starts_with("I1"));
-        assert!(violations(&[sample(1, 2, 4, 3)], 10)[0].starts_with("I2"));
-        assert!(violations(&[sample(1, 4, 3, 3), sample(1, 3, 4, 3)], 10)[0].starts_with("I8"));
+        assert!(violations(&[sample(1, 0, 6, 5)], 10)[0].contains("(I1)"));
+        assert!(violations(&[sample(1, 2, 4, 3)], 10)[0].contains("(I2)"));
+        assert!(violations(&[sample(1, 4, 3, 3), sample(1, 3, 4, 3)], 10)[0].contains("(I8)"));
     }
 }

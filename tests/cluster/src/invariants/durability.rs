@@ -1,4 +1,4 @@
-//! I3: every acknowledged write is visible on every node.
+//! Every acknowledged write is visible on every node.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -67,7 +67,7 @@ pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Ve
         let per_node =
             nodes.iter().filter_map(|&node| Some((node, lookups.get(&(reservation.to_owned(), node))?)));
         if per_node.clone().next().is_none() {
-            violations.push(format!("I3: {reservation} was never read"));
+            violations.push(format!("durability (I3): {reservation} was never read"));
         }
         for (node, lookup) in per_node {
             let status_matches = lookup.http_status == 200
@@ -75,7 +75,9 @@ pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Ve
             let order_matches =
                 record.order().is_none_or(|order| *order == lookup.order && !order.is_empty());
             if !status_matches || !order_matches {
-                violations.push(format!("I3: acknowledged {record:?}, but node {node} has {lookup:?}"));
+                violations.push(format!(
+                    "durability (I3): acknowledged {record:?}, but node {node} has {lookup:?}"
+                ));
             }
         }
     }
@@ -85,8 +87,8 @@ pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::local::NODES;
     use crate::record::{HoldState, granted, test_record};
+    use crate::settings::NODES;
 
     fn at_all_nodes(status: &str, order: &str) -> ReservationLookups {
         let lookup =

@@ -1,5 +1,5 @@
-//! The externally visible part of I9 and I11: if units are never released, no attempt that starts after a
-//! `sold_out` response is granted.
+//! The externally visible part of linearizability and grant order: if units are never released, no attempt
+//! that starts after a `sold_out` response is granted.
 
 use std::collections::HashMap;
 use std::time::Instant;
@@ -18,7 +18,7 @@ pub fn violations(records: &[AttemptRecord]) -> Vec<String> {
     let late = records.iter().filter(|record| record.reservation().is_some()).filter(|record| {
         first_sold_out.get(record.product.as_str()).is_some_and(|sold_out| record.started_at > *sold_out)
     });
-    late.map(|record| format!("I9: granted after sold_out: {record:?}")).collect()
+    late.map(|record| format!("linearizability (I9): granted after sold_out: {record:?}")).collect()
 }
 
 #[cfg(test)]

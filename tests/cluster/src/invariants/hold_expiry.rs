@@ -1,4 +1,4 @@
-//! I6: measured in real time, a hold expires at most 0.1% of its length early, and at most one second late
+//! Measured in real time, a hold expires at most 0.1% of its length early, and at most one second late
 //! while its shard is available.
 
 use std::time::{Duration, Instant};
@@ -31,12 +31,14 @@ pub fn violations(observations: &[ExpiryObservation]) -> Vec<String> {
         let latest =
             observation.recovered_at.map_or(due, |recovered_at| due.max(recovered_at)) + LATENESS_MAX;
         if observation.first_expired < earliest {
-            violations
-                .push(format!("I6: early by {:?}: {observation:?}", earliest - observation.first_expired));
+            violations.push(format!(
+                "hold expiry (I6): early by {:?}: {observation:?}",
+                earliest - observation.first_expired
+            ));
         }
         if observation.last_held > latest {
             violations.push(format!(
-                "I6: late by {:?}: {observation:?}",
+                "hold expiry (I6): late by {:?}: {observation:?}",
                 observation.last_held - latest + LATENESS_MAX
             ));
         }

@@ -1,4 +1,4 @@
-//! I7: an idempotency key has one result. A grant is always replayed, and a delayed duplicate is never
+//! An idempotency key has one result. A grant is always replayed, and a delayed duplicate is never
 //! granted after a refusal.
 
 use std::collections::HashMap;
@@ -34,11 +34,7 @@ pub async fn resend(api: &Api, records: &[AttemptRecord]) -> Vec<ResentAttempt> 
         .chain(granted.filter(|record| !record.is_ambiguous));
     let selected = ambiguous_refusals.chain(ambiguous_first.take(GRANTS_MAX)).cloned();
     let sends = selected.zip(api.client.members().into_iter().cycle()).map(|(record, node)| async move {
-        let attempt = ReserveAttempt {
-            product: record.product.clone(),
-            buyer: record.buyer.clone(),
-            key: record.key.clone(),
-        };
+        let attempt = ReserveAttempt::new(&record.product, &record.buyer, &record.key);
         let result = api.send_with_retry(node, &attempt.request()).await;
         ResentAttempt { record, response: result.response }
     });
@@ -53,19 +49,19 @@ pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
     let mut violations = Vec::new();
     for ResentAttempt { record, response } in resent {
         let Some(response) = response else {
-            violations.push(format!("I7: no definite response to {record:?}"));
+            violations.push(format!("idempotency (I7): no definite response to {record:?}"));
             continue;
         };
         let replayed = response.replayed && response.is_success();
         match &record.outcome {
-            AttemptOutcome::Granted { reservation, .. }
-                if !replayed || response.text("id") != reservation =>
-            {
-                violations.push(format!("I7: granted as {record:?}, but the resend returned {response:?}"));
+            AttemptOutcome::Granted { reservation } if !replayed || response.text("id") != reservation => {
+                violations.push(format!(
+                    "idempotency (I7): granted as {record:?}, but the resend returned {response:?}"
+                ));
             }
             AttemptOutcome::Refused(_) if replayed => {
                 violations.push(format!(
-                    "I7: delayed duplicate: refused as {record:?}, but the resend returned {response:?}"
+                    "idempotency (I7): delayed duplicate: refused as {record:?}, but the resend returned {response:?}"
                 ));
             }
             _ => {}
@@ -81,7 +77,9 @@ pub fn shared_reservations(records: &[AttemptRecord]) -> Vec<String> {
     for record in records {
         let Some(reservation) = record.reservation() else { continue };
         if let Some(other) = owners.insert(reservation, record) {
-            violations.push(format!("I7: two attempts share a reservation: {other:?} and {record:?}"));
+            violations.push(format!(
+                "idempotency (I7): two attempts share a reservation: {other:?} and {record:?}"
+            ));
         }
     }
     violations

@@ -1,4 +1,4 @@
-//! I5: charges match orders once all payments have settled.
+//! Charges match orders once all payments have settled.
 //!
 //! - Every captured charge has an order or was fully refunded.
 //! - Every order has one captured charge for its amount, or is cancelled with no net charge.
@@ -16,20 +16,22 @@ pub fn violations(ledger: &[Intent], orders: &[Order]) -> Vec<String> {
     let by_id: HashMap<&str, &Intent> = ledger.iter().map(|intent| (intent.id.as_str(), intent)).collect();
     let mut violations = Vec::new();
     if by_payment.len() != orders.len() {
-        violations.push("I5: two orders share a charge".to_owned());
+        violations.push("charges and orders (I5): two orders share a charge".to_owned());
     }
     for intent in ledger {
         if intent.is_uncaptured() {
-            violations.push(format!("I5: uncaptured authorization: {intent:?}"));
+            violations.push(format!("charges and orders (I5): uncaptured authorization: {intent:?}"));
         }
         if intent.net() > 0 && !by_payment.contains_key(intent.id.as_str()) {
-            violations.push(format!("I5: charge without an order: {intent:?}"));
+            violations.push(format!("charges and orders (I5): charge without an order: {intent:?}"));
         }
     }
     for order in orders {
         let intent = by_id.get(order.payment.as_str());
         if !intent.is_some_and(|intent| is_paid_by(order, intent)) {
-            violations.push(format!("I5: order does not match its charge: {order:?}, {intent:?}"));
+            violations.push(format!(
+                "charges and orders (I5): order does not match its charge: {order:?}, {intent:?}"
+            ));
         }
     }
     violations

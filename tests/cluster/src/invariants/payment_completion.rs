@@ -1,4 +1,4 @@
-//! I6 for payments: no reservation stays in `paying` unless its buyer abandoned the payment.
+//! No reservation stays in `paying` unless its buyer abandoned the payment.
 
 use super::durability::ReservationLookups;
 use crate::record::{AttemptRecord, HoldState};
@@ -13,7 +13,9 @@ pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Ve
     let paying = lookups.iter().filter(|(_, lookup)| lookup.status == "paying");
     let stuck = paying.filter(|((reservation, _), _)| !abandoned.contains(&reservation.as_str()));
     stuck
-        .map(|((reservation, node), _)| format!("I6: at node {node}, {reservation} is still paying"))
+        .map(|((reservation, node), _)| {
+            format!("deadlines (I6): at node {node}, {reservation} is still paying")
+        })
         .collect()
 }
 

@@ -1,4 +1,4 @@
-//! I6 for payments: every order was authorized before its deadline, and abandoned payments end on time.
+//! Every order was authorized before its deadline, and abandoned payments end on time.
 //!
 //! Test and cluster timestamps are comparable because all processes share one machine.
 
@@ -37,16 +37,17 @@ pub fn violations(timings: &[PaymentTiming]) -> Vec<String> {
         if timing.intent_created_at.is_some_and(|intent_created_at| {
             timing.pay_by > intent_created_at + PAYMENT_WINDOW + Duration::from_secs(1)
         }) {
-            violations.push(format!("I6: payment deadline exceeds the payment window: {timing:?}"));
+            violations
+                .push(format!("deadlines (I6): payment deadline exceeds the payment window: {timing:?}"));
         }
         if is_after(timing.ordered_at, timing.pay_by) {
-            violations.push(format!("I6: order created after the payment deadline: {timing:?}"));
+            violations.push(format!("deadlines (I6): order created after the payment deadline: {timing:?}"));
         }
         if is_after(timing.last_payable, timing.pay_by + VISIBILITY_DELAY_MAX) {
-            violations.push(format!("I6: still payable after the payment deadline: {timing:?}"));
+            violations.push(format!("deadlines (I6): still payable after the payment deadline: {timing:?}"));
         }
         if is_after(timing.last_paying, timing.release_by + VISIBILITY_DELAY_MAX) {
-            violations.push(format!("I6: still paying after the release deadline: {timing:?}"));
+            violations.push(format!("deadlines (I6): still paying after the release deadline: {timing:?}"));
         }
     }
     violations

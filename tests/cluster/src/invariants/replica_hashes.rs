@@ -1,4 +1,4 @@
-//! I8: replicas have the same state hash at the same log index.
+//! Replicas have the same state hash at the same log index.
 
 use std::collections::BTreeSet;
 
@@ -9,15 +9,20 @@ pub fn violations(audit: &Value, shards: usize, replicas: usize) -> Vec<String> 
     let compared = audit["shards"].as_array().cloned().unwrap_or_default();
     let mut violations = Vec::new();
     if compared.len() != shards {
-        violations.push(format!("I8: expected {shards} shards, but {} were compared", compared.len()));
+        violations.push(format!(
+            "replica agreement (I8): expected {shards} shards, but {} were compared",
+            compared.len()
+        ));
     }
     for shard in &compared {
         let hashes: Vec<&Value> = shard["hashes"].as_array().into_iter().flatten().collect();
         let distinct: BTreeSet<&str> = hashes.iter().filter_map(|hash| hash["hash"].as_str()).collect();
         if shard["index"].is_null() || hashes.len() < replicas {
-            violations.push(format!("I8: fewer than {replicas} replicas were compared: {shard}"));
+            violations.push(format!(
+                "replica agreement (I8): fewer than {replicas} replicas were compared: {shard}"
+            ));
         } else if distinct.len() != 1 {
-            violations.push(format!("I8: replicas differ: {shard}"));
+            violations.push(format!("replica agreement (I8): replicas differ: {shard}"));
         }
     }
     violations

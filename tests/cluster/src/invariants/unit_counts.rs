@@ -1,14 +1,11 @@
-//! I3 and I7 by count: once every attempt has a definite response, the held and sold units equal the
-//! acknowledged ones. More would mean a delayed duplicate or a double grant, and fewer a lost hold.
+//! Once every attempt has a definite response, the held and sold units equal the acknowledged ones.
+//! More would mean a delayed duplicate or a double grant, and fewer a lost hold.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use reqwest::Method;
+use std::collections::BTreeSet;
 
 use crate::api::Api;
 use crate::client::ApiRequest;
-use crate::record::{AttemptRecord, HoldState};
-use crate::settings::ADMIN_TOKEN;
+use crate::record::{AttemptOutcome, AttemptRecord, HoldState};
 
 /// Units held and sold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -17,27 +14,19 @@ pub struct Units {
     pub sold: u64,
 }
 
-/// Compares each product's final `stock` with `records`, which must cover all of its attempts, of one unit
-/// each.
-pub fn violations(records: &[AttemptRecord], stock: &BTreeMap<String, Units>) -> Vec<String> {
-    let mut violations = Vec::new();
-    for (product, units) in stock {
-        let (mut min, mut max) = (Units::default(), Units::default());
-        for record in records.iter().filter(|record| record.product == *product) {
-            let (certain, possible) = unit_bounds(record);
-            min = Units { held: min.held + certain.held, sold: min.sold + certain.sold };
-            max = Units { held: max.held + possible.held, sold: max.sold + possible.sold };
-        }
-        let is_in_range =
-            (min.held..=max.held).contains(&units.held) && (min.sold..=max.sold).contains(&units.sold);
-        if !is_in_range {
-            violations.push(format!(
-                "I3/I7: {product}: acknowledged between {min:?} and {max:?}, but the cluster has \
-                 {units:?}"
-            ));
-        }
+/// Compares a product's final `units` with `records`, which must cover all of its attempts, of one unit each.
+pub fn violation(records: &[AttemptRecord], product: &str, units: Units) -> Option<String> {
+    let (mut min, mut max) = (Units::default(), Units::default());
+    for record in records.iter().filter(|record| record.product == product) {
+        let (certain, possible) = unit_bounds(record);
+        min = Units { held: min.held + certain.held, sold: min.sold + certain.sold };
+        max = Units { held: max.held + possible.held, sold: max.sold + possible.sold };
     }
-    violations
+    let is_in_range =
+        (min.held..=max.held).contains(&units.held) && (min.sold..=max.sold).contains(&units.sold);
+    (!is_in_range).then(|| {
+        format!("unit counts (I3, I7): {product}: acknowledged between {min:?} and {max:?}, found {units:?}")
+    })
 }
 
 /// Describes the reservations of `product` on `node` that match no record, each with its buyer's record.
@@ -49,7 +38,7 @@ pub async fn unacknowledged_reservations(
     records: &[AttemptRecord],
 ) -> Vec<String> {
     let path = format!("/v1/products/{product}/reservations?limit=100");
-    let listed = api.client.send(node, &ApiRequest::new(Method::GET, path).token(ADMIN_TOKEN)).await;
+    let listed = api.client.send(node, &ApiRequest::get(path).admin()).await;
     let Ok(page) = listed else { return Vec::new() };
     let known: BTreeSet<&str> = records.iter().filter_map(AttemptRecord::reservation).collect();
     let listed = page.body["data"].as_array().cloned().unwrap_or_default();
@@ -72,7 +61,7 @@ fn unit_bounds(record: &AttemptRecord) -> (Units, Units) {
         }
         (true, HoldState::Paid { .. }) => (units(0, 1), units(0, 1)),
         (true, HoldState::Unknown) => (units(0, 0), units(1, 1)),
-        (false, _) if record.outcome == crate::record::AttemptOutcome::Unknown => (units(0, 0), units(1, 0)),
+        (false, _) if record.outcome == AttemptOutcome::Unknown => (units(0, 0), units(1, 0)),
         (false, _) => (units(0, 0), units(0, 0)),
     }
 }
@@ -80,7 +69,7 @@ fn unit_bounds(record: &AttemptRecord) -> (Units, Units) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{AttemptOutcome, granted, test_record};
+    use crate::record::{granted, test_record};
 
     #[test]
     fn detects_extra_and_lost_units() {
@@ -90,12 +79,13 @@ mod tests {
             test_record("b", granted("r2"), HoldState::Paid { order: "o".to_owned() }),
             test_record("c", refused, HoldState::Held),
         ];
-        let stock = |held, sold| BTreeMap::from([("shoe".to_owned(), Units { held, sold })]);
-        assert!(violations(&records, &stock(1, 1)).is_empty());
-        assert_eq!(violations(&records, &stock(2, 1)).len(), 1, "delayed duplicate");
-        assert_eq!(violations(&records, &stock(0, 1)).len(), 1, "lost hold");
-        assert_eq!(violations(&records, &stock(1, 0)).len(), 1, "lost sale");
-        let unknown = test_record("d", AttemptOutcome::Unknown, HoldState::Held);
-        assert!(violations(&[unknown], &stock(1, 0)).is_empty());
+        let is_valid = |records: &[AttemptRecord], held, sold| {
+            violation(records, "shoe", Units { held, sold }).is_none()
+        };
+        assert!(is_valid(&records, 1, 1));
+        assert!(!is_valid(&records, 2, 1), "delayed duplicate");
+        assert!(!is_valid(&records, 0, 1), "lost hold");
+        assert!(!is_valid(&records, 1, 0), "lost sale");
+        assert!(is_valid(&[test_record("d", AttemptOutcome::Unknown, HoldState::Held)], 1, 0));
     }
 }

@@ -1,8 +1,9 @@
-//! Proxy that lets the harness's plain HTTP clients reach an HTTPS node.
+//! Certificates issued by the binary under test, and a proxy that lets plain HTTP clients reach an HTTPS node.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 
 use rustls::crypto::ring;
@@ -13,6 +14,16 @@ use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsConnector;
+
+use crate::environment::binary;
+
+/// Runs `flashsale certs`.
+pub fn run_certs(config: &Path, args: &[&str]) {
+    let output =
+        Command::new(binary()).arg("certs").arg("--config").arg(config).args(args).env_clear().output();
+    let output = output.expect("binary starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
 
 /// A plain-to-TLS proxy, stopped on drop.
 #[derive(Debug)]

@@ -1,0 +1,114 @@
+//! Kills nodes under load: the leader or all nodes, in clusters of one, three and five.
+
+use std::time::{Duration, Instant};
+
+use cluster::invariants::{check_state, grant_order};
+use cluster::{
+    AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, NODES, Product, Settings, assert_no_violations,
+    count_ambiguous, count_granted, is_full_size, sized,
+};
+
+/// Units per product, in the tests that restock.
+const STOCK: u64 = 150;
+/// Minimum election timeout for the test of fast failover. It is far longer than that test takes.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// High concurrency keeps many requests in flight at the time of a kill.
+fn crowd() -> LoadProfile {
+    LoadProfile { buyers: 64, pause: Duration::from_millis(1), ..LoadProfile::default() }
+}
+
+#[tokio::test]
+async fn acknowledged_writes_survive_killing_all_nodes() {
+    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), crowd()).await;
+    for _ in 0..2 {
+        load.wait_for_grants(300).await;
+        cluster.kill(&NODES);
+        let healed_at = Instant::now();
+        NODES.into_iter().for_each(|node| cluster.start_node(node));
+        probe.assert_recovers(healed_at).await;
+        cluster.wait_until_ready().await;
+        if !is_full_size() && load.was_interrupted() {
+            break;
+        }
+    }
+    load.wait_for_grants(1).await;
+    let records = load.stop_and_check(&cluster).await;
+    assert!(count_ambiguous(&records) > 0, "no kill interrupted a request");
+}
+
+#[tokio::test]
+async fn sale_survives_repeated_leader_kills() {
+    // The stock must last until the last kill.
+    let (kills, stock) = sized((2, 1_100), (4, 2_000));
+    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    // No cancellations, so a sold-out product stays sold out.
+    let profile = LoadProfile { cancel_percent: 0, restock: false, ..LoadProfile::default() };
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", stock), profile).await;
+    for _ in 0..kills {
+        load.wait_for_grants(50).await;
+        let leader = cluster.leader_of("shoe").await;
+        cluster.kill(&[leader]);
+        probe.assert_recovers(Instant::now()).await;
+        load.wait_for_grants(1).await;
+        cluster.start_and_wait(&[leader]).await;
+    }
+    load.disable_pauses();
+    load.wait_for_total_grants(stock).await;
+    let records = load.stop_and_check(&cluster).await;
+    assert_eq!(count_granted(&records), stock, "grants must equal the stock");
+    assert_no_violations(&grant_order::violations(&records));
+}
+
+#[tokio::test]
+async fn killed_leader_is_replaced_before_election_timeout() {
+    let mut cluster = Cluster::prepare(Settings::default());
+    for (name, time) in [("MIN", ELECTION_TIMEOUT), ("MAX", 2 * ELECTION_TIMEOUT)] {
+        let variable = format!("FLASHSALE__CLUSTER__ELECTION_TIMEOUT_{name}");
+        cluster.set_env(&variable, &format!("{}s", time.as_secs()));
+    }
+    cluster.start_all().await;
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", 1_000), LoadProfile::default()).await;
+    load.wait_for_grants(20).await;
+    for _ in NODES {
+        let leader = cluster.leader_of("shoe").await;
+        cluster.kill(&[leader]);
+        let killed_at = Instant::now();
+        load.wait_for_grants(20).await;
+        assert!(killed_at.elapsed() < ELECTION_TIMEOUT, "failover waited for the election timeout");
+        cluster.start_and_wait(&[leader]).await;
+    }
+    check_state(&cluster, &load.stop().await).await;
+}
+
+#[tokio::test]
+async fn five_nodes_keep_selling_after_two_leaders_are_killed() {
+    let mut cluster = Cluster::start(Settings { nodes: 5, ..Settings::default() }).await;
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
+    let mut killed = Vec::new();
+    for _ in 0..2 {
+        load.wait_for_grants(40).await;
+        let leader = cluster.leader_of("shoe").await;
+        cluster.kill(&[leader]);
+        killed.push(leader);
+    }
+    load.wait_for_grants(STOCK).await;
+    cluster.start_and_wait(&killed).await;
+    load.stop_and_check(&cluster).await;
+}
+
+#[tokio::test]
+async fn one_node_keeps_every_acknowledged_write_across_kills() {
+    let mut cluster = Cluster::start(Settings { nodes: 1, ..Settings::small() }).await;
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), crowd()).await;
+    for _ in 0..2 {
+        load.wait_for_grants(200).await;
+        cluster.kill(&[1]);
+        cluster.start_and_wait(&[1]).await;
+    }
+    load.wait_for_grants(1).await;
+    load.stop_and_check(&cluster).await;
+}

@@ -1,0 +1,256 @@
+//! Network faults between nodes under load: partitions, delay, loss and connection resets.
+
+use std::time::{Duration, Instant};
+
+use cluster::invariants::{check_all, grant_order};
+use cluster::{
+    Api, AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterClient, LinkState, LoadProfile,
+    Product, ReserveAttempt, Settings, TestRng, assert_no_violations, count_granted, let_time_pass,
+    run_attempt, shard_of, sized, until,
+};
+use tokio::task::JoinSet;
+
+/// Initial stock. The remainder is sold at the end, so that some buyers receive `sold_out`.
+const STOCK: u64 = 500;
+const PRODUCT: &str = "shoe";
+/// Duration of a follower's isolation. Spans several election timeouts.
+const ISOLATION_TIME: Duration = Duration::from_millis(1_500);
+/// Time allowed for a lossy link to inject its faults. Heartbeats alone produce thousands of chunks in this time.
+const FAULT_TIMEOUT: Duration = Duration::from_secs(60);
+/// Number of buyers that stay with an isolated leader.
+const PINNED_BUYERS: u64 = 8;
+
+/// Two nodes cannot reach each other, but both can reach the third.
+#[tokio::test]
+async fn cluster_stays_available_in_bridge_partition() {
+    let mut sale = PartitionSale::start().await;
+    for link_state in [LinkState::Blackhole, LinkState::Disconnected] {
+        let leader = sale.leader().await;
+        let [one, other] = sale.cluster.others(leader);
+        // The leader is first the bridge, then one of the separated nodes.
+        for (left, right) in [(one, other), (leader, other)] {
+            sale.cluster.set_links_between(left, right, link_state);
+            sale.assert_recovers().await;
+            sale.wait_for_progress().await;
+            sale.heal().await;
+        }
+    }
+    sale.finish(Vec::new()).await;
+}
+
+#[tokio::test]
+async fn isolated_leader_serves_nothing_while_others_keep_selling() {
+    let mut sale = PartitionSale::start().await;
+    let mut extra_records = Vec::new();
+    for (number, link_state) in (0..).zip([LinkState::Blackhole, LinkState::Disconnected]) {
+        let leader = sale.leader().await;
+        sale.cluster.set_node_links(leader, link_state);
+        let pinned = start_pinned_buyers(&sale.cluster, leader, number);
+        sale.assert_recovers().await;
+        sale.cluster.leader_among(shard_of(PRODUCT), &sale.cluster.others(leader)).await;
+        sale.wait_for_progress().await;
+        let healed_at = Instant::now();
+        sale.heal().await;
+        for record in pinned.join_all().await {
+            // An isolated node cannot know the outcome.
+            assert!(record.finished_at > healed_at, "isolated node gave a definite response: {record:?}");
+            extra_records.push(record);
+        }
+        sale.wait_for_progress().await;
+    }
+    sale.finish(extra_records).await;
+}
+
+#[tokio::test]
+async fn isolated_follower_rejoins_without_election() {
+    let mut sale = PartitionSale::start_with(Settings::exclusive()).await;
+    for link_state in [LinkState::Blackhole, LinkState::Disconnected] {
+        let leader = sale.leader().await;
+        let term = sale.term(leader).await;
+        let follower = sale.cluster.others(leader)[0];
+        sale.cluster.set_node_links(follower, link_state);
+        sale.assert_recovers().await;
+        let_time_pass(ISOLATION_TIME).await;
+        sale.wait_for_progress().await;
+        sale.heal().await;
+        sale.wait_for_progress().await;
+        assert_eq!(sale.term(leader).await, term, "the rejoining follower must not force an election");
+    }
+    sale.finish(Vec::new()).await;
+}
+
+#[tokio::test]
+async fn invariants_hold_under_delay_loss_and_resets() {
+    let mut sale = PartitionSale::start().await;
+    // Each state is listed with the minimum cumulative counts of delayed chunks and reset connections.
+    for (link_state, delayed_min, resets_min) in [
+        (LinkState::Delayed(Duration::from_millis(60)), 0, 0),
+        (LinkState::Lossy { lost_percent: 30, reset_permille: 0 }, 100, 0),
+        (LinkState::Lossy { lost_percent: 5, reset_permille: 10 }, 100, 1),
+    ] {
+        sale.cluster.set_all_links(link_state);
+        sale.wait_for_progress().await;
+        sale.wait_for_progress().await;
+        // Faults are random, and forty units may sell without any.
+        let has_enough_faults = || async {
+            let (delayed, resets) = sale.cluster.link_fault_counts();
+            delayed >= delayed_min && resets >= resets_min
+        };
+        until(&format!("{link_state:?} has injected enough faults"), FAULT_TIMEOUT, has_enough_faults).await;
+        sale.heal().await;
+    }
+    sale.finish(Vec::new()).await;
+}
+
+#[tokio::test]
+async fn acknowledged_writes_survive_partition_with_restart() {
+    let mut sale = PartitionSale::start().await;
+    for link_state in [LinkState::Blackhole, LinkState::Disconnected] {
+        let leader = sale.leader().await;
+        let [isolated, restarted] = sale.cluster.others(leader);
+        sale.cluster.set_node_links(isolated, link_state);
+        sale.wait_for_progress().await;
+        sale.cluster.kill(&[restarted]);
+        sale.cluster.start_node(restarted);
+        sale.assert_recovers().await;
+        sale.wait_for_progress().await;
+        // The isolated node rejoins without the latest committed entries, and may start an election
+        // immediately.
+        sale.cluster.kill(&[restarted]);
+        sale.cluster.set_node_links(isolated, LinkState::Healthy);
+        sale.assert_recovers().await;
+        sale.cluster.start_node(restarted);
+        sale.heal().await;
+        sale.wait_for_progress().await;
+    }
+    sale.finish(Vec::new()).await;
+}
+
+#[tokio::test]
+async fn leadership_transfers_under_load_on_slow_links() {
+    let mut sale = PartitionSale::start().await;
+    sale.cluster.set_all_links(LinkState::Delayed(Duration::from_millis(20)));
+    for _ in 0..sized(1, 2) {
+        let leader = sale.leader().await;
+        let status = sale.cluster.stop(leader).await;
+        assert!(status.success(), "{status}");
+        sale.assert_recovers().await;
+        sale.wait_for_progress().await;
+        sale.cluster.start_and_wait(&[leader]).await;
+        sale.wait_for_progress().await;
+    }
+    sale.heal().await;
+    sale.finish(Vec::new()).await;
+}
+
+#[tokio::test]
+async fn leader_with_broken_outgoing_links_is_replaced() {
+    break_links(|leader, follower| (leader, follower)).await;
+}
+
+#[tokio::test]
+async fn followers_with_broken_links_to_leader_do_not_disrupt() {
+    break_links(|leader, follower| (follower, leader)).await;
+}
+
+/// Breaks one of the two links between the leader and each follower. `link` returns its source and destination.
+async fn break_links(link: fn(u64, u64) -> (u64, u64)) {
+    let mut sale = PartitionSale::start().await;
+    // With `OneWay`, the source's requests arrive but it gets no responses. With the other states, it cannot
+    // send at all.
+    for link_state in [LinkState::Blackhole, LinkState::OneWay, LinkState::Disconnected] {
+        let leader = sale.leader().await;
+        for follower in sale.cluster.others(leader) {
+            let (from, to) = link(leader, follower);
+            sale.cluster.set_link(from, to, link_state);
+        }
+        sale.assert_recovers().await;
+        sale.wait_for_progress().await;
+        sale.heal().await;
+        sale.wait_for_progress().await;
+    }
+    sale.finish(Vec::new()).await;
+}
+
+/// Starts buyers that never fail over. Each retries one attempt on `node` with the same idempotency key and keeps
+/// any hold it gets.
+fn start_pinned_buyers(cluster: &Cluster, node: u64, round: u64) -> JoinSet<AttemptRecord> {
+    let client =
+        ClusterClient::new(vec![(node, cluster.ports.http(node))]).with_timeout(Duration::from_secs(2));
+    let profile = LoadProfile { cancel_percent: 0, pay_percent: 0, ..LoadProfile::default() };
+    let buyer = |number| {
+        let name = format!("pinned-{round}-{number}");
+        let attempt = ReserveAttempt::new(PRODUCT, &name, &name);
+        let (api, mut rng) = (Api { client: client.clone() }, TestRng::new(cluster.seed, 1_000_000 + number));
+        async move { run_attempt(&api, attempt, profile, &mut rng).await }
+    };
+    (0..PINNED_BUYERS).map(buyer).collect()
+}
+
+/// A sale on a cluster with network proxies.
+struct PartitionSale {
+    cluster: Cluster,
+    probe: AvailabilityProbe,
+    load: BuyerLoad,
+}
+
+impl PartitionSale {
+    /// Starts the sale and waits for the first grants.
+    async fn start() -> PartitionSale {
+        PartitionSale::start_with(Settings::light()).await
+    }
+
+    async fn start_with(settings: Settings) -> PartitionSale {
+        let cluster = Cluster::start_with_proxies(settings).await;
+        let probe = AvailabilityProbe::start(&cluster).await;
+        // The short timeout makes buyers retry elsewhere when a node is isolated. No units are released, so
+        // the order of grants can be checked.
+        let timeout = Duration::from_millis(700);
+        let pause = Duration::from_millis(100);
+        let slow = LoadProfile { buyers: 8, timeout, pause, ..LoadProfile::default() };
+        let profile = LoadProfile { cancel_percent: 0, restock: false, ..slow };
+        let load = BuyerLoad::start_sampled(&cluster, Product::new(PRODUCT, STOCK), profile).await;
+        let sale = PartitionSale { cluster, probe, load };
+        sale.wait_for_progress().await;
+        sale
+    }
+
+    /// Waits for 20 more grants.
+    async fn wait_for_progress(&self) {
+        self.load.wait_for_grants(20).await;
+    }
+
+    /// Returns the leader of the product's shard.
+    async fn leader(&self) -> u64 {
+        self.cluster.leader_of(PRODUCT).await
+    }
+
+    /// Returns the term of the product's shard according to `node`.
+    async fn term(&self, node: u64) -> u64 {
+        self.cluster.shard_state(node, PRODUCT).await.term
+    }
+
+    /// Asserts that every shard recovers in time. Call this right after a change that leaves a quorum.
+    async fn assert_recovers(&mut self) {
+        self.probe.assert_recovers(Instant::now()).await;
+    }
+
+    /// Heals all links and asserts that every shard recovers in time.
+    async fn heal(&mut self) {
+        self.cluster.set_all_links(LinkState::Healthy);
+        self.assert_recovers().await;
+    }
+
+    /// Sells the remaining stock and checks all invariants. `extra_records` are attempts made outside the
+    /// load generator.
+    async fn finish(self, extra_records: Vec<AttemptRecord>) {
+        let PartitionSale { mut cluster, load, .. } = self;
+        cluster.wait_until_ready().await;
+        load.disable_pauses();
+        load.wait_for_total_grants(STOCK - count_granted(&extra_records)).await;
+        let mut records = load.stop().await;
+        records.extend(extra_records);
+        check_all(&cluster, &records).await;
+        assert_no_violations(&grant_order::violations(&records));
+    }
+}

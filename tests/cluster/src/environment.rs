@@ -1,0 +1,54 @@
+//! What a test run takes from its environment: paths, the seed and the size of campaigns.
+//!
+//! Cargo does not pass paths to a library crate, so they are derived from the running test binary, which is in
+//! `target/<profile>/deps`.
+
+use std::hash::{BuildHasher, RandomState};
+use std::path::PathBuf;
+use std::str::FromStr;
+
+/// Returns whether `FLASHSALE_FULL=1` asks for repeated and timed campaigns at their full size.
+pub fn is_full_size() -> bool {
+    std::env::var_os("FLASHSALE_FULL").is_some_and(|value| value == "1")
+}
+
+/// Returns `full` if [`is_full_size`], otherwise `short`.
+pub fn sized<T>(short: T, full: T) -> T {
+    if is_full_size() { full } else { short }
+}
+
+/// Parses a numeric environment variable, if it is set.
+pub fn env_number<T: FromStr>(name: &str) -> Option<T> {
+    let text = std::env::var(name).ok()?;
+    Some(text.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
+}
+
+/// Returns `FLASHSALE_SEED` if set, otherwise a random seed.
+pub(crate) fn seed() -> u64 {
+    env_number("FLASHSALE_SEED").unwrap_or_else(|| RandomState::new().hash_one(0) % 1_000_000)
+}
+
+/// Returns the binary under test: `FLASHSALE_BIN` if set, otherwise the one built with the test.
+pub fn binary() -> PathBuf {
+    match std::env::var_os("FLASHSALE_BIN") {
+        Some(path) => std::path::absolute(path).expect("FLASHSALE_BIN is a path"),
+        None => profile_dir().join("flashsale"),
+    }
+}
+
+/// Returns a scratch directory in the target directory. The system's temporary directory is avoided because
+/// it may be in memory.
+pub(crate) fn scratch_dir() -> PathBuf {
+    let mut scratch = profile_dir();
+    scratch.pop();
+    scratch.push("tmp");
+    std::fs::create_dir_all(&scratch).expect("target directory is writable");
+    scratch
+}
+
+fn profile_dir() -> PathBuf {
+    let mut directory = std::env::current_exe().expect("path of the test binary is known");
+    directory.pop();
+    directory.pop();
+    directory
+}
