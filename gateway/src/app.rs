@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::convert::Infallible;
-use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
@@ -23,10 +22,10 @@ use tower::{Service, ServiceExt};
 
 use crate::body::{RequestBody, UnreadBody};
 use crate::config::ConnectionConfig;
+use crate::context::Drain;
 use crate::cors::Cors;
-use crate::drain::Drain;
 use crate::limits::{AdaptiveBackoff, Admitted, ClientAddr, ClientPermit, Limiter};
-use crate::metrics::{ListenerLabels, Metrics};
+use crate::metrics::Metrics;
 use crate::port::SubmitError;
 use crate::problem::Problem;
 use crate::request_id::RequestId;
@@ -36,73 +35,32 @@ use crate::streams::StreamPublisher;
 /// The HTTP service: a router behind admission control that sheds excess requests before doing any work.
 /// Cheap to clone.
 #[derive(Clone)]
-pub struct App(Arc<Inner>);
+pub struct App(Arc<AppState>);
 
-struct Inner {
-    router: Router,
-    fast_path: Option<FastPath>,
-    /// `None` on a listener without rate limits.
-    limiter: Option<Arc<Limiter>>,
-    metrics: Metrics,
-    in_flight: Gauge,
-    in_flight_max: i64,
-    backoff: AdaptiveBackoff,
-    drain: Drain,
-    cors: Cors,
-    connection_config: ConnectionConfig,
-    streams: Arc<dyn StreamPublisher>,
-}
-
-/// Extra in-flight slots reserved for operators, so that a sale can be paused under overload. The margin is
-/// large because requests that are about to be shed also count briefly.
-const OPERATOR_HEADROOM: i64 = 1_000;
-
-/// Arguments of [`App::new`].
-pub(crate) struct AppParts {
+/// The state of one listener's [`App`].
+pub(crate) struct AppState {
     pub(crate) router: Router,
     /// Handler that serves reservation requests without the router, if this listener accepts them.
     pub(crate) fast_path: Option<FastPath>,
-    /// `None` disables rate limiting.
+    /// `None` on a listener without rate limits.
     pub(crate) limiter: Option<Arc<Limiter>>,
     pub(crate) metrics: Metrics,
-    /// Value of the `listener` metric label.
-    pub(crate) listener: &'static str,
-    pub(crate) in_flight_max: usize,
+    pub(crate) in_flight: Gauge,
+    pub(crate) in_flight_max: i64,
+    pub(crate) backoff: AdaptiveBackoff,
     pub(crate) drain: Drain,
     pub(crate) cors: Cors,
     pub(crate) connection_config: ConnectionConfig,
     pub(crate) streams: Arc<dyn StreamPublisher>,
 }
 
+/// Extra in-flight slots reserved for operators, so that a sale can be paused under overload. The margin is
+/// large because requests that are about to be shed also count briefly.
+const OPERATOR_HEADROOM: i64 = 1_000;
+
 impl App {
-    pub(crate) fn new(parts: AppParts) -> App {
-        let AppParts {
-            router,
-            fast_path,
-            limiter,
-            metrics,
-            listener,
-            in_flight_max,
-            drain,
-            cors,
-            connection_config,
-            streams,
-        } = parts;
-        let in_flight = metrics.in_flight.get_or_create_owned(&ListenerLabels { listener });
-        let in_flight_max = i64::try_from(in_flight_max).unwrap_or(i64::MAX);
-        App(Arc::new(Inner {
-            router,
-            fast_path,
-            limiter,
-            metrics,
-            in_flight,
-            in_flight_max,
-            backoff: AdaptiveBackoff::strict(),
-            drain,
-            cors,
-            connection_config,
-            streams,
-        }))
+    pub(crate) fn new(state: AppState) -> App {
+        App(Arc::new(state))
     }
 
     pub(crate) fn connection_config(&self) -> &ConnectionConfig {
@@ -254,10 +212,7 @@ impl App {
         if let Some(client) = client {
             request.extensions_mut().insert(ClientAddr(client));
         }
-        Box::pin(self.0.router.clone().oneshot(request).map(|result| match result {
-            Ok(response) => response,
-            Err(never) => match never {},
-        }))
+        Box::pin(self.0.router.clone().oneshot(request).map(|Ok(response)| response))
     }
 
     /// Acquires an in-flight slot. Probes and metrics always get one, because they are needed to diagnose
@@ -288,7 +243,8 @@ impl App {
     }
 }
 
-/// Makes `/docs/` the same route as `/docs`. `/metrics` is excluded because proxies block it by its exact path.
+/// Makes `/docs/` the same route as `/docs`. `/metrics` is excluded because proxies block it by its exact
+/// path.
 fn trim_trailing_slash(uri: &mut http::Uri) {
     let Some(path) = uri.path().strip_suffix('/').filter(|path| !matches!(*path, "" | "/metrics")) else {
         return;

@@ -1,10 +1,11 @@
 //! The request type that handlers work with.
 
+use std::convert::Infallible;
 use std::net::IpAddr;
 use std::time::Instant;
 
 use axum::body::Body;
-use axum::extract::Request;
+use axum::extract::{FromRequest, Request};
 use axum::http::{HeaderMap, Uri};
 use bytes::Bytes;
 
@@ -26,13 +27,7 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    pub(crate) fn new<P>(context: &Context<P>, request: Request) -> Call {
-        let client = request.extensions().get().map(|&ClientAddr(client)| client);
-        Call::with_client(context, client, request)
-    }
-
-    /// Like [`Call::new`], but takes the client address instead of reading it from the request's extensions.
-    pub(crate) fn with_client<P>(context: &Context<P>, client: Option<IpAddr>, request: Request) -> Call {
+    pub(crate) fn new<P>(context: &Context<P>, client: Option<IpAddr>, request: Request) -> Call {
         let (head, body) = request.into_parts();
         let deadline = Instant::now() + context.request_deadline;
         Call {
@@ -78,5 +73,14 @@ impl Call {
 
     fn body_limits(&self) -> BodyLimits {
         BodyLimits { bytes_max: self.bytes_max, deadline: self.deadline }
+    }
+}
+
+impl<P: Send + Sync> FromRequest<Context<P>> for Call {
+    type Rejection = Infallible;
+
+    async fn from_request(request: Request, context: &Context<P>) -> Result<Call, Infallible> {
+        let client = request.extensions().get().map(|&ClientAddr(client)| client);
+        Ok(Call::new(context, client, request))
     }
 }

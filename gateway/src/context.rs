@@ -1,20 +1,20 @@
 //! State shared by all handlers: the backend, authentication and request limits.
 
-use std::future::Future;
 use std::ops::Deref;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use axum::http::HeaderMap;
 use engine::{Command, IdempotencyScope, ProductId, Query, ShardId, ShardResponse};
 use futures_util::FutureExt;
+use futures_util::future::try_join_all;
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
 use crate::backend::Ports;
-use crate::challenge::{ChallengeScope, Challenger};
-use crate::drain::Drain;
-use crate::identity::Authenticator;
+use crate::challenge::Challenger;
+use crate::identity::{Authenticator, Role};
 use crate::limits::Limiter;
 use crate::metrics::Metrics;
 use crate::port::{CommandResult, Sale, Submission, SubmitError};
@@ -50,8 +50,24 @@ pub(crate) struct Shared<P> {
 
 /// The result of a successful command, and whether it was replayed from an idempotency record.
 pub(crate) struct CommandOutput {
-    pub(crate) answer: ShardResponse,
+    pub(crate) response: ShardResponse,
     pub(crate) replayed: bool,
+}
+
+/// A one-way flag that makes `/readyz` fail while requests are still served.
+#[derive(Clone, Debug, Default)]
+pub struct Drain(Arc<AtomicBool>);
+
+impl Drain {
+    /// Starts draining. Idempotent.
+    pub fn start(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether draining has started.
+    pub fn is_draining(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 impl<P> Context<P> {
@@ -85,16 +101,6 @@ impl<P: Ports> Context<P> {
         if shard.0 < self.ports.sale().shards() { Ok(shard) } else { Err(Problem::not_found()) }
     }
 
-    /// Verifies the attempt's challenge solution, if one is required.
-    pub(crate) async fn verify_challenge(
-        &self,
-        headers: &HeaderMap,
-        purpose: ChallengeScope<'_>,
-        suspicion: u32,
-    ) -> Result<(), Problem> {
-        self.challenger.enforce(self.ports.sale(), headers, purpose, suspicion).await
-    }
-
     /// Submits a command and waits for its result.
     ///
     /// Not an `async fn`: the generated future would hold two copies of the command.
@@ -112,9 +118,9 @@ impl<P: Ports> Context<P> {
             None => Err(SubmitError::OutcomeUnknown.into()),
             Some(Err(error)) => Err(self.limiter.submit_error(shard, error)),
             Some(Ok(CommandResult::Refused(refusal))) => Err(refusal.into()),
-            Some(Ok(CommandResult::Done { response: answer, replayed })) => {
+            Some(Ok(CommandResult::Done { response, replayed })) => {
                 self.load_ticket_key(shard).await;
-                Ok(CommandOutput { answer, replayed })
+                Ok(CommandOutput { response, replayed })
             }
         })
     }
@@ -130,11 +136,33 @@ impl<P: Ports> Context<P> {
             None | Some(Err(SubmitError::OutcomeUnknown)) => Err(SubmitError::Unavailable.into()),
             Some(Err(error)) => Err(self.limiter.submit_error(shard, error)),
             Some(Ok(Err(refusal))) => Err(refusal.into()),
-            Some(Ok(Ok(answer))) => {
+            Some(Ok(Ok(response))) => {
                 self.load_ticket_key(shard).await;
-                Ok(answer)
+                Ok(response)
             }
         }
+    }
+
+    /// Waits until this node has applied every change acknowledged so far, on the shard of `product` or else
+    /// on all shards. Requires a role because it costs a quorum round per shard.
+    pub(crate) async fn catch_up(
+        &self,
+        headers: &HeaderMap,
+        product: Option<ProductId>,
+        deadline: Instant,
+    ) -> Result<(), Problem> {
+        self.identity.authorize_operator(headers, Role::Viewer)?;
+        let (sale, only) = (self.ports.sale(), product.map(|product| self.shard_of(&product)));
+        let shards = only.map_or(0..sale.shards(), |shard| shard.0..shard.0 + 1);
+        let barriers = shards.map(ShardId).map(|shard| async move {
+            let result = self.query(shard, Query::EventSequence, deadline).await?;
+            let ShardResponse::EventSequence(sequence) = result else {
+                return Err(Problem::unexpected(&result));
+            };
+            let reached = with_deadline(deadline, sale.catch_up(shard, sequence)).await.flatten();
+            reached.ok_or_else(|| SubmitError::Unavailable.into())
+        });
+        try_join_all(barriers).await.map(drop)
     }
 
     /// Returns a signer for stream URLs.

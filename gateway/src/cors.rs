@@ -1,5 +1,7 @@
 //! Cross-origin resource sharing (CORS). It protects browser users from pages that do not belong to the shop.
 //! It is not access control: every request is still authenticated.
+//!
+//! Not tower-http's `CorsLayer`: it answers every `OPTIONS` request with 200, even from a disallowed origin.
 
 use std::str::FromStr;
 
@@ -10,8 +12,8 @@ use axum::response::Response;
 const ALLOWED_METHODS: HeaderValue = HeaderValue::from_static("GET, POST, PUT, PATCH, DELETE");
 /// Request headers allowed in addition to the CORS-safelisted ones.
 const ALLOWED_HEADERS: HeaderValue = HeaderValue::from_static(
-    "authorization, buyer-id, challenge-solution, content-type, idempotency-key, if-match, if-none-match, last-event-id, \
-     traceparent, tracestate, x-request-id",
+    "authorization, buyer-id, challenge-solution, content-type, idempotency-key, if-match, if-none-match, \
+     last-event-id, traceparent, tracestate, x-request-id",
 );
 /// Response headers exposed in addition to the CORS-safelisted ones.
 const EXPOSED_HEADERS: HeaderValue = HeaderValue::from_static(

@@ -5,15 +5,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
-use crate::app::{App, AppParts};
+use crate::app::{App, AppState};
 use crate::backend::Backend;
 use crate::challenge::Challenger;
 use crate::config::{BuyerAuth, Config, ConnectionConfig, OperatorRoutes};
-use crate::context::{Context, Shared};
+use crate::context::{Context, Drain, Shared};
 use crate::cors::Cors;
-use crate::drain::Drain;
 use crate::identity::Authenticator;
-use crate::limits::Limiter;
+use crate::limits::{AdaptiveBackoff, Limiter};
 use crate::metrics::Metrics;
 use crate::port::{Lists, Operations, Payments, Sale};
 use crate::routes::{CONCURRENT_WEBHOOKS_MAX, RouteSet, fast_path, router};
@@ -89,14 +88,15 @@ impl<S: Sale, L: Lists, O: Operations, P: Payments> Gateway<S, L, O, P> {
     }
 
     fn app_for(&self, routes: RouteSet, listener: &'static str, cors: Cors) -> App {
-        let limiter = (routes != RouteSet::Admin).then(|| Arc::clone(&self.context.limiter));
-        App::new(AppParts {
+        let is_public = routes != RouteSet::Admin;
+        App::new(AppState {
             router: router(&self.context, routes),
-            fast_path: fast_path(&self.context, routes),
-            limiter,
+            fast_path: is_public.then(|| fast_path(self.context.clone())),
+            limiter: is_public.then(|| Arc::clone(&self.context.limiter)),
             metrics: self.context.metrics.clone(),
-            listener,
-            in_flight_max: self.in_flight_max,
+            in_flight: self.context.metrics.in_flight(listener),
+            in_flight_max: i64::try_from(self.in_flight_max).unwrap_or(i64::MAX),
+            backoff: AdaptiveBackoff::strict(),
             drain: self.context.drain.clone(),
             cors,
             connection_config: self.connection_config.clone(),

@@ -1,6 +1,8 @@
-//! Id generation. It happens in the gateway because the state machine must be deterministic.
+//! Id generation. It happens in the gateway because the state machine must be deterministic. Ids are
+//! unpredictable: rand's thread-local generator is cryptographically secure.
 
 use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ShardId};
+use rand::random;
 
 use crate::time;
 
@@ -20,9 +22,4 @@ pub(crate) fn new_refund(shard: ShardId) -> RefundId {
 
 pub(crate) fn new_adjustment(shard: ShardId) -> AdjustmentId {
     AdjustmentId::new(shard, time::now().0, random())
-}
-
-/// Returns unpredictable bits; rand's thread-local generator is cryptographically secure.
-fn random() -> u64 {
-    rand::random()
 }

@@ -4,7 +4,7 @@
 //! [`serve`] runs an app on a listener. The gateway does not allocate stock; the engine does, behind
 //! [`port::Sale`].
 
-mod admission;
+mod api_enum;
 mod app;
 mod backend;
 mod body;
@@ -13,7 +13,6 @@ mod challenge;
 mod config;
 mod context;
 mod cors;
-mod drain;
 mod events;
 mod gateway;
 mod header;
@@ -21,6 +20,7 @@ mod html;
 mod idempotency;
 mod identity;
 mod ids;
+mod json;
 mod limits;
 mod list;
 mod metrics;
@@ -33,6 +33,7 @@ mod problem;
 mod request_id;
 mod responses;
 mod routes;
+mod schemas;
 mod server;
 mod streams;
 mod time;
@@ -43,12 +44,12 @@ pub use app::App;
 pub use backend::Backend;
 pub use challenge::ChallengeConfig;
 pub use config::{BuyerAuth, Config, ConnectionConfig, OperatorRoutes};
+pub use context::Drain;
 pub use cors::{Cors, InvalidOrigin};
-pub use drain::Drain;
-pub use events::{EventType, UnknownEventType, webhook_body};
 pub use gateway::Gateway;
 pub use identity::{Role, TokenError, Tokens, jwt};
 pub use limits::{ForwardedHeader, Limits, ParseRateError, Rate, TrustedProxies};
 pub use problem::{Code, Explanation, UnknownCode};
 pub use request_id::RequestId;
 pub use server::{DrainReport, HttpsAcceptor, serve};
+pub use view::{EventType, UnknownEventType, webhook_body};

@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 use std::str::FromStr;
 
-use engine::{BuyerId, GroupId};
+use engine::{BuyerId, GroupId, Reference};
 use serde::Serialize;
 
+use crate::api_enum::ApiEnum;
 use crate::problem::Problem;
-use crate::view::ApiEnum;
 
 const LIMIT_DEFAULT: usize = 20;
 const LIMIT_MAX: usize = 100;
@@ -68,6 +68,11 @@ impl<'a> ListQuery<'a> {
     /// Returns the product group to filter by.
     pub(crate) fn group(&self) -> Result<Option<GroupId>, Problem> {
         self.parse_param("group", GroupId::EXPECTED)
+    }
+
+    /// Returns the reference to filter by.
+    pub(crate) fn reference(&self) -> Result<Option<Reference>, Problem> {
+        self.parse_param("reference", Reference::EXPECTED)
     }
 
     /// Returns whether the page must include every change acknowledged before the request.

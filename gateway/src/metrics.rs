@@ -1,33 +1,31 @@
 //! Prometheus metrics of the gateway.
 
-mod outcomes;
-
-use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use outcomes::{OutcomeCounters, OutcomeLabel};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
-use prometheus_client::registry::{Registry, Unit};
+use prometheus_client::registry::{Metric, Registry, Unit};
 use telemetry::metrics::{Histogram, Scale};
 use telemetry::traces::Span;
 
 use crate::problem::Code;
 use crate::streams::StreamMetrics;
 
+type LatencyFamily = Family<RequestLabels, Histogram, fn() -> Histogram>;
+
 /// The gateway's metrics. All label values come from fixed sets, which bounds cardinality.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     attempts: OutcomeCounters,
-    webhooks: Family<OutcomeLabel, Counter>,
-    challenges: Family<OutcomeLabel, Counter>,
-    requests: Family<RequestLabels, Histogram, fn() -> Histogram>,
-    pub(crate) in_flight: Family<ListenerLabels, Gauge>,
+    webhooks: Family<OutcomeLabels, Counter>,
+    challenges: Family<OutcomeLabels, Counter>,
+    requests: LatencyFamily,
+    in_flight: Family<ListenerLabels, Gauge>,
     pub(crate) shed: Counter,
     pub(crate) panics: Counter,
     pub(crate) connections: Gauge,
@@ -36,6 +34,11 @@ pub(crate) struct Metrics {
     limited: Family<LimitLabels, Counter>,
     pub(crate) streams: StreamMetrics,
     handshakes_failed: Family<ReasonLabels, Counter>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OutcomeLabels {
+    outcome: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -64,35 +67,57 @@ struct LimitLabels {
 
 /// The listener that received a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(crate) struct ListenerLabels {
-    pub(crate) listener: &'static str,
+struct ListenerLabels {
+    listener: &'static str,
 }
 
 impl Metrics {
     /// Creates and registers the metrics.
     pub(crate) fn register(registry: &mut Registry) -> Metrics {
         let registry = registry.sub_registry_with_prefix("flashsale");
-        let attempts = Family::default();
+        let streams = StreamMetrics::register(registry);
+        let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
+        registry.register("build", "Version of this binary", build);
+        let attempts = add(registry, "attempts", "Reservation and purchase attempts, by outcome");
+        let webhooks =
+            add(registry, "webhooks", "Webhook events received from the payment provider, by outcome");
+        let challenges = add(registry, "challenges", "Challenges issued and verified, by outcome");
+        let http = registry.sub_registry_with_prefix("http");
+        let requests: LatencyFamily = Family::new_with_constructor(|| Histogram::new(Scale::LATENCY));
+        let help = "Time from receiving a request's headers to its response";
+        http.register_with_unit("request_duration", help, Unit::Seconds, requests.clone());
         let metrics = Metrics {
             attempts: OutcomeCounters::new(&attempts),
-            webhooks: Family::default(),
-            challenges: Family::default(),
-            requests: Family::new_with_constructor(|| Histogram::new(Scale::LATENCY)),
-            in_flight: Family::default(),
-            shed: Counter::<u64, AtomicU64>::default(),
-            panics: Counter::default(),
-            connections: Gauge::default(),
-            connections_refused: Counter::default(),
-            connections_slow: Family::default(),
-            limited: Family::default(),
-            streams: StreamMetrics::register(registry),
-            handshakes_failed: Family::default(),
+            webhooks,
+            challenges,
+            requests,
+            in_flight: add(
+                http,
+                "requests_in_flight",
+                "Requests in flight, excluding payment provider webhooks",
+            ),
+            shed: add(http, "requests_shed", "Requests shed before any work was done"),
+            panics: add(http, "request_panics", "Requests whose handler panicked"),
+            connections: add(http, "connections", "Open connections"),
+            connections_refused: add(
+                http,
+                "connections_refused",
+                "Connections refused at the connection limit",
+            ),
+            connections_slow: add(
+                http,
+                "connections_slow",
+                "Connections closed because the client was too slow, by stage",
+            ),
+            limited: add(http, "limited", "Requests refused, by the limit that refused them"),
+            streams,
+            handshakes_failed: add(http, "tls_handshakes_failed", "Failed TLS handshakes, by reason"),
         };
         for outcome in ["taken", "unknown", "ignored", "refused", "unavailable"] {
-            metrics.webhooks.get_or_create_owned(&OutcomeLabel { outcome });
+            metrics.webhooks.get_or_create_owned(&OutcomeLabels { outcome });
         }
         for outcome in ["given", "solved", "wrong", "unjudged"] {
-            metrics.challenges.get_or_create_owned(&OutcomeLabel { outcome });
+            metrics.challenges.get_or_create_owned(&OutcomeLabels { outcome });
         }
         for with in ["answer", "first_request", "next_request"] {
             metrics.connections_slow.get_or_create_owned(&SlowClientLabels { with });
@@ -100,42 +125,6 @@ impl Metrics {
         for reason in ["closed", "failed", "plain", "slow"] {
             metrics.handshakes_failed.get_or_create_owned(&ReasonLabels { reason });
         }
-        let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
-        registry.register("build", "Version of this binary", build);
-        registry.register("attempts", "Reservation and purchase attempts, by outcome", attempts);
-        registry.register(
-            "webhooks",
-            "Webhook events received from the payment provider, by outcome",
-            metrics.webhooks.clone(),
-        );
-        let challenges = metrics.challenges.clone();
-        registry.register("challenges", "Challenges issued and verified, by outcome", challenges);
-        let http = registry.sub_registry_with_prefix("http");
-        http.register_with_unit(
-            "request_duration",
-            "Time from receiving a request's headers to its response",
-            Unit::Seconds,
-            metrics.requests.clone(),
-        );
-        http.register(
-            "requests_in_flight",
-            "Requests in flight, excluding payment provider webhooks",
-            metrics.in_flight.clone(),
-        );
-        http.register("requests_shed", "Requests shed before any work was done", metrics.shed.clone());
-        http.register("request_panics", "Requests whose handler panicked", metrics.panics.clone());
-        http.register("connections", "Open connections", metrics.connections.clone());
-        let refused = metrics.connections_refused.clone();
-        http.register("connections_refused", "Connections refused at the connection limit", refused);
-        let slow = metrics.connections_slow.clone();
-        http.register(
-            "connections_slow",
-            "Connections closed because the client was too slow, by stage",
-            slow,
-        );
-        http.register("limited", "Requests refused, by the limit that refused them", metrics.limited.clone());
-        let failed = metrics.handshakes_failed.clone();
-        http.register("tls_handshakes_failed", "Failed TLS handshakes, by reason", failed);
         metrics
     }
 
@@ -161,17 +150,22 @@ impl Metrics {
 
     /// Counts a provider webhook by outcome.
     pub(crate) fn webhook(&self, outcome: &'static str) {
-        self.webhooks.get_or_create(&OutcomeLabel { outcome }).inc();
+        self.webhooks.get_or_create(&OutcomeLabels { outcome }).inc();
     }
 
     /// Counts a challenge by outcome.
     pub(crate) fn challenge(&self, outcome: &'static str) {
-        self.challenges.get_or_create(&OutcomeLabel { outcome }).inc();
+        self.challenges.get_or_create(&OutcomeLabels { outcome }).inc();
     }
 
     /// Returns the counter of requests refused by `limit`.
     pub(crate) fn refused_by(&self, limit: &'static str) -> Counter {
         self.limited.get_or_create_owned(&LimitLabels { limit })
+    }
+
+    /// Returns the gauge of requests in flight on `listener`.
+    pub(crate) fn in_flight(&self, listener: &'static str) -> Gauge {
+        self.in_flight.get_or_create_owned(&ListenerLabels { listener })
     }
 
     /// Returns the latency histograms of one route.
@@ -180,11 +174,18 @@ impl Metrics {
     }
 }
 
+/// Creates a metric and adds it to `registry`.
+fn add<M: Metric + Clone + Default>(registry: &mut Registry, name: &str, help: &str) -> M {
+    let metric = M::default();
+    registry.register(name, help, metric.clone());
+    metric
+}
+
 /// The latency histograms of one route, one per status class, cached after the first lookup.
 pub(crate) struct RouteMetrics {
     method: &'static str,
     route: &'static str,
-    requests: Family<RequestLabels, Histogram, fn() -> Histogram>,
+    requests: LatencyFamily,
     classes: [OnceLock<Histogram>; 5],
 }
 
@@ -212,6 +213,48 @@ impl RouteMetrics {
         span.set_attribute("http.response.status_code", i64::from(status.as_u16()));
         if status.is_server_error() {
             span.set_error();
+        }
+    }
+}
+
+/// One counter per attempt outcome. Most attempts are refused, so refusal counters are indexed by code
+/// instead of looked up by label.
+#[derive(Clone, Debug)]
+struct OutcomeCounters {
+    granted: Counter,
+    replayed: Counter,
+    refused: [Counter; Code::ALL.len()],
+}
+
+impl OutcomeCounters {
+    /// Creates all series of `family` up front, because `rate()` needs an initial sample.
+    fn new(family: &Family<OutcomeLabels, Counter>) -> OutcomeCounters {
+        let counter = |outcome| family.get_or_create_owned(&OutcomeLabels { outcome });
+        let refused =
+            |code: Code| if code.is_request_error() { counter(code.as_str()) } else { Counter::default() };
+        OutcomeCounters {
+            granted: counter("granted"),
+            replayed: counter("replayed"),
+            refused: Code::ALL.map(refused),
+        }
+    }
+
+    fn refused(&self, code: Code) -> &Counter {
+        &self.refused[code as usize]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_code_has_its_own_counter() {
+        let family = Family::default();
+        let outcomes = OutcomeCounters::new(&family);
+        for code in Code::ALL.into_iter().filter(|code| code.is_request_error()) {
+            outcomes.refused(code).inc();
+            assert_eq!(family.get_or_create(&OutcomeLabels { outcome: code.as_str() }).get(), 1, "{code:?}");
         }
     }
 }

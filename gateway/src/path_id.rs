@@ -1,5 +1,6 @@
 //! Extractor for the id in a request path.
 
+use std::num::NonZeroU32;
 use std::str::FromStr;
 
 use axum::extract::{FromRequestParts, RawPathParams};
@@ -17,16 +18,7 @@ pub(crate) trait PathParam: FromStr {
 }
 
 /// The id of a node.
-#[derive(Clone, Copy)]
-pub(crate) struct NodeNumber(pub(crate) u64);
-
-impl FromStr for NodeNumber {
-    type Err = std::num::ParseIntError;
-
-    fn from_str(text: &str) -> Result<NodeNumber, std::num::ParseIntError> {
-        text.parse::<std::num::NonZeroU32>().map(|number| NodeNumber(u64::from(number.get())))
-    }
-}
+pub(crate) type NodeNumber = NonZeroU32;
 
 impl PathParam for NodeNumber {
     const NAME: &'static str = "node id";
@@ -34,16 +26,7 @@ impl PathParam for NodeNumber {
 }
 
 /// The number of a shard.
-#[derive(Clone, Copy)]
-pub(crate) struct ShardNumber(pub(crate) u16);
-
-impl FromStr for ShardNumber {
-    type Err = std::num::ParseIntError;
-
-    fn from_str(text: &str) -> Result<ShardNumber, std::num::ParseIntError> {
-        text.parse().map(ShardNumber)
-    }
-}
+pub(crate) type ShardNumber = u16;
 
 impl PathParam for ShardNumber {
     const NAME: &'static str = "shard number";

@@ -1,15 +1,35 @@
 //! Converts engine results to HTTP responses.
 
+use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use engine::ShardResponse;
-use engine::view::{Adjustment, OrderView, ProductView, RefundView, ReservationView};
+use engine::view::{ProductView, ReservationView};
+use serde::Serialize;
 
+use crate::json::to_json_bytes;
 use crate::problem::Problem;
 use crate::streams::UrlSigner;
-use crate::view::{AdjustmentJson, Audience, OrderJson, ProductJson, RefundJson, ReservationJson, json};
+use crate::view::{Audience, ProductJson, ReservationJson};
 
 const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
+
+/// Returns a JSON response. It is marked `no-store` because its content depends on the caller.
+pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Response {
+    let body = match to_json_bytes(value) {
+        Ok(body) => body,
+        Err(error) => {
+            tracing::error!(%error, "failed to serialize a JSON response");
+            return Problem::internal().into_response();
+        }
+    };
+    let mut response = Response::new(Body::from(body));
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+}
 
 /// Sets `Idempotent-Replayed: true` if the response is a replay of a stored result.
 pub(crate) fn replayed(mut response: Response, replayed: bool) -> Response {
@@ -47,60 +67,17 @@ pub(crate) fn reservation(
     json(status, &ReservationJson::new(reservation, audience, signer))
 }
 
-pub(crate) fn order(status: StatusCode, order: &OrderView) -> Response {
-    json(status, &OrderJson::from(order))
-}
-
-pub(crate) fn refund(status: StatusCode, refund: &RefundView) -> Response {
-    json(status, &RefundJson::from(refund))
-}
-
-pub(crate) fn adjustment(status: StatusCode, adjustment: &Adjustment) -> Response {
-    json(status, &AdjustmentJson::from(adjustment))
-}
-
 /// Extracts the product and whether it was just created.
-pub(crate) fn expect_product(answer: ShardResponse) -> Result<(Box<ProductView>, bool), Problem> {
-    match answer {
+pub(crate) fn expect_product(response: ShardResponse) -> Result<(Box<ProductView>, bool), Problem> {
+    match response {
         ShardResponse::Product(product, created) => Ok((product, created)),
-        other => Err(unexpected(&other)),
+        other => Err(Problem::unexpected(&other)),
     }
 }
 
-pub(crate) fn expect_reservation(answer: ShardResponse) -> Result<Box<ReservationView>, Problem> {
-    match answer {
+pub(crate) fn expect_reservation(response: ShardResponse) -> Result<Box<ReservationView>, Problem> {
+    match response {
         ShardResponse::Reservation(reservation) => Ok(reservation),
-        other => Err(unexpected(&other)),
+        other => Err(Problem::unexpected(&other)),
     }
-}
-
-pub(crate) fn expect_order(answer: ShardResponse) -> Result<Box<OrderView>, Problem> {
-    match answer {
-        ShardResponse::Order(order) => Ok(order),
-        other => Err(unexpected(&other)),
-    }
-}
-
-pub(crate) fn expect_refund(answer: ShardResponse) -> Result<Box<RefundView>, Problem> {
-    match answer {
-        ShardResponse::Refund(refund) => Ok(refund),
-        other => Err(unexpected(&other)),
-    }
-}
-
-pub(crate) fn expect_adjustment(answer: ShardResponse) -> Result<Box<Adjustment>, Problem> {
-    match answer {
-        ShardResponse::Adjustment(adjustment) => Ok(adjustment),
-        other => Err(unexpected(&other)),
-    }
-}
-
-/// Returns the problem for an engine result of an unexpected variant.
-pub(crate) fn unexpected(answer: &ShardResponse) -> Problem {
-    if *answer == ShardResponse::Empty {
-        // The idempotency record still exists, but the object it refers to is no longer retained.
-        return Problem::not_found();
-    }
-    tracing::error!(?answer, "engine returned an unexpected result variant");
-    Problem::internal()
 }

@@ -5,10 +5,10 @@ use engine::{Reason, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::form::{Field, Form, LINE};
-use super::integer::integer_or_null;
-use crate::openapi::schemas;
+use super::fields::{LINE, integer_or_null};
+use super::form::{Field, Form};
 use crate::problem::Problem;
+use crate::schemas;
 
 /// A stock change. Provide exactly one of `delta`, `total` and `on_hand`.
 #[derive(Deserialize, ToSchema)]
@@ -54,8 +54,8 @@ impl AdjustmentForm {
             }
             (None, None, Some(_)) if self.expected_sold.is_none() => {
                 return Err(Problem::invalid(
-                    "`on_hand` requires `expected_sold`, the `sold` value at the time of the count; without it, \
-                     units sold since the count would go on sale again",
+                    "`on_hand` requires `expected_sold`, the `sold` value at the time of the count; without \
+                     it, units sold since the count would go on sale again",
                 ));
             }
             (None, None, Some(units)) => {

@@ -5,14 +5,20 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::card::{Card, RETURN_URL};
+use super::fields::{METADATA, MetadataForm, integer, validate_metadata};
 use super::form::{Field, Form};
-use super::integer::integer;
-use super::metadata::{self, METADATA, MetadataForm};
-use crate::openapi::schemas;
 use crate::problem::Problem;
+use crate::schemas;
 
 const QUANTITY: Field = ("quantity", "an integer from 1 to 1000000");
 const REFERENCE: Field = ("reference", "1 to 255 characters of text without control characters, or null");
+
+/// The validated fields that reservations and purchases share.
+pub(crate) struct AttemptFields {
+    pub(crate) quantity: u32,
+    pub(crate) reference: Option<Reference>,
+    pub(crate) metadata: Metadata,
+}
 
 /// Parameters for creating a reservation.
 #[derive(Deserialize, ToSchema)]
@@ -33,10 +39,10 @@ impl Form for ReservationForm {
 }
 
 impl ReservationForm {
-    pub(crate) fn validate(self) -> Result<(u32, Option<Reference>, Metadata), Problem> {
-        let (quantity, reference) =
-            validate_shared_fields::<ReservationForm>(self.quantity, self.reference.as_deref())?;
-        Ok((quantity, reference, metadata::validate(self.metadata)?))
+    pub(crate) fn validate(self) -> Result<AttemptFields, Problem> {
+        Self::check("quantity", (1..=limits::QUANTITY_MAX).contains(&self.quantity))?;
+        let reference = self.reference.map(|text| Self::parse_field("reference", &text)).transpose()?;
+        Ok(AttemptFields { quantity: self.quantity, reference, metadata: validate_metadata(self.metadata)? })
     }
 }
 
@@ -68,29 +74,12 @@ impl Form for PurchaseForm {
     ];
 }
 
-/// The validated fields of a purchase.
-pub(crate) struct PurchaseFields {
-    pub(crate) quantity: u32,
-    pub(crate) reference: Option<Reference>,
-    pub(crate) metadata: Metadata,
-    pub(crate) card: Option<Card>,
-}
-
 impl PurchaseForm {
-    pub(crate) fn validate(self) -> Result<PurchaseFields, Problem> {
-        let (quantity, reference) =
-            validate_shared_fields::<PurchaseForm>(self.quantity, self.reference.as_deref())?;
-        let card = |method: String| Card::validate::<PurchaseForm>(&method, self.return_url.as_deref());
-        let metadata = metadata::validate(self.metadata)?;
-        Ok(PurchaseFields { quantity, reference, metadata, card: self.payment_method.map(card).transpose()? })
+    pub(crate) fn validate(self) -> Result<(AttemptFields, Option<Card>), Problem> {
+        let PurchaseForm { quantity, reference, metadata, payment_method, return_url } = self;
+        let fields = ReservationForm { quantity, reference, metadata }.validate()?;
+        let card =
+            payment_method.map(|method| Card::validate::<PurchaseForm>(&method, return_url.as_deref()));
+        Ok((fields, card.transpose()?))
     }
-}
-
-fn validate_shared_fields<F: Form>(
-    quantity: u32,
-    reference: Option<&str>,
-) -> Result<(u32, Option<Reference>), Problem> {
-    F::check("quantity", (1..=limits::QUANTITY_MAX).contains(&quantity))?;
-    let reference = reference.map(|reference| F::parse_field("reference", reference)).transpose()?;
-    Ok((quantity, reference))
 }

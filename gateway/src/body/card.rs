@@ -6,8 +6,8 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::form::{Field, Form};
-use crate::openapi::schemas;
 use crate::problem::Problem;
+use crate::schemas;
 
 pub(super) const RETURN_URL: Field =
     ("return_url", "an http or https URL with a host, of at most 2048 visible ASCII characters, or null");

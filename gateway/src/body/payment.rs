@@ -4,10 +4,10 @@ use engine::{Currency, Money, PaymentReference};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::form::{CURRENCY, Field, Form};
-use super::integer::{integer, integer_or_null};
-use crate::openapi::schemas;
+use super::fields::{CURRENCY, integer, integer_or_null};
+use super::form::{Field, Form};
 use crate::problem::Problem;
+use crate::schemas;
 
 /// Parameters for confirming a payment that the shop collected itself.
 #[derive(Deserialize, ToSchema)]

@@ -1,7 +1,8 @@
-//! The body of `PUT /v1/products/{id}`.
+//! The bodies of `PUT /v1/products/{id}` and `POST /v1/groups/{group}/schedule`.
 
 use std::str::FromStr;
 
+use engine::command::GroupChange;
 use engine::{
     Currency, Description, Details, ImageUrl, LogDuration, LogTime, LongText, Metadata, Money, Name,
     PaymentMode, Sku, limits,
@@ -11,22 +12,22 @@ use serde::de::IgnoredAny;
 use utoipa::ToSchema;
 
 use super::card::is_http_url;
-use super::form::{CURRENCY, Field, Form, LINE, present};
-use super::integer::{integer, integer_or_null};
-use super::metadata::{self, METADATA, MetadataForm};
-use super::object::Object;
-use crate::openapi::schemas;
+use super::fields::{
+    CURRENCY, LINE, METADATA, MetadataForm, integer, integer_or_null, present, validate_metadata,
+};
+use super::form::{Field, Form, Object};
+use crate::api_enum::ApiEnum;
 use crate::problem::Problem;
+use crate::schemas;
 use crate::time;
-use crate::view::ApiEnum;
 
 const HOLD_SECONDS_DEFAULT: u64 = 600;
 const HOLD_SECONDS_MAX: u64 = limits::HOLD_MAX.0 / 1_000;
-pub(super) const OPENS_AT: Field = (
+const OPENS_AT: Field = (
     "opens_at",
     "an RFC 3339 time with `Z` or an offset, like \"2026-11-27T18:00:00+01:00\", or null to open immediately",
 );
-pub(super) const CLOSES_AT: Field =
+const CLOSES_AT: Field =
     ("closes_at", "an RFC 3339 time with `Z` or an offset, after `opens_at`, or null to never close");
 
 /// Parameters for creating or replacing a product.
@@ -157,8 +158,8 @@ impl ProductForm {
     pub(crate) fn check_id(self, id: &str) -> Result<ProductForm, Problem> {
         if self.id.as_ref().is_some_and(|own| own != id) {
             return Err(Problem::invalid(
-                "`id` differs from the id in the path; correct the path, or remove the read-only fields to copy \
-                 the product",
+                "`id` differs from the id in the path; correct the path, or remove the read-only fields to \
+                 copy the product",
             ));
         }
         Ok(self)
@@ -174,7 +175,7 @@ impl ProductForm {
             sku: parse_clearable("sku", &self.sku)?,
             text: parse_clearable("description", &self.description)?,
             image_url,
-            metadata: self.metadata.map(metadata::validate).transpose()?,
+            metadata: self.metadata.map(validate_metadata).transpose()?,
         })
     }
 
@@ -272,7 +273,35 @@ fn parse_window(
     Ok((opens_at, closes_at))
 }
 
-pub(super) fn parse_time(name: &str, text: Option<&str>) -> Result<Option<LogTime>, Problem> {
+fn parse_time(name: &str, text: Option<&str>) -> Result<Option<LogTime>, Problem> {
     let parse = |text| time::parse(text).ok_or_else(|| ProductForm::invalid_field(name));
     text.map(parse).transpose()
+}
+
+/// A sale window. An omitted field keeps each product's value.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = Schedule)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ScheduleForm {
+    #[schema(schema_with = schemas::opens_at)]
+    #[serde(default, deserialize_with = "present")]
+    opens_at: Option<Option<String>>,
+    #[schema(schema_with = schemas::closes_at)]
+    #[serde(default, deserialize_with = "present")]
+    closes_at: Option<Option<String>>,
+}
+
+impl Form for ScheduleForm {
+    const FIELDS: &'static [Field] = &[OPENS_AT, CLOSES_AT];
+}
+
+impl ScheduleForm {
+    pub(crate) fn validate(self) -> Result<GroupChange, Problem> {
+        if self.opens_at.is_none() && self.closes_at.is_none() {
+            return Err(Problem::invalid("provide `opens_at`, `closes_at` or both"));
+        }
+        let opens_at = self.opens_at.map(|text| parse_time("opens_at", text.as_deref())).transpose()?;
+        let closes_at = self.closes_at.map(|text| parse_time("closes_at", text.as_deref())).transpose()?;
+        Ok(GroupChange { paused: None, opens_at: opens_at.map(Option::unwrap_or_default), closes_at })
+    }
 }

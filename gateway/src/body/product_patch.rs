@@ -5,8 +5,7 @@ use serde_json::{Map, Value};
 use utoipa::openapi::{Object, RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
-use super::form::{Field, Form};
-use super::json::parse;
+use super::form::{Field, Form, parse};
 use super::product::{PriceForm, ProductForm, ProductInput, read_only_error};
 use crate::problem::Problem;
 use crate::view::ProductJson;

@@ -3,10 +3,10 @@
 use serde::Deserialize;
 use utoipa::ToSchema;
 
+use super::fields::integer;
 use super::form::{Field, Form};
-use super::integer::integer;
-use crate::openapi::schemas;
 use crate::problem::Problem;
+use crate::schemas;
 
 /// Parameters for replacing a node.
 #[derive(Deserialize, ToSchema)]

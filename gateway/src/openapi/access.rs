@@ -13,7 +13,7 @@ pub(super) const TOKEN_SCHEME: &str = "token";
 
 /// The callers that may use a route, as documented in `docs/api.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Access {
+pub(crate) enum Access {
     /// Any client that can reach the listener.
     Public,
     /// Any authenticated caller, or any client if buyer authentication is open.

@@ -1,17 +1,18 @@
 //! The OpenAPI document of a listener, and its HTML rendering.
 //!
-//! Routes are described in [`operations`], schemas are derived from the request and response types, and error
-//! codes come from [`Code`](crate::Code). A test checks the document against the router.
+//! Each route is described by an [`Operation`] next to its handler. Schemas are derived from the request and
+//! response types, and error codes come from [`Code`](crate::Code).
 
 mod access;
 mod document;
 mod links;
 mod operation;
-mod operations;
 mod page;
-mod parameters;
+pub(crate) mod parameters;
 mod responses;
-pub(crate) mod schemas;
 
-pub(crate) use document::document;
+pub(crate) use access::Access;
+pub(crate) use document::base_document;
+pub(crate) use links::ResponseObject;
+pub(crate) use operation::{EVENT_STREAM, Operation, REPLAYED, delete, get, patch, post, put};
 pub(crate) use page::page;

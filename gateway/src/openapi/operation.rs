@@ -2,30 +2,39 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use axum::routing::MethodRouter;
 use utoipa::ToSchema;
-use utoipa::openapi::path::{Operation as OpenApiOperation, OperationBuilder, Parameter};
+use utoipa::openapi::path::{OperationBuilder, Parameter, Paths};
 use utoipa::openapi::request_body::{RequestBody, RequestBodyBuilder};
 use utoipa::openapi::schema::Schema;
 use utoipa::openapi::security::SecurityRequirement;
 use utoipa::openapi::{Content, HttpMethod, Object, Ref, RefOr, Required, Response, ResponseBuilder, Type};
+use utoipa_axum::router::UtoipaMethodRouter;
 
 use super::access::Access;
 use super::links::ResponseObject;
-use super::{parameters, responses, schemas};
+use super::parameters;
+use super::responses::{self, JSON};
 use crate::body::Form;
 use crate::config::BuyerAuth;
 use crate::problem::Code;
+use crate::schemas;
 
-const JSON: &str = "application/json";
-pub(super) const EVENT_STREAM: &str = "text/event-stream";
+pub(crate) const EVENT_STREAM: &str = "text/event-stream";
+/// The `Idempotent-Replayed` response header and its description.
+pub(crate) const REPLAYED: (&str, &str) = (
+    "Idempotent-Replayed",
+    "`true` if this response is a replay of an earlier request with the same idempotency key.",
+);
 
 /// The description of one route.
-pub(super) struct Operation {
-    pub(super) method: HttpMethod,
-    pub(super) path: &'static str,
+#[must_use]
+pub(crate) struct Operation {
+    pub(crate) method: HttpMethod,
+    pub(crate) path: &'static str,
     /// The `operationId`, which links refer to.
-    pub(super) id: &'static str,
-    pub(super) schemas: Vec<(String, RefOr<Schema>)>,
+    pub(crate) id: &'static str,
+    schemas: Vec<(String, RefOr<Schema>)>,
     summary: &'static str,
     description: &'static str,
     access: Access,
@@ -39,23 +48,23 @@ pub(super) struct Operation {
     codes: Vec<Code>,
 }
 
-pub(super) fn get(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
+pub(crate) fn get(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
     Operation::new(HttpMethod::Get, path, id, summary)
 }
 
-pub(super) fn post(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
+pub(crate) fn post(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
     Operation::new(HttpMethod::Post, path, id, summary).errors(&[Code::OutcomeUnknown])
 }
 
-pub(super) fn put(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
+pub(crate) fn put(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
     Operation::new(HttpMethod::Put, path, id, summary).errors(&[Code::OutcomeUnknown])
 }
 
-pub(super) fn patch(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
+pub(crate) fn patch(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
     Operation::new(HttpMethod::Patch, path, id, summary).errors(&[Code::OutcomeUnknown])
 }
 
-pub(super) fn delete(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
+pub(crate) fn delete(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
     Operation::new(HttpMethod::Delete, path, id, summary).errors(&[Code::OutcomeUnknown])
 }
 
@@ -85,27 +94,26 @@ impl Operation {
 
     /// Sets the authorization requirement. Also adds the errors that any authenticated route can return:
     /// malformed credentials and an unavailable backend.
-    pub(super) fn access(self, access: Access) -> Operation {
-        let parameters = access.buyer_header().into_iter().collect::<Vec<_>>();
+    pub(crate) fn access(self, access: Access) -> Operation {
         Operation { access, ..self }
-            .parameters(parameters)
+            .parameters(access.buyer_header())
             .errors(access.codes())
             .errors(&[Code::InvalidRequest, Code::Unavailable])
     }
 
     /// Sets the description, in Markdown.
-    pub(super) fn description(self, description: &'static str) -> Operation {
+    pub(crate) fn description(self, description: &'static str) -> Operation {
         Operation { description, ..self }
     }
 
     /// Adds query or header parameters.
-    pub(super) fn parameters(mut self, parameters: impl IntoIterator<Item = Parameter>) -> Operation {
+    pub(crate) fn parameters(mut self, parameters: impl IntoIterator<Item = Parameter>) -> Operation {
         self.parameters.extend(parameters);
         self
     }
 
     /// Allows the ticket from a `stream_url` as a credential.
-    pub(super) fn accepts_ticket(self) -> Operation {
+    pub(crate) fn accepts_ticket(self) -> Operation {
         let description = "The ticket from a `stream_url`. Use it instead of other credentials.";
         Operation { accepts_ticket: true, ..self }.parameters([parameters::query(
             "ticket",
@@ -115,76 +123,62 @@ impl Operation {
     }
 
     /// Adds error codes that the route can return.
-    pub(super) fn errors(mut self, codes: &[Code]) -> Operation {
+    pub(crate) fn errors(mut self, codes: &[Code]) -> Operation {
         self.codes.extend(codes);
         self
     }
 
-    pub(super) fn requires_idempotency_key(self) -> Operation {
+    pub(crate) fn requires_idempotency_key(self) -> Operation {
         let codes = [Code::IdempotencyKeyMissing, Code::IdempotencyKeyReused];
         self.parameters([parameters::idempotency_key(true)]).errors(&codes)
     }
 
-    pub(super) fn accepts_idempotency_key(self) -> Operation {
+    pub(crate) fn accepts_idempotency_key(self) -> Operation {
         self.parameters([parameters::idempotency_key(false)]).errors(&[Code::IdempotencyKeyReused])
     }
 
     /// Sets the JSON request body.
-    pub(super) fn request_body<T: Form + ToSchema>(mut self) -> Operation {
-        let content = Content::new(Some(Ref::from_schema_name(T::name())));
-        let body = RequestBodyBuilder::new().required(Some(Required::True)).content(JSON, content);
-        self.schemas.push((T::name().into(), documented_schema::<T>()));
+    pub(crate) fn request_body<T: Form + ToSchema>(mut self) -> Operation {
+        self.schemas.push((T::name().into(), describe_fields(T::schema(), T::expected)));
         T::schemas(&mut self.schemas);
+        self.body(Ref::from_schema_name(T::name()).into())
+    }
+
+    /// Sets a JSON request body with the given schema.
+    pub(crate) fn body(self, schema: RefOr<Schema>) -> Operation {
+        let body = RequestBodyBuilder::new().required(Some(Required::True));
+        let body = body.content(JSON, Content::new(Some(schema)));
         Operation { body: Some(body.build()), ..self }.errors(&[Code::InvalidRequest])
     }
 
     /// Declares that the body must be absent or an empty object.
-    pub(super) fn empty_body(self) -> Operation {
+    pub(crate) fn empty_body(self) -> Operation {
         Operation { requires_empty_body: true, ..self }.errors(&[Code::InvalidRequest])
     }
 
-    /// Declares a provider webhook event of any type as the body, and adds the 200 response.
-    pub(super) fn provider_event_body(mut self) -> Operation {
-        let content = Content::new(Some(Object::with_type(Type::Object)));
-        let body = RequestBodyBuilder::new().required(Some(Required::True)).content(JSON, content);
-        self.body = Some(body.build());
-        self.response(200, Response::new("The event was accepted and does not need to be resent."))
-            .errors(&[Code::InvalidRequest])
-    }
-
     /// Adds a response that returns a `T`.
-    pub(super) fn json_response<T: ResponseObject>(
-        mut self,
-        status: u16,
-        description: &'static str,
-    ) -> Operation {
-        self.schemas.push((T::name().into(), T::schema()));
-        T::schemas(&mut self.schemas);
-        let content = Content::new(Some(Ref::from_schema_name(T::name())));
-        let response = ResponseBuilder::new().description(description).content(JSON, content);
-        let response = T::links().fold(response, |response, (name, link)| response.link(name, link));
-        self.response(status, response.build())
+    pub(crate) fn json_response<T: ResponseObject>(mut self, status: u16, description: &str) -> Operation {
+        self.add_schemas::<T>();
+        self.response(status, responses::object(&T::name(), description, T::LINKS))
     }
 
     /// Adds a 200 response that returns a page of `T`, and the pagination parameters.
-    pub(super) fn list_response<T: ResponseObject>(mut self, cursor: Object) -> Operation {
+    pub(crate) fn list_response<T: ResponseObject>(mut self, cursor: Object) -> Operation {
         let name = format!("{}List", T::name());
-        self.schemas.push((name.clone(), responses::list(&T::name()).into()));
-        self.schemas.push((T::name().into(), T::schema()));
-        T::schemas(&mut self.schemas);
-        let content = Content::new(Some(Ref::from_schema_name(name)));
-        let response =
-            ResponseBuilder::new().description("Returns a page of results.").content(JSON, content);
-        self.parameters(parameters::pagination(cursor)).response(200, response.build())
+        let response = responses::object(&name, "Returns a page of results.", &[]);
+        self.schemas.push((name, responses::list(&T::name()).into()));
+        self.add_schemas::<T>();
+        self.parameters(parameters::pagination(cursor)).response(200, response)
     }
 
-    /// Adds a response without a named schema.
-    pub(super) fn raw_response(
-        self,
-        status: u16,
-        content_type: &'static str,
-        description: &'static str,
-    ) -> Operation {
+    /// Adds the schema of `T` and those that it refers to.
+    fn add_schemas<T: ToSchema>(&mut self) {
+        self.schemas.push((T::name().into(), T::schema()));
+        T::schemas(&mut self.schemas);
+    }
+
+    /// Adds a 200 response without a named schema.
+    pub(crate) fn raw_response(self, content_type: &str, description: &str) -> Operation {
         let schema = match content_type {
             JSON => Some(Object::with_type(Type::Object)),
             // OpenAPI 3.1 cannot describe the items of an event stream.
@@ -193,16 +187,16 @@ impl Operation {
         };
         let response =
             ResponseBuilder::new().description(description).content(content_type, Content::new(schema));
-        self.response(status, response.build())
+        self.response(200, response.build())
     }
 
-    pub(super) fn response(mut self, status: u16, response: Response) -> Operation {
+    pub(crate) fn response(mut self, status: u16, response: Response) -> Operation {
         self.responses.push((status, response));
         self
     }
 
     /// Adds headers to the most recently added response.
-    pub(super) fn response_headers(mut self, headers: &[(&str, &str)]) -> Operation {
+    pub(crate) fn response_headers(mut self, headers: &[(&str, &str)]) -> Operation {
         let (status, response) = self.responses.pop().expect("a response is added before its headers");
         let string = || Object::with_type(Type::String);
         let response =
@@ -217,13 +211,14 @@ impl Operation {
         responses::problems(&self.codes, self.body.is_some() || self.requires_empty_body)
     }
 
-    /// Builds the OpenAPI operation, dropping links to operations that are not in `served_ids`.
-    pub(super) fn build(
+    /// Pairs the description with its handler, dropping links to operations that are not in `served_ids`.
+    pub(crate) fn into_route<S>(
         self,
+        handler: MethodRouter<S>,
         tag: &str,
         buyer_auth: &BuyerAuth,
         served_ids: &BTreeSet<&str>,
-    ) -> OpenApiOperation {
+    ) -> UtoipaMethodRouter<S> {
         let problems = self.problems();
         let description = [self.description, &self.access.description()].join("\n\n").trim().to_owned();
         let mut securities = self.access.security(buyer_auth);
@@ -256,17 +251,18 @@ impl Operation {
             response.links.retain(|operation, _| served_ids.contains(operation.as_str()));
             builder = builder.response(status.to_string(), response);
         }
-        builder.build()
+        let mut paths = Paths::new();
+        paths.add_path_operation(self.path, vec![self.method], builder);
+        (self.schemas, paths, handler)
     }
 }
 
-/// Returns the schema of a request body. Fields without a description get the text of their validation error.
-fn documented_schema<T: Form + ToSchema>() -> RefOr<Schema> {
-    let mut schema = T::schema();
+/// Describes each field of a request body that has no description with the text of its validation error.
+fn describe_fields(mut schema: RefOr<Schema>, expected: fn(&str) -> &'static str) -> RefOr<Schema> {
     if let RefOr::T(Schema::Object(object)) = &mut schema {
         for (name, property) in &mut object.properties {
             if let RefOr::T(Schema::Object(property)) = property {
-                property.description.get_or_insert_with(|| format!("Must be {}.", T::expected(name)));
+                property.description.get_or_insert_with(|| format!("Must be {}.", expected(name)));
             }
         }
     }

@@ -45,12 +45,12 @@ fn operation(document: &Value, method: &str, path: &str, operation: &Value) -> S
         .map(|(status, response)| response_row(document, status, response))
         .collect();
     format!(
-        "<details id=\"{id}\"><summary><code><b>{method}</b> {path}</code> {summary}</summary>\n{says}{parameters}{body}{responses}</details>\n",
+        "<details id=\"{id}\"><summary><code><b>{method}</b> {path}</code> {summary}</summary>\n{description}{parameters}{body}{responses}</details>\n",
         id = text(&operation["operationId"]),
         method = method.to_uppercase(),
         path = escape(path),
         summary = text(&operation["summary"]),
-        says = markdown(&operation["description"]),
+        description = markdown(&operation["description"]),
         responses = table("Responses", &responses),
     )
 }

@@ -4,30 +4,31 @@ use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{ObjectBuilder, Type};
 use utoipa::openapi::{Object, Required};
 
-use super::schemas;
+use crate::api_enum::ApiEnum;
+use crate::schemas;
 
 fn parameter(location: ParameterIn, name: &str, schema: Object, description: &str) -> Parameter {
     let parameter = ParameterBuilder::new().name(name).schema(Some(schema)).description(Some(description));
     parameter.parameter_in(location).required(Required::False).build()
 }
 
-fn required(parameter: Parameter) -> Parameter {
+pub(crate) fn required(parameter: Parameter) -> Parameter {
     ParameterBuilder::from(parameter).required(Required::True).build()
 }
 
 /// Returns an optional query parameter.
-pub(super) fn query(name: &str, schema: Object, description: &str) -> Parameter {
+pub(crate) fn query(name: &str, schema: Object, description: &str) -> Parameter {
     parameter(ParameterIn::Query, name, schema, description)
 }
 
 /// Returns an optional header.
-pub(super) fn header(name: &str, schema: Object, description: &str) -> Parameter {
+pub(crate) fn header(name: &str, schema: Object, description: &str) -> Parameter {
     parameter(ParameterIn::Header, name, schema, description)
 }
 
 pub(super) const BUYER_ID: &str = "Buyer-Id";
 
-pub(super) fn buyer_id(is_required: bool) -> Parameter {
+pub(crate) fn buyer_id(is_required: bool) -> Parameter {
     let header = header(BUYER_ID, schemas::buyer_id(), "The ID of the buyer that the request is made for.");
     if is_required { required(header) } else { header }
 }
@@ -37,10 +38,6 @@ pub(super) fn idempotency_key(is_required: bool) -> Parameter {
          key for its retries.";
     let header = header("Idempotency-Key", schemas::idempotency_key(), description);
     if is_required { required(header) } else { header }
-}
-
-pub(super) fn required_header(name: &str, schema: Object, description: &str) -> Parameter {
-    required(header(name, schema, description))
 }
 
 /// Returns the pagination parameters.
@@ -53,15 +50,24 @@ pub(super) fn pagination(cursor: Object) -> [Parameter; 2] {
     ]
 }
 
-pub(super) fn group() -> Parameter {
+/// Returns the status filter of a list of `objects`.
+pub(crate) fn status<T: ApiEnum>(objects: &str) -> Parameter {
+    query("status", schemas::enum_of::<T>(), &format!("Only return {objects} with this status."))
+}
+
+pub(crate) fn if_match() -> Parameter {
+    header("If-Match", schemas::etags(), "Apply the change only if the product's `ETag` matches.")
+}
+
+pub(crate) fn group() -> Parameter {
     query("group", schemas::group(), "Only return results for products in this group.")
 }
 
-pub(super) fn reference() -> Parameter {
+pub(crate) fn reference() -> Parameter {
     query("reference", schemas::external_id(), "Only return objects with this exact reference.")
 }
 
-pub(super) fn consistent() -> Parameter {
+pub(crate) fn consistent() -> Parameter {
     let description = "Include every change acknowledged before this request. Requires the `viewer` role.";
     query("consistent", Object::with_type(Type::Boolean), description)
 }

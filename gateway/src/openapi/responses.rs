@@ -1,13 +1,17 @@
-//! Shared response definitions: problems, lists and headers.
+//! Shared response definitions: problems, objects, lists and headers.
 
 use std::collections::BTreeMap;
 
 use utoipa::openapi::header::{Header, HeaderBuilder};
+use utoipa::openapi::link::LinkBuilder;
 use utoipa::openapi::schema::{AllOfBuilder, ArrayBuilder, ObjectBuilder, SchemaType, Type};
 use utoipa::openapi::{Content, Object, Ref, RefOr, Response, ResponseBuilder};
 
-use super::schemas;
+use super::links::LinkTarget;
 use crate::problem::Code;
+use crate::schemas;
+
+pub(super) const JSON: &str = "application/json";
 
 /// Name of the problem schema.
 pub(super) const PROBLEM: &str = "Problem";
@@ -18,25 +22,22 @@ const RETRYABLE: [Code; 5] =
 
 /// Returns the schema of a problem, with all optional extension members.
 pub(super) fn problem_schema() -> Object {
-    let string = || ObjectBuilder::new().schema_type(Type::String);
-    let boolean = || ObjectBuilder::new().schema_type(Type::Boolean).build();
+    let text = |description: &str| {
+        ObjectBuilder::new().schema_type(Type::String).description(Some(description)).build()
+    };
+    let boolean = || Object::with_type(Type::Boolean);
     let count = |description: &str| {
         ObjectBuilder::from(schemas::integer(0, 1 << 53)).description(Some(description)).build()
     };
     let required = [
-        ("type", string().description(Some("Path of a page that documents the error code.")).build()),
-        ("title", string().build()),
+        ("type", text("Path of a page that documents the error code.")),
+        ("title", Object::with_type(Type::String)),
         ("status", schemas::integer(400, 599)),
-        (
-            "detail",
-            string()
-                .description(Some("A human-readable explanation of the error and how to resolve it."))
-                .build(),
-        ),
+        ("detail", text("A human-readable explanation of the error and how to resolve it.")),
         ("code", schemas::problem_code()),
     ];
     let optional = [
-        ("policy", string().description(Some("The name of the limit that rejected the request.")).build()),
+        ("policy", text("The name of the limit that rejected the request.")),
         (
             "challenge",
             ObjectBuilder::new()
@@ -48,12 +49,7 @@ pub(super) fn problem_schema() -> Object {
         ("in_group", boolean()),
         ("available", count("The number of units currently available.")),
         ("may_return", boolean()),
-        (
-            "current_status",
-            string()
-                .description(Some("The object's current status, which does not allow this operation."))
-                .build(),
-        ),
+        ("current_status", text("The object's current status, which does not allow this operation.")),
         ("held", count("The number of units held by reservations.")),
         ("sold", count("The number of units sold.")),
         ("revision", count("The product's current revision.")),
@@ -66,6 +62,20 @@ pub(super) fn problem_schema() -> Object {
         ArrayBuilder::new().items(schemas::id()).description(Some("IDs of the buyer's active reservations."));
     let problem = problem.property("reservations", reservations);
     optional.into_iter().fold(problem, |problem, (name, member)| problem.property(name, member)).build()
+}
+
+/// Returns a response with an object of the schema `name`, and links to the operations that accept it.
+pub(super) fn object(name: &str, description: &str, links: &[LinkTarget]) -> Response {
+    let content = Content::new(Some(Ref::from_schema_name(name)));
+    let mut response = ResponseBuilder::new().description(description).content(JSON, content);
+    for (operation, parameters) in links {
+        let mut link = LinkBuilder::new().operation_id(*operation);
+        for (name, field) in *parameters {
+            link = link.parameter(*name, format!("$response.body#/{field}"));
+        }
+        response = response.link(*operation, link.build());
+    }
+    response.build()
 }
 
 /// Returns the schema of a page whose items have the schema `name`.
@@ -123,7 +133,7 @@ pub(super) fn problem(codes: &[Code]) -> Response {
             response.header("Retry-After", header(seconds, "The number of seconds to wait before retrying."));
     }
     if codes.contains(&Code::RateLimited) {
-        let string = || ObjectBuilder::new().schema_type(Type::String).build();
+        let string = || Object::with_type(Type::String);
         response = response
             .header("RateLimit-Policy", header(string(), "The rate limit's quota and time window."))
             .header(

@@ -1,7 +1,5 @@
 //! Lists of reservations and orders.
 
-use std::future::Future;
-
 pub use engine::lists::{Filter, Page};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{OrderId, ReservationId};

@@ -2,22 +2,20 @@
 //! implementations.
 
 mod audit;
-mod events;
 mod lists;
 mod operations;
 mod payment_audit;
 mod payments;
 mod replacement;
 mod sale;
-mod snapshot;
 mod verifier;
 
 pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
 pub use engine::{CommandResult, SubmitError};
-pub use events::{EventPage, EventPosition, ReadEventsError};
 pub use lists::{Filter, Lists, ListsUnavailable, Page};
 pub use operations::{
-    ClusterStatus, MemberRole, MemberStatus, NodeStatus, Operations, ReplicaStatus, ShardStatus,
+    ClusterStatus, MemberRole, MemberStatus, NodeStatus, Operations, ReplicaStatus, ShardSnapshot,
+    ShardStatus, SnapshotExportError,
 };
 pub use payment_audit::{
     AlarmKind, Alarms, ChargedOrders, OpenAlarm, OpenRefunds, PaymentAudit, PaymentCounts, Takings,
@@ -26,6 +24,5 @@ pub use payments::{
     PaymentAccount, Payments, ProviderAmountLimits, ProviderWebhookError, ProviderWebhookOutcome,
 };
 pub use replacement::{Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus};
-pub use sale::{Sale, StateChanges, Submission};
-pub use snapshot::{ShardSnapshot, SnapshotExportError};
+pub use sale::{EventPage, EventPosition, ReadEventsError, Sale, StateChanges, Submission};
 pub use verifier::{CaptchaVerifier, VerifyFuture};

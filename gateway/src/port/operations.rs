@@ -1,15 +1,16 @@
 //! Cluster status and administration.
 
-use std::future::Future;
+use std::io;
 use std::time::Instant;
 
+use bytes::Bytes;
 use engine::ProductId;
+use futures_util::stream::BoxStream;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::audit::AuditReport;
 use super::replacement::{Replacement, ReplacementError, ReplacementStatus};
-use super::snapshot::{ShardSnapshot, SnapshotExportError};
 
 /// Backend of the operator routes and the readiness probe.
 pub trait Operations: Send + Sync + 'static {
@@ -124,4 +125,23 @@ pub struct ReplicaStatus {
     pub lag: u64,
     /// The last log index included in the replica's snapshot.
     pub snapshot_index: u64,
+}
+
+/// A shard's snapshot file, as a stream.
+pub struct ShardSnapshot {
+    /// Last log index included in the snapshot.
+    pub index: u64,
+    /// Size of the file.
+    pub bytes: u64,
+    /// Content of the file. The receiver verifies the embedded checksums.
+    pub content: BoxStream<'static, io::Result<Bytes>>,
+}
+
+/// Error exporting a shard's snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SnapshotExportError {
+    /// The shard does not exist.
+    ShardNotFound,
+    /// This node cannot produce a snapshot at the moment.
+    Unavailable,
 }

@@ -1,6 +1,5 @@
 //! Payment provider configuration and incoming provider webhooks.
 
-use std::future::Future;
 use std::time::Instant;
 
 use bytes::Bytes;

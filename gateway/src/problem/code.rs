@@ -90,8 +90,8 @@ impl Code {
         Code::CaptureFailed,
     ];
 
-    /// Returns whether the code is used in error responses. The others appear only in a reservation's
-    /// `payment.error`.
+    /// Returns whether the code is used in error responses. Payments complete asynchronously, so their codes
+    /// appear only in a reservation's `payment.error`.
     pub fn is_request_error(self) -> bool {
         self.status() != StatusCode::PAYMENT_REQUIRED
     }

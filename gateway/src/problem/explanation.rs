@@ -26,212 +26,168 @@ impl Code {
     /// Returns the code's documentation.
     pub fn explanation(self) -> Explanation {
         match self {
-            Code::RateLimited
-            | Code::Overloaded
-            | Code::InvalidRequest
-            | Code::IdempotencyKeyMissing
-            | Code::Unauthenticated
-            | Code::Forbidden
-            | Code::NotFound
-            | Code::IdempotencyKeyReused
-            | Code::PreconditionFailed
-            | Code::ChallengeRequired => request_error(self),
-            Code::SaleNotStarted
-            | Code::SalePaused
-            | Code::SaleEnded
-            | Code::LimitReached
-            | Code::SoldOut
-            | Code::Conflict
-            | Code::StockCommitted
-            | Code::ReservationExpired
-            | Code::EventsMissed => sale_error(self),
-            Code::Unavailable | Code::OutcomeUnknown | Code::InternalError => server_error(self),
-            Code::PaymentDeclined | Code::PaymentTimedOut | Code::PaymentCancelled | Code::CaptureFailed => {
-                payment_error(self)
-            }
+            Code::RateLimited => explain(
+                "Too many requests",
+                "You exceeded a rate limit or the limit on stored idempotency keys. For a rate limit, the \
+                 policy field names the limit and the RateLimit headers show your remaining quota.",
+                "Wait for the number of seconds in the Retry-After header, then retry with the same \
+                 idempotency key.",
+            ),
+            Code::Overloaded => explain(
+                "Server overloaded",
+                "The server is overloaded and rejected the request without processing it. The request had no \
+                 effect.",
+                "Wait for the number of seconds in the Retry-After header, plus a random delay, then retry \
+                 with the same idempotency key.",
+            ),
+            Code::InvalidRequest => explain(
+                "Invalid request",
+                "The path, a header, the query string or the body is invalid. The detail field names the \
+                 parameter and its valid values. The status is 405 for an unsupported method, 408 if reading \
+                 the body timed out, 413 if the body is too large, and 415 if its content type is not JSON.",
+                "Correct the request before you retry. An unchanged request returns the same error.",
+            ),
+            Code::IdempotencyKeyMissing => explain(
+                "Idempotency key missing",
+                "This endpoint requires an Idempotency-Key header, and the request did not include one.",
+                "Send an Idempotency-Key header of 1 to 255 visible ASCII characters, such as a UUID. Use a \
+                 new key for each operation and the same key for its retries.",
+            ),
+            Code::Unauthenticated => explain(
+                "Authentication required",
+                "The request has no credentials, or the credentials are invalid.",
+                "Send your token in the header Authorization: Bearer TOKEN. To act for a buyer, also send \
+                 the Buyer-Id header.",
+            ),
+            Code::Forbidden => explain(
+                "Permission denied",
+                "The credentials are valid, but their role does not allow this request.",
+                "Use a token with the role that the endpoint requires: viewer has read access, service can \
+                 also act for buyers, and admin has full access.",
+            ),
+            Code::NotFound => explain(
+                "Not found",
+                "The object does not exist, or it belongs to another buyer.",
+                "Check the path and the ID. Reservations are retained for 24 hours after they reach a final \
+                 status. Orders are retained indefinitely.",
+            ),
+            Code::IdempotencyKeyReused => explain(
+                "Idempotency key reused",
+                "You used this idempotency key within the last 24 hours for a request to the same path with \
+                 a different body.",
+                "Use a new key for each new request. Reuse a key only to retry an identical request.",
+            ),
+            Code::PreconditionFailed => explain(
+                "Precondition failed",
+                "If-Match, If-None-Match or expected_sold does not match the product. Nothing was changed.",
+                "Retrieve the product again, then retry with its current ETag or number of sold units.",
+            ),
+            Code::ChallengeRequired => explain(
+                "Challenge required",
+                "This buyer or IP address recently made an unusually high number of attempts, or the product \
+                 requires a challenge for every buyer.",
+                "Solve the ALTCHA proof of work from the challenge field in the browser, which takes about a \
+                 second. Then resend the request with the solution in the Challenge-Solution header. A \
+                 solution is valid on any node for ten minutes, for this attempt only. If the challenge \
+                 contains a site_key, send a token from that CAPTCHA service instead.",
+            ),
+            Code::SaleNotStarted => explain(
+                "Sale not started",
+                "The product's opens_at time is in the future.",
+                "Retry at the time in opens_at. The Retry-After header contains the number of seconds until \
+                 then.",
+            ),
+            Code::SalePaused => explain(
+                "Sale paused",
+                "An operator paused the product, or the server froze it after detecting inconsistent stock \
+                 counts.",
+                "Retry later. Existing reservations are not affected.",
+            ),
+            Code::SaleEnded => explain(
+                "Sale ended",
+                "The product's closes_at time has passed, or the product was archived.",
+                "Do not retry. The product is no longer on sale.",
+            ),
+            Code::LimitReached => explain(
+                "Per-buyer limit reached",
+                "The request would exceed the number of units that one buyer can reserve or purchase. The \
+                 limit field contains the limit, and reservations lists the buyer's active reservations.",
+                "Continue with one of the listed reservations, or cancel it and retry.",
+            ),
+            Code::SoldOut => explain(
+                "Sold out",
+                "Fewer units are available than you requested. The available field contains the number that \
+                 remain. may_return is true while other reservations hold units that could be released.",
+                "Request fewer units, or retry later if may_return is true.",
+            ),
+            Code::Conflict => explain(
+                "Status conflict",
+                "The object's status, returned in current_status, does not allow this operation. For \
+                 example, you cannot cancel a paid reservation or start a payment while another is in \
+                 progress.",
+                "Retrieve the object and check its status before you retry.",
+            ),
+            Code::StockCommitted => explain(
+                "Stock already held or sold",
+                "The adjustment would reduce the stock below the number of units that are held or sold.",
+                "Remove fewer units, or wait for reservations to expire or be cancelled.",
+            ),
+            Code::ReservationExpired => explain(
+                "Reservation expired",
+                "The reservation expired before the request was processed.",
+                "Create a new reservation. If you already collected an external payment, refund it.",
+            ),
+            Code::EventsMissed => explain(
+                "Events missed",
+                "Some events after the cursor are no longer retained, or the cursor was issued by a \
+                 different cluster, for example before a restore from backup.",
+                "Get a new cursor with after=now. Then list the current products, reservations and orders on \
+                 the same node, and resume from the new cursor.",
+            ),
+            Code::Unavailable => explain(
+                "Temporarily unavailable",
+                "The shard that stores the product is temporarily unreachable, or the node is shutting down. \
+                 The request had no effect.",
+                "Wait for the number of seconds in the Retry-After header, then retry on any node with the \
+                 same idempotency key.",
+            ),
+            Code::OutcomeUnknown => explain(
+                "Outcome unknown",
+                "The request was sent to the shard that stores the product, but no response arrived before \
+                 the deadline. The request may have succeeded.",
+                "Retry on any node with the same idempotency key. If the original request succeeded, you \
+                 receive its response.",
+            ),
+            Code::InternalError => explain(
+                "Internal server error",
+                "An unexpected error occurred on the server.",
+                "Retry with the same idempotency key. If the error persists, give the operator the \
+                 X-Request-Id header from the response.",
+            ),
+            Code::PaymentDeclined => explain(
+                "Payment declined",
+                "The payment provider or the card issuer declined the payment. The decline_code field \
+                 contains the reason.",
+                "While the reservation is held, retry with another card and a new idempotency key. A \
+                 reservation allows up to three payment attempts.",
+            ),
+            Code::PaymentTimedOut => explain(
+                "Payment timed out",
+                "The payment was not authorized before pay_by. It has been or is being cancelled, and the \
+                 buyer is not charged.",
+                "While the reservation is held, retry the payment with a new idempotency key.",
+            ),
+            Code::PaymentCancelled => explain(
+                "Payment cancelled",
+                "The payment was cancelled at the payment provider. The buyer is not charged.",
+                "While the reservation is held, retry the payment with a new idempotency key.",
+            ),
+            Code::CaptureFailed => explain(
+                "Capture failed",
+                "The card was authorized and the order was created, but the payment provider rejected the \
+                 capture. The order is cancelled, and the buyer is not charged.",
+                "Start a new purchase with another card.",
+            ),
         }
-    }
-}
-
-fn request_error(code: Code) -> Explanation {
-    match code {
-        Code::RateLimited => explain(
-            "Too many requests",
-            "You exceeded a rate limit or the limit on stored idempotency keys. For a rate limit, the \
-             policy field names the limit and the RateLimit headers show your remaining quota.",
-            "Wait for the number of seconds in the Retry-After header, then retry with the same idempotency \
-             key.",
-        ),
-        Code::Overloaded => explain(
-            "Server overloaded",
-            "The server is overloaded and rejected the request without processing it. The request had no \
-             effect.",
-            "Wait for the number of seconds in the Retry-After header, plus a random delay, then retry with \
-             the same idempotency key.",
-        ),
-        Code::IdempotencyKeyMissing => explain(
-            "Idempotency key missing",
-            "This endpoint requires an Idempotency-Key header, and the request did not include one.",
-            "Send an Idempotency-Key header of 1 to 255 visible ASCII characters, such as a UUID. Use a new \
-             key for each operation and the same key for its retries.",
-        ),
-        Code::Unauthenticated => explain(
-            "Authentication required",
-            "The request has no credentials, or the credentials are invalid.",
-            "Send your token in the header Authorization: Bearer TOKEN. To act for a buyer, also send the \
-             Buyer-Id header.",
-        ),
-        Code::Forbidden => explain(
-            "Permission denied",
-            "The credentials are valid, but their role does not allow this request.",
-            "Use a token with the role that the endpoint requires: viewer has read access, service can also \
-             act for buyers, and admin has full access.",
-        ),
-        Code::NotFound => explain(
-            "Not found",
-            "The object does not exist, or it belongs to another buyer.",
-            "Check the path and the ID. Reservations are retained for 24 hours after they reach a final \
-             status. Orders are retained indefinitely.",
-        ),
-        Code::IdempotencyKeyReused => explain(
-            "Idempotency key reused",
-            "You used this idempotency key within the last 24 hours for a request to the same path with a \
-             different body.",
-            "Use a new key for each new request. Reuse a key only to retry an identical request.",
-        ),
-        Code::PreconditionFailed => explain(
-            "Precondition failed",
-            "If-Match, If-None-Match or expected_sold does not match the product. Nothing was changed.",
-            "Retrieve the product again, then retry with its current ETag or number of sold units.",
-        ),
-        Code::ChallengeRequired => explain(
-            "Challenge required",
-            "This buyer or IP address recently made an unusually high number of attempts, or the product \
-             requires a challenge for every buyer.",
-            "Solve the ALTCHA proof of work from the challenge field in the browser, which takes about a \
-             second. Then resend the request with the solution in the Challenge-Solution header. A solution \
-             is valid on any node for ten minutes, for this attempt only. If the challenge contains a \
-             site_key, send a token from that CAPTCHA service instead.",
-        ),
-        _ => explain(
-            "Invalid request",
-            "The path, a header, the query string or the body is invalid. The detail field names the \
-             parameter and its valid values. The status is 405 for an unsupported method, 408 if reading \
-             the body timed out, 413 if the body is too large, and 415 if its content type is not JSON.",
-            "Correct the request before you retry. An unchanged request returns the same error.",
-        ),
-    }
-}
-
-fn sale_error(code: Code) -> Explanation {
-    match code {
-        Code::SaleNotStarted => explain(
-            "Sale not started",
-            "The product's opens_at time is in the future.",
-            "Retry at the time in opens_at. The Retry-After header contains the number of seconds until \
-             then.",
-        ),
-        Code::SalePaused => explain(
-            "Sale paused",
-            "An operator paused the product, or the server froze it after detecting inconsistent stock \
-             counts.",
-            "Retry later. Existing reservations are not affected.",
-        ),
-        Code::SaleEnded => explain(
-            "Sale ended",
-            "The product's closes_at time has passed, or the product was archived.",
-            "Do not retry. The product is no longer on sale.",
-        ),
-        Code::LimitReached => explain(
-            "Per-buyer limit reached",
-            "The request would exceed the number of units that one buyer can reserve or purchase. The limit \
-             field contains the limit, and reservations lists the buyer's active reservations.",
-            "Continue with one of the listed reservations, or cancel it and retry.",
-        ),
-        Code::SoldOut => explain(
-            "Sold out",
-            "Fewer units are available than you requested. The available field contains the number that \
-             remain. may_return is true while other reservations hold units that could be released.",
-            "Request fewer units, or retry later if may_return is true.",
-        ),
-        Code::StockCommitted => explain(
-            "Stock already held or sold",
-            "The adjustment would reduce the stock below the number of units that are held or sold.",
-            "Remove fewer units, or wait for reservations to expire or be cancelled.",
-        ),
-        Code::ReservationExpired => explain(
-            "Reservation expired",
-            "The reservation expired before the request was processed.",
-            "Create a new reservation. If you already collected an external payment, refund it.",
-        ),
-        Code::EventsMissed => explain(
-            "Events missed",
-            "Some events after the cursor are no longer retained, or the cursor was issued by a different \
-             cluster, for example before a restore from backup.",
-            "Get a new cursor with after=now. Then list the current products, reservations and orders on \
-             the same node, and resume from the new cursor.",
-        ),
-        _ => explain(
-            "Status conflict",
-            "The object's status, returned in current_status, does not allow this operation. For example, \
-             you cannot cancel a paid reservation or start a payment while another is in progress.",
-            "Retrieve the object and check its status before you retry.",
-        ),
-    }
-}
-
-fn server_error(code: Code) -> Explanation {
-    match code {
-        Code::Unavailable => explain(
-            "Temporarily unavailable",
-            "The shard that stores the product is temporarily unreachable, or the node is shutting down. \
-             The request had no effect.",
-            "Wait for the number of seconds in the Retry-After header, then retry on any node with the same \
-             idempotency key.",
-        ),
-        Code::OutcomeUnknown => explain(
-            "Outcome unknown",
-            "The request was sent to the shard that stores the product, but no response arrived before the \
-             deadline. The request may have succeeded.",
-            "Retry on any node with the same idempotency key. If the original request succeeded, you \
-             receive its response.",
-        ),
-        _ => explain(
-            "Internal server error",
-            "An unexpected error occurred on the server.",
-            "Retry with the same idempotency key. If the error persists, give the operator the X-Request-Id \
-             header from the response.",
-        ),
-    }
-}
-
-/// Payments complete asynchronously, so these codes appear in a reservation's `payment.error` and never in an
-/// error response.
-fn payment_error(code: Code) -> Explanation {
-    match code {
-        Code::PaymentDeclined => explain(
-            "Payment declined",
-            "The payment provider or the card issuer declined the payment. The decline_code field contains \
-             the reason.",
-            "While the reservation is held, retry with another card and a new idempotency key. A \
-             reservation allows up to three payment attempts.",
-        ),
-        Code::PaymentTimedOut => explain(
-            "Payment timed out",
-            "The payment was not authorized before pay_by. It has been or is being cancelled, and the buyer \
-             is not charged.",
-            "While the reservation is held, retry the payment with a new idempotency key.",
-        ),
-        Code::CaptureFailed => explain(
-            "Capture failed",
-            "The card was authorized and the order was created, but the payment provider rejected the \
-             capture. The order is cancelled, and the buyer is not charged.",
-            "Start a new purchase with another card.",
-        ),
-        _ => explain(
-            "Payment cancelled",
-            "The payment was cancelled at the payment provider. The buyer is not charged.",
-            "While the reservation is held, retry the payment with a new idempotency key.",
-        ),
     }
 }

@@ -1,12 +1,16 @@
 //! Converts refusals, overload, unavailability and unknown outcomes to problems.
 
 use engine::view::ReservationStatus;
-use engine::{ConflictState, Field, LogTime, PaymentMode, ProductStatus, Refusal, ReservationId, limits};
+use engine::{
+    ConflictState, Field, LogTime, PaymentMode, ProductStatus, Refusal, ReservationId, ShardResponse, limits,
+};
 
-use super::{Code, Problem, ProblemExtension};
+use super::code::Code;
+use super::response::{Problem, ProblemExtension};
+use crate::api_enum::ApiEnum;
+use crate::json::Timestamp;
 use crate::port::{ListsUnavailable, SubmitError};
 use crate::time;
-use crate::view::{ApiEnum, Timestamp};
 
 /// A fixed value, because idempotency records expire one by one and the gateway cannot tell when the next one
 /// will.
@@ -16,10 +20,10 @@ impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Problem {
         match refusal {
             Refusal::NotReady => Problem::from(SubmitError::Unavailable).detail(
-                "the shard is starting, or this request needs a feature that becomes available once every node is \
-                 upgraded and running; nothing was changed, so retry later",
+                "the shard is starting, or this request needs a feature that becomes available once every \
+                 node is upgraded and running; nothing was changed, so retry later",
             ),
-Refusal::TooLate => SubmitError::Unavailable.into(),
+            Refusal::TooLate => SubmitError::Unavailable.into(),
             Refusal::TooManyKeys => too_many_keys(),
             Refusal::Invalid(field) => invalid(field),
             Refusal::NotFound => Problem::not_found(),
@@ -28,17 +32,21 @@ Refusal::TooLate => SubmitError::Unavailable.into(),
                 "this Idempotency-Key was already used for a different request to this path",
             ),
             Refusal::RevisionMismatch { revision } => revision_mismatch(revision),
-Refusal::SoldMismatch { sold } => {
-let detail = format!("`expected_sold` does not match: {sold} sold; account for the difference and retry");
-Problem::new(Code::PreconditionFailed, detail).with_extension(ProblemExtension::Sold(sold))
-}
+            Refusal::SoldMismatch { sold } => {
+                let detail = format!(
+                    "`expected_sold` does not match: {sold} sold; account for the difference and retry"
+                );
+                Problem::new(Code::PreconditionFailed, detail).with_extension(ProblemExtension::Sold(sold))
+            }
             Refusal::SaleNotStarted { opens_at } => sale_not_started(opens_at, time::now()),
             Refusal::SalePaused => Problem::new(
                 Code::SalePaused,
                 "the product was paused by an operator, or frozen because its stock counts are inconsistent",
             ),
             Refusal::SaleEnded => Problem::new(Code::SaleEnded, "the sale of this product has ended"),
-            Refusal::LimitReached { limit, in_group, live: reservations } => limit_reached(limit, in_group, reservations),
+            Refusal::LimitReached { limit, in_group, live: reservations } => {
+                limit_reached(limit, in_group, reservations)
+            }
             Refusal::SoldOut { available, may_return } => sold_out(available, may_return),
             Refusal::Conflict(status) => conflict(status),
             Refusal::StockCommitted { held, sold } => stock_committed(held, sold),
@@ -46,6 +54,18 @@ Problem::new(Code::PreconditionFailed, detail).with_extension(ProblemExtension::
                 Problem::new(Code::ReservationExpired, "the reservation has expired")
             }
         }
+    }
+}
+
+impl Problem {
+    /// Creates the problem for a shard response of an unexpected variant.
+    pub(crate) fn unexpected(response: &ShardResponse) -> Problem {
+        if *response == ShardResponse::Empty {
+            // The idempotency record still exists, but the object it refers to is no longer retained.
+            return Problem::not_found();
+        }
+        tracing::error!(answer = ?response, "engine returned an unexpected result variant");
+        Problem::internal()
     }
 }
 

@@ -13,8 +13,8 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::code::Code;
 use crate::challenge::ClientChallenge;
+use crate::json::{AsString, Timestamp, to_json_bytes};
 use crate::limits::RateLimitPolicy;
-use crate::view::{AsString, Timestamp, to_json_bytes};
 
 /// An API error.
 #[derive(Clone, Debug)]

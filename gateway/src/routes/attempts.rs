@@ -1,38 +1,104 @@
-//! Code shared by reservations and purchases: submitting an attempt and building its response.
+//! Code shared by reservations and purchases: admitting and submitting an attempt, and building its response.
 
+use std::net::IpAddr;
 use std::time::Instant;
 
 use axum::http::StatusCode;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use engine::command::{Purchase, Reserve};
 use engine::saga::PaymentParams;
 use engine::view::ReservationStatus;
-use engine::{BuyerId, Command, Extension, Metadata, ProductId, Reference, ReservationId, ShardId};
+use engine::{BuyerId, Command, Extension, ProductId, ReservationId, ShardId};
 use futures_util::FutureExt;
 use futures_util::future::{Either, ready};
 use telemetry::traces::Span;
 
 use crate::backend::Ports;
+use crate::body::AttemptFields;
 use crate::context::{CommandOutput, Context};
 use crate::idempotency::IdempotencyKey;
+use crate::limits::RemainingQuota;
+use crate::openapi::{Access, Operation, REPLAYED, parameters, post};
 use crate::port::Sale;
-use crate::problem::Problem;
+use crate::problem::{Code, Problem};
 use crate::view::Audience;
-use crate::{ids, responses};
+use crate::{ids, responses, schemas};
+
+/// The headers of a successful attempt's response.
+pub(super) const RESPONSE_HEADERS: &[(&str, &str)] =
+    &[("Location", "The path of the reservation."), REPLAYED];
+/// Codes that an attempt can be refused with.
+const ATTEMPT_ERRORS: &[Code] = &[
+    Code::ChallengeRequired,
+    Code::SaleNotStarted,
+    Code::SalePaused,
+    Code::SaleEnded,
+    Code::LimitReached,
+    Code::SoldOut,
+    Code::Conflict,
+];
+
+/// Starts the description of a route that accepts attempts.
+pub(super) fn operation(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
+    let solution = "The solution to the `challenge` from a `challenge_required` error.";
+    post(path, id, summary)
+        .access(Access::Buyer)
+        .requires_idempotency_key()
+        .parameters([parameters::header("Challenge-Solution", schemas::solution(), solution)])
+        .errors(ATTEMPT_ERRORS)
+}
+
+/// An attempt that has passed the rate-limit and load checks, which run before its body is read.
+pub(super) struct AdmissionGuard<'c> {
+    /// The product's shard.
+    pub(super) shard: ShardId,
+    /// How many times over the usual attempt rate the buyer or client address has recently been.
+    pub(super) suspicion: u32,
+    quota: Option<RemainingQuota<'c>>,
+}
+
+impl<'c> AdmissionGuard<'c> {
+    /// Runs the admission checks for an attempt on `product`.
+    ///
+    /// An unauthenticated request does not count against the buyer's rate limit, or any client could exhaust
+    /// it. The authentication error itself is returned later, after the body is validated. The shard's load
+    /// is checked, but no permit is taken until the command is ready to send, so slow senders cannot block
+    /// other buyers.
+    pub(super) fn admit<P: Ports>(
+        context: &'c Context<P>,
+        product: &ProductId,
+        buyer: &Result<BuyerId, Problem>,
+        client: Option<IpAddr>,
+    ) -> Result<AdmissionGuard<'c>, Problem> {
+        let suspicion = context.limiter.record_attempt(buyer.as_ref().ok(), client);
+        let quota = buyer.as_ref().map_or(Ok(None), |buyer| context.limiter.admit_attempt(buyer))?;
+        let shard = context.shard_of(product);
+        let queue_delay = || context.ports.sale().queue_delay(shard);
+        context.limiter.check_shard_capacity(shard, queue_delay)?;
+        Ok(AdmissionGuard { shard, suspicion, quota })
+    }
+
+    /// Converts the result to a response and adds the buyer's `RateLimit` headers.
+    pub(super) fn finish(self, result: Result<Response, Problem>) -> Response {
+        let mut response = result.into_response();
+        if let Some(quota) = self.quota {
+            quota.append_headers(response.headers_mut());
+        }
+        response
+    }
+}
 
 /// A validated request to reserve or purchase units.
-pub(crate) struct Attempt {
-    pub(crate) shard: ShardId,
-    pub(crate) product: ProductId,
-    pub(crate) buyer: BuyerId,
-    pub(crate) quantity: u32,
-    pub(crate) reference: Option<Reference>,
-    pub(crate) metadata: Metadata,
-    pub(crate) kind: AttemptKind,
+pub(super) struct Attempt {
+    pub(super) shard: ShardId,
+    pub(super) product: ProductId,
+    pub(super) buyer: BuyerId,
+    pub(super) fields: AttemptFields,
+    pub(super) kind: AttemptKind,
 }
 
 /// The intended result of an attempt.
-pub(crate) enum AttemptKind {
+pub(super) enum AttemptKind {
     /// A hold.
     Hold,
     /// An immediate order without a payment.
@@ -53,13 +119,14 @@ impl AttemptKind {
 /// Submits an attempt to its shard.
 ///
 /// Not an `async fn`: the generated future would hold three copies of the attempt.
-pub(crate) fn submit_attempt<P: Ports>(
+pub(super) fn submit_attempt<P: Ports>(
     context: &Context<P>,
     attempt: Attempt,
     key: IdempotencyKey,
     deadline: Instant,
 ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-    let Attempt { shard, product, buyer, quantity, reference, metadata, kind } = attempt;
+    let Attempt { shard, product, buyer, fields, kind } = attempt;
+    let AttemptFields { quantity, reference, metadata } = fields;
     let scope = key.scope(&buyer, ["POST /v1/products/", &product, "/", kind.resource()].concat());
     let permit = match context.limiter.acquire_shard(shard, || context.ports.sale().queue_delay(shard)) {
         Ok(permit) => permit,
@@ -87,7 +154,7 @@ pub(crate) fn submit_attempt<P: Ports>(
 
 /// Records the attempt's outcome in the metrics and builds the response: 202 if a payment is in progress,
 /// otherwise 201.
-pub(crate) fn record_and_respond<P: Ports>(
+pub(super) fn record_and_respond<P>(
     context: &Context<P>,
     result: Result<CommandOutput, Problem>,
 ) -> Result<Response, Problem> {
@@ -96,7 +163,7 @@ pub(crate) fn record_and_respond<P: Ports>(
         Err(problem) => context.metrics.refused(problem.code()),
     }
     let output = result?;
-    let reservation = responses::expect_reservation(output.answer)?;
+    let reservation = responses::expect_reservation(output.response)?;
     annotate_span(&reservation.id);
     let status = match reservation.status {
         ReservationStatus::Paying => StatusCode::ACCEPTED,

@@ -1,44 +1,114 @@
-//! `GET /v1/cluster` and `PUT /v1/cluster/nodes/{id}/replacement`.
+//! Cluster monitoring and administration.
 
-use axum::extract::{Request, State};
-use axum::http::StatusCode;
-use axum::response::Response;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use engine::ProductId;
+use prometheus_client::encoding::text::encode;
+use prometheus_client::registry::Registry;
+
+use super::products;
+use super::table::{RouteGroup, RouteSet, RouteTable};
 use crate::backend::Ports;
 use crate::body::ReplacementForm;
 use crate::call::Call;
 use crate::context::{Context, with_deadline};
 use crate::identity::Role;
-use crate::path_id::{NodeNumber, PathId};
-use crate::port::{Operations, Replacement, ReplacementError, SubmitError};
+use crate::openapi::{Access, get, parameters, put};
+use crate::path_id::{NodeNumber, PathId, ShardNumber};
+use crate::port::{
+    AuditReport, ClusterStatus, Operations, Replacement, ReplacementError, ReplacementStatus,
+    SnapshotExportError, SubmitError,
+};
 use crate::problem::{Code, Problem};
-use crate::view::json;
+use crate::responses::json;
+use crate::schemas;
+
+/// An audit recounts every reservation and order on every replica, so it may take longer than other requests.
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for creating the snapshot. The file is written completely before its first byte is sent.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
+const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    get("/v1/audit", "audit", "Run a consistency audit")
+        .access(Access::Role(Role::Viewer))
+        .description(
+            "Recounts all reservations, orders, payments and refunds on every replica. This can take up \
+             to a minute.",
+        )
+        .parameters([parameters::query("product_id", schemas::product_id(), "Only audit this product.")])
+        .json_response::<AuditReport>(200, "Returns the audit report.")
+        .errors(&[Code::NotFound])
+        .serve(table, RouteGroup::Operator, audit);
+    get("/v1/cluster", "get_cluster", "Retrieve the cluster status")
+        .access(Access::Role(Role::Viewer))
+        .json_response::<ClusterStatus>(200, "Returns the nodes, shards and leaders as seen by this node.")
+        .serve(table, RouteGroup::Operator, status);
+    put("/v1/cluster/nodes/{id}/replacement", "replace_node", "Replace a node")
+        .access(Access::Role(Role::Admin))
+        .description(
+            "Advances the replacement as far as possible without waiting. Repeat the request until \
+             `done` is `true`, or use `flashsale cluster replace`, which does this for you.",
+        )
+        .request_body::<ReplacementForm>()
+        .json_response::<ReplacementStatus>(200, "Returns the progress of the replacement.")
+        .errors(&[Code::Conflict])
+        .serve(table, RouteGroup::Operator, replace);
+    get("/v1/cluster/shards/{id}/snapshot", "get_snapshot", "Download a shard snapshot")
+        .access(Access::Role(Role::Admin))
+        .raw_response("application/octet-stream", "Returns the snapshot file, which includes checksums.")
+        .response_headers(&[("Log-Index", "The last log index that the snapshot includes.")])
+        .serve(table, RouteGroup::Operator, snapshot);
+    let operation = get("/metrics", "get_metrics", "Retrieve node metrics")
+        .access(Access::Role(Role::Viewer))
+        .description(
+            "If the node has an admin listener, this endpoint is served there and requires no token.",
+        )
+        .raw_response(
+            "application/openmetrics-text",
+            "Returns the metrics in OpenMetrics format, for Prometheus.",
+        );
+    match table.set {
+        RouteSet::Admin => operation.serve(table, RouteGroup::Operator, metrics_without_token),
+        RouteSet::All | RouteSet::Public => operation.serve(table, RouteGroup::Operator, metrics),
+    }
+}
+
+async fn audit<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
+    let product = call.query(&["product_id"])?.parse_param::<ProductId>("product_id", ProductId::EXPECTED)?;
+    context.identity.authorize_operator(&call.headers, Role::Viewer)?;
+    if let Some(product) = &product {
+        products::check_exists(&context, product, call.deadline).await?;
+    }
+    let report =
+        with_deadline(Instant::now() + AUDIT_TIMEOUT, context.ports.operations().audit(product)).await;
+    Ok(json(StatusCode::OK, &report.ok_or(SubmitError::Unavailable)?))
+}
 
 /// Returns the cluster status as seen by this node.
-pub(crate) async fn show<P: Ports>(
-    State(context): State<Context<P>>,
-    request: Request,
-) -> Result<Response, Problem> {
-    let call = Call::new(&context, request);
+async fn status<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
     context.identity.authorize_operator(&call.headers, Role::Viewer)?;
     let status = with_deadline(call.deadline, context.ports.operations().cluster()).await;
     Ok(json(StatusCode::OK, &status.ok_or(SubmitError::Unavailable)?))
 }
 
 /// Advances a node replacement. The client repeats the request until it is done.
-pub(crate) async fn replace<P: Ports>(
+async fn replace<P: Ports>(
     State(context): State<Context<P>>,
-    PathId(NodeNumber(old)): PathId<NodeNumber>,
-    request: Request,
+    PathId(old): PathId<NodeNumber>,
+    mut call: Call,
 ) -> Result<Response, Problem> {
-    let mut call = Call::new(&context, request);
-    let form: ReplacementForm = call.parse_body().await?;
-    let (new, peer) = form.validate()?;
+    let (new, peer) = call.parse_body::<ReplacementForm>().await?.validate()?;
     context.identity.authorize_operator(&call.headers, Role::Admin)?;
     if context.ports.operations().ready().is_err() {
         return Err(SubmitError::Unavailable.into());
     }
-    let replacement = Replacement { old, new, peer };
+    let replacement = Replacement { old: u64::from(old.get()), new, peer };
     let result = with_deadline(call.deadline, context.ports.operations().replace(replacement)).await;
     let status = result.ok_or(SubmitError::OutcomeUnknown)?;
     let status = status.map_err(|error| match error {
@@ -50,4 +120,47 @@ pub(crate) async fn replace<P: Ports>(
         .retry_after(1),
     })?;
     Ok(json(StatusCode::OK, &status))
+}
+
+/// Streams a snapshot that includes every write acknowledged before the request.
+async fn snapshot<P: Ports>(
+    State(context): State<Context<P>>,
+    PathId(shard): PathId<ShardNumber>,
+    call: Call,
+) -> Result<Response, Problem> {
+    context.identity.authorize_operator(&call.headers, Role::Admin)?;
+    let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
+    let snapshot = with_deadline(deadline, context.ports.operations().snapshot(shard, deadline)).await;
+    let snapshot = snapshot.ok_or(SubmitError::Unavailable)?.map_err(|error| match error {
+        SnapshotExportError::ShardNotFound => Problem::not_found(),
+        SnapshotExportError::Unavailable => SubmitError::Unavailable.into(),
+    })?;
+    let mut response = Response::new(Body::from_stream(snapshot.content));
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+    headers.insert(header::CONTENT_LENGTH, snapshot.bytes.into());
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert("log-index", snapshot.index.into());
+    Ok(response)
+}
+
+/// Returns the metrics to a caller with any role token.
+async fn metrics<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
+    context.identity.authorize_viewer(&call.headers)?;
+    render_metrics(&context.registry)
+}
+
+async fn metrics_without_token<P: Ports>(State(context): State<Context<P>>) -> Result<Response, Problem> {
+    render_metrics(&context.registry)
+}
+
+fn render_metrics(registry: &Mutex<Registry>) -> Result<Response, Problem> {
+    let mut text = String::new();
+    // Poisoning is harmless: a collector that panics under the lock does not modify the registry.
+    let registry = registry.lock().unwrap_or_else(PoisonError::into_inner);
+    encode(&mut text, &registry).map_err(|error| {
+        tracing::error!(%error, "failed to encode metrics");
+        Problem::internal()
+    })?;
+    Ok(([(header::CONTENT_TYPE, OPENMETRICS)], text).into_response())
 }

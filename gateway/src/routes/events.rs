@@ -1,41 +1,58 @@
-//! `GET /v1/events`: the paginated event feed.
+//! The paginated event feed.
 
 use std::time::Instant;
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{Event, ShardId};
 use futures_util::future::try_join_all;
 
+use super::table::{RouteGroup, RouteTable};
 use crate::backend::Ports;
 use crate::call::Call;
 use crate::context::{Context, with_deadline};
 use crate::events::{EventCursor, HistoryId, StartPosition};
 use crate::identity::Role;
 use crate::list::ListJson;
+use crate::openapi::{Access, get};
 use crate::port::{EventPage, EventPosition, ReadEventsError, Sale, SubmitError};
 use crate::problem::{Code, Problem};
-use crate::view::{EventJson, json};
+use crate::responses::json;
+use crate::schemas;
+use crate::view::EventJson;
+
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    get("/v1/events", "list_events", "List events")
+        .access(Access::Role(Role::Service))
+        .description(
+            "Returns events oldest first, starting after the `after` cursor or else at the oldest \
+             retained event. `next_cursor` is always set: poll with it to receive new events. An event \
+             can be returned more than once, so deduplicate by `id`.",
+        )
+        .list_response::<EventJson<'_>>(schemas::event_cursor())
+        .errors(&[Code::EventsMissed])
+        .serve(table, RouteGroup::Shop, list);
+}
 
 /// Returns the events after a cursor, merged across shards by time. Each shard's events stay in sequence
 /// order.
-pub(crate) async fn list<P: Ports>(
-    State(context): State<Context<P>>,
-    request: Request,
-) -> Result<Response, Problem> {
-    let call = Call::new(&context, request);
+async fn list<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
     let query = call.query(&["limit", "after"])?;
     let (limit, after) = (query.limit()?, query.parse_param("after", StartPosition::EXPECTED)?);
     context.identity.authorize_operator(&call.headers, Role::Service)?;
     context.load_ticket_key(ShardId(0)).await;
     let history = context.tickets.history_id(&context.cluster).ok_or(SubmitError::Unavailable)?;
-    let positions = start_positions(&context, history, after)?;
+    let positions = start_positions(usize::from(context.ports.sale().shards()), history, after)?;
     // One extra event per shard shows whether there is another page.
     let shards = (0..).map(ShardId).zip(positions);
     let reads =
         shards.map(|(shard, position)| read_events(&context, shard, position, limit + 1, call.deadline));
-    let pages = try_join_all(reads).await?;
+    Ok(merge(try_join_all(reads).await?, history, limit))
+}
+
+/// Returns the `limit` oldest events of `pages`, with the cursor that follows them.
+fn merge(pages: Vec<(ShardId, EventPage)>, history: HistoryId, limit: usize) -> Response {
     let mut sequences: Vec<u64> = pages.iter().map(|(_, events)| events.after).collect();
     let mut page: Vec<(ShardId, Event)> = pages
         .into_iter()
@@ -50,16 +67,15 @@ pub(crate) async fn list<P: Ports>(
     }
     let cursor = EventCursor { history, sequences }.to_string();
     let data = page.iter().map(|(shard, event)| EventJson::new(*shard, event)).collect();
-    Ok(json(StatusCode::OK, &ListJson::with_cursor(data, has_more, cursor)))
+    json(StatusCode::OK, &ListJson::with_cursor(data, has_more, cursor))
 }
 
 /// Returns the start position for each shard.
-fn start_positions<P: Ports>(
-    context: &Context<P>,
+fn start_positions(
+    shards: usize,
     history: HistoryId,
     after: Option<StartPosition>,
 ) -> Result<Vec<EventPosition>, Problem> {
-    let shards = usize::from(context.ports.sale().shards());
     match after {
         None => Ok(vec![EventPosition::Oldest; shards]),
         Some(StartPosition::Now) => Ok(vec![EventPosition::Newest; shards]),

@@ -1,30 +1,68 @@
-//! `POST /v1/reservations/{id}/checkout`, `/confirm` and `/release`, for payments that the shop collects
-//! itself.
+//! Payments that the shop collects itself.
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{Checkout, Confirm, Release};
 use engine::{Command, ReservationId};
 
+use super::table::{RouteGroup, RouteTable};
 use crate::backend::Ports;
 use crate::body::ConfirmationForm;
 use crate::call::Call;
 use crate::context::Context;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::{Operator, Role};
+use crate::openapi::{Access, REPLAYED, parameters, post};
 use crate::path_id::PathId;
-use crate::problem::Problem;
-use crate::view::Audience;
+use crate::problem::{Code, Problem};
+use crate::view::{Audience, ReservationJson};
 use crate::{ids, responses};
 
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    let step = |path, id, summary| {
+        post(path, id, summary)
+            .access(Access::Role(Role::Service))
+            .parameters([parameters::buyer_id(false)])
+            .accepts_idempotency_key()
+            .errors(&[Code::Conflict, Code::ReservationExpired])
+    };
+    step("/v1/reservations/{id}/checkout", "checkout_reservation", "Start an external payment")
+        .empty_body()
+        .json_response::<ReservationJson<'_>>(
+            200,
+            "Returns the reservation with status `paying`. Confirm the payment before `payment.pay_by`.",
+        )
+        .response_headers(&[REPLAYED])
+        .serve(table, RouteGroup::Shop, checkout);
+    step("/v1/reservations/{id}/confirm", "confirm_reservation", "Confirm an external payment")
+        .description(
+            "If the confirmation arrives too late, the request fails with 410 `reservation_expired`. In \
+             that case, refund the payment.",
+        )
+        .request_body::<ConfirmationForm>()
+        .json_response::<ReservationJson<'_>>(
+            200,
+            "Returns the reservation with status `paid` and the ID of its order.",
+        )
+        .response_headers(&[REPLAYED])
+        .serve(table, RouteGroup::Shop, confirm);
+    step("/v1/reservations/{id}/release", "release_reservation", "Report a failed external payment")
+        .empty_body()
+        .json_response::<ReservationJson<'_>>(
+            200,
+            "Returns the reservation with status `held`, or `expired` if the hold has run out.",
+        )
+        .response_headers(&[REPLAYED])
+        .serve(table, RouteGroup::Shop, release);
+}
+
 /// Marks an external payment as started.
-pub(crate) async fn checkout<P: Ports>(
+async fn checkout<P: Ports>(
     State(context): State<Context<P>>,
     PathId(reservation): PathId<ReservationId>,
-    request: Request,
+    mut call: Call,
 ) -> Result<Response, Problem> {
-    let mut call = Call::new(&context, request);
     call.expect_empty_body().await?;
     let step = PaymentStep::new(&context, call, reservation, "checkout")?;
     let command = Command::Checkout(Checkout { reservation, buyer: step.operator.buyer.clone() });
@@ -32,12 +70,11 @@ pub(crate) async fn checkout<P: Ports>(
 }
 
 /// Records a successful external payment and creates the order.
-pub(crate) async fn confirm<P: Ports>(
+async fn confirm<P: Ports>(
     State(context): State<Context<P>>,
     PathId(reservation): PathId<ReservationId>,
-    request: Request,
+    mut call: Call,
 ) -> Result<Response, Problem> {
-    let mut call = Call::new(&context, request);
     let (payment, paid) = call.parse_body::<ConfirmationForm>().await?.validate()?;
     let step = PaymentStep::new(&context, call, reservation, "confirm")?;
     let (buyer, order) = (step.operator.buyer.clone(), ids::new_order(reservation.shard()));
@@ -46,12 +83,11 @@ pub(crate) async fn confirm<P: Ports>(
 }
 
 /// Records that an external payment failed or was abandoned.
-pub(crate) async fn release<P: Ports>(
+async fn release<P: Ports>(
     State(context): State<Context<P>>,
     PathId(reservation): PathId<ReservationId>,
-    request: Request,
+    mut call: Call,
 ) -> Result<Response, Problem> {
-    let mut call = Call::new(&context, request);
     call.expect_empty_body().await?;
     let step = PaymentStep::new(&context, call, reservation, "release")?;
     let command = Command::Release(Release { reservation, buyer: step.operator.buyer.clone() });
@@ -85,7 +121,7 @@ impl PaymentStep {
         let route = format!("POST /v1/reservations/{}/{}", self.reservation, self.verb);
         let scope = self.key.map(|key| key.scope(self.operator.principal(), route));
         let output = context.submit(shard, command, scope, self.call.deadline).await?;
-        let reservation = responses::expect_reservation(output.answer)?;
+        let reservation = responses::expect_reservation(output.response)?;
         let audience = Audience::for_buyer(self.operator.buyer.as_ref());
         let response = responses::reservation(StatusCode::OK, &reservation, audience, &context.signer());
         Ok(responses::replayed(response, output.replayed))

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use axum::extract::Request;
+use axum::extract::{Request, State};
 use axum::http::Method;
 use axum::response::Response;
 use engine::ProductId;
@@ -16,7 +16,7 @@ use super::reservations;
 use crate::backend::Ports;
 use crate::call::Call;
 use crate::context::Context;
-use crate::metrics::RouteMetrics;
+use crate::path_id::PathId;
 
 pub(crate) type BoxResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 
@@ -27,13 +27,13 @@ pub(crate) type FastPath = Arc<dyn Fn(ProductId, Option<IpAddr>, Request) -> Box
 /// The parts of the reservation route before and after the product id.
 const ROUTE_PARTS: (&str, &str) = split_at_parameter(reservations::CREATE);
 
-/// Returns a handler equivalent to the routed [`reservations::create`]. It records latency in that route's
-/// `route_metrics`.
-pub(super) fn handler<P: Ports>(context: Context<P>, route_metrics: Arc<RouteMetrics>) -> FastPath {
+/// Returns a handler equivalent to the routed [`reservations::create`], with the same latency metrics.
+pub(crate) fn fast_path<P: Ports>(context: Context<P>) -> FastPath {
+    let route_metrics = context.metrics.route("POST", reservations::CREATE);
     Arc::new(move |product, client, request| {
         let (started_at, route_metrics) = (Instant::now(), Arc::clone(&route_metrics));
-        let call = Call::with_client(&context, client, request);
-        let future = reservations::handle_create(context.clone(), product, call);
+        let call = Call::new(&context, client, request);
+        let future = reservations::create(State(context.clone()), PathId(product), call);
         Box::pin(future.map(move |response| {
             route_metrics.observe(response.status(), started_at.elapsed());
             response

@@ -1,55 +1,67 @@
-//! `POST /v1/groups/{group}/pause`, `/resume` and `/schedule`.
+//! Changes to all products of a group at once.
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{ChangeGroup, GroupChange};
 use engine::view::GroupSummary;
 use engine::{Command, GroupId, ProductId, ShardResponse};
 
+use super::table::{RouteGroup, RouteTable};
 use crate::backend::Ports;
 use crate::body::ScheduleForm;
 use crate::call::Call;
 use crate::context::Context;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
+use crate::openapi::{Access, REPLAYED, post};
 use crate::path_id::PathId;
 use crate::precondition::Precondition;
 use crate::problem::{Code, Problem};
-use crate::responses;
-use crate::view::{GroupJson, json};
+use crate::responses::{self, json};
+use crate::view::GroupJson;
 
-/// Pauses every product of a group.
-pub(crate) async fn pause<P: Ports>(
-    State(context): State<Context<P>>,
-    PathId(group): PathId<GroupId>,
-    request: Request,
-) -> Result<Response, Problem> {
-    let mut call = Call::new(&context, request);
-    call.expect_empty_body().await?;
-    let change = GroupChange { paused: Some(true), ..GroupChange::default() };
-    submit(&context, group, call, "pause", change).await
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    let group_change = |path, id, summary| {
+        post(path, id, summary)
+            .access(Access::Role(Role::Admin))
+            .requires_idempotency_key()
+            .json_response::<GroupJson<'_>>(200, "The change was applied atomically.")
+            .response_headers(&[REPLAYED])
+    };
+    group_change("/v1/groups/{group}/pause", "pause_group", "Pause a group").empty_body().serve(
+        table,
+        RouteGroup::Operator,
+        |context, group, call| set_paused::<P>(context, group, call, true),
+    );
+    group_change("/v1/groups/{group}/resume", "resume_group", "Resume a group").empty_body().serve(
+        table,
+        RouteGroup::Operator,
+        |context, group, call| set_paused::<P>(context, group, call, false),
+    );
+    group_change("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group")
+        .request_body::<ScheduleForm>()
+        .serve(table, RouteGroup::Operator, schedule);
 }
 
-/// Resumes every product of a group.
-pub(crate) async fn resume<P: Ports>(
+/// Pauses or resumes every product of a group.
+async fn set_paused<P: Ports>(
     State(context): State<Context<P>>,
     PathId(group): PathId<GroupId>,
-    request: Request,
+    mut call: Call,
+    paused: bool,
 ) -> Result<Response, Problem> {
-    let mut call = Call::new(&context, request);
     call.expect_empty_body().await?;
-    let change = GroupChange { paused: Some(false), ..GroupChange::default() };
-    submit(&context, group, call, "resume", change).await
+    let change = GroupChange { paused: Some(paused), ..GroupChange::default() };
+    submit(&context, group, call, if paused { "pause" } else { "resume" }, change).await
 }
 
 /// Sets the sale window of every product of a group.
-pub(crate) async fn schedule<P: Ports>(
+async fn schedule<P: Ports>(
     State(context): State<Context<P>>,
     PathId(group): PathId<GroupId>,
-    request: Request,
+    mut call: Call,
 ) -> Result<Response, Problem> {
-    let mut call = Call::new(&context, request);
     let change = call.parse_body::<ScheduleForm>().await?.validate()?;
     submit(&context, group, call, "schedule", change).await
 }
@@ -73,8 +85,8 @@ async fn submit<P: Ports>(
     let command = Command::ChangeGroup(ChangeGroup { group: group.clone(), change });
     let output =
         context.submit(shard, command, Some(scope), call.deadline).await.map_err(add_group_detail)?;
-    let ShardResponse::Group(GroupSummary { products, changed, skipped }) = output.answer else {
-        return Err(responses::unexpected(&output.answer));
+    let ShardResponse::Group(GroupSummary { products, changed, skipped }) = output.response else {
+        return Err(Problem::unexpected(&output.response));
     };
     let response = json(StatusCode::OK, &GroupJson { group: &group, products, changed, skipped });
     Ok(responses::replayed(response, output.replayed))
@@ -82,8 +94,12 @@ async fn submit<P: Ports>(
 
 fn add_group_detail(problem: Problem) -> Problem {
     match problem.code() {
-        Code::NotFound => problem.detail("this group has no products; a group is the part of a product ID before the first dot"),
-        Code::InvalidRequest => problem.detail("a product of this group would close before it opens; send a `closes_at` after `opens_at`, or null"),
+        Code::NotFound => problem
+            .detail("this group has no products; a group is the part of a product ID before the first dot"),
+        Code::InvalidRequest => problem.detail(
+            "a product of this group would close before it opens; send a `closes_at` after `opens_at`, or \
+             null",
+        ),
         _ => problem,
     }
 }

@@ -1,33 +1,63 @@
 //! Lists of reservations and orders, by buyer or by product.
 
 use std::fmt::Display;
-use std::future::Future;
 use std::str::FromStr;
 use std::time::Instant;
 
-use axum::extract::{Request, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::extract::State;
+use axum::http::StatusCode;
 use axum::response::Response;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{OrderId, ProductId, Query, Reference, ReservationId, ShardId, ShardResponse};
-use futures_util::future::try_join_all;
+use engine::{OrderId, ProductId, ReservationId, ShardId};
 use serde::Serialize;
 
 use super::products;
+use super::table::{RouteGroup, RouteTable};
+use crate::api_enum::ApiEnum;
 use crate::backend::Ports;
 use crate::call::Call;
 use crate::context::{Context, with_deadline};
 use crate::identity::{Reader, Role};
 use crate::list::ListJson;
+use crate::openapi::{Access, get, parameters};
 use crate::path_id::PathId;
-use crate::port::{Filter, Lists, ListsUnavailable, Page, Sale, SubmitError};
+use crate::port::{Filter, Lists, ListsUnavailable, Page, SubmitError};
 use crate::problem::Problem;
-use crate::responses;
+use crate::responses::json;
+use crate::schemas;
 use crate::streams::UrlSigner;
-use crate::view::{ApiEnum, Audience, OrderJson, ReservationJson, json};
+use crate::view::{Audience, OrderJson, ReservationJson};
+
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    let buyer = || parameters::query("buyer_id", schemas::buyer_id(), "Only return this buyer's objects.");
+    get(
+        "/v1/products/{id}/reservations",
+        "list_reservations_of_product",
+        "List a product's reservations, newest first",
+    )
+    .access(Access::Role(Role::Viewer))
+    .parameters([
+        parameters::status::<ReservationStatus>("reservations"),
+        buyer(),
+        parameters::reference(),
+        parameters::consistent(),
+    ])
+    .list_response::<ReservationJson<'_>>(schemas::id())
+    .serve(table, RouteGroup::Operator, for_product::<ReservationView, P>);
+    get("/v1/products/{id}/orders", "list_orders_of_product", "List a product's orders, newest first")
+        .access(Access::Role(Role::Viewer))
+        .parameters([
+            parameters::status::<OrderStatus>("orders"),
+            buyer(),
+            parameters::reference(),
+            parameters::consistent(),
+        ])
+        .list_response::<OrderJson<'_>>(schemas::id())
+        .serve(table, RouteGroup::Operator, for_product::<OrderView, P>);
+}
 
 /// An object type that has list endpoints.
-pub(crate) trait ListItem: Sized + Send + Sync + 'static {
+pub(super) trait ListItem: Sized + Send + Sync + 'static {
     type Id: Copy + Display + FromStr + Send;
     type Status: ApiEnum + Send;
     type Json<'a>: Serialize;
@@ -101,62 +131,38 @@ impl ListItem for OrderView {
 }
 
 /// Lists the calling buyer's objects, or those of all buyers for a role token without `Buyer-Id`.
-pub(crate) async fn for_buyer<T: ListItem, P: Ports>(
+pub(super) async fn for_buyer<T: ListItem, P: Ports>(
     State(context): State<Context<P>>,
-    request: Request,
+    call: Call,
 ) -> Result<Response, Problem> {
-    let call = Call::new(&context, request);
     let query = call.query(&["limit", "after", "status", "reference", "group", "consistent"])?;
     let (limit, after, status) = (query.limit()?, query.after()?, query.status()?);
-    let (reference, consistent) = (query.parse_param("reference", Reference::EXPECTED)?, query.consistent()?);
+    let (reference, consistent) = (query.reference()?, query.consistent()?);
     let group = query.group()?;
     let Reader { buyer, audience } = context.identity.authorize_reader(&call.headers)?;
     if consistent {
-        catch_up(&context, &call.headers, group.as_ref().map(ProductId::from), call.deadline).await?;
+        context.catch_up(&call.headers, group.as_ref().map(ProductId::from), call.deadline).await?;
     }
     let filter = Filter { product: None, group, reference, buyer, status };
     page::<T, P>(&context, call.deadline, filter, after, limit, audience).await
 }
 
 /// Lists a product's reservations or orders.
-pub(crate) async fn for_product<T: ListItem, P: Ports>(
+async fn for_product<T: ListItem, P: Ports>(
     State(context): State<Context<P>>,
     PathId(product): PathId<ProductId>,
-    request: Request,
+    call: Call,
 ) -> Result<Response, Problem> {
-    let call = Call::new(&context, request);
     let query = call.query(&["limit", "after", "status", "buyer_id", "reference", "consistent"])?;
     let (limit, after, status, buyer) = (query.limit()?, query.after()?, query.status()?, query.buyer()?);
-    let (reference, consistent) = (query.parse_param("reference", Reference::EXPECTED)?, query.consistent()?);
+    let (reference, consistent) = (query.reference()?, query.consistent()?);
     context.identity.authorize_operator(&call.headers, Role::Viewer)?;
     products::check_exists(&context, &product, call.deadline).await?;
     if consistent {
-        catch_up(&context, &call.headers, Some(product.clone()), call.deadline).await?;
+        context.catch_up(&call.headers, Some(product.clone()), call.deadline).await?;
     }
     let filter = Filter { product: Some(product), group: None, reference, buyer, status };
     page::<T, P>(&context, call.deadline, filter, after, limit, Audience::Observer).await
-}
-
-/// Waits until this node has applied every change acknowledged so far, on the shard of `product` or else on all shards.
-/// Requires a role because it costs a quorum round per shard.
-pub(super) async fn catch_up<P: Ports>(
-    context: &Context<P>,
-    headers: &HeaderMap,
-    product: Option<ProductId>,
-    deadline: Instant,
-) -> Result<(), Problem> {
-    context.identity.authorize_operator(headers, Role::Viewer)?;
-    let (sale, only) = (context.ports.sale(), product.map(|product| context.shard_of(&product)));
-    let shards = only.map_or(0..sale.shards(), |shard| shard.0..shard.0 + 1);
-    let barriers = shards.map(ShardId).map(|shard| async move {
-        let result = context.query(shard, Query::EventSequence, deadline).await?;
-        let ShardResponse::EventSequence(sequence) = result else {
-            return Err(responses::unexpected(&result));
-        };
-        let reached = with_deadline(deadline, sale.catch_up(shard, sequence)).await.flatten();
-        reached.ok_or_else(|| SubmitError::Unavailable.into())
-    });
-    try_join_all(barriers).await.map(drop)
 }
 
 async fn page<T: ListItem, P: Ports>(

@@ -1,27 +1,121 @@
-//! `GET /v1/orders/{id}`.
+//! Orders and their refunds.
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{OrderId, Query};
+use engine::command::Refund;
+use engine::view::{OrderStatus, OrderView};
+use engine::{Command, OrderId, Query, RefundId, ShardResponse};
 
+use super::lists;
+use super::table::{RouteGroup, RouteTable};
 use crate::backend::Ports;
+use crate::body::RefundForm;
 use crate::call::Call;
 use crate::context::Context;
+use crate::idempotency::IdempotencyKey;
+use crate::identity::Role;
+use crate::list::ListJson;
+use crate::openapi::{Access, REPLAYED, get, parameters, post};
 use crate::path_id::PathId;
-use crate::problem::Problem;
-use crate::responses;
+use crate::problem::{Code, Problem};
+use crate::responses::{self, json};
+use crate::view::{OrderJson, RefundJson};
+use crate::{ids, schemas};
+
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    get("/v1/orders", "list_orders", "List orders, newest first")
+        .access(Access::Reader)
+        .parameters([
+            parameters::status::<OrderStatus>("orders"),
+            parameters::reference(),
+            parameters::group(),
+            parameters::consistent(),
+        ])
+        .list_response::<OrderJson<'_>>(schemas::id())
+        .serve(table, RouteGroup::Read, lists::for_buyer::<OrderView, P>);
+    get("/v1/orders/{id}", "get_order", "Retrieve an order")
+        .access(Access::Reader)
+        .json_response::<OrderJson<'_>>(200, "Returns the order.")
+        .serve(table, RouteGroup::Read, show);
+    get("/v1/orders/{id}/refunds", "list_refunds", "List an order's refunds, newest first")
+        .access(Access::Role(Role::Viewer))
+        .list_response::<RefundJson<'_>>(schemas::id())
+        .serve(table, RouteGroup::Operator, list_refunds);
+    post("/v1/orders/{id}/refunds", "refund_order", "Create a refund")
+        .access(Access::Role(Role::Admin))
+        .requires_idempotency_key()
+        .request_body::<RefundForm>()
+        .json_response::<RefundJson<'_>>(202, "Returns the refund, which may still be pending.")
+        .response_headers(&[("Location", "The path of the refund."), REPLAYED])
+        .errors(&[Code::Conflict])
+        .serve(table, RouteGroup::Operator, create_refund);
+    get("/v1/refunds/{id}", "get_refund", "Retrieve a refund")
+        .access(Access::Role(Role::Viewer))
+        .json_response::<RefundJson<'_>>(200, "Returns the refund.")
+        .serve(table, RouteGroup::Operator, show_refund);
+}
 
 /// Returns an order, read linearizably.
-pub(crate) async fn show<P: Ports>(
+async fn show<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<OrderId>,
-    request: Request,
+    call: Call,
 ) -> Result<Response, Problem> {
-    let call = Call::new(&context, request);
     let buyer = context.identity.authorize_reader(&call.headers)?.buyer;
     let shard = context.check_shard(id.shard())?;
     let result = context.query(shard, Query::Order(id, buyer), call.deadline).await?;
-    let order = responses::expect_order(result)?;
-    Ok(responses::order(StatusCode::OK, &order))
+    let ShardResponse::Order(order) = result else { return Err(Problem::unexpected(&result)) };
+    Ok(json(StatusCode::OK, &OrderJson::from(&*order)))
+}
+
+async fn create_refund<P: Ports>(
+    State(context): State<Context<P>>,
+    PathId(order): PathId<OrderId>,
+    mut call: Call,
+) -> Result<Response, Problem> {
+    let (amount, restock) = call.parse_body::<RefundForm>().await?.validate()?;
+    let key = IdempotencyKey::required(&call.headers)?;
+    let operator = context.identity.authorize_operator(&call.headers, Role::Admin)?;
+    let shard = context.check_shard(order.shard())?;
+    let scope = key.scope(operator.role.principal(), format!("POST /v1/orders/{order}/refunds"));
+    let command = Command::Refund(Refund { id: ids::new_refund(shard), order, amount, restock });
+    let output = context.submit(shard, command, Some(scope), call.deadline).await?;
+    let ShardResponse::Refund(refund) = output.response else {
+        return Err(Problem::unexpected(&output.response));
+    };
+    let response = json(StatusCode::ACCEPTED, &RefundJson::from(&*refund));
+    let response = responses::with_location(response, &format!("/v1/refunds/{}", refund.id));
+    Ok(responses::replayed(response, output.replayed))
+}
+
+/// Lists an order's refunds, newest first.
+async fn list_refunds<P: Ports>(
+    State(context): State<Context<P>>,
+    PathId(order): PathId<OrderId>,
+    call: Call,
+) -> Result<Response, Problem> {
+    let query = call.query(&["limit", "after"])?;
+    let (limit, after) = (query.limit()?, query.after()?);
+    context.identity.authorize_operator(&call.headers, Role::Viewer)?;
+    // One extra item shows whether there is another page.
+    let query = Query::Refunds { order, after, limit: u8::try_from(limit + 1).unwrap_or(u8::MAX) };
+    let result = context.query(context.check_shard(order.shard())?, query, call.deadline).await?;
+    let ShardResponse::Refunds(mut refunds) = result else { return Err(Problem::unexpected(&result)) };
+    let has_more = refunds.len() > limit;
+    refunds.truncate(limit);
+    Ok(json(StatusCode::OK, &ListJson::new(&refunds, has_more, |last| last.id.to_string(), RefundJson::from)))
+}
+
+/// Returns a refund, read linearizably.
+async fn show_refund<P: Ports>(
+    State(context): State<Context<P>>,
+    PathId(id): PathId<RefundId>,
+    call: Call,
+) -> Result<Response, Problem> {
+    context.identity.authorize_operator(&call.headers, Role::Viewer)?;
+    let shard = context.check_shard(id.shard())?;
+    let result = context.query(shard, Query::Refund(id), call.deadline).await?;
+    let ShardResponse::Refund(refund) = result else { return Err(Problem::unexpected(&result)) };
+    Ok(json(StatusCode::OK, &RefundJson::from(&*refund)))
 }

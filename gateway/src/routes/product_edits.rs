@@ -1,36 +1,103 @@
-//! `PUT` and `PATCH /v1/products/{id}`.
+//! Changes to a product's fields and status.
 
 use std::time::Instant;
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::command::{PutProduct, SaveProduct};
+use engine::command::{ChangeStatus, PutProduct, SaveProduct, StatusChange};
 use engine::view::ProductView;
-use engine::{Command, ProductId, SubmitError};
+use engine::{Command, ProductId};
 
-use super::products;
+use super::products::{self, ETAG};
+use super::table::{RouteGroup, RouteTable};
 use crate::backend::Ports;
 use crate::body::{ProductForm, ProductInput, ProductPatch};
 use crate::call::Call;
 use crate::context::{CommandOutput, Context};
-use crate::identity::Role;
+use crate::idempotency::IdempotencyKey;
+use crate::identity::{Authenticator, Role};
+use crate::openapi::{Access, REPLAYED, parameters, patch, post, put};
 use crate::path_id::PathId;
+use crate::port::SubmitError;
 use crate::precondition::Precondition;
 use crate::problem::{Code, Problem};
+use crate::streams::UrlSigner;
 use crate::view::ProductJson;
-use crate::{price_limits, responses};
+use crate::{price_limits, responses, schemas};
 
 /// Fits the largest description and metadata even if the client escapes every character.
 const PRODUCT_BODY_BYTES: usize = 512 << 10;
 
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    put("/v1/products/{id}", "put_product", "Create or replace a product")
+        .access(Access::Role(Role::Admin))
+        .description(
+            "Omitted sale terms are reset to their defaults. Omitted `sku`, `description`, `image_url`, \
+             `metadata` and `paused` are kept. `stock` is the initial stock.",
+        )
+        .parameters([
+            parameters::if_match(),
+            parameters::header(
+                "If-None-Match",
+                schemas::star(),
+                "Set to `*` to create the product only if it does not exist.",
+            ),
+        ])
+        .request_body::<ProductForm>()
+        .json_response::<ProductJson<'_>>(201, "Returns the created product.")
+        .response_headers(&[ETAG, ("Location", "The path of the product.")])
+        .json_response::<ProductJson<'_>>(200, "Returns the updated product.")
+        .response_headers(&[ETAG])
+        .errors(&[Code::PreconditionFailed, Code::Conflict])
+        .serve(table, RouteGroup::Operator, replace);
+    patch("/v1/products/{id}", "update_product", "Update a product")
+        .access(Access::Role(Role::Admin))
+        .parameters([parameters::if_match()])
+        .request_body::<ProductPatch>()
+        .json_response::<ProductJson<'_>>(
+            200,
+            "Returns the updated product. Fields that you omit are unchanged.",
+        )
+        .response_headers(&[ETAG])
+        .errors(&[Code::PreconditionFailed, Code::Conflict])
+        .serve(table, RouteGroup::Operator, update);
+
+    let mut declare_change = |path, id, summary, change| {
+        post(path, id, summary)
+            .access(Access::Role(Role::Admin))
+            .requires_idempotency_key()
+            .parameters([parameters::if_match()])
+            .empty_body()
+            .json_response::<ProductJson<'_>>(200, "Returns the updated product.")
+            .response_headers(&[ETAG, REPLAYED])
+            .errors(&[Code::PreconditionFailed, Code::Conflict])
+            .serve(table, RouteGroup::Operator, move |context, id, call| {
+                change_status::<P>(context, id, call, change)
+            });
+    };
+    declare_change("/v1/products/{id}/pause", "pause_product", "Pause a product's sale", StatusChange::Pause);
+    declare_change(
+        "/v1/products/{id}/resume",
+        "resume_product",
+        "Resume a product's sale",
+        StatusChange::Resume,
+    );
+    declare_change(
+        "/v1/products/{id}/archive",
+        "archive_product",
+        "Archive a product permanently",
+        StatusChange::Archive,
+    );
+}
+
 /// Creates a product or replaces its sale terms. Details that the request omits are kept.
-pub(crate) async fn put<P: Ports>(
+async fn replace<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<ProductId>,
-    request: Request,
+    mut call: Call,
 ) -> Result<Response, Problem> {
-    let mut call = new_call(&context, request);
+    raise_body_limit_for_admin(&context.identity, &mut call);
     check_addressable(&id)?;
     let form = call.parse_body::<ProductForm>().await?.check_id(&id)?;
     let revision = form.revision;
@@ -50,16 +117,16 @@ pub(crate) async fn put<P: Ports>(
     } else {
         compare_and_swap(&context, &id, &precondition, call.deadline, |_| Ok(input.clone())).await
     };
-    respond(&context, result)
+    respond(result, &context.signer())
 }
 
 /// Changes only the given fields.
-pub(crate) async fn patch<P: Ports>(
+async fn update<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<ProductId>,
-    request: Request,
+    mut call: Call,
 ) -> Result<Response, Problem> {
-    let mut call = new_call(&context, request);
+    raise_body_limit_for_admin(&context.identity, &mut call);
     let patch = call.parse_body::<ProductPatch>().await?;
     let precondition = Precondition::from_headers(&call.headers)?;
     context.identity.authorize_operator(&call.headers, Role::Admin)?;
@@ -71,22 +138,50 @@ pub(crate) async fn patch<P: Ports>(
         }
         Ok(input)
     };
-    respond(&context, compare_and_swap(&context, &id, &precondition, call.deadline, edit).await)
+    let result = compare_and_swap(&context, &id, &precondition, call.deadline, edit).await;
+    respond(result, &context.signer())
 }
 
-/// Creates the [`Call`], with the larger body limit only if the caller is an admin.
-fn new_call<P: Ports>(context: &Context<P>, request: Request) -> Call {
-    let mut call = Call::new(context, request);
-    if context.identity.authorize_operator(&call.headers, Role::Admin).is_ok() {
+/// Pauses, resumes or archives a product.
+async fn change_status<P: Ports>(
+    State(context): State<Context<P>>,
+    PathId(product): PathId<ProductId>,
+    mut call: Call,
+    change: StatusChange,
+) -> Result<Response, Problem> {
+    call.expect_empty_body().await?;
+    let key = IdempotencyKey::required(&call.headers)?;
+    let precondition = Precondition::from_headers(&call.headers)?;
+    let operator = context.identity.authorize_operator(&call.headers, Role::Admin)?;
+    let verb = match change {
+        StatusChange::Pause => "pause",
+        StatusChange::Resume => "resume",
+        StatusChange::Archive => "archive",
+    };
+    let scope = key.scope(operator.role.principal(), format!("POST /v1/products/{product}/{verb}"));
+    let shard = context.shard_of(&product);
+    let command = match (if_revision(&context, &product, call.deadline, &precondition).await?, change) {
+        (Some(if_revision), _) => Command::ChangeStatus(ChangeStatus { product, change, if_revision }),
+        (None, StatusChange::Pause) => Command::PauseProduct(product),
+        (None, StatusChange::Resume) => Command::ResumeProduct(product),
+        (None, StatusChange::Archive) => Command::ArchiveProduct(product),
+    };
+    let output = context.submit(shard, command, Some(scope), call.deadline).await?;
+    let (product, _) = responses::expect_product(output.response)?;
+    Ok(responses::replayed(responses::product(StatusCode::OK, &product, &context.signer()), output.replayed))
+}
+
+fn raise_body_limit_for_admin(identity: &Authenticator, call: &mut Call) {
+    if identity.authorize_operator(&call.headers, Role::Admin).is_ok() {
         call.allow_body(PRODUCT_BODY_BYTES);
     }
-    call
 }
 
-/// Reads the product, computes its new value with `edit`, and writes that if the revision is still the same. Retries after a
-/// concurrent edit, until the deadline.
+/// Reads the product, computes its new value with `edit`, and writes that if the revision is still the
+/// same. Retries after a concurrent edit, until the deadline.
 ///
-/// The merge runs here rather than in the engine because the result must pass the payment provider's price limits.
+/// The merge runs here rather than in the engine because the result must pass the payment provider's
+/// price limits.
 async fn compare_and_swap<P: Ports>(
     context: &Context<P>,
     id: &ProductId,
@@ -126,13 +221,10 @@ fn command(
     }
 }
 
-fn respond<P: Ports>(
-    context: &Context<P>,
-    result: Result<CommandOutput, Problem>,
-) -> Result<Response, Problem> {
-    let (product, created) = responses::expect_product(result.map_err(explain_conflict)?.answer)?;
+fn respond(result: Result<CommandOutput, Problem>, signer: &UrlSigner<'_>) -> Result<Response, Problem> {
+    let (product, created) = responses::expect_product(result.map_err(explain_conflict)?.response)?;
     let status = if created { StatusCode::CREATED } else { StatusCode::OK };
-    let response = responses::product(status, &product, &context.signer());
+    let response = responses::product(status, &product, signer);
     Ok(if created {
         responses::with_location(response, &format!("/v1/products/{}", product.id))
     } else {

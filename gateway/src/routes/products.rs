@@ -1,43 +1,59 @@
-//! `GET /v1/products` and `GET /v1/products/{id}`.
+//! Product reads.
 
-use std::sync::Arc;
 use std::time::Instant;
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::view::ProductView;
-use engine::{ProductFilter, ProductId, Query, Sku};
+use engine::{ProductFilter, ProductId, Query, Sku, Stock};
 
-use super::lists;
+use super::table::{RouteGroup, RouteTable};
 use crate::backend::Ports;
 use crate::call::Call;
 use crate::context::Context;
 use crate::list::ListJson;
+use crate::openapi::{Access, get, parameters};
 use crate::path_id::PathId;
 use crate::port::Sale;
 use crate::problem::Problem;
-use crate::responses;
-use crate::view::{ProductJson, json};
+use crate::responses::{self, json};
+use crate::schemas;
+use crate::view::ProductJson;
+
+/// The `ETag` response header and its description.
+pub(super) const ETAG: (&str, &str) =
+    ("ETag", "The product's revision. Send it in `If-Match` to make an update conditional.");
+
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    get("/v1/products", "list_products", "List products, sorted by ID")
+        .access(Access::Visitor)
+        .parameters([
+            parameters::query("sku", schemas::external_id(), "Only return products with this exact SKU."),
+            parameters::group(),
+            parameters::consistent(),
+        ])
+        .list_response::<ProductJson<'_>>(schemas::product_id())
+        .serve(table, RouteGroup::Read, list);
+    get("/v1/products/{id}", "get_product", "Retrieve a product")
+        .access(Access::Visitor)
+        .json_response::<ProductJson<'_>>(200, "Returns the product, including its current stock.")
+        .response_headers(&[ETAG])
+        .serve(table, RouteGroup::Read, show);
+}
 
 /// Lists products from this node's cache.
-pub(crate) async fn list<P: Ports>(
-    State(context): State<Context<P>>,
-    request: Request,
-) -> Result<Response, Problem> {
-    let call = Call::new(&context, request);
+async fn list<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
     let query = call.query(&["limit", "after", "sku", "group", "consistent"])?;
     let (limit, after) = (query.limit()?, query.after::<ProductId>()?);
     let filter = ProductFilter { sku: query.parse_param("sku", Sku::EXPECTED)?, group: query.group()? };
     let consistent = query.consistent()?;
     context.identity.authorize_catalog_read(&call.headers)?;
     if consistent {
-        lists::catch_up(&context, &call.headers, filter.group.as_ref().map(ProductId::from), call.deadline)
-            .await?;
+        context.catch_up(&call.headers, filter.group.as_ref().map(ProductId::from), call.deadline).await?;
     }
     // One extra item shows whether there is another page.
-    let mut products: Vec<Arc<ProductView>> =
-        context.ports.sale().products(&filter, after.as_ref(), limit + 1);
+    let mut products = context.ports.sale().products(&filter, after.as_ref(), limit + 1);
     let has_more = products.len() > limit;
     products.truncate(limit);
     for product in &products {
@@ -54,19 +70,18 @@ pub(crate) async fn list<P: Ports>(
 }
 
 /// Returns a product, read linearizably.
-pub(crate) async fn show<P: Ports>(
+async fn show<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<ProductId>,
-    request: Request,
+    call: Call,
 ) -> Result<Response, Problem> {
-    let call = Call::new(&context, request);
     context.identity.authorize_catalog_read(&call.headers)?;
     let product = read_from_leader(&context, id, call.deadline).await?;
     Ok(responses::product(StatusCode::OK, &product, &context.signer()))
 }
 
 /// Reads a product from its shard's leader.
-pub(crate) async fn read_from_leader<P: Ports>(
+pub(super) async fn read_from_leader<P: Ports>(
     context: &Context<P>,
     id: ProductId,
     deadline: Instant,
@@ -77,7 +92,7 @@ pub(crate) async fn read_from_leader<P: Ports>(
 
 /// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with the
 /// leader.
-pub(crate) async fn check_exists<P: Ports>(
+pub(super) async fn check_exists<P: Ports>(
     context: &Context<P>,
     id: &ProductId,
     deadline: Instant,
@@ -85,5 +100,17 @@ pub(crate) async fn check_exists<P: Ports>(
     match context.ports.sale().product(id) {
         Some(_) => Ok(()),
         None => read_from_leader(context, id.clone(), deadline).await.map(|_| ()),
+    }
+}
+
+/// Returns the stock from this node's cache, or from the leader if the product is not cached yet.
+pub(super) async fn read_stock<P: Ports>(
+    context: &Context<P>,
+    id: &ProductId,
+    deadline: Instant,
+) -> Result<Stock, Problem> {
+    match context.ports.sale().product(id) {
+        Some(product) => Ok(product.stock),
+        None => Ok(read_from_leader(context, id.clone(), deadline).await?.stock),
     }
 }

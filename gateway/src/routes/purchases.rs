@@ -1,12 +1,14 @@
-//! `POST /v1/products/{id}/purchases`: reserve and pay in one call.
+//! Purchases: reserving and paying in one request.
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use engine::{BuyerId, PaymentMode, ProductId};
 
-use super::attempts::{Attempt, AttemptKind, record_and_respond, submit_attempt};
+use super::attempts::{
+    self, AdmissionGuard, Attempt, AttemptKind, RESPONSE_HEADERS, record_and_respond, submit_attempt,
+};
 use super::payments::payment_params;
-use crate::admission::AdmissionGuard;
+use super::table::{RouteGroup, RouteTable};
 use crate::backend::Ports;
 use crate::body::{Card, PurchaseForm};
 use crate::call::Call;
@@ -16,16 +18,33 @@ use crate::idempotency::IdempotencyKey;
 use crate::path_id::PathId;
 use crate::port::{Payments, Sale};
 use crate::problem::Problem;
+use crate::view::ReservationJson;
 
-pub(crate) const CREATE: &str = "/v1/products/{id}/purchases";
+const CREATE: &str = "/v1/products/{id}/purchases";
+
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    attempts::operation(CREATE, "purchase", "Reserve and pay in one request")
+        .description(
+            "If the product's `payment` is `provider`, `payment_method` is required and the payment \
+             continues after the response. Poll or stream the reservation until its status is final.",
+        )
+        .request_body::<PurchaseForm>()
+        .json_response::<ReservationJson<'_>>(
+            201,
+            "Returns the reservation with the ID of its order. No payment was required.",
+        )
+        .response_headers(RESPONSE_HEADERS)
+        .json_response::<ReservationJson<'_>>(202, "Returns the reservation. The payment is in progress.")
+        .response_headers(RESPONSE_HEADERS)
+        .serve(table, RouteGroup::Shop, create);
+}
 
 /// Reserves units and pays by card, or creates the order immediately if the product needs no payment.
-pub(crate) async fn create<P: Ports>(
+async fn create<P: Ports>(
     State(context): State<Context<P>>,
     PathId(product): PathId<ProductId>,
-    request: Request,
+    mut call: Call,
 ) -> Response {
-    let mut call = Call::new(&context, request);
     let buyer = context.identity.authorize_buyer(&call.headers);
     match AdmissionGuard::admit(&context, &product, &buyer, call.client) {
         Ok(admission) => {
@@ -43,14 +62,13 @@ async fn purchase<P: Ports>(
     call: &mut Call,
     admission: &AdmissionGuard<'_>,
 ) -> Result<CommandOutput, Problem> {
-    let fields = call.parse_body::<PurchaseForm>().await?.validate()?;
+    let (fields, card) = call.parse_body::<PurchaseForm>().await?.validate()?;
     let key = IdempotencyKey::required(&call.headers)?;
     let buyer = buyer?;
-    let purpose = ChallengeScope { route: CREATE, buyer: &buyer, product: &product, key: &key };
-    context.verify_challenge(&call.headers, purpose, admission.suspicion).await?;
-    let kind = attempt_kind(context, &product, &buyer, fields.card)?;
-    let (quantity, reference, metadata) = (fields.quantity, fields.reference, fields.metadata);
-    let attempt = Attempt { shard: admission.shard, product, buyer, quantity, reference, metadata, kind };
+    let scope = ChallengeScope { route: CREATE, buyer: &buyer, product: &product, key: &key };
+    context.challenger.enforce(context.ports.sale(), &call.headers, scope, admission.suspicion).await?;
+    let kind = attempt_kind(context, &product, &buyer, card)?;
+    let attempt = Attempt { shard: admission.shard, product, buyer, fields, kind };
     submit_attempt(context, attempt, key, call.deadline).await
 }
 

@@ -1,41 +1,82 @@
-//! `POST /v1/products/{id}/reservations`, `GET` and `DELETE /v1/reservations/{id}`.
+//! Creating, reading and cancelling reservations.
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use engine::command::Cancel;
+use engine::view::{ReservationStatus, ReservationView};
 use engine::{BuyerId, Command, ProductId, Query, ReservationId};
+use utoipa::openapi::Response as OpenApiResponse;
 
-use super::attempts::{Attempt, AttemptKind, record_and_respond, submit_attempt};
-use crate::admission::AdmissionGuard;
+use super::attempts::{
+    self, AdmissionGuard, Attempt, AttemptKind, RESPONSE_HEADERS, record_and_respond, submit_attempt,
+};
+use super::table::{RouteGroup, RouteTable};
+use super::{lists, streams};
 use crate::backend::Ports;
 use crate::body::ReservationForm;
 use crate::call::Call;
 use crate::challenge::ChallengeScope;
 use crate::context::{CommandOutput, Context};
 use crate::idempotency::IdempotencyKey;
+use crate::openapi::{Access, EVENT_STREAM, delete, get, parameters};
 use crate::path_id::PathId;
-use crate::problem::Problem;
-use crate::responses;
-use crate::view::Audience;
+use crate::problem::{Code, Problem};
+use crate::view::{Audience, ReservationJson};
+use crate::{responses, schemas};
 
-pub(crate) const CREATE: &str = "/v1/products/{id}/reservations";
+pub(super) const CREATE: &str = "/v1/products/{id}/reservations";
 
-/// Holds units for a buyer.
-pub(crate) fn create<P: Ports>(
-    State(context): State<Context<P>>,
-    PathId(product): PathId<ProductId>,
-    request: Request,
-) -> impl Future<Output = Response> {
-    let call = Call::new(&context, request);
-    handle_create(context, product, call)
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    attempts::operation(CREATE, "reserve", "Create a reservation")
+        .request_body::<ReservationForm>()
+        .json_response::<ReservationJson<'_>>(
+            201,
+            "Returns the reservation. The units are held until `expires_at`.",
+        )
+        .response_headers(RESPONSE_HEADERS)
+        .serve(table, RouteGroup::Shop, create);
+    get("/v1/reservations", "list_reservations", "List reservations, newest first")
+        .access(Access::Reader)
+        .parameters([
+            parameters::status::<ReservationStatus>("reservations"),
+            parameters::reference(),
+            parameters::group(),
+            parameters::consistent(),
+        ])
+        .list_response::<ReservationJson<'_>>(schemas::id())
+        .serve(table, RouteGroup::Read, lists::for_buyer::<ReservationView, P>);
+    get("/v1/reservations/{id}", "get_reservation", "Retrieve a reservation")
+        .access(Access::Reader)
+        .json_response::<ReservationJson<'_>>(200, "Returns the reservation.")
+        .serve(table, RouteGroup::Read, show);
+    get("/v1/reservations/{id}/stream", "watch_reservation", "Stream a reservation")
+        .access(Access::Reader)
+        .description(
+            "Streams server-sent events named `reservation`, each containing the reservation object. \
+             The first event is sent immediately, followed by one for each change. The stream ends when \
+             the status is final. In a browser, open the reservation's `stream_url`.",
+        )
+        .accepts_ticket()
+        .raw_response(EVENT_STREAM, "Returns an event stream.")
+        .response(
+            204,
+            OpenApiResponse::new("The client has already received the final event and should not reconnect."),
+        )
+        .serve(table, RouteGroup::Read, streams::reservation);
+    delete("/v1/reservations/{id}", "cancel_reservation", "Cancel a reservation")
+        .access(Access::BuyerOrService)
+        .description("Releases the held units immediately. Repeating the request returns the same response.")
+        .json_response::<ReservationJson<'_>>(200, "Returns the cancelled reservation.")
+        .errors(&[Code::Conflict, Code::ReservationExpired])
+        .serve(table, RouteGroup::Shop, cancel);
 }
 
-/// Handles a reservation request whose path is already parsed. Shared by the router and the fast path.
+/// Holds units for a buyer. The fast path calls this too.
 #[expect(clippy::manual_async_fn, reason = "an `async fn` would store the call twice")]
-pub(super) fn handle_create<P: Ports>(
-    context: Context<P>,
-    product: ProductId,
+pub(super) fn create<P: Ports>(
+    State(context): State<Context<P>>,
+    PathId(product): PathId<ProductId>,
     mut call: Call,
 ) -> impl Future<Output = Response> {
     async move {
@@ -57,30 +98,21 @@ async fn reserve<P: Ports>(
     call: &mut Call,
     admission: &AdmissionGuard<'_>,
 ) -> Result<CommandOutput, Problem> {
-    let (quantity, reference, metadata) = call.parse_body::<ReservationForm>().await?.validate()?;
+    let fields = call.parse_body::<ReservationForm>().await?.validate()?;
     let key = IdempotencyKey::required(&call.headers)?;
     let buyer = buyer?;
-    let purpose = ChallengeScope { route: CREATE, buyer: &buyer, product: &product, key: &key };
-    context.verify_challenge(&call.headers, purpose, admission.suspicion).await?;
-    let attempt = Attempt {
-        shard: admission.shard,
-        product,
-        buyer,
-        quantity,
-        reference,
-        metadata,
-        kind: AttemptKind::Hold,
-    };
+    let scope = ChallengeScope { route: CREATE, buyer: &buyer, product: &product, key: &key };
+    context.challenger.enforce(context.ports.sale(), &call.headers, scope, admission.suspicion).await?;
+    let attempt = Attempt { shard: admission.shard, product, buyer, fields, kind: AttemptKind::Hold };
     submit_attempt(context, attempt, key, call.deadline).await
 }
 
 /// Returns a reservation, read linearizably.
-pub(crate) async fn show<P: Ports>(
+async fn show<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<ReservationId>,
-    request: Request,
+    call: Call,
 ) -> Result<Response, Problem> {
-    let call = Call::new(&context, request);
     let reader = context.identity.authorize_reader(&call.headers)?;
     let shard = context.check_shard(id.shard())?;
     let result = context.query(shard, Query::Reservation(id, reader.buyer), call.deadline).await?;
@@ -89,17 +121,16 @@ pub(crate) async fn show<P: Ports>(
 }
 
 /// Cancels a reservation. The operation is idempotent, so it needs no idempotency key.
-pub(crate) async fn cancel<P: Ports>(
+async fn cancel<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<ReservationId>,
-    request: Request,
+    call: Call,
 ) -> Result<Response, Problem> {
-    let call = Call::new(&context, request);
     let buyer = context.identity.authorize_release(&call.headers)?;
     let shard = context.check_shard(id.shard())?;
     let audience = Audience::for_buyer(buyer.as_ref());
     let command = Command::Cancel(Cancel { reservation: id, buyer });
     let output = context.submit(shard, command, None, call.deadline).await?;
-    let reservation = responses::expect_reservation(output.answer)?;
+    let reservation = responses::expect_reservation(output.response)?;
     Ok(responses::reservation(StatusCode::OK, &reservation, audience, &context.signer()))
 }

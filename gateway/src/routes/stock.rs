@@ -1,48 +1,73 @@
-//! `GET /v1/products/{id}/stock` and `POST /v1/products/{id}/stock-adjustments`.
+//! A product's stock and its adjustments.
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{AdjustStock, ChangeStock, StockChange};
-use engine::{Command, ProductId};
+use engine::{Command, ProductId, ShardResponse};
 
 use super::product_edits::if_revision;
-use super::products;
+use super::table::{RouteGroup, RouteTable};
+use super::{products, streams};
 use crate::backend::Ports;
 use crate::body::AdjustmentForm;
 use crate::call::Call;
 use crate::context::Context;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
+use crate::ids;
+use crate::openapi::{Access, EVENT_STREAM, REPLAYED, get, parameters, post};
 use crate::path_id::PathId;
-use crate::port::Sale;
 use crate::precondition::Precondition;
-use crate::problem::Problem;
-use crate::view::{StockJson, json};
-use crate::{ids, responses};
+use crate::problem::{Code, Problem};
+use crate::responses::{self, json};
+use crate::view::{AdjustmentJson, StockJson};
 
-/// Returns the stock from this node's cache, or from the leader if the product is not cached yet.
-pub(crate) async fn show<P: Ports>(
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    get("/v1/products/{id}/stock", "get_stock", "Retrieve a product's stock")
+        .access(Access::Visitor)
+        .json_response::<StockJson>(
+            200,
+            "Returns the stock from this node's cache, which can be about a second out of date.",
+        )
+        .serve(table, RouteGroup::Read, show);
+    get("/v1/products/{id}/stock/stream", "watch_stock", "Stream a product's stock")
+        .access(Access::Visitor)
+        .description(
+            "Streams server-sent events named `stock`, each containing the stock object. The first \
+             event is sent immediately. After that, at most ten are sent per second, always with the \
+             latest values. In a browser, open the product's `stream_url`.",
+        )
+        .accepts_ticket()
+        .raw_response(EVENT_STREAM, "Returns an event stream.")
+        .serve(table, RouteGroup::Read, streams::stock);
+    post("/v1/products/{id}/stock-adjustments", "adjust_stock", "Adjust a product's stock")
+        .access(Access::Role(Role::Admin))
+        .requires_idempotency_key()
+        .parameters([parameters::if_match()])
+        .request_body::<AdjustmentForm>()
+        .json_response::<AdjustmentJson<'_>>(201, "Returns the adjustment and the resulting stock.")
+        .response_headers(&[REPLAYED])
+        .errors(&[Code::PreconditionFailed, Code::StockCommitted, Code::Conflict])
+        .serve(table, RouteGroup::Operator, adjust);
+}
+
+async fn show<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<ProductId>,
-    request: Request,
+    call: Call,
 ) -> Result<Response, Problem> {
-    let call = Call::new(&context, request);
     context.identity.authorize_catalog_read(&call.headers)?;
-    let stock = match context.ports.sale().product(&id) {
-        Some(product) => product.stock,
-        None => products::read_from_leader(&context, id, call.deadline).await?.stock,
-    };
+    let stock = products::read_stock(&context, &id, call.deadline).await?;
     Ok(json(StatusCode::OK, &StockJson::from(stock)))
 }
 
 /// Adds or removes units, or sets their number.
-pub(crate) async fn adjust<P: Ports>(
+async fn adjust<P: Ports>(
     State(context): State<Context<P>>,
     PathId(product): PathId<ProductId>,
-    request: Request,
+    mut call: Call,
 ) -> Result<Response, Problem> {
-    let mut call = Call::new(&context, request);
     let (change, expected_sold, reason) = call.parse_body::<AdjustmentForm>().await?.validate()?;
     let key = IdempotencyKey::required(&call.headers)?;
     let precondition = Precondition::from_headers(&call.headers)?;
@@ -68,6 +93,8 @@ pub(crate) async fn adjust<P: Ports>(
         })),
     };
     let output = context.submit(shard, command, Some(scope), call.deadline).await?;
-    let adjustment = responses::expect_adjustment(output.answer)?;
-    Ok(responses::replayed(responses::adjustment(StatusCode::CREATED, &adjustment), output.replayed))
+    let ShardResponse::Adjustment(adjustment) = output.response else {
+        return Err(Problem::unexpected(&output.response));
+    };
+    Ok(responses::replayed(json(StatusCode::CREATED, &AdjustmentJson::from(&*adjustment)), output.replayed))
 }

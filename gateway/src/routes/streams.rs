@@ -1,6 +1,6 @@
-//! `GET /v1/products/{id}/stock/stream` and `GET /v1/reservations/{id}/stream`: server-sent events.
+//! Server-sent event streams. Their routes are declared in `stock.rs` and `reservations.rs`.
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use engine::{ProductId, ReservationId, ShardId};
@@ -17,23 +17,19 @@ use crate::streams::{FINAL_EVENT_ID, ReservationSource, StreamKind, StreamSlot, 
 use crate::view::Audience;
 
 /// Streams a product's stock.
-pub(crate) async fn stock<P: Ports>(
+pub(super) async fn stock<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<ProductId>,
-    request: Request,
+    call: Call,
 ) -> Result<Response, Problem> {
-    let call = Call::new(&context, request);
     let slot = acquire_slot(&context, &call, StreamKind::Stock)?;
     let subject = TicketSubject::Stock(&id);
     let ticket_audience = verify_tickets(&context, tickets(&call)?, context.shard_of(&id), subject).await?;
     if ticket_audience.is_none() {
         context.identity.authorize_catalog_read(&call.headers)?;
     }
+    let stock = products::read_stock(&context, &id, call.deadline).await?;
     let sale = context.ports.sale();
-    let stock = match sale.product(&id) {
-        Some(product) => product.stock,
-        None => products::read_from_leader(&context, id.clone(), call.deadline).await?.stock,
-    };
     // Read the cache again while subscribing, so that no change is lost before the first broadcast.
     let mut source = context
         .streams
@@ -45,16 +41,15 @@ pub(crate) async fn stock<P: Ports>(
 }
 
 /// Streams a reservation until its status is final.
-pub(crate) async fn reservation<P: Ports>(
+pub(super) async fn reservation<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<ReservationId>,
-    request: Request,
+    call: Call,
 ) -> Result<Response, Problem> {
-    if last_event_id(request.headers()) == Some(FINAL_EVENT_ID) {
+    if last_event_id(&call.headers) == Some(FINAL_EVENT_ID) {
         // A 204 tells `EventSource` not to reconnect.
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    let call = Call::new(&context, request);
     let slot = acquire_slot(&context, &call, StreamKind::Reservation)?;
     let subject = TicketSubject::Reservation(id);
     let ticket_audience = verify_tickets(&context, tickets(&call)?, id.shard(), subject).await?;

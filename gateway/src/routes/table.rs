@@ -1,87 +1,160 @@
-//! A router builder that times each route and lists it on the index page.
+//! The route table, from which a listener's router, OpenAPI document and index page are built.
+
+use std::collections::BTreeSet;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{self, Poll, ready};
+use std::time::Instant;
 
 use axum::Router;
 use axum::extract::Request;
 use axum::handler::Handler;
-use axum::http::{Method, StatusCode, header};
-use axum::response::Html;
-use axum::routing::{MethodFilter, on};
-use bytes::Bytes;
+use axum::http::StatusCode;
+use axum::response::Response;
+use axum::routing::{MethodFilter, MethodRouter, on};
+use utoipa::openapi::tag::TagBuilder;
+use utoipa::openapi::{HttpMethod, Tag};
+use utoipa_axum::router::OpenApiRouter;
 
-use super::home;
-use super::timed::Timed;
+use super::docs::{self, Docs};
 use crate::backend::Ports;
+use crate::config::BuyerAuth;
 use crate::context::Context;
-use crate::metrics::Metrics;
-use crate::openapi;
+use crate::metrics::RouteMetrics;
+use crate::openapi::{self, Operation};
 use crate::problem::{Code, Problem};
 
-/// Paths of the OpenAPI document and its HTML rendering.
-const OPENAPI: &str = "/openapi.json";
-const DOCS: &str = "/docs";
-
-/// A router under construction.
-pub(crate) struct RouteTable<P> {
-    router: Router<Context<P>>,
-    metrics: Metrics,
-    /// Method and path of each served route, in the order added.
-    routes: Vec<(&'static str, &'static str)>,
-    /// If set, routes added from now on return 404 with this detail.
-    not_served_detail: Option<&'static str>,
+/// The routes that a listener serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RouteSet {
+    /// All routes.
+    All,
+    /// All but the operator routes.
+    Public,
+    /// All but the shop routes.
+    Admin,
 }
 
-impl<P: Ports> RouteTable<P> {
-    pub(crate) fn new(metrics: Metrics) -> RouteTable<P> {
-        RouteTable { router: Router::new(), metrics, routes: Vec::new(), not_served_detail: None }
-    }
+/// Determines the listeners that serve a route. The index page lists the groups in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum RouteGroup {
+    /// Reads that buyers and operators share, on every listener.
+    Read,
+    /// Health probes and error code pages, on every listener.
+    Probe,
+    /// Routes for buyers, the shop's backend and the payment provider.
+    Shop,
+    /// Routes for operators.
+    Operator,
+    /// The listener's own documentation.
+    Docs,
+}
 
-    /// Marks all routes added from now on as belonging to another listener. They return 404 with `detail`,
-    /// which names that listener.
-    pub(crate) fn mark_not_served(self, detail: &'static str) -> RouteTable<P> {
-        RouteTable { not_served_detail: Some(detail), ..self }
+impl RouteSet {
+    /// If another listener serves `group`, returns the detail of the 404 response that names it.
+    fn served_elsewhere(self, group: RouteGroup) -> Option<&'static str> {
+        match (self, group) {
+            (RouteSet::Public, RouteGroup::Operator) => {
+                Some("this endpoint is only available on the node's admin listener")
+            }
+            (RouteSet::Admin, RouteGroup::Shop) => {
+                Some("this endpoint is only available on the node's http listener")
+            }
+            _ => None,
+        }
     }
+}
 
-    pub(crate) fn on<H, T>(mut self, method: Method, path: &'static str, handler: H) -> RouteTable<P>
+/// The routes declared so far for one listener.
+pub(super) struct RouteTable<P> {
+    pub(super) set: RouteSet,
+    context: Context<P>,
+    tag: Tag,
+    routes: Vec<Route>,
+}
+
+/// A declared route. It does not depend on the backend's type, so the code that builds the router from it is
+/// compiled only once.
+struct Route {
+    operation: Operation,
+    tag: Tag,
+    group: RouteGroup,
+    handler: MethodRouter<Docs>,
+}
+
+impl Operation {
+    /// Adds the described route to `table`, with `handler` serving it.
+    pub(super) fn serve<P, H, T>(self, table: &mut RouteTable<P>, group: RouteGroup, handler: H)
     where
-        H: Handler<T, Context<P>>,
-        H::Future: Unpin,
+        P: Ports,
+        H: Handler<T, Context<P>, Future: Unpin>,
         T: 'static,
     {
-        let (filter, name) = filter(&method);
-        if let Some(detail) = self.not_served_detail {
-            let route = on(filter, async move || Problem::new(Code::NotFound, detail));
-            return RouteTable { router: self.router.route(path, route), ..self };
-        }
-        self.routes.push((name, path));
-        let route_metrics = self.metrics.route(name, path);
-        let route = on(filter, Timed::new(handler, route_metrics));
-        RouteTable { router: self.router.route(path, route), ..self }
+        let (filter, method) = filter_and_name(&self.method);
+        let handler = Timed { handler, route_metrics: table.context.metrics.route(method, self.path) };
+        table.add(self, group, on(filter, handler).with_state(table.context.clone()));
+    }
+}
+
+impl<P> RouteTable<P> {
+    pub(super) fn new(context: Context<P>, set: RouteSet) -> RouteTable<P> {
+        RouteTable { set, context, tag: Tag::default(), routes: Vec::new() }
     }
 
-    /// Builds the router, adding the documentation pages and the 404 and 405 fallbacks.
-    pub(crate) fn into_router(mut self, context: Context<P>) -> Router {
-        self.routes.extend([("GET", OPENAPI), ("GET", DOCS), ("GET", "/")]);
-        let document = openapi::document(&self.routes, context.identity.buyers());
-        // `Bytes` lets concurrent responses share one buffer.
-        let [home, docs] = [home::page(&self.routes), openapi::page(&document)].map(Bytes::from);
-        let document = Bytes::from(serde_json::to_vec(&document).unwrap_or_default());
-        let json = [(header::CONTENT_TYPE, "application/json")];
-        let router = self
-            .router
-            .route("/", on(MethodFilter::GET, async move || Html(home)))
-            .route(DOCS, on(MethodFilter::GET, async move || Html(docs)))
-            .route(OPENAPI, on(MethodFilter::GET, async move || (json, document)));
-        router.method_not_allowed_fallback(method_not_allowed).fallback(route_not_found).with_state(context)
+    /// Starts a section of the API reference. The routes declared next get its OpenAPI tag.
+    pub(super) fn section(&mut self, name: &str, description: &str) {
+        self.tag = TagBuilder::new().name(name).description(Some(description)).build();
     }
+
+    fn add(&mut self, operation: Operation, group: RouteGroup, handler: MethodRouter<Docs>) {
+        self.routes.push(Route { operation, tag: self.tag.clone(), group, handler });
+    }
+
+    /// Adds the documentation pages to the last section, and builds the router.
+    pub(super) fn into_router(mut self) -> Router {
+        for (operation, handler) in docs::routes() {
+            self.add(operation, RouteGroup::Docs, handler);
+        }
+        build_router(self.routes, self.set, self.context.identity.buyers())
+    }
+}
+
+fn build_router(routes: Vec<Route>, set: RouteSet, buyer_auth: &BuyerAuth) -> Router {
+    let (mut served, mut elsewhere) = (Vec::new(), Vec::new());
+    for route in routes {
+        match set.served_elsewhere(route.group) {
+            None => served.push(route),
+            Some(detail) => elsewhere.push((route.operation, detail)),
+        }
+    }
+    let mut tags: Vec<Tag> = served.iter().map(|route| route.tag.clone()).collect();
+    tags.dedup();
+    served.sort_by_key(|route| route.group);
+    let operations: Vec<&Operation> = served.iter().map(|route| &route.operation).collect();
+    let ids: BTreeSet<&str> = operations.iter().map(|operation| operation.id).collect();
+    let index: Vec<_> =
+        operations.iter().map(|operation| (filter_and_name(&operation.method).1, operation.path)).collect();
+
+    let mut router = OpenApiRouter::with_openapi(openapi::base_document(&operations, tags, buyer_auth));
+    for Route { operation, tag, handler, .. } in served {
+        router = router.routes(operation.into_route(handler, &tag.name, buyer_auth, &ids));
+    }
+    for (operation, detail) in elsewhere {
+        let (filter, _) = filter_and_name(&operation.method);
+        router = router.route(operation.path, on(filter, async move || Problem::new(Code::NotFound, detail)));
+    }
+    let (router, document) = router.split_for_parts();
+    let router = router.method_not_allowed_fallback(method_not_allowed).fallback(route_not_found);
+    router.with_state(Docs::render(&document, &index))
 }
 
 /// Returns the filter and name of a method that the API uses.
-fn filter(method: &Method) -> (MethodFilter, &'static str) {
-    match *method {
-        Method::POST => (MethodFilter::POST, "POST"),
-        Method::PUT => (MethodFilter::PUT, "PUT"),
-        Method::PATCH => (MethodFilter::PATCH, "PATCH"),
-        Method::DELETE => (MethodFilter::DELETE, "DELETE"),
+fn filter_and_name(method: &HttpMethod) -> (MethodFilter, &'static str) {
+    match method {
+        HttpMethod::Post => (MethodFilter::POST, "POST"),
+        HttpMethod::Put => (MethodFilter::PUT, "PUT"),
+        HttpMethod::Patch => (MethodFilter::PATCH, "PATCH"),
+        HttpMethod::Delete => (MethodFilter::DELETE, "DELETE"),
         _ => (MethodFilter::GET, "GET"),
     }
 }
@@ -93,4 +166,46 @@ async fn method_not_allowed(request: Request) -> Problem {
 
 async fn route_not_found() -> Problem {
     Problem::not_found().detail("no such route; `GET /` lists the available routes")
+}
+
+/// A handler that records its latency in its route's metrics. A middleware would box the future once more for
+/// every request.
+#[derive(Clone)]
+struct Timed<H> {
+    handler: H,
+    route_metrics: Arc<RouteMetrics>,
+}
+
+impl<H, T, S> Handler<T, S> for Timed<H>
+where
+    H: Handler<T, S>,
+    H::Future: Unpin,
+{
+    type Future = TimedFuture<H::Future>;
+
+    fn call(self, request: Request, state: S) -> TimedFuture<H::Future> {
+        let started_at = Instant::now();
+        TimedFuture {
+            inner: self.handler.call(request, state),
+            route_metrics: self.route_metrics,
+            started_at,
+        }
+    }
+}
+
+/// The future of a [`Timed`] handler.
+struct TimedFuture<F> {
+    inner: F,
+    route_metrics: Arc<RouteMetrics>,
+    started_at: Instant,
+}
+
+impl<F: Future<Output = Response> + Unpin> Future for TimedFuture<F> {
+    type Output = Response;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Response> {
+        let response = ready!(Pin::new(&mut self.inner).poll(cx));
+        self.route_metrics.observe(response.status(), self.started_at.elapsed());
+        Poll::Ready(response)
+    }
 }

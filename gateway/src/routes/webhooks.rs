@@ -1,18 +1,21 @@
-//! `POST /v1/webhooks/stripe`: incoming webhooks from the payment provider.
+//! Incoming webhooks from the payment provider.
 
 use std::time::Duration;
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::{HeaderName, StatusCode};
-use axum::response::{IntoResponse, Response};
+use utoipa::openapi::{Object, Response, Type};
 
 use super::payments;
+use super::table::{RouteGroup, RouteTable};
 use crate::backend::Ports;
 use crate::call::Call;
 use crate::context::{Context, with_deadline};
 use crate::header::single;
+use crate::openapi::{parameters, post};
 use crate::port::{Payments, ProviderWebhookError, ProviderWebhookOutcome, SubmitError};
 use crate::problem::{Code, Problem};
+use crate::schemas;
 
 pub(crate) const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 /// Larger than the usual body limit, because an event embeds a whole object with up to 25 KB of metadata. An
@@ -26,13 +29,27 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const SIGNATURE: HeaderName = HeaderName::from_static("stripe-signature");
 const SIGNATURE_EXPECTED: &str = "the provider's signature of the body, in the form t=…,v1=…";
 
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    post(PROVIDER_WEBHOOK_PATH, "receive_stripe_event", "Receive a Stripe webhook event")
+        .description(
+            "Called by the payment provider. The event must be signed and no larger than 256 KiB. After \
+             a 200 response, it does not need to be resent.",
+        )
+        .parameters([parameters::required(parameters::header(
+            "Stripe-Signature",
+            schemas::signature(),
+            "The payment provider's signature of the request body.",
+        ))])
+        .body(Object::with_type(Type::Object).into())
+        .response(200, Response::new("The event was accepted and does not need to be resent."))
+        .errors(&[Code::NotFound, Code::Unavailable])
+        .serve(table, RouteGroup::Shop, stripe);
+}
+
 /// Handles a webhook and counts its outcome. A 2xx response means that the event was recorded durably or
 /// needs no action. Any follow-up work is driven by the replicated state.
-pub(crate) async fn stripe<P: Ports>(
-    State(context): State<Context<P>>,
-    request: Request,
-) -> Result<Response, Problem> {
-    let outcome = receive(&context, Call::new(&context, request)).await;
+async fn stripe<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<StatusCode, Problem> {
+    let outcome = receive(&context, call).await;
     context.metrics.webhook(match &outcome {
         Ok(ProviderWebhookOutcome::Recorded) => "taken",
         Ok(ProviderWebhookOutcome::UnknownPayment) => "unknown",
@@ -40,7 +57,7 @@ pub(crate) async fn stripe<P: Ports>(
         Err(problem) if matches!(problem.code(), Code::Unavailable | Code::Overloaded) => "unavailable",
         Err(_) => "refused",
     });
-    outcome.map(|_| StatusCode::OK.into_response())
+    outcome.map(|_| StatusCode::OK)
 }
 
 async fn receive<P: Ports>(context: &Context<P>, mut call: Call) -> Result<ProviderWebhookOutcome, Problem> {

@@ -1,11 +1,16 @@
-//! An event in JSON.
+//! Events in JSON, as the event feed and outgoing webhooks carry them.
 
-use engine::{Event, EventPayload, ShardId};
+use std::str::FromStr;
+
+use engine::{Event, EventPayload, LogTime, ShardId};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{AdjustmentJson, Audience, OrderJson, ProductJson, RefundJson, ReservationJson, Timestamp};
-use crate::openapi::schemas;
+use super::order::{OrderJson, RefundJson};
+use super::product::{AdjustmentJson, ProductJson};
+use super::reservation::{Audience, ReservationJson};
+use crate::json::Timestamp;
+use crate::schemas;
 use crate::streams::UrlSigner;
 
 /// A change to a product, its stock, a reservation, an order or a refund.
@@ -18,14 +23,14 @@ pub(crate) struct EventJson<'a> {
     #[schema(schema_with = schemas::time)]
     created_at: Timestamp,
     #[serde(flatten)]
-    fact: FactJson<'a>,
+    payload: PayloadJson<'a>,
 }
 
 /// The affected object, as it was immediately after the event.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Fact)]
 #[serde(tag = "type", content = "data", rename_all = "snake_case")]
-enum FactJson<'a> {
+enum PayloadJson<'a> {
     Product(ProductJson<'a>),
     Adjustment(AdjustmentJson<'a>),
     Reservation(ReservationJson<'a>),
@@ -37,15 +42,97 @@ impl<'a> EventJson<'a> {
     /// Renders an event for an observer. Stream URLs are omitted so that the output is always the same.
     pub(crate) fn new(shard: ShardId, event: &'a Event) -> EventJson<'a> {
         let signer = &UrlSigner::NONE;
-        let fact = match &event.payload {
-            EventPayload::Product(product) => FactJson::Product(ProductJson::new(product, signer)),
-            EventPayload::Adjustment(adjustment) => FactJson::Adjustment((&**adjustment).into()),
+        let payload = match &event.payload {
+            EventPayload::Product(product) => PayloadJson::Product(ProductJson::new(product, signer)),
+            EventPayload::Adjustment(adjustment) => PayloadJson::Adjustment((&**adjustment).into()),
             EventPayload::Reservation(reservation) => {
-                FactJson::Reservation(ReservationJson::new(reservation, Audience::Observer, signer))
+                PayloadJson::Reservation(ReservationJson::new(reservation, Audience::Observer, signer))
             }
-            EventPayload::Order(order) => FactJson::Order((&**order).into()),
-            EventPayload::Refund(refund) => FactJson::Refund((&**refund).into()),
+            EventPayload::Order(order) => PayloadJson::Order((&**order).into()),
+            EventPayload::Refund(refund) => PayloadJson::Refund((&**refund).into()),
         };
-        EventJson { id: event.id(shard).to_string(), created_at: Timestamp(event.at), fact }
+        EventJson { id: event.id(shard).to_string(), created_at: Timestamp(event.at), payload }
+    }
+}
+
+/// A batch of events in the Standard Webhooks envelope.
+#[derive(Serialize)]
+struct DeliveryJson<'a> {
+    #[serde(rename = "type")]
+    kind: &'static str,
+    /// Time of the latest change that this delivery covers.
+    timestamp: Timestamp,
+    /// Number of events that the receiver missed before this batch.
+    missed: u64,
+    data: Vec<EventJson<'a>>,
+}
+
+/// Serializes a webhook body with `events` of `shard`, oldest first, and the timestamp `at`. `missed` is the
+/// number of earlier events that the receiver will never get.
+pub fn webhook_body(shard: ShardId, events: &[&Event], missed: u64, at: LogTime) -> Vec<u8> {
+    let data = events.iter().map(|event| EventJson::new(shard, event)).collect();
+    let delivery = DeliveryJson { kind: "events", timestamp: Timestamp(at), missed, data };
+    serde_json::to_vec(&delivery).expect("events always serialize to JSON")
+}
+
+/// The `type` of an event: the kind of object that changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum EventType {
+    /// A product was created, changed, paused, resumed, archived or frozen.
+    Product,
+    /// A product's stock was adjusted.
+    Adjustment,
+    /// A reservation was created or changed.
+    Reservation,
+    /// An order was created or changed.
+    Order,
+    /// A refund was created or changed.
+    Refund,
+}
+
+impl EventType {
+    /// All event types.
+    pub const ALL: [EventType; 5] = [
+        EventType::Product,
+        EventType::Adjustment,
+        EventType::Reservation,
+        EventType::Order,
+        EventType::Refund,
+    ];
+
+    /// Returns the value of the event's `type` field.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            EventType::Product => "product",
+            EventType::Adjustment => "adjustment",
+            EventType::Reservation => "reservation",
+            EventType::Order => "order",
+            EventType::Refund => "refund",
+        }
+    }
+}
+
+impl From<&EventPayload> for EventType {
+    fn from(payload: &EventPayload) -> EventType {
+        match payload {
+            EventPayload::Product(_) => EventType::Product,
+            EventPayload::Adjustment(_) => EventType::Adjustment,
+            EventPayload::Reservation(_) => EventType::Reservation,
+            EventPayload::Order(_) => EventType::Order,
+            EventPayload::Refund(_) => EventType::Refund,
+        }
+    }
+}
+
+/// Error for a string that is not an event type.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("unknown event type")]
+pub struct UnknownEventType;
+
+impl FromStr for EventType {
+    type Err = UnknownEventType;
+
+    fn from_str(text: &str) -> Result<EventType, UnknownEventType> {
+        EventType::ALL.into_iter().find(|event_type| event_type.as_str() == text).ok_or(UnknownEventType)
     }
 }

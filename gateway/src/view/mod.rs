@@ -1,96 +1,13 @@
 //! JSON representations of API objects. They are separate from the engine's types, so that storage and API
 //! formats can change independently.
 
-mod adjustment;
-mod api_enum;
 mod event;
 mod order;
-mod payment;
 mod product;
-mod refund;
 mod reservation;
 
-use std::cell::Cell;
-use std::fmt;
-
-pub(crate) use adjustment::AdjustmentJson;
-pub(crate) use api_enum::ApiEnum;
-use axum::body::Body;
-use axum::http::{HeaderValue, StatusCode, header};
-use axum::response::Response;
-use bytes::Bytes;
-use engine::{LogTime, Metadata};
 pub(crate) use event::EventJson;
-pub(crate) use order::OrderJson;
-pub(crate) use product::{GroupJson, ProductJson, StockJson};
-pub(crate) use refund::RefundJson;
+pub use event::{EventType, UnknownEventType, webhook_body};
+pub(crate) use order::{OrderJson, RefundJson};
+pub(crate) use product::{AdjustmentJson, GroupJson, ProductJson, StockJson};
 pub(crate) use reservation::{Audience, ReservationJson};
-use serde::ser::{Serialize, Serializer};
-
-/// Serializes a value as a string, using its `Display` implementation.
-pub(crate) struct AsString<'a, T>(pub(crate) &'a T);
-
-impl<T: fmt::Display> Serialize for AsString<'_, T> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self.0)
-    }
-}
-
-/// Serializes metadata as a JSON object.
-pub(crate) struct MetadataJson<'a>(pub(crate) &'a Metadata);
-
-impl Serialize for MetadataJson<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.0.iter())
-    }
-}
-
-/// Serializes a time as RFC 3339 in UTC, with milliseconds.
-#[derive(Clone, Copy)]
-pub(crate) struct Timestamp(pub(crate) LogTime);
-
-impl fmt::Display for Timestamp {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        crate::time::format(self.0).fmt(f)
-    }
-}
-
-impl Serialize for Timestamp {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
-/// Returns a JSON response. It is marked `no-store` because its content depends on the caller.
-pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Response {
-    let body = match to_json_bytes(value) {
-        Ok(body) => body,
-        Err(error) => {
-            tracing::error!(%error, "failed to serialize a JSON response");
-            return axum::response::IntoResponse::into_response(crate::problem::Problem::internal());
-        }
-    };
-    let mut response = Response::new(Body::from(body));
-    *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    response
-}
-
-/// Serializes `value` into a reused thread-local buffer and returns a copy of exactly the right size.
-pub(crate) fn to_json_bytes(value: &impl Serialize) -> serde_json::Result<Bytes> {
-    /// Largest buffer that is kept for reuse. Most responses are far smaller, but lists can be a hundred
-    /// times larger.
-    const BUFFER_BYTES_MAX: usize = 16 * 1024;
-    thread_local! {
-        static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
-    }
-    let mut buffer = BUFFER.take();
-    buffer.clear();
-    let result = serde_json::to_writer(&mut buffer, value).map(|()| Bytes::copy_from_slice(&buffer));
-    if buffer.capacity() <= BUFFER_BYTES_MAX {
-        BUFFER.set(buffer);
-    }
-    result
-}

@@ -1,12 +1,13 @@
-//! An order in JSON.
+//! Orders and refunds in JSON.
 
-use engine::view::{CaptureStatus, OrderStatus, OrderView};
-use engine::{Currency, OrderId, ReservationId};
+use engine::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, RefundView};
+use engine::{Currency, OrderId, RefundId, ReservationId};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{ApiEnum, AsString, MetadataJson, Timestamp};
-use crate::openapi::schemas;
+use crate::api_enum::ApiEnum;
+use crate::json::{AsString, MetadataJson, Timestamp};
+use crate::schemas;
 
 /// A completed purchase.
 #[derive(Serialize, ToSchema)]
@@ -58,6 +59,41 @@ impl<'a> From<&'a OrderView> for OrderJson<'a> {
             created_at: Timestamp(order.created_at),
             sku: order.sku.as_deref(),
             metadata: MetadataJson(&order.metadata),
+        }
+    }
+}
+
+/// A full or partial refund of an order.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Refund)]
+pub(crate) struct RefundJson<'a> {
+    #[schema(schema_with = schemas::id)]
+    id: AsString<'a, RefundId>,
+    #[schema(schema_with = schemas::id)]
+    order_id: AsString<'a, OrderId>,
+    amount: u64,
+    #[schema(schema_with = schemas::currency)]
+    currency: AsString<'a, Currency>,
+    /// Whether the refund returns the order's units to stock.
+    restock: bool,
+    #[schema(schema_with = schemas::enum_of::<RefundStatus>)]
+    status: &'static str,
+    failure_reason: Option<&'a str>,
+    #[schema(schema_with = schemas::time)]
+    created_at: Timestamp,
+}
+
+impl<'a> From<&'a RefundView> for RefundJson<'a> {
+    fn from(refund: &'a RefundView) -> RefundJson<'a> {
+        RefundJson {
+            id: AsString(&refund.id),
+            order_id: AsString(&refund.order),
+            amount: refund.price.amount,
+            currency: AsString(&refund.price.currency),
+            restock: refund.restock,
+            status: refund.status.api_name(),
+            failure_reason: refund.error.as_deref(),
+            created_at: Timestamp(refund.created_at),
         }
     }
 }

@@ -1,12 +1,13 @@
-//! A product in JSON: the fields of a `PUT`, plus status and stock.
+//! Products, their stock and changes to them in JSON.
 
-use engine::view::ProductView;
-use engine::{Currency, LogTime, Money, PaymentMode, ProductStatus, Stock};
+use engine::view::{Adjustment, ProductView};
+use engine::{AdjustmentId, Currency, LogTime, PaymentMode, ProductStatus, Stock};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{ApiEnum, AsString, MetadataJson, Timestamp};
-use crate::openapi::schemas;
+use crate::api_enum::ApiEnum;
+use crate::json::{AsString, MetadataJson, Timestamp};
+use crate::schemas;
 use crate::streams::UrlSigner;
 
 /// An item for sale.
@@ -69,12 +70,6 @@ struct PriceJson<'a> {
     currency: AsString<'a, Currency>,
 }
 
-impl<'a> From<&'a Money> for PriceJson<'a> {
-    fn from(money: &'a Money) -> PriceJson<'a> {
-        PriceJson { amount: money.amount, currency: AsString(&money.currency) }
-    }
-}
-
 impl<'a> ProductJson<'a> {
     /// Renders a product with a signed URL for its stock stream.
     pub(crate) fn new(product: &'a ProductView, signer: &UrlSigner<'_>) -> ProductJson<'a> {
@@ -82,7 +77,10 @@ impl<'a> ProductJson<'a> {
         ProductJson {
             id: &product.id,
             name: &description.name,
-            price: (&description.price).into(),
+            price: PriceJson {
+                amount: description.price.amount,
+                currency: AsString(&description.price.currency),
+            },
             stock: description.stock,
             max_per_buyer: description.max_per_buyer,
             max_per_buyer_in_group: description.max_per_buyer_in_group,
@@ -124,12 +122,34 @@ pub(crate) struct StockJson {
 
 impl From<Stock> for StockJson {
     fn from(stock: Stock) -> StockJson {
-        StockJson {
-            total: stock.total,
-            available: stock.available,
-            held: stock.held,
-            sold: stock.sold,
-            version: stock.version,
+        let Stock { total, available, held, sold, version } = stock;
+        StockJson { total, available, held, sold, version }
+    }
+}
+
+/// A stock adjustment and the resulting stock.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Adjustment)]
+pub(crate) struct AdjustmentJson<'a> {
+    #[schema(schema_with = schemas::id)]
+    id: AsString<'a, AdjustmentId>,
+    product_id: &'a str,
+    delta: i64,
+    reason: &'a str,
+    stock: StockJson,
+    #[schema(schema_with = schemas::time)]
+    created_at: Timestamp,
+}
+
+impl<'a> From<&'a Adjustment> for AdjustmentJson<'a> {
+    fn from(adjustment: &'a Adjustment) -> AdjustmentJson<'a> {
+        AdjustmentJson {
+            id: AsString(&adjustment.id),
+            product_id: &adjustment.product,
+            delta: adjustment.delta,
+            reason: &adjustment.reason,
+            stock: adjustment.stock.into(),
+            created_at: Timestamp(adjustment.created_at),
         }
     }
 }

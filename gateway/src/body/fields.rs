@@ -1,20 +1,52 @@
-//! Deserializes integers, also accepting forms such as `2.0`, because some clients write every number as a
-//! float.
+//! Fields and deserializers that several request bodies share.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
+use engine::Metadata;
 use serde::de::{Deserialize, Deserializer, Error, Unexpected, Visitor};
+
+use super::form::Field;
+use crate::problem::Problem;
+
+pub(super) const CURRENCY: &str = "a three-letter ISO 4217 code, like \"usd\" or \"EUR\"";
+pub(super) const LINE: &str = "1 to 200 characters of text without control characters";
+pub(super) const METADATA: Field =
+    ("metadata", "an object with up to 50 keys and string values of up to 500 characters (quote numbers)");
+
+/// Metadata as a client sends it. A `null` value omits its key.
+pub(super) type MetadataForm = BTreeMap<String, Option<String>>;
+
+pub(super) fn validate_metadata(form: Option<MetadataForm>) -> Result<Metadata, Problem> {
+    let Some(form) = form else { return Ok(Metadata::default()) };
+    let new =
+        |entries| Metadata::new(entries).map_err(|error| Problem::invalid(format!("`metadata`: {error}")));
+    // An omitted key must still be a valid key.
+    for (key, _) in form.iter().filter(|(_, value)| value.is_none()) {
+        new(BTreeMap::from([(key.clone(), String::new())]))?;
+    }
+    new(form.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
+}
+
+/// For `deserialize_with` together with `default`: distinguishes an omitted field (`None`) from `null`
+/// (`Some(None)`).
+pub(super) fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
+    T::deserialize(deserializer).map(Some)
+}
 
 /// 2^53. Above it, `f64` cannot represent every integer.
 const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
 
-/// Deserializes an integer. For `deserialize_with`.
+/// For `deserialize_with`: accepts an integer, also in forms such as `2.0`, because some clients write every
+/// number as a float.
 pub(super) fn integer<'de, D: Deserializer<'de>, T: TryFrom<i128>>(deserializer: D) -> Result<T, D::Error> {
     Integer::deserialize(deserializer).map(|Integer(number)| number)
 }
 
-/// Deserializes an integer or null. For `deserialize_with` together with `default`.
+/// For `deserialize_with` together with `default`: accepts an [`integer`] or null.
 pub(super) fn integer_or_null<'de, D: Deserializer<'de>, T: TryFrom<i128>>(
     deserializer: D,
 ) -> Result<Option<T>, D::Error> {

@@ -4,7 +4,7 @@ use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, Rese
 use engine::{PaymentMode, ProductStatus};
 
 /// An enum whose variants appear as strings in the API.
-pub(crate) trait ApiEnum: Copy + Sized + 'static {
+pub(crate) trait ApiEnum: Copy + 'static {
     /// All variants.
     const ALL: &'static [Self];
 
@@ -26,13 +26,13 @@ pub(crate) trait ApiEnum: Copy + Sized + 'static {
 
 /// Implements [`ApiEnum`] from a list of variants and their names.
 macro_rules! api_enum {
-    ($type:ident { $($state:ident => $word:literal),+ $(,)? }) => {
+    ($type:ident { $($variant:ident => $name:literal),+ $(,)? }) => {
         impl ApiEnum for $type {
-            const ALL: &'static [$type] = &[$($type::$state),+];
+            const ALL: &'static [$type] = &[$($type::$variant),+];
 
             fn api_name(self) -> &'static str {
                 match self {
-                    $($type::$state => $word),+
+                    $($type::$variant => $name),+
                 }
             }
         }

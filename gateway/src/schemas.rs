@@ -4,8 +4,8 @@ use engine::limits;
 use utoipa::openapi::schema::{ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, SchemaType, Type};
 use utoipa::openapi::{KnownFormat, Object};
 
+use crate::api_enum::ApiEnum;
 use crate::problem::Code;
-use crate::view::ApiEnum;
 
 /// Text without control characters, as defined by [`char::is_control`].
 const NO_CONTROL_CHARACTERS: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";

@@ -1,0 +1,59 @@
+//! JSON serialization that API objects and error responses share.
+
+use std::cell::Cell;
+use std::fmt;
+
+use bytes::Bytes;
+use engine::{LogTime, Metadata};
+use serde::ser::{Serialize, Serializer};
+
+/// Serializes a value as a string, using its `Display` implementation.
+pub(crate) struct AsString<'a, T>(pub(crate) &'a T);
+
+impl<T: fmt::Display> Serialize for AsString<'_, T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self.0)
+    }
+}
+
+/// Serializes metadata as a JSON object.
+pub(crate) struct MetadataJson<'a>(pub(crate) &'a Metadata);
+
+impl Serialize for MetadataJson<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter())
+    }
+}
+
+/// Serializes a time as RFC 3339 in UTC, with milliseconds.
+#[derive(Clone, Copy)]
+pub(crate) struct Timestamp(pub(crate) LogTime);
+
+impl fmt::Display for Timestamp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        crate::time::format(self.0).fmt(f)
+    }
+}
+
+impl Serialize for Timestamp {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+/// Serializes `value` into a reused thread-local buffer and returns a copy of exactly the right size.
+pub(crate) fn to_json_bytes(value: &impl Serialize) -> serde_json::Result<Bytes> {
+    /// Largest buffer that is kept for reuse. Most responses are far smaller, but lists can be a hundred
+    /// times larger.
+    const BUFFER_BYTES_MAX: usize = 16 * 1024;
+    thread_local! {
+        static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+    }
+    let mut buffer = BUFFER.take();
+    buffer.clear();
+    let result = serde_json::to_writer(&mut buffer, value).map(|()| Bytes::copy_from_slice(&buffer));
+    if buffer.capacity() <= BUFFER_BYTES_MAX {
+        BUFFER.set(buffer);
+    }
+    result
+}
