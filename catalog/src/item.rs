@@ -9,10 +9,10 @@ use engine::limits;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use crate::layout::Record;
 use crate::number::{self, Separator};
+use crate::record::Record;
 use crate::report::FieldError;
-use crate::sheet::Kind;
+use crate::row::Kind;
 use crate::{Layout, html, money, text, time};
 
 /// What a file says about one product.
@@ -89,10 +89,8 @@ impl Item {
                 .filter(|name| !name.is_empty())
                 .and_then(|name| time::zone(name).ok());
             record.parse(field, |text| {
-                api_time(
-                    time::parse(text, zone.as_ref().or(record.options.timezone.as_ref()))
-                        .map_err(|error| error.to_string())?,
-                )
+                let time = time::parse(text, zone.as_ref().or(record.options.timezone.as_ref()));
+                api_time(time.map_err(|error| error.to_string())?)
             })
         };
         let hold = record.parse("hold_seconds", |text| {

@@ -11,8 +11,11 @@ pub mod money;
 mod number;
 mod plan;
 pub mod product;
+mod record;
 mod report;
+mod row;
 mod sheet;
+mod shops;
 #[cfg(test)]
 mod tests;
 pub mod text;
@@ -28,6 +31,8 @@ pub use report::{Action, Error, Issue, Plan, Report, Step};
 pub const FILE_BYTES_MAX: usize = 128 << 20;
 /// The most rows accepted below the header.
 pub const ROWS_MAX: usize = 250_000;
+/// The most filled cells accepted.
+const CELLS_MAX: usize = 10_000_000;
 /// The most bytes a file may expand to through compression, shared strings or text that variants inherit.
 const EXPANDED_BYTES_MAX: usize = 512 << 20;
 
@@ -80,7 +85,7 @@ impl Catalog {
         options.payment = options.payment.as_deref().map(item::payment).transpose().map_err(Error::Option)?;
         let mut report = Report::default();
         let sheet = sheet::read(bytes, &options, &mut report)?;
-        let items = layout::read(&sheet, &options, now, &mut report)?;
+        let items = shops::read(&sheet, &options, now, &mut report)?;
         Ok(Catalog { items, report, options, now })
     }
 }

@@ -139,12 +139,10 @@ impl<'a> Planner<'a> {
                 Some(Product { id, sku: Some(sku), .. })
                     if item.sku.as_ref().is_some_and(|own| own != sku) =>
                 {
-                    Err((
-                        "sku",
-                        format!(
-                            "the product {id} has the SKU {sku:?}; if it is the same product, run `product update {id} --sku` first"
-                        ),
-                    ))
+                    let message = format!(
+                        "the product {id} has the SKU {sku:?}; if it is the same product, run `product update {id} --sku` first"
+                    );
+                    Err(("sku", message))
                 }
                 // The SKU merely looks like this product's id.
                 Some(Product { id, sku: None, name, .. })
@@ -152,12 +150,10 @@ impl<'a> Planner<'a> {
                         && item.sku.is_some()
                         && item.fields.get("name").is_some_and(|own| own != name) =>
                 {
-                    Err((
-                        "sku",
-                        format!(
-                            "its id {id} belongs to {name:?}; if it is the same product, run `product update {id} --sku` first, otherwise change the SKU or give an id"
-                        ),
-                    ))
+                    let message = format!(
+                        "its id {id} belongs to {name:?}; if it is the same product, run `product update {id} --sku` first, otherwise change the SKU or give an id"
+                    );
+                    Err(("sku", message))
                 }
                 // An archived product must not go on sale again under a derived id.
                 None if !item.id_is_explicit => Ok(by_sku.first().copied()),
@@ -197,13 +193,11 @@ impl<'a> Planner<'a> {
         }
         self.validate(&product)?;
         if self.add_to_shard(&item.id) > limits::PRODUCTS_PER_SHARD {
-            return Err((
-                "id",
-                format!(
-                    "its shard is full ({} products); use a cluster with more shards",
-                    limits::PRODUCTS_PER_SHARD
-                ),
-            ));
+            let message = format!(
+                "its shard is full ({} products); use a cluster with more shards",
+                limits::PRODUCTS_PER_SHARD
+            );
+            return Err(("id", message));
         }
         Ok(Action::Create { product })
     }
@@ -237,13 +231,11 @@ impl<'a> Planner<'a> {
             return Ok(Action::Unchanged);
         }
         if is_final {
-            return Err((
-                "sku",
-                format!(
-                    "the product {} is {} and cannot be changed; remove the row",
-                    product.id, product.status
-                ),
-            ));
+            let message = format!(
+                "the product {} is {} and cannot be changed; remove the row",
+                product.id, product.status
+            );
+            return Err(("sku", message));
         }
         if patch.is_some() {
             self.validate(&new)?;
@@ -251,11 +243,10 @@ impl<'a> Planner<'a> {
         if let Some(field) = ["opens_at", "closes_at"].into_iter().find(|&field| old[field] != new[field]) {
             // An outdated file must not start a sale, which cannot be undone.
             if self.is_open(&new) && !self.is_open(&old) {
-                return Err((
-                    field,
+                let message =
                     "this would open the sale immediately; if that is intended, use `product schedule`"
-                        .to_owned(),
-                ));
+                        .to_owned();
+                return Err((field, message));
             }
             item.warnings.push("rescheduled to the times in the file");
         }
@@ -311,12 +302,10 @@ impl<'a> Planner<'a> {
             .ok_or_else(|| ("currency", "missing; pass --currency or add a currency column".to_owned()))?;
         if let Some(current) = current.filter(|&current| item.currency.is_none() && *current != currency) {
             let current = current.to_ascii_uppercase();
-            return Err((
-                "currency",
-                format!(
-                    "the product is priced in {current}; correct --currency, or add a currency column to change it"
-                ),
-            ));
+            let message = format!(
+                "the product is priced in {current}; correct --currency, or add a currency column to change it"
+            );
+            return Err(("currency", message));
         }
         Ok(Some(Price {
             amount: price.minor_units(&currency).map_err(|error| (price.field, error))?,
@@ -357,16 +346,12 @@ impl<'a> Planner<'a> {
             return Ok(None);
         }
         if is_outdated {
-            return Err((
-                "expected_sold",
-                format!("{} units are sold by now; count the stock again", stock.sold),
-            ));
+            let message = format!("{} units are sold by now; count the stock again", stock.sold);
+            return Err(("expected_sold", message));
         }
-        item::within(total, stock.held + stock.sold..=limits::STOCK_MAX).map_err(|error| {
-            (
-                "stock",
-                format!("with {} held and {} sold, the total ({total}) {error}", stock.held, stock.sold),
-            )
+        let (held, sold) = (stock.held, stock.sold);
+        item::within(total, held + sold..=limits::STOCK_MAX).map_err(|error| {
+            ("stock", format!("with {held} held and {sold} sold, the total ({total}) {error}"))
         })?;
         changes.push(Change { field: "total".to_owned(), from: stock.total.into(), to: total.into() });
         let mut body = json!({field: units, "reason": "catalog import"});
@@ -394,10 +379,8 @@ impl<'a> Planner<'a> {
             return Ok(());
         }
         let provider = self.cluster.provider.ok_or_else(|| {
-            (
-                "payment",
-                "the cluster has no payment provider; use --payment external or --payment none".to_owned(),
-            )
+            let message = "the cluster has no payment provider; use --payment external or --payment none";
+            ("payment", message.to_owned())
         })?;
         let amount = product["price"]["amount"].as_u64().unwrap_or_default();
         let currency = product["price"]["currency"].as_str().unwrap_or_default();
@@ -407,25 +390,21 @@ impl<'a> Planner<'a> {
         let show = |amount| money::display(amount, currency);
         if !(min..=max).contains(&amount) || !amount.is_multiple_of(step) {
             let [amount, min, max, step] = [amount, min, max, step].map(show);
-            return Err((
-                "price",
-                format!(
-                    "the payment provider cannot charge {amount}, only {min} to {max} in steps of {step}; change the price or the payment mode"
-                ),
-            ));
+            let message = format!(
+                "the payment provider cannot charge {amount}, only {min} to {max} in steps of {step}; change the price or the payment mode"
+            );
+            return Err(("price", message));
         }
         let in_group = product["max_per_buyer_in_group"].as_u64().unwrap_or(u64::MAX);
         let units =
             product["max_per_buyer"].as_u64().unwrap_or(1).min(in_group).min(limits::QUANTITY_MAX.into());
         if units.saturating_mul(amount) > max {
-            return Err((
-                "max_per_buyer",
-                format!(
-                    "must be at most {} because the payment provider charges at most {}",
-                    max / amount,
-                    show(max)
-                ),
-            ));
+            let message = format!(
+                "must be at most {} because the payment provider charges at most {}",
+                max / amount,
+                show(max)
+            );
+            return Err(("max_per_buyer", message));
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::product::Change;
-use crate::{EXPANDED_BYTES_MAX, FILE_BYTES_MAX, Layout, ROWS_MAX};
+use crate::{CELLS_MAX, EXPANDED_BYTES_MAX, FILE_BYTES_MAX, Layout, ROWS_MAX};
 
 /// Why a whole file was rejected.
 #[derive(Debug, thiserror::Error)]
@@ -14,7 +14,7 @@ pub enum Error {
     /// A size limit is exceeded.
     #[error(
         "the file exceeds a limit ({} MiB, {} MiB when expanded, {ROWS_MAX} rows, {} filled cells); split it",
-        FILE_BYTES_MAX >> 20, EXPANDED_BYTES_MAX >> 20, crate::sheet::CELLS_MAX
+        FILE_BYTES_MAX >> 20, EXPANDED_BYTES_MAX >> 20, CELLS_MAX
     )]
     TooLarge,
     /// No row looks like a header.

@@ -1,7 +1,8 @@
 //! CSV with any common separator.
 
-use super::{Builder, HEADER_WITHIN, Kind, Sheet};
+use super::{Builder, HEADER_WITHIN};
 use crate::Error;
+use crate::row::{Kind, Sheet};
 
 /// Uses the first separator under which the file has a header.
 pub(super) fn read(text: &str) -> Result<Sheet, Error> {

@@ -5,8 +5,9 @@ use std::collections::HashMap;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::{Builder, COLUMNS_MAX, Cell, Kind, Row, Sheet, is_padding};
+use super::{Builder, COLUMNS_MAX, is_padding};
 use crate::product::Price;
+use crate::row::{Cell, Kind, Row, Sheet};
 use crate::{Error, money};
 
 type Object = Map<String, Value>;

@@ -4,53 +4,18 @@ mod delimited;
 mod json;
 mod xlsx;
 
-use crate::{EXPANDED_BYTES_MAX, Error, FILE_BYTES_MAX, Options, ROWS_MAX, Report, layout, text};
+use std::borrow::Cow;
 
-pub(crate) const CELLS_MAX: usize = 10_000_000;
+use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+
+use crate::row::{Cell, Kind, Row, Sheet};
+use crate::{CELLS_MAX, EXPANDED_BYTES_MAX, Error, FILE_BYTES_MAX, Options, ROWS_MAX, Report, layout, text};
+
 /// Excel's limit.
 const COLUMNS_MAX: usize = 16_384;
 /// How many non-blank rows are searched for the header.
 const HEADER_WITHIN: usize = 100;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
-    Text,
-    /// A typed number, whose decimal separator is always a point.
-    Number,
-    /// JSON `null`.
-    Null,
-    /// A formula that failed or has no stored result.
-    Error,
-}
-
-#[derive(Debug)]
-pub(crate) struct Cell {
-    pub(crate) column: usize,
-    pub(crate) kind: Kind,
-    pub(crate) text: Box<str>,
-}
-
-#[derive(Debug, Default)]
-pub(crate) struct Row {
-    /// Counted from 1, including blank rows.
-    pub(crate) number: usize,
-    /// Only the filled cells, so that memory does not depend on a sheet's dimensions.
-    pub(crate) cells: Vec<Cell>,
-    /// Why the cells cannot be trusted.
-    pub(crate) defect: Option<String>,
-}
-
-impl Row {
-    pub(crate) fn cell(&self, column: usize) -> Option<&Cell> {
-        self.cells.iter().find(|cell| cell.column == column)
-    }
-}
-
-#[derive(Debug)]
-pub(crate) struct Sheet {
-    pub(crate) header: Row,
-    pub(crate) rows: Vec<Row>,
-}
 
 /// Detects the format from the content, because uploads and pipes have no reliable file name.
 pub(crate) fn read(bytes: &[u8], options: &Options, report: &mut Report) -> Result<Sheet, Error> {
@@ -64,7 +29,7 @@ pub(crate) fn read(bytes: &[u8], options: &Options, report: &mut Report) -> Resu
             "this is an XLS or password-protected workbook; save it as XLSX without a password".to_owned(),
         ));
     } else {
-        let (text, encoding) = text::decode(bytes, options.encoding.as_deref())?;
+        let (text, encoding) = decode(bytes, options.encoding.as_deref())?;
         report.encoding = Some(encoding);
         let mut lines = text.lines().map(|line| line.trim_start_matches(|c| is_padding(c) || c == '['));
         let first = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '/', '`']));
@@ -124,4 +89,47 @@ impl Builder {
         });
         Some(Sheet { header, rows })
     }
+}
+
+/// Decodes a catalog file. A byte order mark takes precedence over `label`, and `label` over detection.
+fn decode<'a>(bytes: &'a [u8], label: Option<&str>) -> Result<(Cow<'a, str>, &'static str), Error> {
+    let encoding = match label {
+        Some(label) => Encoding::for_label(label.as_bytes()).ok_or_else(|| {
+            Error::Option(format!("unknown encoding {label:?}; use a name such as windows-1252"))
+        })?,
+        None => detect_encoding(bytes),
+    };
+    let (text, encoding, malformed) = encoding.decode(bytes);
+    if malformed {
+        let line =
+            1 + text.chars().take_while(|&c| c != char::REPLACEMENT_CHARACTER).filter(|&c| c == '\n').count();
+        return Err(Error::Unreadable(format!(
+            "line {line} is not valid {}; save the file as UTF-8 or pass --encoding",
+            encoding.name()
+        )));
+    }
+    if text.contains('\0') {
+        return Err(Error::Unreadable(
+            "the file is neither text nor XLSX; save it as CSV (UTF-8) or XLSX".to_owned(),
+        ));
+    }
+    Ok((text, encoding.name()))
+}
+
+fn detect_encoding(bytes: &[u8]) -> &'static Encoding {
+    match bytes {
+        [_, 0, ..] => return UTF_16LE,
+        [0, _, ..] => return UTF_16BE,
+        _ => {}
+    }
+    // UTF-8 with a few damaged bytes must fail to decode. A code page would accept it and garble every other accent.
+    let (valid, invalid) = bytes.utf8_chunks().fold((0, 0), |(valid, invalid), chunk| {
+        (valid + chunk.valid().chars().filter(|c| !c.is_ascii()).count(), invalid + chunk.invalid().len())
+    });
+    if valid >= invalid {
+        return UTF_8;
+    }
+    let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
+    detector.feed(bytes, true);
+    detector.guess(None, Utf8Detection::Deny)
 }

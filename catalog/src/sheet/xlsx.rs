@@ -5,7 +5,8 @@ use std::io::{self, Cursor, Read};
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
-use super::{Builder, Kind, Sheet};
+use super::Builder;
+use crate::row::{Kind, Sheet};
 use crate::{EXPANDED_BYTES_MAX, Error};
 
 /// Reads the worksheet named `wanted`, or the only visible one that has products.

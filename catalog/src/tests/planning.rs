@@ -51,12 +51,8 @@ fn what_the_server_would_reject_is_invalid() {
         ("payment", "cash", "payment mode"),
         ("metadata", &json!({"k": "x".repeat(501)}).to_string(), "500"),
     ] {
-        assert_invalid(
-            &plan(format!("sku,name,price,stock,opens_at,{field}\na,A,5,1,2031-01-01,{value}")),
-            2,
-            field,
-            cause,
-        );
+        let file = format!("sku,name,price,stock,opens_at,{field}\na,A,5,1,2031-01-01,{value}");
+        assert_invalid(&plan(file), 2, field, cause);
     }
     assert_invalid(&plan("sku,name,price,stock\na,A,0.10,1"), 2, "price", "cannot charge 0.10 EUR");
     assert_invalid(&plan("sku,name,price\na,A,1"), 2, "stock", "--stock");
@@ -66,12 +62,8 @@ fn what_the_server_would_reject_is_invalid() {
 fn a_full_shard_takes_no_new_products() {
     let products: Vec<_> =
         (1..engine::limits::PRODUCTS_PER_SHARD).map(|n| existing(&n.to_string(), "open")).collect();
-    assert_invalid(
-        &try_plan("sku,name,price,stock\nb,B,1,1\nc,C,1,1", euros(), &products).expect("a plan"),
-        3,
-        "id",
-        "full",
-    );
+    let plan = try_plan("sku,name,price,stock\nb,B,1,1\nc,C,1,1", euros(), &products).expect("a plan");
+    assert_invalid(&plan, 3, "id", "full");
 }
 
 #[test]
@@ -90,11 +82,8 @@ fn a_reimport_never_starts_a_sale() {
     assert_eq!(column(&plan, "/action"), json!(["unchanged"]));
     assert_warns(&plan, "stays paused");
 
-    let plan = reimport(
-        "sku,opens_at\na,",
-        "scheduled",
-        Options { opens_at: "2030-01-01T00:00Z".parse().ok(), ..euros() },
-    );
+    let options = Options { opens_at: "2030-01-01T00:00Z".parse().ok(), ..euros() };
+    let plan = reimport("sku,opens_at\na,", "scheduled", options);
     assert_eq!(column(&plan, "/action"), json!(["unchanged"]));
     assert_warns(&plan, "only to new products");
 
@@ -112,11 +101,8 @@ fn a_reimport_never_starts_a_sale() {
 #[test]
 fn stock_is_set_only_within_what_is_uncommitted() {
     let set = |cells: &str, meaning| {
-        reimport(
-            &format!("sku,stock,expected_sold\na,{cells}"),
-            "open",
-            Options { stock_is: Some(meaning), ..euros() },
-        )
+        let options = Options { stock_is: Some(meaning), ..euros() };
+        reimport(&format!("sku,stock,expected_sold\na,{cells}"), "open", options)
     };
     assert_eq!(column(&set("5,", StockIs::Total), "/adjustment/total"), json!([5]));
     assert_eq!(column(&set("2,", StockIs::OnHand), "/adjustment/expected_sold"), json!([3]));

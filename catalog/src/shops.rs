@@ -1,16 +1,90 @@
-//! What differs between layouts: which rows are products, and how variants relate to articles.
+//! Turns the rows of a sheet into items, following the conventions of the shop that exported it: which rows
+//! are products, and how variants relate to articles.
 
 use std::collections::HashMap;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Layout, Record};
 use crate::item::{self, Item, PriceText};
+use crate::number::{self, Separator};
+use crate::record::{Columns, Record};
 use crate::report::FieldError;
-use crate::{Report, id, time};
+use crate::row::{Kind, Sheet};
+use crate::{EXPANDED_BYTES_MAX, Error, Issue, Layout, Options, Report, id, money, time};
+
+/// Returns the valid items, and records all other rows in `report`.
+pub(crate) fn read(
+    sheet: &Sheet,
+    options: &Options,
+    now: Timestamp,
+    report: &mut Report,
+) -> Result<Vec<Item>, Error> {
+    let columns = &Columns::new(sheet, report)?;
+    let layout = report.layout;
+    let prices =
+        sheet.rows.iter().filter_map(|row| columns.cell(row, "price")).filter(|cell| cell.kind == Kind::Text);
+    let separator = options
+        .decimal_separator
+        .map_or_else(|| number::infer(prices.map(|cell| money::split(&cell.text).0)), Separator::Fixed);
+    let mut records: Vec<_> = sheet
+        .rows
+        .iter()
+        .map(|row| Record { row, options, layout, article: None, columns, separator })
+        .collect();
+    link_articles(&mut records);
+    check_inherited_size(&records)?;
+
+    // Invalid rows count too: fixing one must not change which product a SKU refers to.
+    let mut rows_by_sku: HashMap<&str, Vec<usize>> = HashMap::new();
+    for record in records.iter().filter(|record| !is_parent(record)) {
+        if let Some(sku) = record.text("sku") {
+            rows_by_sku.entry(sku).or_default().push(record.row.number);
+        }
+    }
+    let mut items = Vec::new();
+    for record in &records {
+        let row = record.row.number;
+        let article = record.article().row;
+        let inherited = || {
+            article
+                .defect
+                .as_ref()
+                .map(|_| format!("the article's row {} is malformed; fix it first", article.number))
+        };
+        if let Some(message) = record.row.defect.clone().or_else(inherited) {
+            report.invalid.push(Issue { row, column: None, message });
+            continue;
+        }
+        match record.check_formulas().and_then(|()| item(record, now, report)) {
+            Ok(Some(item)) => match record.text("sku").map(|sku| (sku, &rows_by_sku[sku])) {
+                Some((sku, rows)) if rows.len() > 1 => {
+                    let message = format!(
+                        "the SKU {sku:?} is repeated ({} rows, first in row {}); make it unique",
+                        rows.len(),
+                        rows[0]
+                    );
+                    report.reject(row, ("sku", message));
+                }
+                _ => items.push(item),
+            },
+            Ok(None) => {}
+            Err(error) => report.reject(row, error),
+        }
+    }
+    Ok(items)
+}
+
+/// Every variant gets a copy of its article's text.
+fn check_inherited_size(records: &[Record<'_>]) -> Result<(), Error> {
+    let mut cells = records.iter().filter_map(|record| record.article).flat_map(|row| &row.cells);
+    cells
+        .try_fold(EXPANDED_BYTES_MAX, |budget, cell| budget.checked_sub(cell.text.len()))
+        .map(drop)
+        .ok_or(Error::TooLarge)
+}
 
 /// Points each variant at the row that describes its article.
-pub(super) fn link_articles(records: &mut [Record<'_>]) {
+fn link_articles(records: &mut [Record<'_>]) {
     let mut articles = HashMap::new();
     let mut previous = None;
     for record in records.iter_mut() {
@@ -36,11 +110,7 @@ pub(super) fn link_articles(records: &mut [Record<'_>]) {
 }
 
 /// Reads a row. `None` if it is not a product.
-pub(super) fn item(
-    record: &Record<'_>,
-    now: Timestamp,
-    report: &mut Report,
-) -> Result<Option<Item>, FieldError> {
+fn item(record: &Record<'_>, now: Timestamp, report: &mut Report) -> Result<Option<Item>, FieldError> {
     match record.layout {
         Layout::Plain => plain(record).map(Some),
         Layout::Shopify => shopify(record),
@@ -68,10 +138,9 @@ fn plain(record: &Record<'_>) -> Result<Item, FieldError> {
     })?;
     let id = match (record.text("id"), record.text("group"), record.text("sku")) {
         (Some(id), Some(group), _) if id::group(id) != group => {
-            return Err((
-                "group",
-                format!("the id {id:?} is in the group {:?}; remove the id or the group", id::group(id)),
-            ));
+            let message =
+                format!("the id {id:?} is in the group {:?}; remove the id or the group", id::group(id));
+            return Err(("group", message));
         }
         (Some(id), ..) => id.to_owned(),
         (None, Some(group), Some(sku)) => id::derive(group, &[sku]),
@@ -120,7 +189,7 @@ fn has_type(record: &Record<'_>, wanted: &str) -> bool {
 }
 
 /// Whether this is a WooCommerce row that only describes its variations.
-pub(super) fn is_parent(record: &Record<'_>) -> bool {
+fn is_parent(record: &Record<'_>) -> bool {
     has_type(record, "variable")
 }
 
@@ -140,10 +209,8 @@ fn woocommerce(record: &Record<'_>, now: Timestamp) -> Result<Item, FieldError> 
     };
     // A default from --stock could sell more units than the variations share.
     if record.text("stock") == Some("parent") {
-        return Err((
-            "stock",
-            "variations cannot share their parent's stock; enter a quantity for each".to_owned(),
-        ));
+        let message = "variations cannot share their parent's stock; enter a quantity for each".to_owned();
+        return Err(("stock", message));
     }
     let mut item = Item::read(record, id, &[])?;
     if item.stock.is_none() && record.text("in_stock").map(item::boolean) == Some(Ok(false)) {

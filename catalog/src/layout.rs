@@ -1,0 +1,135 @@
+//! The supported layouts and their headers.
+
+use std::collections::HashSet;
+
+use serde::Serialize;
+
+use crate::row::Row;
+
+/// The set of columns and conventions that a file uses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Layout {
+    /// One product per row, with the API's field names.
+    #[default]
+    Plain,
+    /// Shopify's product CSV, with its old or current headers.
+    Shopify,
+    /// The CSV of WooCommerce's built-in exporter.
+    WooCommerce,
+    /// Vendure's product CSV.
+    Vendure,
+}
+
+impl Layout {
+    /// The layout's fields with their headers.
+    pub(crate) fn aliases(self) -> impl Iterator<Item = &'static (&'static str, &'static [&'static str])> {
+        let specific = match self {
+            Layout::Plain => PLAIN,
+            Layout::Shopify => SHOPIFY,
+            Layout::WooCommerce => WOOCOMMERCE,
+            Layout::Vendure => VENDURE,
+        };
+        SHARED.iter().chain(specific)
+    }
+}
+
+/// Fields with their normalized headers. If a file has several headers of one field, the earliest in the list is used.
+type Aliases = &'static [(&'static str, &'static [&'static str])];
+
+/// Valid in every layout, so that a merchant can add columns such as `opens_at` to an export.
+const SHARED: Aliases = &[
+    ("sku", &["variantsku", "sku", "productsku", "itemnumber", "articlenumber"]),
+    ("name", &["name", "title", "productname"]),
+    ("price", &["variantprice", "regularprice", "price", "unitprice"]),
+    (
+        "stock",
+        &[
+            "stock",
+            "variantinventoryqty",
+            "inventoryquantity",
+            "stockonhand",
+            "quantity",
+            "qty",
+            "inventory",
+            "onhand",
+        ],
+    ),
+    ("description", &["bodyhtml", "description"]),
+    ("image_url", &["imageurl", "imagesrc", "productimageurl", "images", "image", "assets"]),
+    ("published", &["published", "publishedononlinestore", "enabled", "active"]),
+    ("status", &["status"]),
+    ("paused", &["paused"]),
+    ("currency", &["currency", "currencycode"]),
+    ("payment", &["payment"]),
+    ("opens_at", &["opensat"]),
+    ("closes_at", &["closesat"]),
+    ("hold_seconds", &["holdseconds"]),
+    ("max_per_buyer", &["maxperbuyer"]),
+    ("max_per_buyer_in_group", &["maxperbuyeringroup"]),
+    ("expected_sold", &["expectedsold"]),
+    ("metadata", &["metadata"]),
+];
+const PLAIN: Aliases = &[("id", &["id"]), ("group", &["group"])];
+const SHOPIFY: Aliases = &[
+    ("group", &["handle", "urlhandle"]),
+    ("option1", &["option1value"]),
+    ("option2", &["option2value"]),
+    ("option3", &["option3value"]),
+    ("variant_image", &["variantimage", "variantimageurl"]),
+    ("tracker", &["variantinventorytracker", "inventorytracker"]),
+];
+const WOOCOMMERCE: Aliases = &[
+    ("post_id", &["id"]),
+    ("type", &["type"]),
+    ("group", &["parent"]),
+    ("summary", &["shortdescription"]),
+    ("in_stock", &["instock"]),
+    ("sale_price", &["saleprice"]),
+    ("sale_starts", &["datesalepricestarts"]),
+    ("sale_ends", &["datesalepriceends"]),
+];
+const VENDURE: Aliases =
+    &[("group", &["slug"]), ("options", &["optionvalues"]), ("variant_image", &["variantassets"])];
+
+/// Drops case, spaces and punctuation.
+pub(crate) fn normalize(header: &str) -> String {
+    header.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+}
+
+/// Splits off a unit or language: `Price (EUR)`, `Price €`, `name:en`.
+pub(crate) fn split_suffix(header: &str) -> (&str, &str) {
+    let currency =
+        || header.rsplit_once([' ', '_']).filter(|(_, last)| crate::money::currency_of(last).is_some());
+    let language = || {
+        header.split_once(':').filter(|(_, code)| code.chars().all(|c| c.is_ascii_alphabetic() || c == '_'))
+    };
+    let (name, suffix) =
+        header.split_once(['(', '[']).or_else(language).or_else(currency).unwrap_or((header, ""));
+    (name, suffix.trim_end_matches([')', ']']).trim())
+}
+
+/// The layout that `row` is a header of.
+pub(crate) fn detect(row: &Row) -> Option<Layout> {
+    let names: HashSet<_> = row.cells.iter().map(|cell| normalize(split_suffix(&cell.text).0)).collect();
+    let has = |any: &[&str]| any.iter().any(|name| names.contains(*name));
+    if has(&["handle", "urlhandle"]) && has(&["title", "variantsku", "variantprice", "option1value"]) {
+        Some(Layout::Shopify)
+    } else if has(&["regularprice"]) && has(&["sku", "id"]) && (has(&["type", "parent"]) || !has(&["group"]))
+    {
+        Some(Layout::WooCommerce)
+    } else if has(&["optionvalues"]) && has(&["sku"]) {
+        Some(Layout::Vendure)
+    } else {
+        let fields: Vec<_> =
+            Layout::Plain.aliases().filter(|(_, aliases)| has(aliases)).map(|(field, _)| *field).collect();
+        let has_data = fields.len() > 1 || row.cells.iter().any(|cell| metadata_key(&cell.text).is_some());
+        (has_data && (fields.contains(&"sku") || fields.contains(&"id"))).then_some(Layout::Plain)
+    }
+}
+
+/// The key in `metadata.color`, `metadata:color` or `metadata[color]`.
+pub(crate) fn metadata_key(header: &str) -> Option<&str> {
+    let (prefix, key) = header.split_once(['.', ':', '['])?;
+    prefix.trim().eq_ignore_ascii_case("metadata").then(|| key.trim_end_matches(']').trim())
+}

@@ -1,0 +1,173 @@
+//! Maps a sheet's columns to fields, and reads a row by field name.
+
+use std::collections::BTreeMap;
+
+use crate::layout::{detect, metadata_key, normalize, split_suffix};
+use crate::number::Separator;
+use crate::report::FieldError;
+use crate::row::{Cell, Kind, Row, Sheet};
+use crate::{Error, Layout, Options, Report};
+
+/// Where a sheet has each field.
+#[derive(Default)]
+pub(crate) struct Columns<'a> {
+    pub(crate) headers: BTreeMap<&'static str, &'a Cell>,
+    /// Metadata keys by column.
+    metadata: BTreeMap<usize, &'a str>,
+}
+
+impl<'a> Columns<'a> {
+    /// Maps the header, and records the layout and the ignored columns in `report`.
+    pub(crate) fn new(sheet: &'a Sheet, report: &mut Report) -> Result<Columns<'a>, Error> {
+        report.layout = detect(&sheet.header).ok_or(Error::NoHeader)?;
+        let mut columns = Columns::default();
+        let mut candidates = Vec::new();
+        for cell in &sheet.header.cells {
+            match metadata_key(&cell.text) {
+                Some(key) => drop(columns.metadata.insert(cell.column, key)),
+                None => {
+                    candidates.push((cell, [normalize(&cell.text), normalize(split_suffix(&cell.text).0)]))
+                }
+            }
+        }
+        for &(field, aliases) in report.layout.aliases() {
+            // A whole header takes precedence over one with a suffix.
+            for (form, alias) in
+                [0, 1].into_iter().flat_map(|form| aliases.iter().map(move |alias| (form, alias)))
+            {
+                let mut matches =
+                    candidates.iter().filter(|(_, names)| names[form] == *alias).map(|(cell, _)| *cell);
+                let Some(first) = matches.next() else { continue };
+                // Vendure repeats a column for each language; the first is used.
+                if let Some(second) = matches.find(|cell| !cell.text.contains(':')) {
+                    return Err(Error::DuplicateColumn(first.text.to_string(), second.text.to_string()));
+                }
+                columns.headers.insert(field, first);
+                report.headers.insert(field, first.text.to_string());
+                break;
+            }
+        }
+        report.ignored_columns = columns.ignored(sheet);
+        Ok(columns)
+    }
+
+    fn ignored(&self, sheet: &Sheet) -> Vec<String> {
+        let mut filled = BTreeMap::new();
+        filled.extend(sheet.rows.iter().flat_map(|row| &row.cells).map(|cell| (cell.column, None)));
+        for header in &sheet.header.cells {
+            filled.entry(header.column).and_modify(|name| *name = Some(header.text.to_string()));
+        }
+        for used in self.headers.values().map(|header| &header.column).chain(self.metadata.keys()) {
+            filled.remove(used);
+        }
+        filled
+            .into_iter()
+            .map(|(column, name)| name.unwrap_or_else(|| format!("unnamed column {}", column + 1)))
+            .collect()
+    }
+
+    pub(crate) fn cell(&self, row: &'a Row, field: &str) -> Option<&'a Cell> {
+        row.cell(self.headers.get(field)?.column)
+    }
+
+    /// A field's text, without the apostrophe or `="..."` that protects it from a spreadsheet's conversions.
+    pub(crate) fn text(&self, row: &'a Row, field: &str) -> Option<&'a str> {
+        let text = &*self.cell(row, field)?.text;
+        // A name can really start with an apostrophe: '90s Tee.
+        let is_prose = matches!(field, "name" | "description" | "option1" | "option2" | "option3");
+        let unquoted =
+            text.strip_prefix('\'').filter(|rest| !is_prose || rest.starts_with(['=', '+', '-', '@']));
+        let text = unquoted.or_else(|| text.strip_prefix("=\"")?.strip_suffix('"')).unwrap_or(text);
+        (!text.is_empty()).then_some(text)
+    }
+}
+
+/// Fields that a variant takes from its article's row if its own cell is empty.
+const INHERITED: [&str; 11] = [
+    "name",
+    "description",
+    "summary",
+    "image_url",
+    "currency",
+    "payment",
+    "opens_at",
+    "closes_at",
+    "hold_seconds",
+    "max_per_buyer",
+    "max_per_buyer_in_group",
+];
+
+/// A row, accessed by field name.
+#[derive(Clone, Copy)]
+pub(crate) struct Record<'a> {
+    pub(crate) row: &'a Row,
+    pub(crate) options: &'a Options,
+    pub(crate) layout: Layout,
+    pub(crate) article: Option<&'a Row>,
+    pub(crate) columns: &'a Columns<'a>,
+    pub(crate) separator: Separator,
+}
+
+impl<'a> Record<'a> {
+    /// The row that describes this variant's article, or this row if there is none.
+    pub(crate) fn article(&self) -> Record<'a> {
+        Record { row: self.article.unwrap_or(self.row), ..*self }
+    }
+
+    fn source(&self, field: &str) -> &'a Row {
+        self.article
+            .filter(|_| INHERITED.contains(&field) && self.columns.text(self.row, field).is_none())
+            .unwrap_or(self.row)
+    }
+
+    pub(crate) fn text(&self, field: &str) -> Option<&'a str> {
+        self.columns.text(self.source(field), field)
+    }
+
+    pub(crate) fn kind(&self, field: &str) -> Option<Kind> {
+        self.columns.cell(self.source(field), field).map(|cell| cell.kind)
+    }
+
+    /// Parses a field if it has a value.
+    pub(crate) fn parse<T, E: ToString>(
+        &self,
+        field: &'static str,
+        parse: impl FnOnce(&'a str) -> Result<T, E>,
+    ) -> Result<Option<T>, FieldError> {
+        self.text(field).map(parse).transpose().map_err(|error| (field, error.to_string()))
+    }
+
+    pub(crate) fn separator(&self, field: &str) -> Separator {
+        if self.kind(field) == Some(Kind::Number) { Separator::Fixed('.') } else { self.separator }
+    }
+
+    /// The unit in a header such as `Price (EUR)`, or an empty string.
+    pub(crate) fn unit(&self, field: &str) -> &'a str {
+        self.columns.headers.get(field).map_or("", |header| split_suffix(&header.text).1)
+    }
+
+    /// The keys and values of the `metadata.KEY` columns.
+    pub(crate) fn metadata(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        self.row
+            .cells
+            .iter()
+            .filter_map(|cell| Some((*self.columns.metadata.get(&cell.column)?, &*cell.text)))
+    }
+
+    pub(crate) fn check_formulas(&self) -> Result<(), FieldError> {
+        // CSV has no cell types, so there a failed formula is recognized by its text.
+        const ERRORS: [&str; 5] = ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!"];
+        for &field in self.columns.headers.keys() {
+            if let Some(cell) = self.columns.cell(self.source(field), field)
+                && (cell.kind == Kind::Error || ERRORS.contains(&&*cell.text))
+            {
+                let message = format!(
+                    "the formula has no result ({}); fix or recalculate it and save the file",
+                    cell.text
+                );
+                return Err((field, message));
+            }
+        }
+        Ok(())
+    }
+}

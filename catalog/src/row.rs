@@ -1,0 +1,41 @@
+//! Rows of cells: the form in which every file format is read.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Text,
+    /// A typed number, whose decimal separator is always a point.
+    Number,
+    /// JSON `null`.
+    Null,
+    /// A formula that failed or has no stored result.
+    Error,
+}
+
+#[derive(Debug)]
+pub(crate) struct Cell {
+    pub(crate) column: usize,
+    pub(crate) kind: Kind,
+    pub(crate) text: Box<str>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Row {
+    /// Counted from 1, including blank rows.
+    pub(crate) number: usize,
+    /// Only the filled cells, so that memory does not depend on a sheet's dimensions.
+    pub(crate) cells: Vec<Cell>,
+    /// Why the cells cannot be trusted.
+    pub(crate) defect: Option<String>,
+}
+
+impl Row {
+    pub(crate) fn cell(&self, column: usize) -> Option<&Cell> {
+        self.cells.iter().find(|cell| cell.column == column)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Sheet {
+    pub(crate) header: Row,
+    pub(crate) rows: Vec<Row>,
+}
