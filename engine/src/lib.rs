@@ -17,23 +17,12 @@ pub use primitives::codec;
 pub use primitives::injected_bugs;
 pub use shard::{Availability, Claim, OutboxReadError, PREFETCH_WINDOW, Shard};
 pub use snapshot::{Loader, PaymentAudit, PaymentTotals, ProductAudit, StateSnapshot};
-pub use types::batch::{Batch, INITIAL_RULES, Proposal, RULES};
-pub use types::command::Command;
-pub use types::event::{Event, EventPayload};
-pub use types::id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ShardId};
-pub use types::idempotency::{Fingerprint, IdempotencyScope};
-pub use types::metadata::{InvalidMetadata, Metadata};
-pub use types::money::{Currency, Money};
-pub use types::outcome::{Done, Outcome};
-pub use types::product::{Description, Details, PaymentMode, ProductFilter, ProductStatus, Stock};
-pub use types::query::{Query, ShardResponse};
-pub use types::refusal::{ConflictState, Field, Refusal};
-pub use types::stats::{Revenue, SalesStats};
-pub use types::submit::{CommandResult, SubmitError};
-pub use types::text::{
-    AccountName, BuyerId, ConsumerName, DeclineCode, GroupId, ImageUrl, IntentId, LongText, Name, NextAction,
-    PaymentMethod, PaymentReference, ProductId, ProviderEventId, ProviderRefundId, Reason, Reference,
-    ReturnUrl, Sku,
+pub use types::{
+    AccountName, AdjustmentId, Batch, BuyerId, Command, CommandResult, ConflictState, ConsumerName, Currency,
+    DeclineCode, Description, Details, Done, Event, EventId, EventPayload, Field, Fingerprint, GroupId,
+    INITIAL_RULES, IdempotencyScope, ImageUrl, IntentId, InvalidMetadata, LogDuration, LogTime, LongText,
+    Metadata, Money, Name, NextAction, OrderId, Outcome, PaymentMethod, PaymentMode, PaymentReference,
+    ProductFilter, ProductId, ProductStatus, Proposal, ProviderEventId, ProviderRefundId, Query, RULES,
+    Reason, Reference, RefundId, Refusal, ReservationId, ReturnUrl, Revenue, SalesStats, ShardId,
+    ShardResponse, Sku, Stock, SubmitError, command, lane, limits, policy, saga, view,
 };
-pub use types::time::{LogDuration, LogTime};
-pub use types::{command, lane, limits, policy, saga, view};

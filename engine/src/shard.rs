@@ -3,11 +3,9 @@
 mod admission;
 mod advance;
 mod apply;
-mod availability;
 mod commands;
 mod context;
 mod holds;
-mod lanes;
 mod objects;
 mod outbox;
 mod prefetch;
@@ -17,7 +15,7 @@ mod saga;
 mod tests;
 mod views;
 
-pub use availability::{Availability, Claim};
+pub use commands::attempt::{Availability, Claim};
 pub use outbox::OutboxReadError;
 pub use prefetch::PREFETCH_WINDOW;
 
@@ -30,15 +28,11 @@ use crate::state::pending_tasks::PendingTaskIndex;
 use crate::state::product::Products;
 use crate::state::refund::Refunds;
 use crate::state::reservation::Reservations;
-use crate::state::sagas::Sagas;
+use crate::state::saga::Sagas;
 use crate::state::stats::StatsByProduct;
 use crate::state::timers::Timers;
-use crate::types::batch::{INITIAL_RULES, RULES};
-use crate::types::id::ShardId;
-use crate::types::stats::SalesStats;
-use crate::types::text::ProductId;
-use crate::types::time::LogTime;
 use crate::types::view::ProductView;
+use crate::types::{INITIAL_RULES, LogTime, ProductId, RULES, SalesStats, ShardId};
 
 /// The state of one shard: products and their stock, holds, payment sagas, orders, refunds, limits and
 /// idempotency records.

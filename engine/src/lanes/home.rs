@@ -1,7 +1,7 @@
 //! Assignment of buyers to lanes.
 
 use crate::state::hashing;
-use crate::types::text::{BuyerId, ProductId};
+use crate::types::{BuyerId, ProductId};
 
 /// Returns the lane that serves `buyer` for `product`. The result must be the same on every node and never
 /// change, so it does not use a shard's secret. A buyer gains nothing by choosing an id, because units move

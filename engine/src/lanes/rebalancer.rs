@@ -3,8 +3,7 @@
 use super::totals::{self, StockCheck};
 use crate::types::command::Command;
 use crate::types::lane::{LaneView, Transfer};
-use crate::types::outcome::Outcome;
-use crate::types::text::ProductId;
+use crate::types::{Outcome, ProductId};
 
 /// The next action for the caller of a [`Rebalancer`].
 #[derive(Clone, Debug, PartialEq, Eq)]

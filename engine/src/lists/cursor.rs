@@ -3,8 +3,7 @@
 use std::cmp::Reverse;
 
 use crate::shard::Shard;
-use crate::types::id::{OrderId, ReservationId};
-use crate::types::time::LogTime;
+use crate::types::{LogTime, OrderId, ReservationId};
 
 /// A record's position in every list: newest first, with ties broken by the random bits of the id. It never
 /// changes and is the same on every replica.

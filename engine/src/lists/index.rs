@@ -1,15 +1,13 @@
 //! Sorted indexes over the records of one kind.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use super::cursor::ListCursor;
-use super::entry::{Bucket, Entry};
-use super::filter::Filter;
-use super::record::{IndexKeys, Record};
-use super::shard_lists::ShardLists;
+use super::record::{Filter, IndexKeys, Record};
 use crate::snapshot::StateSnapshot;
 use crate::state::{Slot, hashing};
+use crate::types::ProductId;
 
 /// Indexes each record by product, by buyer and, if it has one, by reference.
 pub(super) struct Index {
@@ -50,20 +48,21 @@ impl Index {
     /// collisions may add records that do not match.
     pub(super) fn scans<'a, T: Record>(
         &'a self,
-        lists: &ShardLists,
+        state: &StateSnapshot,
+        products: &BTreeMap<ProductId, Slot>,
         filter: &Filter<T::Status>,
         after: Option<ListCursor>,
     ) -> impl Iterator<Item = impl Iterator<Item = Entry> + use<'a, T>> + use<'a, T> {
-        let hashed = |text: &str| vec![short_hash(hashing::of_text(&lists.state().hash_key(), text))];
+        let hashed = |text: &str| vec![short_hash(hashing::of_text(&state.hash_key(), text))];
         let (entries, owners) = match filter {
             // The buyer comes first, so that a buyer's request never scans the records of others.
             Filter { buyer: Some(buyer), .. } => (&self.by_buyer, hashed(buyer)),
             Filter { reference: Some(reference), .. } => (&self.by_reference, hashed(reference)),
             Filter { product: Some(id), .. } => {
-                (&self.by_product, lists.products().get(id).copied().into_iter().collect())
+                (&self.by_product, products.get(id).copied().into_iter().collect())
             }
             Filter { group: Some(group), .. } => {
-                (&self.by_product, group.members(lists.products(), None).copied().collect())
+                (&self.by_product, group.members(products, None).copied().collect())
             }
             _ => (&self.by_product, self.products()),
         };
@@ -118,4 +117,47 @@ fn scan(entries: &BTreeSet<Entry>, bucket: Bucket, after: Option<ListCursor>) ->
 /// Truncates a hash to 32 bits.
 fn short_hash(hash: u64) -> u32 {
     (hash >> 32) as u32
+}
+
+/// The key of a run of entries: one status of one product, buyer or reference.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Bucket(u32);
+
+/// Number of low bits of a [`Bucket`] that hold the status.
+const STATUS_BITS: u32 = 3;
+
+impl Bucket {
+    /// Drops the highest bits of `owner`. Product slots never need them, and hash collisions are filtered out
+    /// when the records are read.
+    fn new(owner: u32, status: u8) -> Bucket {
+        Bucket(owner << STATUS_BITS | u32::from(status))
+    }
+
+    fn owner(self) -> u32 {
+        self.0 >> STATUS_BITS
+    }
+
+    /// Returns the owner's bucket for `status`, or its buckets for all statuses.
+    fn matching(owner: u32, status: Option<u8>) -> impl Iterator<Item = Bucket> {
+        let statuses = status.map_or(0..1 << STATUS_BITS, |status| status..status + 1);
+        statuses.map(move |status| Bucket::new(owner, status))
+    }
+}
+
+/// A record's position in an index, and its slot.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Entry {
+    bucket: Bucket,
+    pub(super) cursor: ListCursor,
+    pub(super) slot: Slot,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entry_is_24_bytes() {
+        assert_eq!(size_of::<Entry>(), 24);
+    }
 }

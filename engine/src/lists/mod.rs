@@ -4,14 +4,10 @@
 //! the first time, and afterwards only the pages that changed (ADR 22).
 
 mod cursor;
-mod entry;
-mod filter;
 mod index;
-mod page;
 mod record;
 mod shard_lists;
 
 pub use cursor::ListCursor;
-pub use filter::Filter;
-pub use page::{Page, orders, reservations};
-pub use shard_lists::ShardLists;
+pub use record::Filter;
+pub use shard_lists::{Page, ShardLists, orders, reservations};

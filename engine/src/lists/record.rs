@@ -1,15 +1,13 @@
-//! The interface that lists need from reservations and orders.
+//! The interface that lists need from reservations and orders, and the filter that selects among them.
 
 use super::cursor::ListCursor;
-use super::index::Index;
-use super::shard_lists::ShardLists;
 use crate::snapshot::StateSnapshot;
 use crate::state::Slot;
 use crate::state::order::Order;
 use crate::state::pages::PagesSnapshot;
 use crate::state::reservation::Reservation;
-use crate::types::text::Reference;
-use crate::types::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
+use crate::types::view::{OrderStatus, ReservationStatus};
+use crate::types::{BuyerId, GroupId, ProductId, Reference};
 
 /// The fields by which a record is indexed.
 pub(super) struct IndexKeys {
@@ -24,29 +22,19 @@ pub(super) struct IndexKeys {
 pub(super) trait Record: Clone {
     /// The record's status type.
     type Status: Copy;
-    /// The record's public view.
-    type View;
 
     /// Returns all records of this kind in a snapshot.
     fn all(state: &StateSnapshot) -> &PagesSnapshot<Self>;
-    /// Returns the index over records of this kind.
-    fn index(lists: &ShardLists) -> &Index;
     fn status_code(status: Self::Status) -> u8;
     fn index_keys(&self) -> IndexKeys;
     fn reference(&self) -> Option<&Reference>;
-    fn view(&self, lists: &ShardLists) -> Self::View;
 }
 
 impl Record for Reservation {
     type Status = ReservationStatus;
-    type View = ReservationView;
 
     fn all(state: &StateSnapshot) -> &PagesSnapshot<Reservation> {
         &state.reservations
-    }
-
-    fn index(lists: &ShardLists) -> &Index {
-        &lists.reservations
     }
 
     fn status_code(status: ReservationStatus) -> u8 {
@@ -61,22 +49,13 @@ impl Record for Reservation {
         let cursor = ListCursor::new(self.created_at, self.id.random());
         IndexKeys { product: self.product, buyer: self.buyer, status: Self::status_code(self.status), cursor }
     }
-
-    fn view(&self, lists: &ShardLists) -> ReservationView {
-        lists.state().reservation_view(self, lists.saga(self.id))
-    }
 }
 
 impl Record for Order {
     type Status = OrderStatus;
-    type View = OrderView;
 
     fn all(state: &StateSnapshot) -> &PagesSnapshot<Order> {
         &state.orders
-    }
-
-    fn index(lists: &ShardLists) -> &Index {
-        &lists.orders
     }
 
     fn status_code(status: OrderStatus) -> u8 {
@@ -91,8 +70,37 @@ impl Record for Order {
         let cursor = ListCursor::new(self.created_at, self.id.random());
         IndexKeys { product: self.product, buyer: self.buyer, status: Self::status_code(self.status), cursor }
     }
+}
 
-    fn view(&self, lists: &ShardLists) -> OrderView {
-        lists.state().order_view(self)
+/// Selects records for a list. `S` is the status type, and `None` matches every record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Filter<S> {
+    /// Only records of this product.
+    pub product: Option<ProductId>,
+    /// Only records of products in this group.
+    pub group: Option<GroupId>,
+    /// Only records with exactly this reference.
+    pub reference: Option<Reference>,
+    /// Only records of this buyer.
+    pub buyer: Option<BuyerId>,
+    /// Only records with this status.
+    pub status: Option<S>,
+}
+
+// Not derived, because that would require `S: Default`.
+impl<S> Default for Filter<S> {
+    fn default() -> Filter<S> {
+        Filter { product: None, group: None, reference: None, buyer: None, status: None }
+    }
+}
+
+impl<S: Copy> Filter<S> {
+    /// Returns whether `record` matches every condition except the status, which the index already covers.
+    pub(super) fn matches<T: Record>(&self, state: &StateSnapshot, record: &T) -> bool {
+        let keys = record.index_keys();
+        self.product.as_ref().is_none_or(|product| state.products.at(keys.product).id == *product)
+            && self.group.as_deref().is_none_or(|group| state.products.at(keys.product).id.group() == group)
+            && self.reference.as_ref().is_none_or(|reference| record.reference() == Some(reference))
+            && self.buyer.as_ref().is_none_or(|buyer| state.buyers.at(keys.buyer) == buyer)
     }
 }

@@ -1,22 +1,25 @@
-//! The lists of one shard.
+//! The lists of one shard, and paginated reads across shards.
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools;
+
+use super::cursor::ListCursor;
 use super::index::Index;
+use super::record::{Filter, Record};
 use crate::snapshot::StateSnapshot;
 use crate::state::Slot;
 use crate::state::order::Order;
 use crate::state::pages::PagesSnapshot;
 use crate::state::reservation::Reservation;
-use crate::state::saga::Saga;
-use crate::types::id::ReservationId;
-use crate::types::text::ProductId;
+use crate::types::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
+use crate::types::{ProductId, ReservationId};
 
 /// A snapshot of one shard's reservations and orders, with list indexes.
 pub struct ShardLists {
     state: StateSnapshot,
-    pub(super) reservations: Index,
-    pub(super) orders: Index,
+    reservations: Index,
+    orders: Index,
     products: BTreeMap<ProductId, Slot>,
     sagas: BTreeMap<ReservationId, Slot>,
 }
@@ -42,18 +45,6 @@ impl ShardLists {
         update_slots(&mut self.sagas, &old.sagas, &new.sagas, |saga| &saga.reservation);
         self.state = new;
     }
-
-    pub(super) fn state(&self) -> &StateSnapshot {
-        &self.state
-    }
-
-    pub(super) fn saga(&self, reservation: ReservationId) -> Option<&Saga> {
-        self.sagas.get(&reservation).map(|&slot| self.state.sagas.at(slot))
-    }
-
-    pub(super) fn products(&self) -> &BTreeMap<ProductId, Slot> {
-        &self.products
-    }
 }
 
 /// Updates an id-to-slot map. Removes the ids of deleted records, but keeps those that moved to another slot.
@@ -73,4 +64,63 @@ fn update_slots<K: Ord + Clone, T>(
         }
         slots.extend(after.map(|id| (id.clone(), slot)));
     }
+}
+
+/// A page of a list, newest first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Page<T> {
+    /// The items.
+    pub items: Vec<T>,
+    /// Whether more items follow. The last item's cursor starts the next page.
+    pub has_more: bool,
+}
+
+/// Returns up to `limit` reservations from `shards`, newest first, starting after `after`. Cursors never
+/// change, so pagination neither repeats nor skips a record that existed at the first page, unless the filter
+/// has a status and the record's status changes.
+///
+/// Cost: one lookup per status of the filtered product or buyer, plus one per item. Without either filter,
+/// one per status of every product that has records. With both, the buyer's records of other products are
+/// scanned and skipped.
+pub fn reservations<'a>(
+    shards: impl IntoIterator<Item = &'a ShardLists>,
+    filter: &Filter<ReservationStatus>,
+    after: Option<ListCursor>,
+    limit: usize,
+) -> Page<ReservationView> {
+    let view = |lists: &ShardLists, reservation: &Reservation| {
+        let saga = lists.sagas.get(&reservation.id).map(|&slot| lists.state.sagas.at(slot));
+        lists.state.reservation_view(reservation, saga)
+    };
+    read::<Reservation, _>(shards, filter, after, limit, |lists| &lists.reservations, view)
+}
+
+/// Like [`reservations`], for orders.
+pub fn orders<'a>(
+    shards: impl IntoIterator<Item = &'a ShardLists>,
+    filter: &Filter<OrderStatus>,
+    after: Option<ListCursor>,
+    limit: usize,
+) -> Page<OrderView> {
+    let view = |lists: &ShardLists, order: &Order| lists.state.order_view(order);
+    read::<Order, _>(shards, filter, after, limit, |lists| &lists.orders, view)
+}
+
+fn read<'a, T: Record + 'a, View>(
+    shards: impl IntoIterator<Item = &'a ShardLists>,
+    filter: &Filter<T::Status>,
+    after: Option<ListCursor>,
+    limit: usize,
+    index: impl Fn(&ShardLists) -> &Index,
+    view: impl Fn(&ShardLists, &T) -> View,
+) -> Page<View> {
+    let scans = shards.into_iter().flat_map(|lists| {
+        let scans = index(lists).scans::<T>(&lists.state, &lists.products, filter, after);
+        scans.map(move |scan| scan.map(move |entry| (entry, lists)))
+    });
+    let rows = scans.kmerge_by(|(a, _), (b, _)| a.cursor < b.cursor);
+    let rows = rows.map(|(entry, lists)| (lists, T::all(&lists.state).at(entry.slot)));
+    let mut rows = rows.filter(|(lists, record)| filter.matches(&lists.state, *record));
+    let items = rows.by_ref().take(limit).map(|(lists, record)| view(lists, record)).collect();
+    Page { items, has_more: rows.next().is_some() }
 }

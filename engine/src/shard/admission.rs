@@ -1,20 +1,14 @@
 //! Read-only checks that the leader runs before proposing. They share their rules with apply.
 
 use super::Shard;
-use super::availability::Availability;
-use super::commands::attempt;
+use super::commands::attempt::{self, Availability};
 use crate::state::Slot;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::types::command::{Attempt, Command};
-use crate::types::idempotency::Fingerprint;
 use crate::types::limits::{KEYS_PER_BUYER, PROVIDER_GRACE};
-use crate::types::outcome::Done;
 use crate::types::policy::{PaymentStart, Target};
-use crate::types::query::{Query, ShardResponse};
-use crate::types::refusal::Refusal;
-use crate::types::text::AccountName;
-use crate::types::time::{LogDuration, LogTime};
 use crate::types::view::ReservationStatus;
+use crate::types::{AccountName, Done, Fingerprint, LogDuration, LogTime, Query, Refusal, ShardResponse};
 
 impl Shard {
     /// Looks up an idempotency key. Returns the original result, or [`Refusal::KeyReused`] if the key was
@@ -77,7 +71,7 @@ impl Shard {
             ResultKind::Ordered => Done::Ordered(reservation().id),
             ResultKind::Cancelled => Done::Cancelled(reservation().id),
             ResultKind::CheckedOut => {
-                Done::CheckedOut { reservation: reservation().id, pay_by: reservation().release_by() }
+                Done::CheckedOut { reservation: reservation().id, pay_by: reservation().confirm_by() }
             }
             ResultKind::Confirmed => Done::Confirmed(reservation().id),
             ResultKind::Released => Done::Released(reservation().id),

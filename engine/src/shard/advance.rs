@@ -6,9 +6,8 @@ use super::Shard;
 use super::context::ApplyContext;
 use super::prefetch::PREFETCH_WINDOW;
 use crate::state::{InvariantViolation, Slot};
-use crate::types::event::Event;
 use crate::types::limits::RETENTION;
-use crate::types::time::LogTime;
+use crate::types::{Event, LogTime};
 
 /// The end of the year 9999. Later batch times are clamped to it so that deadlines cannot overflow.
 const MAX_TIME: LogTime = LogTime(253_402_300_799_999);

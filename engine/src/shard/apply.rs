@@ -3,11 +3,8 @@
 use super::context::ApplyContext;
 use super::prefetch::PREFETCH_WINDOW;
 use super::{Shard, commands};
-use crate::types::batch::{Batch, Proposal};
 use crate::types::command::Command;
-use crate::types::event::Event;
-use crate::types::outcome::Outcome;
-use crate::types::refusal::Refusal;
+use crate::types::{Batch, Event, Outcome, Proposal, Refusal};
 
 impl Shard {
     /// Applies a batch: fires all timers due at its time, then executes the proposals in order.

@@ -3,12 +3,8 @@
 use super::Shard;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::{InvariantViolation, NO_SLOT, Slot};
-use crate::types::event::{Event, EventPayload};
-use crate::types::idempotency::Fingerprint;
 use crate::types::limits::{OPERATOR_KEYS_PER_SHARD, RETENTION};
-use crate::types::outcome::Done;
-use crate::types::refusal::Refusal;
-use crate::types::time::LogTime;
+use crate::types::{Done, Event, EventPayload, Fingerprint, LogTime, Refusal};
 
 /// The shard being mutated, the optional event sink, and per-command state.
 pub(crate) struct ApplyContext<'a> {
@@ -38,6 +34,9 @@ pub(crate) enum CommandTarget {
 /// A command handler's result and its target, or a refusal.
 pub(crate) type HandlerResult = Result<(Done, CommandTarget), Refusal>;
 
+/// The result of a successful command that has no response.
+pub(crate) const DONE_INTERNAL: HandlerResult = Ok((Done::Internal, CommandTarget::Admin));
+
 impl<'a> ApplyContext<'a> {
     pub(crate) fn new(shard: &'a mut Shard, events: Option<&'a mut Vec<Event>>) -> ApplyContext<'a> {
         ApplyContext {
@@ -63,7 +62,7 @@ impl<'a> ApplyContext<'a> {
         }
         let event = Event { sequence: self.shard.sequence, at: self.shard.now, payload: payload(self.shard) };
         if has_consumers {
-            self.shard.append_to_outbox(&event);
+            self.shard.outbox.append(&event, &mut self.shard.digest);
         }
         if let Some(events) = &mut self.events {
             events.push(event);

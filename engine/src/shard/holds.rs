@@ -1,12 +1,23 @@
 //! Hold state transitions, and the stock movements that go with them.
 
 use super::context::ApplyContext;
-use crate::state::stock::{self, Pool};
+use crate::state::stock::Pool;
 use crate::state::{InvariantViolation, NO_SLOT, Slot};
 use crate::types::limits::RETENTION;
 use crate::types::view::ReservationStatus;
+use crate::types::{ConflictState, Refusal};
 
 impl ApplyContext<'_> {
+    /// Refuses a reservation whose status is not in `allowed`, or whose product is frozen.
+    pub(crate) fn check_status(&self, slot: Slot, allowed: &[ReservationStatus]) -> Result<(), Refusal> {
+        let reservation = self.shard.reservations.at(slot);
+        match reservation.status {
+            status if allowed.contains(&status) => self.check_not_frozen(reservation.product),
+            ReservationStatus::Expired => Err(Refusal::ReservationExpired),
+            status => Err(Refusal::Conflict(ConflictState::Reservation(status))),
+        }
+    }
+
     /// Checks that a live hold has no order and that its timer is armed.
     pub(crate) fn check_hold(&self, slot: Slot) -> Result<(), InvariantViolation> {
         let deadline = self.shard.reservation_deadline(slot).ok_or(InvariantViolation)?;
@@ -29,9 +40,7 @@ impl ApplyContext<'_> {
     pub(crate) fn return_units(&mut self, order: Slot) -> Result<(), InvariantViolation> {
         let order = self.shard.orders.at(order);
         let (product, buyer, quantity) = (order.product, order.buyer, order.quantity);
-        let mut stock = self.shard.products.at(product).stock;
-        stock::move_units(&mut stock, Pool::Sold, Pool::Available, quantity)?;
-        self.shard.products.change(product).set_stock(stock);
+        self.shard.products.move_units(product, Pool::Sold, Pool::Available, quantity)?;
         let usage_key = self.shard.usage_key(product);
         self.shard.buyers.remove_units(buyer, usage_key, quantity);
         Ok(())
@@ -84,10 +93,6 @@ impl ApplyContext<'_> {
 
     fn move_units(&mut self, slot: Slot, to: Pool) -> Result<(), InvariantViolation> {
         let reservation = self.shard.reservations.at(slot);
-        let (product, quantity) = (reservation.product, reservation.quantity);
-        let mut stock = self.shard.products.at(product).stock;
-        stock::move_units(&mut stock, Pool::Held, to, quantity)?;
-        self.shard.products.change(product).set_stock(stock);
-        Ok(())
+        self.shard.products.move_units(reservation.product, Pool::Held, to, reservation.quantity)
     }
 }

@@ -3,14 +3,13 @@
 use super::Shard;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind, Subject, digest_of_result};
 use crate::state::order::Order;
+use crate::state::provider_events::SeenEvents;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::{PaymentAttempt, Saga};
-use crate::state::seen_events::SeenEvents;
 use crate::state::usage::UsageKey;
 use crate::state::{NO_SLOT, Slot, digest};
-use crate::types::id::ReservationId;
-use crate::types::time::LogTime;
+use crate::types::{LogTime, ReservationId};
 
 impl Shard {
     /// Returns the key under which a buyer's usage of `product` is counted.

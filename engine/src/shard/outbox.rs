@@ -1,8 +1,7 @@
 //! Access to the outbox: unacknowledged events and consumer cursors.
 
 use super::Shard;
-use crate::types::event::Event;
-use crate::types::text::ConsumerName;
+use crate::types::{ConsumerName, Event};
 
 /// An error reading the outbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -38,7 +37,7 @@ impl Shard {
         limit: usize,
     ) -> Result<Vec<Event>, OutboxReadError> {
         let cursor = self.consumer_cursor(consumer).ok_or(OutboxReadError::UnknownConsumer)?;
-        self.outbox.events_after(cursor, limit).map_err(|_| OutboxReadError::Lagged)
+        self.outbox.events_after(cursor, limit).ok_or(OutboxReadError::Lagged)
     }
 
     /// Returns the oldest cursor that is still readable, or the newest sequence if the outbox is empty.
@@ -63,25 +62,11 @@ impl Shard {
         if sequence < self.oldest_cursor() {
             return Err(OutboxReadError::Lagged);
         }
-        self.outbox.events_after(sequence, limit).map_err(|_| OutboxReadError::Lagged)
-    }
-
-    pub(crate) fn append_to_outbox(&mut self, event: &Event) {
-        let (added, removed) = self.outbox.append(event);
-        self.digest.add(added);
-        self.digest.subtract(removed);
+        self.outbox.events_after(sequence, limit).ok_or(OutboxReadError::Lagged)
     }
 
     /// Adds a consumer or moves its cursor.
     pub(crate) fn set_cursor(&mut self, consumer: &ConsumerName, sequence: u64) {
-        let (added, removed) = self.outbox.set_cursor(consumer, sequence);
-        self.digest.add(added);
-        self.digest.subtract(removed);
-    }
-
-    pub(crate) fn remove_consumer(&mut self, consumer: &ConsumerName) {
-        if let Some(removed) = self.outbox.remove(consumer) {
-            self.digest.subtract(removed);
-        }
+        self.outbox.set_cursor(consumer, sequence, &mut self.digest);
     }
 }

@@ -10,9 +10,7 @@ use super::Shard;
 pub use crate::state::hash_index::PREFETCH_WINDOW;
 use crate::state::{Slot, hashing};
 use crate::types::command::Command;
-use crate::types::id::ReservationId;
-use crate::types::idempotency::Fingerprint;
-use crate::types::outcome::{Done, Outcome};
+use crate::types::{Done, Fingerprint, Outcome, ReservationId};
 
 /// Minimum number of buyers for prefetching. Smaller states fit in the CPU caches and gain nothing.
 const PREFETCH_BUYERS_MIN: usize = 16_384;

@@ -3,13 +3,8 @@
 use super::Shard;
 use crate::state::Slot;
 use crate::state::saga::Saga;
-use crate::types::id::{RefundId, ReservationId};
-use crate::types::outcome::Done;
-use crate::types::query::{Query, ShardResponse};
-use crate::types::refusal::Refusal;
-use crate::types::text::BuyerId;
-use crate::types::time::LogTime;
 use crate::types::view::{PaymentView, RefundStatus, RefundView, ReservationStatus};
+use crate::types::{BuyerId, Done, LogTime, Query, RefundId, Refusal, ReservationId, ShardResponse};
 
 impl Shard {
     /// Builds the original response to a command, regardless of later changes to the object.

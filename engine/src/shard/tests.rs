@@ -2,29 +2,32 @@
 
 mod charges;
 
+use std::fmt::Debug;
+use std::str::FromStr;
+
 use super::Shard;
-use crate::state::NO_SLOT;
-use crate::types::batch::{Batch, INITIAL_RULES, Proposal};
+use crate::state::{NO_SLOT, Slot};
 use crate::types::command::{
     AdjustStock, Cancel, Checkout, Command, Confirm, InitShard, Purchase, PutProduct, Refund, Release,
     Reserve,
 };
-use crate::types::event::{Event, EventPayload};
-use crate::types::id::{AdjustmentId, OrderId, RefundId, ReservationId, ShardId};
-use crate::types::money::Money;
-use crate::types::outcome::Outcome;
-use crate::types::product::{Description, PaymentMode, ProductStatus, Stock};
-use crate::types::refusal::{ConflictState, Refusal};
-use crate::types::saga::{self, PaymentParams, ProviderResult, Task, TaskReport};
-use crate::types::text::ProductId;
-use crate::types::time::{LogDuration, LogTime};
+use crate::types::saga::{PaymentParams, ProviderResult, Task, TaskReport, TaskStep};
 use crate::types::view::ReservationStatus;
+use crate::types::{
+    AdjustmentId, Batch, ConflictState, Description, Event, EventPayload, INITIAL_RULES, LogDuration,
+    LogTime, Money, OrderId, Outcome, PaymentMode, ProductId, ProductStatus, Proposal, RefundId, Refusal,
+    ReservationId, ShardId, Stock,
+};
 
 const START: LogTime = LogTime(1_000_000);
 const HOLD: LogDuration = LogDuration::from_secs(60);
 
+fn text<T: FromStr<Err: Debug>>(text: &str) -> T {
+    text.parse().expect("valid text")
+}
+
 fn product() -> ProductId {
-    "thing".parse().expect("valid id")
+    text("thing")
 }
 
 fn reservation(number: u64) -> ReservationId {
@@ -36,9 +39,9 @@ fn order(number: u64) -> OrderId {
 }
 
 fn put() -> Command {
-    let price = Money { amount: 100, currency: "usd".parse().expect("valid currency") };
+    let price = Money { amount: 100, currency: text("usd") };
     let description = Description {
-        name: "Thing".parse().expect("valid name"),
+        name: text("Thing"),
         price,
         stock: 10,
         max_per_buyer: 10,
@@ -57,7 +60,7 @@ fn reserve(number: u64) -> Command {
         reservation: reservation(number),
         order: order(number),
         product: product(),
-        buyer: "alice".parse().expect("valid id"),
+        buyer: text("alice"),
         quantity: 2,
         metadata: Default::default(),
         reference: None,
@@ -82,28 +85,19 @@ fn confirm(number: u64) -> Command {
         reservation: reservation(number),
         buyer: None,
         order: order(number),
-        payment: "pay-1".parse().expect("valid reference"),
-        paid: Money { amount: 200, currency: "usd".parse().expect("valid currency") },
+        payment: text("pay-1"),
+        paid: Money { amount: 200, currency: text("usd") },
     })
 }
 
 fn refund(number: u64) -> Command {
-    Command::Refund(Refund {
-        id: RefundId::new(ShardId(0), 0, number),
-        order: order(number),
-        amount: None,
-        restock: true,
-    })
+    let id = RefundId::new(ShardId(0), 0, number);
+    Command::Refund(Refund { id, order: order(number), amount: None, restock: true })
 }
 
 fn adjust(delta: i64) -> Command {
     let id = AdjustmentId::new(ShardId(0), 0, 1);
-    Command::AdjustStock(AdjustStock {
-        id,
-        product: product(),
-        delta,
-        reason: "why".parse().expect("valid reason"),
-    })
+    Command::AdjustStock(AdjustStock { id, product: product(), delta, reason: text("why") })
 }
 
 fn apply(shard: &mut Shard, now: LogTime, commands: Vec<Command>) -> (Vec<Outcome>, Vec<Event>) {
@@ -113,13 +107,22 @@ fn apply(shard: &mut Shard, now: LogTime, commands: Vec<Command>) -> (Vec<Outcom
     (outcomes, events)
 }
 
+/// Applies the commands and asserts that each was executed.
+fn apply_all(shard: &mut Shard, now: LogTime, commands: Vec<Command>) {
+    let (outcomes, _) = apply(shard, now, commands);
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
+}
+
+fn slot_of(shard: &Shard, number: u64) -> Slot {
+    shard.reservations.find(reservation(number)).expect("the reservation exists")
+}
+
 /// Returns a shard with ten units. Reservations 1 and 2 are held, 3 is being paid, and 4 is an order.
 fn shard() -> Shard {
     let mut shard = Shard::new(ShardId(0));
     let init = Command::InitShard(InitShard { secret: [1; 16] });
     let commands = vec![init, put(), reserve(1), reserve(2), reserve(3), reserve(4), checkout(3), confirm(4)];
-    let (outcomes, _) = apply(&mut shard, START, commands);
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
+    apply_all(&mut shard, START, commands);
     shard
 }
 
@@ -179,7 +182,7 @@ fn counters_never_wrap() {
 fn hold_without_timer_freezes_product() {
     for command in [cancel(1), checkout(1), confirm(1)] {
         let mut shard = shard();
-        let slot = shard.reservations.find(reservation(1)).expect("the reservation exists");
+        let slot = slot_of(&shard, 1);
         shard.timers.disarm(START.after(HOLD), slot);
         assert_freezes(shard, command);
     }
@@ -188,7 +191,7 @@ fn hold_without_timer_freezes_product() {
 #[test]
 fn hold_with_order_freezes_product() {
     let mut shard = shard();
-    let slot = shard.reservations.find(reservation(3)).expect("the reservation exists");
+    let slot = slot_of(&shard, 3);
     shard.reservations.at_mut(slot).order = 0;
     let shard = assert_freezes(shard, release(3));
     assert_ne!(shard.reservations.at(slot).order, NO_SLOT);
@@ -204,7 +207,7 @@ fn holds_expire_without_changing_inconsistent_stock() {
     assert_eq!(events.len(), 3, "expected one freeze and two expiries: {events:?}");
     assert_eq!(Stock { version: 0, ..before }, Stock { version: 0, ..*stock_mut(&mut shard) });
     for number in [1, 2] {
-        let slot = shard.reservations.find(reservation(number)).expect("the reservation is retained");
+        let slot = slot_of(&shard, number);
         assert_eq!(shard.reservations.at(slot).status, ReservationStatus::Expired);
     }
     assert_eq!(shard.next_deadline(), Some(START.after(HOLD).after(crate::limits::EXTERNAL_GRACE)));
@@ -213,7 +216,7 @@ fn holds_expire_without_changing_inconsistent_stock() {
 #[test]
 fn timer_of_final_reservation_is_dropped() {
     let mut shard = shard();
-    let slot = shard.reservations.find(reservation(1)).expect("the reservation exists");
+    let slot = slot_of(&shard, 1);
     shard.reservations.at_mut(slot).status = ReservationStatus::Cancelled;
     apply(&mut shard, START.after(HOLD), vec![]);
     assert_eq!(status(&shard), ProductStatus::Frozen);
@@ -250,27 +253,24 @@ fn provider_shard() -> Shard {
     let mut commands = vec![Command::InitShard(InitShard { secret: [1; 16] }), Command::PutProduct(product)];
     for number in 1..=4 {
         let Command::Reserve(reserve) = reserve(number) else { panic!("expected Reserve") };
-        let [account, method] = ["main", "visa"];
-        let params = PaymentParams {
-            account: account.parse().expect("valid account"),
-            method: method.parse().expect("valid method"),
-            return_url: None,
-        };
+        let params = PaymentParams { account: text("main"), method: text("visa"), return_url: None };
         commands.push(Command::Purchase(Box::new(Purchase { reserve, params })));
         commands.push(report(number, ProviderResult::Started));
-        commands
-            .push(report(number, ProviderResult::Created(format!("pi-{number}").parse().expect("valid id"))));
+        commands.push(report(number, ProviderResult::Created(text(&format!("pi-{number}")))));
     }
     commands.extend([3, 4].map(|number| report(number, ProviderResult::Authorized { capture_before: None })));
     commands.push(report(4, ProviderResult::Captured));
     commands.push(refund(4));
-    let (outcomes, _) = apply(&mut shard, START, commands);
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
+    apply_all(&mut shard, START, commands);
     shard
 }
 
 fn report(number: u64, result: ProviderResult) -> Command {
     Command::Report(TaskReport { reservation: reservation(number), attempt: 1, last_seen_event: 0, result })
+}
+
+fn is_cancelling(tasks: &[Task]) -> bool {
+    matches!(tasks, [Task { step: TaskStep::Cancel { .. }, .. }])
 }
 
 /// Corrupts the stock and applies `command` at `now`. Asserts that the product freezes, the stock is
@@ -284,8 +284,7 @@ fn assert_freezes_and_continues(
     let mut shard = provider_shard();
     stock_mut(&mut shard).total += 1;
     let before = *stock_mut(&mut shard);
-    let (outcomes, _) = apply(&mut shard, now, command.into_iter().collect());
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
+    apply_all(&mut shard, now, command.into_iter().collect());
     assert_eq!(shard.hash(), shard.recomputed_hash());
     assert_eq!(status(&shard), ProductStatus::Frozen);
     assert_eq!(Stock { version: 0, ..before }, Stock { version: 0, ..*stock_mut(&mut shard) });
@@ -296,33 +295,27 @@ fn assert_freezes_and_continues(
 #[test]
 fn authorization_is_undone_on_inconsistent_stock() {
     let authorized = report(1, ProviderResult::Authorized { capture_before: None });
-    assert_freezes_and_continues(START, Some(authorized), 1, |tasks| {
-        matches!(tasks, [Task { step: saga::TaskStep::Cancel { .. }, .. }])
-    });
+    assert_freezes_and_continues(START, Some(authorized), 1, is_cancelling);
     let captured = report(1, ProviderResult::Captured);
     assert_freezes_and_continues(START, Some(captured), 1, |tasks| {
-        matches!(tasks, [Task { step: saga::TaskStep::Compensate { .. }, .. }])
+        matches!(tasks, [Task { step: TaskStep::Compensate { .. }, .. }])
     });
 }
 
 #[test]
 fn payment_results_are_recorded_on_inconsistent_stock() {
-    let failed = report(3, ProviderResult::CaptureFailed("expired".parse().expect("valid code")));
-    assert_freezes_and_continues(START, Some(failed), 3, |tasks| {
-        matches!(tasks, [Task { step: saga::TaskStep::Cancel { .. }, .. }])
-    });
+    let failed = report(3, ProviderResult::CaptureFailed(text("expired")));
+    assert_freezes_and_continues(START, Some(failed), 3, is_cancelling);
     let succeeded = report(4, ProviderResult::RefundSucceeded(RefundId::new(ShardId(0), 0, 4)));
     assert_freezes_and_continues(START, Some(succeeded), 4, <[Task]>::is_empty);
     let end = START.after(HOLD).after(crate::limits::PROVIDER_GRACE);
-    assert_freezes_and_continues(end, None, 1, |tasks| {
-        matches!(tasks, [Task { step: saga::TaskStep::Cancel { .. }, .. }])
-    });
+    assert_freezes_and_continues(end, None, 1, is_cancelling);
 }
 
 #[test]
 fn payment_without_timer_is_not_committed() {
     let mut shard = provider_shard();
-    let slot = shard.reservations.find(reservation(1)).expect("the reservation exists");
+    let slot = slot_of(&shard, 1);
     let at = shard.reservation_deadline(slot).expect("the reservation is live");
     shard.timers.disarm(at, slot);
     let authorized = report(1, ProviderResult::Authorized { capture_before: None });
@@ -337,7 +330,7 @@ fn payment_without_timer_is_not_committed() {
 #[test]
 fn saga_update_keeps_retention_of_final_reservation() {
     let mut shard = provider_shard();
-    let slot = shard.reservations.find(reservation(3)).expect("the reservation exists");
+    let slot = slot_of(&shard, 3);
     let retained_until = shard.reservations.at(slot).retained_until();
     apply(&mut shard, START.after(LogDuration::from_secs(1)), vec![report(3, ProviderResult::Captured)]);
     assert_eq!(
@@ -353,16 +346,11 @@ fn frozen_product_refuses_payments_and_restocks() {
     apply(&mut shard, START, vec![reserve(9)]);
     stock_mut(&mut shard).total -= 1;
     let authorized = report(1, ProviderResult::Authorized { capture_before: None });
-    let (outcomes, _) = apply(&mut shard, START, vec![authorized, report(1, ProviderResult::Cancelled)]);
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
-    let slot = shard.reservations.find(reservation(1)).expect("the reservation exists");
+    apply_all(&mut shard, START, vec![authorized, report(1, ProviderResult::Cancelled)]);
+    let slot = slot_of(&shard, 1);
     assert_eq!(shard.reservations.at(slot).status, ReservationStatus::Held);
-    let refund = Command::Refund(Refund {
-        id: RefundId::new(ShardId(0), 0, 9),
-        order: order(3),
-        amount: None,
-        restock: true,
-    });
+    let id = RefundId::new(ShardId(0), 0, 9);
+    let refund = Command::Refund(Refund { id, order: order(3), amount: None, restock: true });
     let (outcomes, _) = apply(&mut shard, START, vec![refund]);
     assert_eq!(outcomes, [Outcome::Refused(Refusal::SalePaused)]);
 }
@@ -370,7 +358,7 @@ fn frozen_product_refuses_payments_and_restocks() {
 #[test]
 fn stale_state_hash_is_detected() {
     let mut shard = shard();
-    let slot = shard.reservations.find(reservation(1)).expect("the reservation exists");
+    let slot = slot_of(&shard, 1);
     shard.reservations.at_mut(slot).quantity += 1;
     assert_ne!(shard.hash(), shard.recomputed_hash());
 }

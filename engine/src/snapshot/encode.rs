@@ -3,18 +3,15 @@
 use std::iter;
 use std::sync::Arc;
 
-use super::format::{ChargeRow, Counts, End, Header, LaneRow, ProviderRefundRow, Section};
+use super::format::{Counts, End, Header, Section};
 use super::rows::{self, RankMaps};
 use super::state_snapshot::StateSnapshot;
 use crate::codec;
 use crate::state::Slot;
-use crate::state::directory::PageDirectory;
-use crate::state::order::Order;
 use crate::state::outbox::Page as OutboxPage;
 use crate::state::page::{PAGE_LEN, Page};
 use crate::state::pages::PagesSnapshot;
-use crate::state::product::Product;
-use crate::state::refund::Refund;
+use crate::types::Done;
 
 /// Large enough for nearly all chunks, which avoids repeated reallocation.
 const CHUNK_BYTES: usize = 96 << 10;
@@ -31,30 +28,33 @@ impl StateSnapshot {
             refunds: self.refunds.ranks(),
             stored_results: self.stored_results.ranks(),
         });
-        let [p, q, r, s] = [(); 4].map(|()| Arc::clone(&ranks));
-        let (lanes, charges, provider_refunds) =
-            (self.lanes(&ranks), self.charges(&ranks), self.provider_refunds(&ranks));
+        let lanes = sparse_sections(&self.products, 8, &ranks, Section::Lanes, RankMaps::lane);
+        let charges = sparse_sections(&self.orders, 16, &ranks, Section::Charges, RankMaps::charge);
+        let provider_refunds =
+            sparse_sections(&self.refunds, 16, &ranks, Section::ProviderRefunds, RankMaps::provider_refund);
         let (consumers, outbox) = (self.consumers(), self.outbox());
         let (header, end) = (Section::Header(self.header()), Section::End(self.end()));
+        let results =
+            sections(self.stored_results, 8, &ranks, Section::StoredResults, |_, done| Done::clone(done));
+        let keys = sections(
+            self.idempotency_records,
+            40,
+            &ranks,
+            Section::IdempotencyRecords,
+            RankMaps::idempotency_record,
+        );
         iter::once(header)
-            .chain(sections(self.products, 8, Section::Products, rows::product))
+            .chain(sections(self.products, 8, &ranks, Section::Products, |_, product| rows::product(product)))
             .chain(lanes)
-            .chain(sections(self.buyers, 96, Section::Buyers, Clone::clone))
-            .chain(sections(self.sagas, 2, Section::Sagas, Clone::clone))
-            .chain(sections(self.reservations, 24, Section::Reservations, move |record| {
-                p.reservation(record)
-            }))
-            .chain(sections(self.orders, 16, Section::Orders, move |record| q.order(record)))
+            .chain(sections(self.buyers, 96, &ranks, Section::Buyers, |_, buyer| buyer.clone()))
+            .chain(sections(self.sagas, 2, &ranks, Section::Sagas, |_, saga| saga.clone()))
+            .chain(sections(self.reservations, 24, &ranks, Section::Reservations, RankMaps::reservation))
+            .chain(sections(self.orders, 16, &ranks, Section::Orders, RankMaps::order))
             .chain(charges)
-            .chain(sections(self.refunds, 48, Section::Refunds, move |record| r.refund(record)))
+            .chain(sections(self.refunds, 48, &ranks, Section::Refunds, RankMaps::refund))
             .chain(provider_refunds)
-            .chain(sections(self.stored_results, 8, Section::StoredResults, |done| done.as_ref().clone()))
-            .chain(
-                sections(self.idempotency_records, 40, Section::IdempotencyRecords, move |record| {
-                    s.idempotency_record(record)
-                })
-                .filter(|_| includes_idempotency_records()),
-            )
+            .chain(results)
+            .chain(keys.filter(|_| includes_idempotency_records()))
             .chain(consumers)
             .chain(outbox)
             .chain(iter::once(end))
@@ -71,35 +71,6 @@ impl StateSnapshot {
     fn outbox(&self) -> impl Iterator<Item = Section> + use<> {
         let pages: Vec<_> = self.outbox.pages().cloned().collect();
         pages.into_iter().map(|page| Section::Outbox(vec![OutboxPage::clone(&page)]))
-    }
-
-    fn lanes(&self, ranks: &Arc<RankMaps>) -> impl Iterator<Item = Section> + use<> {
-        let ranks = Arc::clone(ranks);
-        sparse_sections(self.products.pages.clone(), 8, Section::Lanes, move |slot, product: &Product| {
-            let lane = product.lane.as_deref()?.clone();
-            Some(LaneRow { product: ranks.products.of(slot), lane })
-        })
-    }
-
-    fn charges(&self, ranks: &Arc<RankMaps>) -> impl Iterator<Item = Section> + use<> {
-        let ranks = Arc::clone(ranks);
-        sparse_sections(self.orders.pages.clone(), 16, Section::Charges, move |slot, order: &Order| {
-            let charge = order.charge.as_deref()?.clone();
-            Some(ChargeRow { order: ranks.orders.of(slot), charge })
-        })
-    }
-
-    fn provider_refunds(&self, ranks: &Arc<RankMaps>) -> impl Iterator<Item = Section> + use<> {
-        let ranks = Arc::clone(ranks);
-        sparse_sections(
-            self.refunds.pages.clone(),
-            16,
-            Section::ProviderRefunds,
-            move |slot, refund: &Refund| {
-                let provider = refund.provider.as_deref()?.clone();
-                Some(ProviderRefundRow { refund: ranks.refunds.of(slot), provider })
-            },
-        )
     }
 
     fn header(&self) -> Header {
@@ -127,35 +98,42 @@ impl StateSnapshot {
 }
 
 /// Splits the records of one kind into sections of `pages` pages each.
-fn sections<T, Row>(
+fn sections<T, Row, F: Fn(&RankMaps, &T) -> Row>(
     records: PagesSnapshot<T>,
     pages: usize,
-    section: impl Fn(Vec<Row>) -> Section,
-    row: impl Fn(&T) -> Row,
-) -> impl Iterator<Item = Section> {
+    ranks: &Arc<RankMaps>,
+    section: fn(Vec<Row>) -> Section,
+    row: F,
+) -> impl Iterator<Item = Section> + use<T, Row, F> {
+    let ranks = Arc::clone(ranks);
     let mut rest = records.pages.into_pages();
     iter::from_fn(move || {
         let batch = rest.by_ref().take(pages).collect::<Vec<Arc<Page<T>>>>();
         (!batch.is_empty()).then_some(batch)
     })
-    .map(move |pages| section(pages.iter().flat_map(|page| page.iter()).map(&row).collect()))
+    .map(move |pages| {
+        let records = pages.iter().flat_map(|page| page.iter());
+        section(records.map(|record| row(&ranks, record)).collect())
+    })
 }
 
 /// Like [`sections`], for data that only some records have. Omits empty sections.
 fn sparse_sections<T, Row>(
-    pages: PageDirectory<T>,
+    records: &PagesSnapshot<T>,
     pages_per_section: usize,
-    section: impl Fn(Vec<Row>) -> Section,
-    row: impl Fn(Slot, &T) -> Option<Row>,
-) -> impl Iterator<Item = Section> {
-    let mut rest = pages.into_pages().peekable();
+    ranks: &Arc<RankMaps>,
+    section: fn(Vec<Row>) -> Section,
+    row: fn(&RankMaps, Slot, &T) -> Option<Row>,
+) -> impl Iterator<Item = Section> + use<T, Row> {
+    let ranks = Arc::clone(ranks);
+    let mut rest = records.pages.clone().into_pages().peekable();
     let mut next = 0;
     iter::from_fn(move || {
         rest.peek()?;
         let rows = rest.by_ref().take(pages_per_section).flat_map(|page| {
             let first = next;
             next += Slot::try_from(PAGE_LEN).unwrap_or(Slot::MAX);
-            let rows = page.enumerate().filter_map(|(offset, record)| row(first + offset, record));
+            let rows = page.enumerate().filter_map(|(offset, record)| row(&ranks, first + offset, record));
             rows.collect::<Vec<_>>()
         });
         Some(rows.collect::<Vec<_>>())

@@ -1,7 +1,7 @@
 //! Snapshot loading errors.
 
 use crate::codec;
-use crate::types::id::ShardId;
+use crate::types::ShardId;
 
 /// An error loading a snapshot.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]

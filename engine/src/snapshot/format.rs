@@ -14,15 +14,11 @@ use crate::state::order::Charge;
 use crate::state::outbox::Page;
 use crate::state::refund::ProviderRefund;
 use crate::state::saga::Saga;
-use crate::types::id::{OrderId, RefundId, ReservationId, ShardId};
-use crate::types::idempotency::Fingerprint;
-use crate::types::metadata::Metadata;
-use crate::types::money::Money;
-use crate::types::outcome::Done;
-use crate::types::product::{Description, Details, Stock};
-use crate::types::text::{BuyerId, ConsumerName, PaymentReference, ProductId, Reference, Sku};
-use crate::types::time::LogTime;
 use crate::types::view::{OrderStatus, ReservationStatus};
+use crate::types::{
+    BuyerId, ConsumerName, Description, Details, Done, Fingerprint, LogTime, Metadata, Money, OrderId,
+    PaymentReference, ProductId, Reference, RefundId, ReservationId, ShardId, Sku, Stock,
+};
 
 /// One chunk. [`Section::position`] defines the write order, which puts referenced records first. Add new
 /// kinds at the end of the enum and write them only if non-empty, so that a shard without them keeps its

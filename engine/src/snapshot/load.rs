@@ -5,7 +5,7 @@ use super::format::{Counts, End, Header, Section};
 use crate::codec;
 use crate::shard::Shard;
 use crate::state::{NO_SLOT, Slot};
-use crate::types::id::ShardId;
+use crate::types::ShardId;
 use crate::types::view::ReservationStatus;
 
 /// Rebuilds a shard from snapshot chunks. Memory use is proportional to the input.

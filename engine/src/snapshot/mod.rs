@@ -11,7 +11,6 @@ mod load;
 mod restore;
 mod rows;
 mod state_snapshot;
-mod views;
 
 pub use audit::{
     CAPPED_LIST_MAX, CappedList, Mismatch, MismatchKind, OpenAlarm, OpenAlarms, PaymentAudit, PaymentStats,

@@ -16,10 +16,9 @@ use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
 use crate::state::{NO_SLOT, Slot, hashing};
-use crate::types::id::ReservationId;
 use crate::types::limits::CONSUMERS_MAX;
-use crate::types::text::{BuyerId, ConsumerName};
 use crate::types::view::ReservationStatus;
+use crate::types::{BuyerId, ConsumerName, ReservationId};
 
 impl Loader {
     pub(super) fn product(&mut self, row: ProductRow) -> Result<(), Error> {

@@ -1,14 +1,16 @@
 //! Converts records to snapshot rows, replacing slots with ranks.
 
-use super::format::{IdempotencyRow, OrderRow, ProductRow, RefundRow, ReservationRow};
+use super::format::{
+    ChargeRow, IdempotencyRow, LaneRow, OrderRow, ProductRow, ProviderRefundRow, RefundRow, ReservationRow,
+};
 use crate::codec::Extension;
-use crate::state::NO_SLOT;
 use crate::state::idempotency::{IdempotencyRecord, Subject};
 use crate::state::order::Order;
 use crate::state::pages::Ranks;
 use crate::state::product::Product;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
+use crate::state::{NO_SLOT, Slot};
 
 /// Slot-to-rank maps for every kind of record that others refer to.
 pub(super) struct RankMaps {
@@ -64,6 +66,19 @@ impl RankMaps {
             order: self.orders.of(record.order),
             restock: record.restock,
         }
+    }
+
+    pub(super) fn lane(&self, slot: Slot, record: &Product) -> Option<LaneRow> {
+        Some(LaneRow { lane: record.lane.as_deref()?.clone(), product: self.products.of(slot) })
+    }
+
+    pub(super) fn charge(&self, slot: Slot, record: &Order) -> Option<ChargeRow> {
+        Some(ChargeRow { charge: record.charge.as_deref()?.clone(), order: self.orders.of(slot) })
+    }
+
+    pub(super) fn provider_refund(&self, slot: Slot, record: &Refund) -> Option<ProviderRefundRow> {
+        let provider = record.provider.as_deref()?.clone();
+        Some(ProviderRefundRow { refund: self.refunds.of(slot), provider })
     }
 
     pub(super) fn idempotency_record(&self, record: &IdempotencyRecord) -> IdempotencyRow {

@@ -1,5 +1,6 @@
 //! Copy-on-write snapshots of a shard.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::shard::{Shard, scalars_digest};
@@ -13,10 +14,8 @@ use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
 use crate::state::{NO_SLOT, Slot, hashing};
-use crate::types::id::ShardId;
-use crate::types::outcome::Done;
-use crate::types::text::BuyerId;
-use crate::types::time::LogTime;
+use crate::types::view::{OrderView, ReservationStatus, ReservationView};
+use crate::types::{BuyerId, Done, LogTime, ReservationId, ShardId};
 
 /// A point-in-time copy of a shard's state that can be sent to another thread. While it exists, the shard
 /// copies each page once when it first changes it. Cloning costs the same as taking a snapshot.
@@ -130,5 +129,33 @@ impl StateSnapshot {
     /// Returns the shard's secret. An uninitialized shard has nothing to hash, so the default is never used.
     pub(crate) fn hash_key(&self) -> [u8; 16] {
         self.secret.unwrap_or_default()
+    }
+
+    pub(crate) fn reservation_view(&self, reservation: &Reservation, saga: Option<&Saga>) -> ReservationView {
+        let status = reservation.status;
+        let payment = saga.and_then(|saga| saga.view(reservation.release_by(), status));
+        let order = (status == ReservationStatus::Paid).then(|| self.orders.at(reservation.order).id);
+        let product = &self.products.at(reservation.product).id;
+        reservation.view(product, self.buyers.at(reservation.buyer), order, status, payment)
+    }
+
+    pub(crate) fn order_view(&self, order: &Order) -> OrderView {
+        order.view(self.products.at(order.product), self.buyers.at(order.buyer))
+    }
+
+    /// Indexes the sagas by reservation id, because a snapshot has no indexes.
+    pub(super) fn sagas_by_reservation(&self) -> BTreeMap<ReservationId, &Saga> {
+        self.sagas.iter().map(|saga| (saga.reservation, saga)).collect()
+    }
+
+    /// Iterates over the reservations that have a saga.
+    pub(super) fn reservations_with_saga(&self) -> impl Iterator<Item = (&Reservation, &Saga)> {
+        let sagas = self.sagas_by_reservation();
+        // Skip the scan on a shard without provider payments.
+        let reservations = (!sagas.is_empty()).then(|| self.reservations.iter());
+        reservations
+            .into_iter()
+            .flatten()
+            .filter_map(move |reservation| Some((reservation, *sagas.get(&reservation.id)?)))
     }
 }

@@ -1,8 +1,7 @@
 //! Compact storage for the reference and metadata of a reservation or an order.
 
 use super::digest::Mixer;
-use crate::types::metadata::Metadata;
-use crate::types::text::Reference;
+use crate::types::{Metadata, Reference};
 
 /// One pointer wide, so that a record pays only for the annotations it has.
 #[derive(Clone, Default)]

@@ -8,7 +8,7 @@ use super::pages::{Pages, PagesSnapshot};
 use super::slot_lists::SlotLists;
 use super::usage::{BuyerUsage, UsageKey};
 use super::{NO_SLOT, Slot};
-use crate::types::text::BuyerId;
+use crate::types::BuyerId;
 
 /// A buyer's counters, derived from the records that refer to the buyer.
 #[derive(Default)]

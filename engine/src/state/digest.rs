@@ -1,6 +1,10 @@
 //! The state hash: a wrapping sum of one digest per object. It can be updated incrementally and does not
 //! depend on the objects' order or slots.
 
+use bincode::Encode;
+
+use crate::codec;
+
 /// The odd 64-bit golden ratio constant.
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
@@ -59,6 +63,13 @@ impl Mixer {
             [] => mix,
             _ => mix.word(rest.iter().rev().fold(0, |word, &byte| (word << 8) | u64::from(byte))),
         }
+    }
+
+    /// Mixes in the binary encoding of `value`.
+    pub(crate) fn encoded(self, value: &impl Encode) -> Mixer {
+        let mut bytes = Vec::with_capacity(512);
+        codec::encode_into(value, &mut bytes);
+        self.bytes(&bytes)
     }
 
     /// Mixes in an optional string. `None` differs from the empty string.

@@ -9,11 +9,8 @@ use super::hash_index::HashIndex;
 use super::pages::{Pages, PagesSnapshot};
 use super::queue::PagedQueue;
 use super::{NO_SLOT, Slot, hashing};
-use crate::codec;
-use crate::types::idempotency::Fingerprint;
 use crate::types::limits::RETENTION;
-use crate::types::outcome::Done;
-use crate::types::time::LogTime;
+use crate::types::{Done, Fingerprint, LogTime};
 
 /// The kind of a recorded result. Together with the record's subject, it is enough to rebuild the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -100,9 +97,7 @@ impl IdempotencyRecord {
 }
 
 pub(crate) fn digest_of_result(done: &Done) -> u64 {
-    let mut bytes = Vec::with_capacity(256);
-    codec::encode_into(done, &mut bytes);
-    Mixer::new(Kind::Text).bytes(&bytes).finish()
+    Mixer::new(Kind::Text).encoded(done).finish()
 }
 
 /// All idempotency records, oldest first.

@@ -3,8 +3,8 @@
 use bincode::{Decode, Encode};
 
 use super::digest::Mixer;
+use crate::types::Stock;
 use crate::types::lane::{LaneView, Neighbour};
-use crate::types::product::Stock;
 
 /// A lane's state, in addition to the product's stock.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

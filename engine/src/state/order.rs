@@ -9,11 +9,10 @@ use super::pages::{Pages, PagesSnapshot};
 use super::product::Product;
 use super::{Slot, hashing};
 use crate::codec::Extension;
-use crate::types::id::{OrderId, ReservationId};
-use crate::types::money::{Currency, Money};
-use crate::types::text::{AccountName, BuyerId, IntentId, PaymentReference, Sku};
-use crate::types::time::LogTime;
 use crate::types::view::{CaptureStatus, OrderStatus, OrderView};
+use crate::types::{
+    AccountName, BuyerId, Currency, IntentId, LogTime, Money, OrderId, PaymentReference, ReservationId, Sku,
+};
 
 /// The provider payment of an order.
 #[derive(Clone, Debug, Encode, Decode)]

@@ -9,11 +9,10 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use super::digest::{Kind, Mixer};
+use super::digest::{Digest, Kind, Mixer};
 use crate::codec;
-use crate::types::event::Event;
 use crate::types::limits::OUTBOX_BYTES_MAX;
-use crate::types::text::ConsumerName;
+use crate::types::{ConsumerName, Event};
 
 /// The capacity of a page. Page boundaries are replicated state, so changing this or the next constant needs
 /// a new rules version.
@@ -67,10 +66,6 @@ impl Page {
     }
 }
 
-/// A cursor is older than the retained events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Lagged;
-
 /// A page with its contribution to the state hash.
 #[derive(Clone, Debug)]
 struct HashedPage {
@@ -99,26 +94,28 @@ impl Outbox {
         self.pages.iter().map(|entry| &entry.page)
     }
 
-    /// Adds a consumer or moves its cursor. Returns the digests to add to and subtract from the state hash.
-    pub(crate) fn set_cursor(&mut self, consumer: &ConsumerName, sequence: u64) -> (u64, u64) {
+    /// Adds a consumer or moves its cursor, and updates `state_hash`.
+    pub(crate) fn set_cursor(&mut self, consumer: &ConsumerName, sequence: u64, state_hash: &mut Digest) {
         let before = self.consumers.insert(consumer.clone(), sequence);
         let removed = before.map_or(0, |before| digest_of_consumer(consumer, before));
-        (digest_of_consumer(consumer, sequence), removed.wrapping_add(self.drop_acknowledged()))
+        state_hash.replace(removed, digest_of_consumer(consumer, sequence));
+        self.drop_acknowledged(state_hash);
     }
 
-    /// Removes a consumer, if it exists. Returns the digest to subtract from the state hash.
-    pub(crate) fn remove(&mut self, consumer: &ConsumerName) -> Option<u64> {
-        let sequence = self.consumers.remove(consumer)?;
-        Some(digest_of_consumer(consumer, sequence).wrapping_add(self.drop_acknowledged()))
+    /// Removes a consumer, if it exists, and updates `state_hash`.
+    pub(crate) fn remove(&mut self, consumer: &ConsumerName, state_hash: &mut Digest) {
+        let Some(sequence) = self.consumers.remove(consumer) else { return };
+        state_hash.subtract(digest_of_consumer(consumer, sequence));
+        self.drop_acknowledged(state_hash);
     }
 
-    /// Appends an event. Returns the digests to add to and subtract from the state hash.
-    pub(crate) fn append(&mut self, event: &Event) -> (u64, u64) {
+    /// Appends an event and updates `state_hash`.
+    pub(crate) fn append(&mut self, event: &Event, state_hash: &mut Digest) {
         let is_full = |entry: &HashedPage| entry.page.bytes.len() > PAGE_BYTES - LAST_EVENT_BYTES;
         if self.pages.back().is_none_or(is_full) {
             self.pages.push_back(HashedPage { page: Arc::new(Page::new(event.sequence)), digest: 0 });
         }
-        let Some(HashedPage { page, digest }) = self.pages.back_mut() else { return (0, 0) };
+        let Some(HashedPage { page, digest }) = self.pages.back_mut() else { return };
         let page = Arc::make_mut(page);
         let start = page.bytes.len();
         page.bytes.push(codec::FORMAT);
@@ -127,26 +124,22 @@ impl Outbox {
         self.bytes += page.bytes.len() - start;
         let added = digest_of_event(event.sequence, &page.bytes[start..]);
         *digest = digest.wrapping_add(added);
-        let mut removed = 0_u64;
+        state_hash.add(added);
         while self.bytes > OUTBOX_BYTES_MAX && self.pages.len() > 1 {
-            removed = removed.wrapping_add(self.drop_first());
+            self.drop_first(state_hash);
         }
-        (added, removed)
     }
 
-    /// Returns up to `limit` events after `cursor`, oldest first.
-    ///
-    /// # Errors
-    /// Returns [`Lagged`] if some of those events were dropped.
-    pub(crate) fn events_after(&self, cursor: u64, limit: usize) -> Result<Vec<Event>, Lagged> {
-        let Some(first) = self.oldest() else { return Ok(Vec::new()) };
+    /// Returns up to `limit` events after `cursor`, oldest first, or `None` if some of them were dropped.
+    pub(crate) fn events_after(&self, cursor: u64, limit: usize) -> Option<Vec<Event>> {
+        let Some(first) = self.oldest() else { return Some(Vec::new()) };
         if cursor.saturating_add(1) < first {
-            return Err(Lagged);
+            return None;
         }
         let skipped = self.pages.partition_point(|entry| entry.page.end() <= cursor.saturating_add(1));
         let events = self.pages().skip(skipped).flat_map(|page| page.events());
         let wanted = events.filter(|(sequence, _)| *sequence > cursor).take(limit);
-        Ok(wanted.map(|(_, bytes)| decode_event(bytes)).collect())
+        Some(wanted.map(|(_, bytes)| decode_event(bytes)).collect())
     }
 
     /// Appends a page from a snapshot. Returns the digest to add to the state hash.
@@ -176,19 +169,17 @@ impl Outbox {
         self.pages.back().map(|entry| entry.page.end().saturating_sub(1))
     }
 
-    fn drop_acknowledged(&mut self) -> u64 {
+    fn drop_acknowledged(&mut self, state_hash: &mut Digest) {
         let min_cursor = self.consumers.values().min().copied().unwrap_or(u64::MAX);
-        let mut removed = 0_u64;
         while self.pages.front().is_some_and(|entry| entry.page.end() <= min_cursor.saturating_add(1)) {
-            removed = removed.wrapping_add(self.drop_first());
+            self.drop_first(state_hash);
         }
-        removed
     }
 
-    fn drop_first(&mut self) -> u64 {
-        let Some(HashedPage { page, digest }) = self.pages.pop_front() else { return 0 };
+    fn drop_first(&mut self, state_hash: &mut Digest) {
+        let Some(HashedPage { page, digest }) = self.pages.pop_front() else { return };
         self.bytes -= page.bytes.len();
-        digest
+        state_hash.subtract(digest);
     }
 }
 

@@ -180,9 +180,7 @@ mod tests {
     #[test]
     fn snapshot_ignores_later_changes() {
         let mut pages = Pages::default();
-        (0..130).for_each(|number| {
-            pages.insert(number);
-        });
+        (0..130).for_each(|number| _ = pages.insert(number));
         let snapshot = pages.snapshot();
         *pages.at_mut(3) = 1_000;
         pages.remove(31);
@@ -219,12 +217,8 @@ mod tests {
     #[test]
     fn ranks_are_dense() {
         let mut pages = Pages::default();
-        (0..300).for_each(|number| {
-            pages.insert(number);
-        });
-        (0..300).filter(|slot| slot % 3 != 0).for_each(|slot| {
-            pages.remove(slot);
-        });
+        (0..300).for_each(|number| _ = pages.insert(number));
+        (0..300).filter(|slot| slot % 3 != 0).for_each(|slot| _ = pages.remove(slot));
         let ranks = pages.snapshot().ranks();
         (0..100).for_each(|rank| assert_eq!(ranks.of(rank * 3), rank));
     }

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use super::Slot;
-use crate::types::id::ReservationId;
-use crate::types::time::LogTime;
+use crate::types::{LogTime, ReservationId};
 
 /// The open sagas and refunds, by reservation.
 #[derive(Default)]

@@ -6,12 +6,13 @@ use super::digest::{Digest, Kind, Mixer};
 use super::hash_index::HashIndex;
 use super::lane::{self, Lane};
 use super::pages::{Pages, PagesSnapshot};
-use super::{Slot, hashing};
-use crate::codec::{self, Extension};
-use crate::types::product::{Description, Details, ProductStatus, Stock};
-use crate::types::text::{GroupId, ProductId};
-use crate::types::time::LogTime;
+use super::stock::{self, Pool};
+use super::{InvariantViolation, Slot, hashing};
+use crate::codec::Extension;
 use crate::types::view::ProductView;
+use crate::types::{
+    ConflictState, Description, Details, GroupId, LogTime, ProductId, ProductStatus, Refusal, Stock,
+};
 
 #[derive(Clone)]
 pub(crate) struct Product {
@@ -122,6 +123,11 @@ impl Product {
         }
     }
 
+    /// Returns the refusal for a command that the product's payment mode does not support.
+    pub(crate) fn payment_mode_mismatch(&self, now: LogTime) -> Refusal {
+        Refusal::Conflict(ConflictState::PaymentModeMismatch(self.status(now), self.description.payment))
+    }
+
     pub(crate) fn view(&self, now: LogTime) -> ProductView {
         ProductView {
             id: self.id.clone(),
@@ -158,9 +164,7 @@ pub(crate) fn digest_of_description(
     description: &Description,
     details: &Extension<Details>,
 ) -> u64 {
-    let mut bytes = Vec::with_capacity(256);
-    codec::encode_into(&(description, details), &mut bytes);
-    Mixer::new(Kind::Text).text(Some(id)).bytes(&bytes).finish()
+    Mixer::new(Kind::Text).text(Some(id)).encoded(&(description, details)).finish()
 }
 
 /// All products of a shard. They are never removed, so slots are in creation order.
@@ -206,6 +210,20 @@ impl Products {
             self.unreported.push(slot);
         }
         product
+    }
+
+    /// Moves units between a product's pools. On an error, the product is unchanged.
+    pub(crate) fn move_units(
+        &mut self,
+        slot: Slot,
+        from: Pool,
+        to: Pool,
+        units: u32,
+    ) -> Result<(), InvariantViolation> {
+        let mut stock = self.at(slot).stock;
+        stock::move_units(&mut stock, from, to, units)?;
+        self.change(slot).set_stock(stock);
+        Ok(())
     }
 
     /// Adds a product. Its id must be unused.

@@ -99,9 +99,7 @@ mod tests {
     #[test]
     fn snapshot_ignores_later_changes() {
         let mut queue = PagedQueue::default();
-        (0..100_u64).for_each(|number| {
-            queue.push(number);
-        });
+        (0..100_u64).for_each(|number| _ = queue.push(number));
         let snapshot = queue.snapshot();
         queue.pop();
         queue.push(100);

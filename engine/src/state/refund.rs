@@ -5,17 +5,13 @@ use std::collections::BTreeSet;
 use bincode::{Decode, Encode};
 
 use super::digest::{Kind, Mixer};
-use super::event_counter::ProviderEventCounter;
 use super::hash_index::HashIndex;
 use super::pages::{Pages, PagesSnapshot};
-use super::seen_events::SeenEvents;
+use super::provider_events::{ProviderEventCounter, SeenEvents};
 use super::{Slot, hashing};
-use crate::codec;
-use crate::types::id::{OrderId, RefundId};
 use crate::types::limits::REFUND_RECHECK_PERIOD;
-use crate::types::text::{DeclineCode, ProviderRefundId};
-use crate::types::time::LogTime;
 use crate::types::view::RefundStatus;
+use crate::types::{DeclineCode, LogTime, OrderId, ProviderRefundId, RefundId};
 
 /// The provider-side state of a refund.
 #[derive(Clone, Debug, Encode, Decode)]
@@ -45,9 +41,7 @@ impl ProviderRefund {
     }
 
     fn digest(&self) -> u64 {
-        let mut bytes = Vec::with_capacity(256);
-        codec::encode_into(self, &mut bytes);
-        Mixer::new(Kind::ProviderRefund).bytes(&bytes).finish()
+        Mixer::new(Kind::ProviderRefund).encoded(self).finish()
     }
 }
 

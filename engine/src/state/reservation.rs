@@ -6,12 +6,9 @@ use super::hash_index::HashIndex;
 use super::pages::{Pages, PagesSnapshot};
 use super::{Slot, hashing};
 use crate::codec::Extension;
-use crate::types::id::{OrderId, ReservationId};
-use crate::types::limits::EXTERNAL_GRACE;
-use crate::types::money::{Currency, Money};
-use crate::types::text::{BuyerId, ProductId};
-use crate::types::time::{LogDuration, LogTime};
+use crate::types::limits::{EXTERNAL_GRACE, PROVIDER_GRACE};
 use crate::types::view::{PaymentView, ReservationStatus, ReservationView};
+use crate::types::{BuyerId, Currency, LogDuration, LogTime, Money, OrderId, ProductId, ReservationId};
 
 #[derive(Clone)]
 pub(crate) struct Reservation {
@@ -39,9 +36,14 @@ impl Reservation {
         self.created_at.after(LogDuration(u64::from(self.hold)))
     }
 
-    /// Returns the final deadline of any payment, whatever its mode or start time.
-    pub(crate) fn release_by(&self) -> LogTime {
+    /// Returns the deadline for confirming an external payment, whenever it started.
+    pub(crate) fn confirm_by(&self) -> LogTime {
         self.expires_at().after(EXTERNAL_GRACE)
+    }
+
+    /// Returns the final deadline of a provider payment, whenever it started.
+    pub(crate) fn release_by(&self) -> LogTime {
+        self.expires_at().after(PROVIDER_GRACE)
     }
 
     /// Returns a view with the given, possibly earlier, `status` and `payment`. The other fields never
@@ -54,7 +56,7 @@ impl Reservation {
         status: ReservationStatus,
         payment: Option<PaymentView>,
     ) -> ReservationView {
-        let pay_by = payment.as_ref().map_or(self.release_by(), |payment| payment.pay_by);
+        let pay_by = payment.as_ref().map_or(self.confirm_by(), |payment| payment.pay_by);
         ReservationView {
             id: self.id,
             product: product.clone(),
@@ -81,7 +83,7 @@ impl Reservation {
     pub(crate) fn deadline(&self, saga_deadline: impl FnOnce() -> Option<LogTime>) -> Option<LogTime> {
         match self.status {
             ReservationStatus::Held => Some(self.expires_at()),
-            ReservationStatus::Paying => Some(saga_deadline().unwrap_or(self.release_by())),
+            ReservationStatus::Paying => Some(saga_deadline().unwrap_or(self.confirm_by())),
             _ => None,
         }
     }

@@ -4,7 +4,7 @@
 use super::Slot;
 use super::order::Order;
 use super::pages::Pages;
-use crate::types::stats::SalesStats;
+use crate::types::SalesStats;
 use crate::types::view::{OrderStatus, ReservationStatus};
 
 /// The statistics of each product, indexed by product slot.

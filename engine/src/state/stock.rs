@@ -1,8 +1,8 @@
 //! Moves units between available, held and sold. Each move checks the stock invariant first and preserves it.
 
 use super::InvariantViolation;
+use crate::types::Stock;
 use crate::types::limits::STOCK_MAX;
-use crate::types::product::Stock;
 
 /// One of the counters that make up the total stock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

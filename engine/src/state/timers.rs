@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::slot_lists::SlotLists;
 use super::{InvariantViolation, NO_SLOT, Slot};
-use crate::types::time::LogTime;
+use crate::types::LogTime;
 
 /// The reservations with the same deadline.
 struct Bucket {

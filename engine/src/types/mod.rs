@@ -16,7 +16,25 @@ pub mod query;
 pub mod refusal;
 pub mod saga;
 pub mod stats;
-pub mod submit;
 pub mod text;
 pub mod time;
 pub mod view;
+
+pub use batch::{Batch, INITIAL_RULES, Proposal, RULES};
+pub use command::Command;
+pub use event::{Event, EventPayload};
+pub use id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ShardId};
+pub use idempotency::{Fingerprint, IdempotencyScope};
+pub use metadata::{InvalidMetadata, Metadata};
+pub use money::{Currency, Money};
+pub use outcome::{CommandResult, Done, Outcome, SubmitError};
+pub use product::{Description, Details, PaymentMode, ProductFilter, ProductStatus, Stock};
+pub use query::{Query, ShardResponse};
+pub use refusal::{ConflictState, Field, Refusal};
+pub use stats::{Revenue, SalesStats};
+pub use text::{
+    AccountName, BuyerId, ConsumerName, DeclineCode, GroupId, ImageUrl, IntentId, LongText, Name, NextAction,
+    PaymentMethod, PaymentReference, ProductId, ProviderEventId, ProviderRefundId, Reason, Reference,
+    ReturnUrl, Sku,
+};
+pub use time::{LogDuration, LogTime};

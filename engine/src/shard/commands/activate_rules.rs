@@ -1,9 +1,8 @@
 //! Raises the rules version for later batches.
 
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
+use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
 use crate::types::command::ActivateRules;
-use crate::types::outcome::Done;
-use crate::types::refusal::{Field, Refusal};
+use crate::types::{Field, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ActivateRules) -> HandlerResult {
     ctx.check_operator_key_limit()?;
@@ -14,5 +13,5 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ActivateRules) -> Handle
     }
     ctx.check_key_unused()?;
     ctx.shard.rules = command.version;
-    Ok((Done::Internal, CommandTarget::Admin))
+    DONE_INTERNAL
 }

@@ -4,12 +4,9 @@ use super::product_edit;
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::state::stock;
 use crate::types::command::{AdjustStock, ChangeStock, StockChange};
-use crate::types::event::EventPayload;
 use crate::types::limits::STOCK_MAX;
-use crate::types::outcome::Done;
-use crate::types::product::Stock;
-use crate::types::refusal::{Field, Refusal};
 use crate::types::view::Adjustment;
+use crate::types::{Done, EventPayload, Field, Refusal, Stock};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AdjustStock) -> HandlerResult {
     let AdjustStock { id, product, delta, reason } = command.clone();

@@ -1,9 +1,8 @@
 //! Cancels a hold and releases its units immediately.
 
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
+use crate::types::Done;
 use crate::types::command::Cancel;
-use crate::types::outcome::Done;
-use crate::types::refusal::{ConflictState, Refusal};
 use crate::types::view::ReservationStatus;
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Cancel) -> HandlerResult {
@@ -12,14 +11,10 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Cancel) -> HandlerResult
     let (status, product) = (reservation.status, reservation.product);
     ctx.check_key_unused()?;
     let done = (Done::Cancelled(command.reservation), CommandTarget::Reservation(slot));
-    match status {
-        ReservationStatus::Held => ctx.check_not_frozen(product)?,
-        ReservationStatus::Cancelled => return Ok(done),
-        ReservationStatus::Expired => return Err(Refusal::ReservationExpired),
-        ReservationStatus::Paying | ReservationStatus::Paid => {
-            return Err(Refusal::Conflict(ConflictState::Reservation(status)));
-        }
+    if status == ReservationStatus::Cancelled {
+        return Ok(done);
     }
+    ctx.check_status(slot, &[ReservationStatus::Held])?;
     let freed = ctx.check_hold(slot).and_then(|()| ctx.free_units(slot));
     #[cfg(feature = "injected-bugs")]
     if crate::injected_bugs::is_active(crate::injected_bugs::Bug::UnitsTwice) {

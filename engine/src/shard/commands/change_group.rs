@@ -3,9 +3,8 @@
 use super::product_edit;
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::types::command::{ChangeGroup, GroupChange};
-use crate::types::outcome::Done;
-use crate::types::refusal::{Field, Refusal};
 use crate::types::view::GroupSummary;
+use crate::types::{Done, Field, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerResult {
     ctx.check_operator_key_limit()?;

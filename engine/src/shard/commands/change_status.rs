@@ -2,8 +2,8 @@
 
 use super::product_edit;
 use crate::shard::context::{ApplyContext, HandlerResult};
+use crate::types::ProductId;
 use crate::types::command::StatusChange;
-use crate::types::text::ProductId;
 
 pub(super) fn run(
     ctx: &mut ApplyContext<'_>,

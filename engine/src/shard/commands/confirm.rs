@@ -4,9 +4,8 @@ use super::order::{self, OrderPayment};
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::state::Slot;
 use crate::types::command::Confirm;
-use crate::types::outcome::Done;
-use crate::types::refusal::{ConflictState, Field, Refusal};
 use crate::types::view::ReservationStatus;
+use crate::types::{Done, Field, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Confirm) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
@@ -20,14 +19,10 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Confirm) -> HandlerResul
     }
     ctx.check_key_unused()?;
     let done = (Done::Confirmed(command.reservation), CommandTarget::Reservation(slot));
-    match status {
-        ReservationStatus::Held | ReservationStatus::Paying => ctx.check_not_frozen(product)?,
-        ReservationStatus::Paid if is_paid_by(ctx, slot, command) => return Ok(done),
-        ReservationStatus::Expired => return Err(Refusal::ReservationExpired),
-        ReservationStatus::Paid | ReservationStatus::Cancelled => {
-            return Err(Refusal::Conflict(ConflictState::Reservation(status)));
-        }
+    if status == ReservationStatus::Paid && is_paid_by(ctx, slot, command) {
+        return Ok(done);
     }
+    ctx.check_status(slot, &[ReservationStatus::Held, ReservationStatus::Paying])?;
     order::check_external_payment(ctx.shard, slot)?;
     order::check_id_unused(ctx.shard, command.order)?;
     let sold = ctx.check_hold(slot).and_then(|()| ctx.sell_units(slot));

@@ -1,13 +1,9 @@
 //! Subscribes, acknowledges and unsubscribes outbox consumers.
 
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
+use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
 use crate::types::command::Acknowledge;
 use crate::types::limits::CONSUMERS_MAX;
-use crate::types::outcome::Done;
-use crate::types::refusal::{Field, Refusal};
-use crate::types::text::ConsumerName;
-
-const DONE: HandlerResult = Ok((Done::Internal, CommandTarget::Admin));
+use crate::types::{ConsumerName, Field, Refusal};
 
 /// Registers a consumer at the current sequence. An existing consumer keeps its cursor.
 pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> HandlerResult {
@@ -21,7 +17,7 @@ pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> 
         let sequence = ctx.shard.sequence;
         ctx.shard.set_cursor(consumer, sequence);
     }
-    DONE
+    DONE_INTERNAL
 }
 
 /// Advances a consumer's cursor. It never moves back, so acknowledged events are not redelivered.
@@ -35,7 +31,7 @@ pub(super) fn acknowledge(ctx: &mut ApplyContext<'_>, command: &Acknowledge) -> 
     if command.sequence > cursor {
         ctx.shard.set_cursor(&command.consumer, command.sequence);
     }
-    DONE
+    DONE_INTERNAL
 }
 
 /// Removes a consumer, so that events are no longer retained for it.
@@ -43,6 +39,6 @@ pub(super) fn unsubscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -
     ctx.check_operator_key_limit()?;
     ctx.shard.consumer_cursor(consumer).ok_or(Refusal::NotFound)?;
     ctx.check_key_unused()?;
-    ctx.shard.remove_consumer(consumer);
-    DONE
+    ctx.shard.outbox.remove(consumer, &mut ctx.shard.digest);
+    DONE_INTERNAL
 }

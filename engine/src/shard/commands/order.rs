@@ -4,11 +4,8 @@ use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
 use crate::state::Slot;
 use crate::state::order::{Charge, Order};
-use crate::types::id::OrderId;
-use crate::types::product::PaymentMode;
-use crate::types::refusal::{ConflictState, Refusal};
-use crate::types::text::PaymentReference;
 use crate::types::view::{OrderStatus, ReservationStatus};
+use crate::types::{ConflictState, OrderId, PaymentMode, PaymentReference, Refusal};
 
 /// Refuses an order id that is already in use.
 pub(in crate::shard) fn check_id_unused(shard: &Shard, id: OrderId) -> Result<(), Refusal> {
@@ -27,8 +24,7 @@ pub(super) fn check_external_payment(shard: &Shard, slot: Slot) -> Result<(), Re
     }
     let is_held = reservation.status == ReservationStatus::Held;
     if is_held && product.description.payment == PaymentMode::Provider {
-        let (status, payment) = (product.status(shard.now), product.description.payment);
-        return Err(Refusal::Conflict(ConflictState::PaymentModeMismatch(status, payment)));
+        return Err(product.payment_mode_mismatch(shard.now));
     }
     Ok(())
 }

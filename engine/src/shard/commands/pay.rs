@@ -5,38 +5,27 @@ use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::state::Slot;
 use crate::state::saga::{PaymentAttempt, Saga};
 use crate::types::command::Pay;
-use crate::types::id::OrderId;
 use crate::types::limits::PAYMENT_ATTEMPTS_MAX;
-use crate::types::outcome::Done;
-use crate::types::product::PaymentMode;
-use crate::types::refusal::{ConflictState, Refusal};
 use crate::types::saga::PaymentParams;
 use crate::types::view::ReservationStatus;
+use crate::types::{ConflictState, Done, OrderId, PaymentMode, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let reservation = ctx.shard.reservations.at(slot);
-    let (status, product) = (reservation.status, reservation.product);
+    let product = reservation.product;
     ctx.check_buyer_key_limit(Some(reservation.buyer))?;
     ctx.check_key_unused()?;
-    match status {
-        ReservationStatus::Held => ctx.check_not_frozen(product)?,
-        ReservationStatus::Expired => return Err(Refusal::ReservationExpired),
-        ReservationStatus::Paying | ReservationStatus::Paid | ReservationStatus::Cancelled => {
-            return Err(Refusal::Conflict(ConflictState::Reservation(status)));
-        }
-    }
+    ctx.check_status(slot, &[ReservationStatus::Held])?;
     let record = ctx.shard.products.at(product);
     if record.description.payment != PaymentMode::Provider {
-        let (status, payment) = (record.status(ctx.now()), record.description.payment);
-        return Err(Refusal::Conflict(ConflictState::PaymentModeMismatch(status, payment)));
+        return Err(record.payment_mode_mismatch(ctx.now()));
     }
     if ctx.shard.sagas.find(command.reservation).map_or(0, Saga::last_attempt) >= PAYMENT_ATTEMPTS_MAX {
         return Err(Refusal::Conflict(ConflictState::PaymentAttemptsExhausted));
     }
     order::check_id_unused(ctx.shard, command.order)?;
-    let hold_check = ctx.check_hold(slot);
-    ctx.or_freeze(product, hold_check)?;
+    ctx.or_freeze(product, ctx.check_hold(slot))?;
     Ok(start(ctx, slot, command.order, &command.params))
 }
 

@@ -2,10 +2,7 @@
 
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::state::Slot;
-use crate::types::outcome::Done;
-use crate::types::product::{Description, Details};
-use crate::types::refusal::{ConflictState, Refusal};
-use crate::types::text::ProductId;
+use crate::types::{ConflictState, Description, Details, Done, ProductId, Refusal};
 
 pub(super) fn find(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<Slot, Refusal> {
     let secret = ctx.shard.secret.as_ref().ok_or(Refusal::NotReady)?;

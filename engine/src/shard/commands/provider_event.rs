@@ -1,15 +1,14 @@
 //! Records a provider webhook event. Each distinct event triggers a poll of the object that it names.
 
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
-use crate::state::{Slot, seen_events};
+use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
+use crate::state::{Slot, hashing};
+use crate::types::Refusal;
 use crate::types::command::ProviderEvent;
-use crate::types::outcome::Done;
-use crate::types::refusal::Refusal;
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> HandlerResult {
     ctx.check_operator_key_limit()?;
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
-    let event = seen_events::hash_of(&secret, &command.event);
+    let event = hashing::of_text(&secret, &command.event);
     if let Some(refund) = command.refund {
         let slot = ctx.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
         let refund = ctx.shard.refunds.at(slot);
@@ -25,7 +24,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> Handle
         ctx.check_key_unused()?;
         record_for_payment(ctx, slot, event, command);
     }
-    Ok((Done::Internal, CommandTarget::Admin))
+    DONE_INTERNAL
 }
 
 /// Attributes the event to the payment attempt with the same intent. An event without an intent, or with one

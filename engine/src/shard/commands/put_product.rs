@@ -6,9 +6,7 @@ use crate::state::Slot;
 use crate::state::product::Product;
 use crate::types::command::{PutLane, PutProduct, SaveProduct};
 use crate::types::limits::{AMOUNT_MAX, HOLD_MAX, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX};
-use crate::types::product::{Description, Details};
-use crate::types::refusal::{Field, Refusal};
-use crate::types::time::LogDuration;
+use crate::types::{Description, Details, Field, LogDuration, Refusal};
 
 const HOLD_MIN: LogDuration = LogDuration::from_secs(1);
 

@@ -6,9 +6,8 @@ use crate::state::Slot;
 use crate::state::order::Order;
 use crate::state::refund::{ProviderRefund, Refund as Record};
 use crate::types::command::Refund;
-use crate::types::outcome::Done;
-use crate::types::refusal::{ConflictState, Field, Refusal};
 use crate::types::view::OrderStatus;
+use crate::types::{ConflictState, Done, Field, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult {
     let slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;

@@ -1,10 +1,8 @@
 //! Applies the result of a payment task, or refuses it if it does not match the saga's state.
 
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
-use crate::types::id::RefundId;
-use crate::types::outcome::Done;
-use crate::types::refusal::{ConflictState, Refusal};
+use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
 use crate::types::saga::{ProviderResult, TaskReport};
+use crate::types::{ConflictState, RefundId, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &TaskReport) -> HandlerResult {
     ctx.check_operator_key_limit()?;
@@ -22,7 +20,7 @@ fn report_payment(ctx: &mut ApplyContext<'_>, command: &TaskReport) -> HandlerRe
     let status = ctx.shard.reservations.at(slot).status;
     let transition = ctx.apply_report(slot, command);
     transition.map_err(|_| Refusal::Conflict(ConflictState::Reservation(status)))?;
-    Ok((Done::Internal, CommandTarget::Admin))
+    DONE_INTERNAL
 }
 
 fn report_refund(ctx: &mut ApplyContext<'_>, command: &TaskReport, refund: RefundId) -> HandlerResult {
@@ -36,7 +34,7 @@ fn report_refund(ctx: &mut ApplyContext<'_>, command: &TaskReport, refund: Refun
     ctx.check_key_unused()?;
     let transition = ctx.apply_refund_report(slot, command);
     transition.map_err(|_| Refusal::Conflict(ConflictState::Order(status)))?;
-    Ok((Done::Internal, CommandTarget::Admin))
+    DONE_INTERNAL
 }
 
 fn refund_id(result: &ProviderResult) -> Option<RefundId> {

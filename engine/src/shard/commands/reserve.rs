@@ -1,79 +1,61 @@
 //! Holds units for a buyer. A product without payment becomes an order immediately.
 
-use super::attempt;
+use super::attempt::{self, BuyerLookup};
 use super::order::{self, OrderPayment};
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::state::annotations::Annotations;
 use crate::state::reservation::Reservation;
-use crate::state::stock::{self, Pool};
-use crate::state::{InvariantViolation, NO_SLOT, Slot};
+use crate::state::stock::Pool;
+use crate::state::{NO_SLOT, Slot};
 use crate::types::command::{Attempt, Reserve};
-use crate::types::outcome::Done;
-use crate::types::product::PaymentMode;
-use crate::types::refusal::Refusal;
 use crate::types::view::ReservationStatus;
+use crate::types::{Done, PaymentMode, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResult {
-    let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
-    let buyer = attempt::find_buyer(ctx.shard, &secret, command, ctx.buyer_hash);
-    ctx.check_buyer_key_limit(buyer.slot)?;
-    let attempt = Attempt::from(command);
-    let product = attempt::find_product(ctx.shard, &secret, &attempt)?;
-    ctx.check_key_unused()?;
-    attempt::admit(ctx.shard, &attempt, product, buyer)?;
-    match ctx.shard.products.at(product).description.payment {
-        PaymentMode::External | PaymentMode::Provider => hold(ctx, command, product, buyer),
-        PaymentMode::None => order_immediately(ctx, command, product, buyer),
+    let (product, buyer) = admit(ctx, &Attempt::from(command))?;
+    if ctx.shard.products.at(product).description.payment == PaymentMode::None {
+        return order_immediately(ctx, command, product, buyer);
     }
-}
-
-fn hold(
-    ctx: &mut ApplyContext<'_>,
-    command: &Reserve,
-    product: Slot,
-    buyer: attempt::BuyerLookup,
-) -> HandlerResult {
-    let taken = take_units(ctx, command, product, Pool::Held);
-    ctx.or_freeze(product, taken)?;
-    let slot = insert_reservation(ctx, command, product, buyer);
+    let slot = insert_reservation(ctx, command, product, buyer, Pool::Held)?;
     let expires_at = ctx.shard.reservations.at(slot).expires_at();
     ctx.shard.timers.arm(expires_at, slot);
     ctx.emit_reservation(slot);
     Ok((Done::Reserved(command.reservation), CommandTarget::Reservation(slot)))
 }
 
+/// Checks the attempt and its idempotency key. Returns the product and the buyer.
+pub(super) fn admit(ctx: &ApplyContext<'_>, attempt: &Attempt<'_>) -> Result<(Slot, BuyerLookup), Refusal> {
+    let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
+    let buyer = attempt::find_buyer(ctx.shard, &secret, attempt.reserve, ctx.buyer_hash);
+    ctx.check_buyer_key_limit(buyer.slot)?;
+    let product = attempt::find_product(ctx.shard, &secret, attempt)?;
+    ctx.check_key_unused()?;
+    attempt::admit(ctx.shard, attempt, product, buyer)?;
+    Ok((product, buyer))
+}
+
 pub(super) fn order_immediately(
     ctx: &mut ApplyContext<'_>,
     command: &Reserve,
     product: Slot,
-    buyer: attempt::BuyerLookup,
+    buyer: BuyerLookup,
 ) -> HandlerResult {
-    let taken = take_units(ctx, command, product, Pool::Sold);
-    ctx.or_freeze(product, taken)?;
-    let slot = insert_reservation(ctx, command, product, buyer);
+    let slot = insert_reservation(ctx, command, product, buyer, Pool::Sold)?;
     order::create(ctx, slot, command.order, OrderPayment::Free);
     Ok((Done::Ordered(command.reservation), CommandTarget::Reservation(slot)))
 }
 
-pub(super) fn take_units(
-    ctx: &mut ApplyContext<'_>,
-    command: &Reserve,
-    product: Slot,
-    to: Pool,
-) -> Result<(), InvariantViolation> {
-    let mut stock = ctx.shard.products.at(product).stock;
-    stock::move_units(&mut stock, Pool::Available, to, command.quantity)?;
-    ctx.shard.products.change(product).set_stock(stock);
-    Ok(())
-}
-
-/// Stores the reservation and adds it to the buyer's usage. The caller arms the timer.
+/// Moves the units to `pool`, stores the reservation and adds it to the buyer's usage. The caller arms the
+/// timer.
 pub(super) fn insert_reservation(
     ctx: &mut ApplyContext<'_>,
     command: &Reserve,
     product: Slot,
-    buyer: attempt::BuyerLookup,
-) -> Slot {
+    buyer: BuyerLookup,
+    pool: Pool,
+) -> Result<Slot, Refusal> {
+    let taken = ctx.shard.products.move_units(product, Pool::Available, pool, command.quantity);
+    ctx.or_freeze(product, taken)?;
     let shard = &mut *ctx.shard;
     let buyer = buyer.slot.unwrap_or_else(|| shard.buyers.add(buyer.hash, &command.buyer));
     let description = &shard.products.at(product).description;
@@ -97,5 +79,5 @@ pub(super) fn insert_reservation(
     let slot = shard.add_reservation(reservation);
     shard.buyers.add_units(buyer, usage_key, command.quantity);
     shard.buyers.link_live(buyer, usage_key, slot);
-    slot
+    Ok(slot)
 }

@@ -3,21 +3,17 @@
 //! The transfer number makes each step idempotent, so any node that finds a pending transfer can resume it.
 
 use super::product_edit;
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
+use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
 use crate::state::{Slot, stock};
 use crate::types::lane::{Neighbour, Transfer};
 use crate::types::limits::STOCK_MAX;
-use crate::types::outcome::Done;
-use crate::types::product::Stock;
-use crate::types::refusal::{ConflictState, Field, Refusal};
-
-const DONE: HandlerResult = Ok((Done::Internal, CommandTarget::Admin));
+use crate::types::{ConflictState, Field, Refusal, Stock};
 
 /// Removes the units from the source lane. From now on they count as available at the destination.
 pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> HandlerResult {
     let (slot, to) = find(ctx, transfer, transfer.from, transfer.to)?;
     if transfer.number <= to.sent {
-        return if conflicts_with_pending(transfer, &to) { mismatch(to.sent) } else { DONE };
+        return if conflicts_with_pending(transfer, &to) { mismatch(to.sent) } else { DONE_INTERNAL };
     }
     ctx.check_not_frozen(slot)?;
     let stock = ctx.shard.products.at(slot).stock;
@@ -37,7 +33,7 @@ pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> HandlerRe
 pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> HandlerResult {
     let (slot, from) = find(ctx, transfer, transfer.to, transfer.from)?;
     if transfer.number <= from.received {
-        return DONE;
+        return DONE_INTERNAL;
     }
     ctx.check_not_frozen(slot)?;
     if transfer.number - from.received > 1 {
@@ -65,7 +61,7 @@ pub(super) fn settle(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> Handler
         let stock = ctx.shard.products.at(slot).stock;
         return change(ctx, slot, stock, transfer.to, |to| to.in_transit = 0);
     }
-    DONE
+    DONE_INTERNAL
 }
 
 /// Returns whether a pending transfer has the same number but different units, because a concurrent
@@ -109,7 +105,7 @@ fn change(
     if let Some(neighbour) = product.lane.as_mut().and_then(|lane| lane.neighbour_mut(peer)) {
         update(neighbour);
     }
-    DONE
+    DONE_INTERNAL
 }
 
 fn mismatch(newest: u64) -> HandlerResult {

@@ -6,9 +6,8 @@ use crate::shard::context::ApplyContext;
 use crate::state::Slot;
 use crate::state::order::Charge;
 use crate::state::saga::Stage;
-use crate::types::id::OrderId;
-use crate::types::time::LogTime;
 use crate::types::view::{CaptureStatus, PaymentError};
+use crate::types::{LogTime, OrderId};
 
 impl ApplyContext<'_> {
     pub(super) fn on_authorized(
@@ -23,15 +22,14 @@ impl ApplyContext<'_> {
             Stage::Created | Stage::Processing | Stage::RequiresAction(_) => {
                 self.change_payment_attempt(slot, attempt, |payment| payment.capture_before = capture_before);
                 self.commit(slot, attempt, Stage::Authorized);
-                Ok(())
             }
-            Stage::Authorized | Stage::Cancelling | Stage::Unsettled => Ok(()),
+            Stage::Authorized | Stage::Cancelling | Stage::Unsettled => {}
             Stage::Declined | Stage::Dead if has_intent => {
                 self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(Stage::Unsettled));
-                Ok(())
             }
-            _ => Err(InvalidTransition),
+            _ => return Err(InvalidTransition),
         }
+        Ok(())
     }
 
     /// Sells the units and creates the order. If that is impossible, starts undoing the payment.

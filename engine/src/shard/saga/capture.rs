@@ -4,7 +4,7 @@ use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
 use crate::state::saga::Stage;
 use crate::state::{NO_SLOT, Slot};
-use crate::types::text::DeclineCode;
+use crate::types::DeclineCode;
 use crate::types::view::{CaptureStatus, OrderStatus, PaymentError, RefundStatus};
 
 /// Returns the decline code recorded when the provider has cancelled an intent.
@@ -18,25 +18,23 @@ impl ApplyContext<'_> {
         let has_intent = payment.intent.is_some();
         match payment.stage {
             Stage::Created | Stage::Processing | Stage::RequiresAction(_) => {
-                self.commit(slot, attempt, Stage::Captured);
-                Ok(())
+                self.commit(slot, attempt, Stage::Captured)
             }
             Stage::Authorized => {
                 self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(Stage::Captured));
                 self.set_capture_status(slot, CaptureStatus::Captured);
-                Ok(())
             }
-            Stage::Captured | Stage::Compensating => Ok(()),
+            Stage::Captured | Stage::Compensating => {}
             Stage::Cancelling | Stage::Declined | Stage::Unsettled | Stage::Dead if has_intent => {
                 let now = self.now();
                 self.change_payment_attempt(slot, attempt, |payment| {
                     payment.since = now;
                     payment.set_stage(Stage::Compensating);
                 });
-                Ok(())
             }
-            _ => Err(InvalidTransition),
+            _ => return Err(InvalidTransition),
         }
+        Ok(())
     }
 
     pub(super) fn on_capture_failed(

@@ -4,8 +4,7 @@ use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
 use crate::state::Slot;
 use crate::state::saga::Stage;
-use crate::types::text::ProviderRefundId;
-use crate::types::time::LogDuration;
+use crate::types::{LogDuration, ProviderRefundId};
 
 impl ApplyContext<'_> {
     pub(super) fn on_compensation_made(

@@ -47,7 +47,6 @@
 mod authorize;
 mod capture;
 mod compensate;
-mod fail;
 mod refund;
 mod tasks;
 mod timeout;

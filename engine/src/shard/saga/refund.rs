@@ -6,9 +6,10 @@
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
 use crate::state::Slot;
+use crate::state::refund::ProviderRefund;
 use crate::types::saga::{ProviderResult, TaskReport};
-use crate::types::text::{DeclineCode, ProviderRefundId};
 use crate::types::view::{CaptureStatus, RefundStatus};
+use crate::types::{DeclineCode, ProviderRefundId};
 
 impl ApplyContext<'_> {
     /// Applies a report to a provider refund. Reports are refused until the payment is captured.
@@ -28,11 +29,7 @@ impl ApplyContext<'_> {
             ProviderResult::RefundUnchanged(_) => {}
             _ => return Err(InvalidTransition),
         }
-        self.shard.change_refund(slot, |refund| {
-            refund.provider.iter_mut().for_each(|provider_refund| {
-                provider_refund.event_counter.mark_polled(report.last_seen_event)
-            });
-        });
+        self.change_provider_refund(slot, |refund| refund.event_counter.mark_polled(report.last_seen_event));
         Ok(())
     }
 
@@ -41,12 +38,7 @@ impl ApplyContext<'_> {
         match &provider_refund.id {
             Some(recorded) if recorded == id => Ok(()),
             None if provider_refund.status == RefundStatus::Pending => {
-                self.shard.change_refund(slot, |refund| {
-                    refund
-                        .provider
-                        .iter_mut()
-                        .for_each(|provider_refund| provider_refund.id = Some(id.clone()));
-                });
+                self.change_provider_refund(slot, |refund| refund.id = Some(id.clone()));
                 Ok(())
             }
             _ => Err(InvalidTransition),
@@ -87,11 +79,9 @@ impl ApplyContext<'_> {
         let (order, amount, before) = (refund.order, refund.amount, refund.status());
         let has_succeeded = status == RefundStatus::Succeeded;
         let wants_restock = refund.restock && has_succeeded;
-        self.shard.change_refund(slot, |refund| {
-            refund.provider.iter_mut().for_each(|provider_refund| {
-                provider_refund.status = status;
-                provider_refund.error = error.cloned();
-            });
+        self.change_provider_refund(slot, |refund| {
+            refund.status = status;
+            refund.error = error.cloned();
         });
         self.shard.change_order(order, |order| {
             if let (RefundStatus::Pending, Some(charge)) = (before, &mut order.charge) {
@@ -108,6 +98,10 @@ impl ApplyContext<'_> {
             self.restock(order);
         }
         self.emit_refund(slot);
+    }
+
+    fn change_provider_refund(&mut self, slot: Slot, change: impl FnMut(&mut ProviderRefund)) {
+        self.shard.change_refund(slot, |refund| refund.provider.as_deref_mut().into_iter().for_each(change));
     }
 
     fn should_restock(&self, order: Slot) -> bool {

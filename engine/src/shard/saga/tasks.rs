@@ -4,10 +4,9 @@ use crate::shard::Shard;
 use crate::state::Slot;
 use crate::state::reservation::Reservation;
 use crate::state::saga::{PaymentAttempt, Stage};
-use crate::types::id::ReservationId;
 use crate::types::saga::{SagaTasks, Task, TaskStep};
-use crate::types::time::LogTime;
 use crate::types::view::{Alarms, CaptureStatus};
+use crate::types::{LogTime, ReservationId};
 
 impl Shard {
     /// Iterates over the tasks of all open sagas after `after`, in reservation id order, so that a new leader

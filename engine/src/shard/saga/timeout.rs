@@ -3,7 +3,7 @@
 use crate::shard::context::ApplyContext;
 use crate::state::saga::{PaymentAttempt, Saga, Stage};
 use crate::state::{InvariantViolation, Slot};
-use crate::types::time::LogTime;
+use crate::types::LogTime;
 use crate::types::view::{PaymentError, ReservationStatus};
 
 impl ApplyContext<'_> {

@@ -5,8 +5,8 @@ use crate::shard::context::ApplyContext;
 use crate::state::Slot;
 use crate::state::saga::{PaymentAttempt, Saga, Stage};
 use crate::types::saga::{ProviderResult, TaskReport};
-use crate::types::text::IntentId;
 use crate::types::view::{PaymentError, ReservationStatus};
+use crate::types::{DeclineCode, IntentId};
 
 impl ApplyContext<'_> {
     /// Applies a report to an existing attempt, and emits a reservation event if its view changed.
@@ -96,19 +96,17 @@ impl ApplyContext<'_> {
                     payment.fail(Stage::Dead, PaymentError::Cancelled)
                 });
                 self.leave_payment(slot, attempt);
-                Ok(())
             }
             Stage::Declined | Stage::Unsettled => {
                 self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(Stage::Dead));
-                Ok(())
             }
             Stage::Authorized => {
                 self.fail_capture(slot, attempt, &super::capture::cancelled_code(), Stage::Dead);
-                Ok(())
             }
-            Stage::Dead if self.payment_attempt(slot, attempt)?.intent.is_some() => Ok(()),
-            _ => Err(InvalidTransition),
+            Stage::Dead if self.payment_attempt(slot, attempt)?.intent.is_some() => {}
+            _ => return Err(InvalidTransition),
         }
+        Ok(())
     }
 
     pub(super) fn payment_attempt(
@@ -142,5 +140,39 @@ impl ApplyContext<'_> {
         let reservation = self.shard.reservations.at(slot);
         let last = self.shard.sagas.find(reservation.id).map(Saga::last_attempt);
         reservation.status == ReservationStatus::Paying && last == Some(attempt)
+    }
+
+    /// Handles a decline or rejection. The intent, if any, is cancelled in the background.
+    fn on_declined(
+        &mut self,
+        slot: Slot,
+        attempt: u8,
+        code: &DeclineCode,
+        allow_queued: bool,
+    ) -> TransitionResult {
+        let payment = self.payment_attempt(slot, attempt)?;
+        if !payment.is_active() || (payment.stage == Stage::Queued && !allow_queued) {
+            return Err(InvalidTransition);
+        }
+        let stage = if payment.intent.is_some() { Stage::Declined } else { Stage::Dead };
+        self.change_payment_attempt(slot, attempt, |payment| {
+            payment.fail(stage, PaymentError::Declined(code.clone()))
+        });
+        self.leave_payment(slot, attempt);
+        Ok(())
+    }
+
+    /// Moves a reservation that is waiting for this attempt back to `Held` with its original deadline, or
+    /// expires it if that deadline has passed.
+    pub(super) fn leave_payment(&mut self, slot: Slot, attempt: u8) {
+        if !self.is_waiting_for(slot, attempt) {
+            return;
+        }
+        if self.now() < self.shard.reservations.at(slot).expires_at() {
+            self.set_live_status(slot, ReservationStatus::Held);
+        } else {
+            let hold_check = self.check_hold(slot);
+            self.expire(slot, hold_check);
+        }
     }
 }

@@ -34,7 +34,7 @@ fn assert_mismatches(corrupt: impl FnOnce(&mut Shard), number: u64, expected: &[
     let mismatch = |&kind| Mismatch { reservation: reservation(number), order, kind };
     assert_eq!(result.mismatches.items, expected.iter().map(mismatch).collect::<Vec<_>>());
     assert_eq!(result.mismatches.count, expected.len() as u64);
-    let other = "other".parse().expect("valid id");
+    let other = text("other");
     assert!(shard.snapshot().audit_payments(Some(&other)).is_consistent(), "other products are unaffected");
 }
 
@@ -132,7 +132,7 @@ fn external_refunds_are_audited() {
 #[test]
 fn open_alarm_is_listed_but_not_a_mismatch() {
     let mut shard = provider_shard();
-    let failed = report(3, ProviderResult::CaptureFailed("expired".parse().expect("valid code")));
+    let failed = report(3, ProviderResult::CaptureFailed(text("expired")));
     apply(&mut shard, START, vec![failed]);
     let result = audit(&shard);
     assert!(result.is_consistent());
@@ -140,7 +140,7 @@ fn open_alarm_is_listed_but_not_a_mismatch() {
     let alarm = &result.alarms.capture_failed.items[0];
     assert_eq!((alarm.reservation, alarm.attempt, &alarm.product), (reservation(3), 1, &product()));
     assert_eq!(alarm.intent.as_deref(), Some("pi-3"));
-    let other = "other".parse().expect("valid id");
+    let other = text("other");
     let of_other = shard.snapshot().audit_payments(Some(&other));
     assert_eq!(of_other.alarms.counts(), Alarms::default(), "other products have no alarms");
 }

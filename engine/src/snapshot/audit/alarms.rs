@@ -5,9 +5,8 @@ use bincode::{Decode, Encode};
 use super::CappedList;
 use crate::state::order::Order;
 use crate::state::saga::Saga;
-use crate::types::id::ReservationId;
-use crate::types::text::{IntentId, ProductId};
 use crate::types::view::Alarms;
+use crate::types::{IntentId, ProductId, ReservationId};
 
 /// A payment that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

@@ -10,9 +10,8 @@ use crate::state::order::{Charge, Order};
 use crate::state::reservation::Reservation;
 use crate::state::saga::{PaymentAttempt, Saga, Stage};
 use crate::state::{NO_SLOT, Slot};
-use crate::types::id::{OrderId, ReservationId};
-use crate::types::text::ProductId;
-use crate::types::view::{self, OrderStatus, RefundStatus};
+use crate::types::view::{CaptureStatus, OrderStatus, RefundStatus};
+use crate::types::{OrderId, ProductId, ReservationId};
 
 /// The result of one replica's payment audit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -78,16 +77,12 @@ impl StateSnapshot {
         for (reservation, saga) in self.reservations_with_saga() {
             if is_selected(reservation.product) {
                 audit.alarms.add_saga(saga, &self.products.at(reservation.product).id);
-                let orphans = saga
-                    .enumerate()
-                    .filter(|(attempt, payment)| self.lacks_order(reservation, *attempt, payment));
-                orphans.for_each(|_| {
-                    add_mismatch(
-                        reservation.id,
-                        self.order_of(reservation).map(|order| order.id),
-                        MismatchKind::MissingOrder,
-                    )
-                });
+                for (attempt, payment) in saga.enumerate() {
+                    if self.lacks_order(reservation, attempt, payment) {
+                        let order = self.order_of(reservation).map(|order| order.id);
+                        add_mismatch(reservation.id, order, MismatchKind::MissingOrder);
+                    }
+                }
             }
         }
         let (sagas, refunds) = (self.sagas_by_reservation(), self.refunds_by_order());
@@ -97,7 +92,7 @@ impl StateSnapshot {
             let from_charge = order
                 .charge
                 .iter()
-                .flat_map(|charge| charge_mismatches(order, charge, sagas.get(&order.reservation)));
+                .flat_map(|charge| charge_mismatches(order, charge, sagas.get(&order.reservation).copied()));
             for kind in from_charge.chain(refund_mismatches(order, refunds)) {
                 add_mismatch(order.reservation, Some(order.id), kind);
             }
@@ -135,14 +130,14 @@ impl StateSnapshot {
 fn charge_mismatches(
     order: &Order,
     charge: &Charge,
-    saga: Option<&&Saga>,
+    saga: Option<&Saga>,
 ) -> impl Iterator<Item = MismatchKind> {
     let (is_cancelled, capture) = (order.status == OrderStatus::Cancelled, charge.capture);
-    let is_captured = capture == view::CaptureStatus::Captured;
+    let is_captured = capture == CaptureStatus::Captured;
     let checks = [
         (!capture_matches_saga(charge, saga), MismatchKind::CaptureStatus),
         (is_cancelled && is_captured && order.refundable() > 0, MismatchKind::CancelledButCaptured),
-        (!is_cancelled && capture == view::CaptureStatus::Failed, MismatchKind::ActiveButCaptureFailed),
+        (!is_cancelled && capture == CaptureStatus::Failed, MismatchKind::ActiveButCaptureFailed),
         (!is_captured && order.refunded > 0, MismatchKind::RefundedBeforeCapture),
     ];
     checks.into_iter().filter_map(|(has_failed, kind)| has_failed.then_some(kind))
@@ -150,16 +145,14 @@ fn charge_mismatches(
 
 /// Returns whether a charge's capture status matches its payment attempt. Closed sagas are purged, so a
 /// missing saga is valid unless the capture is pending.
-fn capture_matches_saga(charge: &Charge, saga: Option<&&Saga>) -> bool {
-    let Some(saga) = saga else { return charge.capture != view::CaptureStatus::Pending };
+fn capture_matches_saga(charge: &Charge, saga: Option<&Saga>) -> bool {
+    let Some(saga) = saga else { return charge.capture != CaptureStatus::Pending };
     let stage = saga.get(charge.attempt).map(|payment| &payment.stage);
     match charge.capture {
-        view::CaptureStatus::Pending => matches!(stage, Some(Stage::Authorized)),
-        view::CaptureStatus::Captured => matches!(stage, Some(Stage::Captured)),
-        view::CaptureStatus::Failed => {
-            matches!(stage, Some(Stage::Unsettled | Stage::Compensating | Stage::Dead))
-        }
-        view::CaptureStatus::External => false,
+        CaptureStatus::Pending => matches!(stage, Some(Stage::Authorized)),
+        CaptureStatus::Captured => matches!(stage, Some(Stage::Captured)),
+        CaptureStatus::Failed => matches!(stage, Some(Stage::Unsettled | Stage::Compensating | Stage::Dead)),
+        CaptureStatus::External => false,
     }
 }
 

@@ -6,11 +6,9 @@ mod capped_list;
 mod charges;
 mod payments;
 mod product;
-mod totals;
 
 pub use alarms::{OpenAlarm, OpenAlarms};
 pub use capped_list::{CAPPED_LIST_MAX, CappedList};
 pub use charges::{Mismatch, MismatchKind, PaymentAudit};
-pub use payments::PaymentStats;
+pub use payments::{PaymentStats, PaymentTotals};
 pub use product::ProductAudit;
-pub use totals::PaymentTotals;

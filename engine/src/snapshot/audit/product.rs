@@ -4,8 +4,7 @@ use bincode::{Decode, Encode};
 
 use super::PaymentStats;
 use crate::snapshot::StateSnapshot;
-use crate::types::product::Stock;
-use crate::types::text::ProductId;
+use crate::types::{ProductId, Stock};
 
 /// A product's stock counters and the result of the recount.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -1,9 +1,11 @@
-//! Tracks which provider events for an object have been followed by a poll.
+//! Deduplicates the webhook events for a provider object, and tracks which of them a poll has covered.
 //!
 //! A poll that started before an event may return stale state. Events are therefore numbered, and each report
 //! names the last one known when its request started. Later events stay pending.
 
 use bincode::{Decode, Encode};
+
+use crate::types::limits::SEEN_EVENTS_MAX;
 
 /// The numbers of received and polled events for one provider object.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -28,6 +30,25 @@ impl ProviderEventCounter {
     }
 }
 
+/// Keyed hashes of the latest event ids for one saga or refund, retained as long as that record. A duplicate
+/// of an evicted event costs one extra poll.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct SeenEvents(Vec<u64>);
+
+impl SeenEvents {
+    /// Records an event and returns whether it is new.
+    pub(crate) fn insert(&mut self, event: u64) -> bool {
+        if self.0.contains(&event) {
+            return false;
+        }
+        if self.0.len() >= SEEN_EVENTS_MAX {
+            self.0.remove(0);
+        }
+        self.0.push(event);
+        true
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -44,5 +65,15 @@ mod tests {
         counter.mark_polled(2);
         counter.mark_polled(1);
         assert_eq!(counter.pending(), None);
+    }
+
+    #[test]
+    fn detects_duplicates_and_evicts_oldest() {
+        let mut seen = SeenEvents::default();
+        let events = || 0..SEEN_EVENTS_MAX as u64;
+        assert!(events().all(|event| seen.insert(event)));
+        assert!(events().all(|event| !seen.insert(event)));
+        assert!(seen.insert(1_000));
+        assert_eq!((seen.0.len(), seen.insert(1), seen.insert(0)), (SEEN_EVENTS_MAX, false, true));
     }
 }
