@@ -8,15 +8,13 @@ mod harness;
 
 use engine::command::{AdjustStock, Cancel, Checkout, Confirm, Pay, ProviderEvent, Refund, Release};
 use engine::saga::{PaymentParams, ProviderResult, TaskReport};
-use engine::{AdjustmentId, Command, LogDuration, Outcome, PaymentMode, Proposal, RefundId};
+use engine::{AdjustmentId, Command, Outcome, PaymentMode, Proposal, RefundId};
 use harness::shop::{key, order, price, reservation, scatter, text};
-use harness::{BATCH, Options, ROUNDS, Report, SHARD, Shop, Timing};
+use harness::{BATCH, DAY, Options, ROUNDS, Report, SHARD, Shop, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
-const DAY: LogDuration = LogDuration::from_secs(86_400);
 
 /// A kind of command, built from a reservation number.
 struct CommandKind {
@@ -87,7 +85,7 @@ fn measure(report: &Report, options: Options, payment: PaymentMode, kinds: &[Com
     }
     let key_label = if keyed { "with keys" } else { "without keys" };
     for (kind, samples) in kinds.iter().zip(&timings) {
-        report.per_item(&format!("{}, {key_label}", kind.name), Timing::median(samples), BATCH);
+        report.median_per_item(&format!("{}, {key_label}", kind.name), samples, BATCH);
     }
 }
 

@@ -32,16 +32,8 @@ fn main() {
             purged.push(sum);
             longest = longest.max(slowest);
         }
-        report.per_item(
-            &format!("{holds} holds expire at {instants} instants"),
-            Timing::median(&expired),
-            holds,
-        );
-        report.per_item(
-            &format!("{holds} holds purged, {instants} instants"),
-            Timing::median(&purged),
-            holds,
-        );
+        report.median_per_item(&format!("{holds} holds expire at {instants} instants"), &expired, holds);
+        report.median_per_item(&format!("{holds} holds purged, {instants} instants"), &purged, holds);
         report.duration(&format!("longest slice of {instants} instants"), longest);
     }
 }

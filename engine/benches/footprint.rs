@@ -8,10 +8,8 @@
 mod harness;
 
 use allocation_counter::measure;
-use engine::LogDuration;
-use harness::{BATCH, Buyers, Options, Report, Shop};
+use harness::{BATCH, Buyers, DAY, Options, Report, Shop};
 
-const DAY: LogDuration = LogDuration::from_secs(86_400);
 /// The number of sizes sampled within one doubling.
 const STEPS: u64 = 8;
 
@@ -56,9 +54,7 @@ fn report_resident(report: &Report, holds: u64) {
 
 fn reserve(shop: &mut Shop, mut remaining: u64, buyers: Buyers, keyed: bool) {
     while remaining > 0 {
-        shop.now.0 += 1;
-        let batch = shop.attempts(remaining.min(BATCH), buyers, keyed);
-        shop.apply_all(&batch);
+        shop.reserve(remaining.min(BATCH), buyers, keyed);
         remaining -= remaining.min(BATCH);
     }
     (shop.events, shop.outcomes) = (Vec::new(), Vec::new());

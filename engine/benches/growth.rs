@@ -5,14 +5,11 @@
 
 mod harness;
 
-use engine::LogDuration;
-use harness::{BATCH, Buyers, Options, Report, Shop, Timing};
+use harness::{BATCH, Buyers, DAY, Options, Report, Shop, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
-const DAY: LogDuration = LogDuration::from_secs(86_400);
 
 fn main() {
     let options = Options::from_args();
@@ -22,9 +19,7 @@ fn main() {
         let mut shop = Shop::new(DAY);
         let mut timings = Vec::new();
         for _ in 0..options.scaled(10_000_000) / BATCH {
-            shop.now.0 += 1;
-            let batch = shop.attempts(BATCH, Buyers::New, keyed);
-            timings.push(shop.apply_all(&batch));
+            timings.push(shop.reserve(BATCH, Buyers::New, keyed));
         }
         report.duration(&format!("median, {key_label}"), Timing::median(&timings));
         timings.sort_by_key(|timing| std::cmp::Reverse(timing.cpu));

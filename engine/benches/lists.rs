@@ -6,14 +6,12 @@ mod harness;
 
 use engine::lists::{self, Filter, ShardLists};
 use engine::view::ReservationStatus;
-use engine::{LogDuration, ProductId};
-use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Timing};
+use harness::{BATCH, Buyers, DAY, Options, ROUNDS, Report, Shop, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const DAY: LogDuration = LogDuration::from_secs(86_400);
 /// The number of batches between index updates.
 const BATCHES: u64 = 20;
 const PAGES: u64 = 100;
@@ -28,38 +26,18 @@ fn main() {
         report.per_item(&format!("index {live}, each"), build_time, live);
         let (mut update_times, mut reserve_times) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
-            reserve_times.push(reserve(&mut shop));
+            reserve_times.push((0..BATCHES).map(|_| shop.reserve(BATCH, Buyers::New, false)).sum::<Timing>());
             update_times.push(Timing::measure(|| index.update(shop.shard.snapshot())).0);
         }
-        report.per_item(
-            &format!("reserve beside lists of {live}"),
-            Timing::median(&reserve_times),
-            BATCHES * BATCH,
-        );
-        report.per_item(
-            &format!("update lists of {live}, each new"),
-            Timing::median(&update_times),
-            BATCHES * BATCH,
-        );
+        report.median_per_item(&format!("reserve beside lists of {live}"), &reserve_times, BATCHES * BATCH);
+        report.median_per_item(&format!("update lists of {live}, each new"), &update_times, BATCHES * BATCH);
         let held = Some(ReservationStatus::Held);
         let by_product = Filter { product: Some(shop.product(3).clone()), status: held, ..Filter::default() };
         let buyer = Some("buyer-00000077".parse().expect("well formed"));
         report_pages(&report, &format!("page of 100 by product, {live}"), &index, &by_product);
-        report_pages(
-            &report,
-            &format!("page by buyer, {live}"),
-            &index,
-            &Filter { product: None::<ProductId>, buyer, ..Filter::default() },
-        );
+        let by_buyer = Filter { buyer, ..Filter::default() };
+        report_pages(&report, &format!("page by buyer, {live}"), &index, &by_buyer);
     }
-}
-
-fn reserve(shop: &mut Shop) -> Timing {
-    (0..BATCHES).fold(Timing::default(), |sum, _| {
-        shop.now.0 += 1;
-        let batch = shop.attempts(BATCH, Buyers::New, false);
-        sum + shop.apply_all(&batch)
-    })
 }
 
 fn report_pages(report: &Report, case: &str, index: &ShardLists, filter: &Filter<ReservationStatus>) {

@@ -6,14 +6,12 @@
 
 mod harness;
 
-use engine::{Command, LogDuration, PREFETCH_WINDOW, PaymentMode, Refusal};
-use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Timing};
+use engine::{Command, PREFETCH_WINDOW, PaymentMode, Refusal};
+use harness::{BATCH, Buyers, DAY, Options, ROUNDS, Report, Shop, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
-const DAY: LogDuration = LogDuration::from_secs(86_400);
 
 fn main() {
     let options = Options::from_args();
@@ -24,7 +22,7 @@ fn main() {
         for (name, buyers) in [("new", Buyers::New), ("known", Buyers::Known(live))] {
             let rounds = (0..ROUNDS).map(|_| {
                 let batches = (0..batches).map(|_| time_batch(&mut shop, buyers));
-                batches.fold(Timing::default(), |sum, timing| sum + timing)
+                batches.sum::<Timing>()
             });
             let timing = Timing::median(&rounds.collect::<Vec<_>>());
             report.per_item(&format!("checked, {name} buyers, {live} live"), timing, batches * BATCH);

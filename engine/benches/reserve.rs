@@ -6,14 +6,12 @@
 
 mod harness;
 
-use engine::LogDuration;
-use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Timing};
+use harness::{BATCH, Buyers, DAY, Options, ROUNDS, Report, Shop, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const DAY: LogDuration = LogDuration::from_secs(86_400);
 /// The largest shard that is rebuilt for every round. Larger ones take too long to fill.
 const REFILLED_MAX: u64 = 100_000;
 
@@ -33,11 +31,9 @@ fn main() {
             let batches = (live / (20 * BATCH)).clamp(1, 100);
             let rounds = (0..ROUNDS).map(|_| {
                 let shop = refilled(&mut shop, live);
-                (0..batches)
-                    .map(|_| time_batch(shop, buyers, keyed))
-                    .fold(Timing::default(), |sum, timing| sum + timing)
+                (0..batches).map(|_| shop.reserve(BATCH, buyers, keyed)).sum::<Timing>()
             });
-            report.per_item(&case, Timing::median(&rounds.collect::<Vec<_>>()), batches * BATCH);
+            report.median_per_item(&case, &rounds.collect::<Vec<_>>(), batches * BATCH);
         }
     }
     for has_consumer in [false, true] {
@@ -47,12 +43,10 @@ fn main() {
             if has_consumer {
                 shop.subscribe();
             }
-            (0..20)
-                .map(|_| time_batch(&mut shop, Buyers::New, false))
-                .fold(Timing::default(), |sum, timing| sum + timing)
+            (0..20).map(|_| shop.reserve(BATCH, Buyers::New, false)).sum::<Timing>()
         });
         let case = format!("{REFILLED_MAX} live, events {}", if has_consumer { "kept" } else { "not kept" });
-        report.per_item(&case, Timing::median(&rounds.collect::<Vec<_>>()), 20 * BATCH);
+        report.median_per_item(&case, &rounds.collect::<Vec<_>>(), 20 * BATCH);
     }
 }
 
@@ -66,13 +60,6 @@ fn refilled(shop: &mut Option<Shop>, live: u64) -> &mut Shop {
         shop.fill(live, false);
         shop
     })
-}
-
-/// Times one batch. The batch is built just before, so it is as warm in the cache as a decoded one.
-fn time_batch(shop: &mut Shop, buyers: Buyers, keyed: bool) -> Timing {
-    shop.now.0 += 1;
-    let batch = shop.attempts(BATCH, buyers, keyed);
-    shop.apply_all(&batch)
 }
 
 fn buyers_label(buyers: Buyers) -> &'static str {

@@ -7,14 +7,13 @@
 
 mod harness;
 
-use engine::{Loader, LogDuration};
-use harness::{BATCH, Buyers, Options, ROUNDS, Report, SHARD, Shop, Timing};
+use engine::Loader;
+use harness::{BATCH, Buyers, DAY, Options, ROUNDS, Report, SHARD, Shop, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const DAY: LogDuration = LogDuration::from_secs(86_400);
 const WRITES: u64 = 50;
 
 fn main() {
@@ -35,16 +34,8 @@ fn main() {
             drop(snapshot);
         }
         report.duration(&format!("snapshot of {live}"), Timing::median(&pauses));
-        report.per_item(
-            &format!("reserve without a snapshot, {live}"),
-            Timing::median(&baseline),
-            WRITES * BATCH,
-        );
-        report.per_item(
-            &format!("reserve during a snapshot, {live}"),
-            Timing::median(&with_snapshot),
-            WRITES * BATCH,
-        );
+        report.median_per_item(&format!("reserve without a snapshot, {live}"), &baseline, WRITES * BATCH);
+        report.median_per_item(&format!("reserve during a snapshot, {live}"), &with_snapshot, WRITES * BATCH);
         report.duration(&format!("slowest batch during a snapshot, {live}"), slowest);
         encode_and_load(&report, shop, live);
     }
@@ -52,11 +43,7 @@ fn main() {
 
 /// Applies batches from random known buyers. Returns the total time and the time of the slowest batch.
 fn writes(shop: &mut Shop, live: u64) -> (Timing, Timing) {
-    let time_batch = |_| {
-        shop.now.0 += 1;
-        let batch = shop.attempts(BATCH, Buyers::Known(live), false);
-        shop.apply_all(&batch)
-    };
+    let time_batch = |_| shop.reserve(BATCH, Buyers::Known(live), false);
     let add = |(sum, max): (Timing, Timing), timing: Timing| (sum + timing, max.max(timing));
     (0..WRITES).map(time_batch).fold((Timing::default(), Timing::default()), add)
 }

@@ -3,6 +3,9 @@
 //! `scripts/README.md` describes the syntax. After an intended change, regenerate the output with
 //! `UPDATE_SCRIPTS=1 cargo test -p engine --test scripts` and review the diff.
 
+#[allow(dead_code, reason = "this test uses only some of the fixtures")]
+#[path = "engine/fixtures.rs"]
+mod fixtures;
 mod script;
 
 use std::path::{Path, PathBuf};
@@ -45,7 +48,7 @@ fn snapshot_reloads_do_not_change_script_output() {
 }
 
 /// Prefixes of the refusals that the scripts must cover. The product limit and invariant violations are
-/// impractical to script, so `bounds.rs` and the unit tests of `shard` cover them.
+/// impractical to script, so `engine/bounds.rs` and the unit tests of `shard` cover them.
 const REFUSALS: [&str; 54] = [
     "not ready",
     "too late",

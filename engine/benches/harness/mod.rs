@@ -6,14 +6,12 @@
 
 #![allow(dead_code, unused_imports, reason = "each benchmark uses only part of the harness")]
 
-mod options;
 mod report;
 pub(crate) mod shop;
 mod timing;
 
-pub(crate) use options::Options;
-pub(crate) use report::Report;
-pub(crate) use shop::{Buyers, SHARD, Shop};
+pub(crate) use report::{Options, Report};
+pub(crate) use shop::{Buyers, DAY, SHARD, Shop};
 pub(crate) use timing::Timing;
 
 /// The number of repetitions of each measurement.

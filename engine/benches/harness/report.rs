@@ -1,6 +1,6 @@
-//! Benchmark output: one line of named figures per case.
+//! Command-line options, as in `cargo bench -p engine --bench reserve -- --quick --json`, and the output: one
+//! line of named figures per case.
 
-use super::options::Options;
 use super::timing::Timing;
 
 /// The output writer of one benchmark.
@@ -24,6 +24,11 @@ impl Report {
         );
     }
 
+    /// Like [`Report::per_item`], for the median of several rounds.
+    pub(crate) fn median_per_item(&self, case: &str, rounds: &[Timing], items: u64) {
+        self.per_item(case, Timing::median(rounds), items);
+    }
+
     /// Prints the duration of a single operation.
     pub(crate) fn duration(&self, case: &str, timing: Timing) {
         let millis = |nanos: u64| nanos as f64 / 1e6;
@@ -45,5 +50,30 @@ impl Report {
             true => println!("{{\"bench\":\"{}\",\"case\":\"{case}\"{figures}}}", self.bench),
             false => println!("{:<10} {case:<44}{figures}", self.bench),
         }
+    }
+}
+
+/// The options shared by all benchmarks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Options {
+    /// Divides all sizes by 100, for a smoke test that runs in seconds.
+    pub(crate) quick: bool,
+    /// Prints one JSON object per line instead of text.
+    pub(crate) json: bool,
+}
+
+impl Options {
+    /// Parses the command line, ignoring unknown arguments because cargo adds its own. Also disables
+    /// transparent huge pages, as the server does.
+    pub(crate) fn from_args() -> Options {
+        rustix::thread::disable_transparent_huge_pages(true)
+            .expect("failed to disable transparent huge pages");
+        let has = |name: &str| std::env::args().any(|arg| arg == name);
+        Options { quick: has("--quick"), json: has("--json") }
+    }
+
+    /// Returns `size`, divided by 100 in quick mode.
+    pub(crate) fn scaled(&self, size: u64) -> u64 {
+        if self.quick { (size / 100).max(1) } else { size }
     }
 }

@@ -9,6 +9,7 @@ use engine::{
 use super::{BATCH, Timing};
 
 pub(crate) const SHARD: ShardId = ShardId(3);
+pub(crate) const DAY: LogDuration = LogDuration::from_secs(86_400);
 const START: u64 = 1_795_737_600_000;
 const PRODUCTS: u64 = 8;
 
@@ -119,16 +120,19 @@ impl Shop {
         timing
     }
 
-    /// Reserves one unit per new buyer until `live` attempts have been made, advancing one millisecond per
-    /// batch. Returns the time of the slowest batch.
-    pub(crate) fn fill(&mut self, live: u64, keyed: bool) -> Timing {
-        let mut slowest = Timing::default();
+    /// Advances time by one millisecond and applies `count` attempts. The batch is built just before, so it is
+    /// as warm in the cache as a decoded one.
+    pub(crate) fn reserve(&mut self, count: u64, buyers: Buyers, keyed: bool) -> Timing {
+        self.now.0 += 1;
+        let batch = self.attempts(count, buyers, keyed);
+        self.apply_all(&batch)
+    }
+
+    /// Reserves one unit per new buyer until `live` attempts have been made.
+    pub(crate) fn fill(&mut self, live: u64, keyed: bool) {
         while self.next_number < live {
-            self.now.0 += 1;
-            let batch = self.attempts(BATCH.min(live - self.next_number), Buyers::New, keyed);
-            slowest = slowest.max(self.apply_all(&batch));
+            self.reserve(BATCH.min(live - self.next_number), Buyers::New, keyed);
         }
-        slowest
     }
 }
 

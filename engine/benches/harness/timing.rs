@@ -1,6 +1,7 @@
 //! Wall time and thread CPU time. On a shared machine only CPU time is reliable.
 
-use std::ops::{Add, Div};
+use std::iter::Sum;
+use std::ops::Add;
 
 use rustix::time::{ClockId, clock_gettime};
 
@@ -45,11 +46,9 @@ impl Add for Timing {
     }
 }
 
-impl Div<u64> for Timing {
-    type Output = Timing;
-
-    fn div(self, divisor: u64) -> Timing {
-        Timing { cpu: self.cpu / divisor, wall: self.wall / divisor }
+impl Sum for Timing {
+    fn sum<I: Iterator<Item = Timing>>(timings: I) -> Timing {
+        timings.fold(Timing::default(), Timing::add)
     }
 }
 

@@ -13,10 +13,9 @@ use engine::command::{
     ActivateRules, AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, Reserve, SaveProduct,
     StatusChange, StockChange,
 };
-use engine::{
-    Batch, Command, Details, Extension, LogTime, Metadata, Outcome, ProductId, Proposal, RULES, Shard, codec,
-};
+use engine::{Batch, Command, Details, Extension, LogTime, Metadata, Outcome, Proposal, RULES, Shard, codec};
 
+use crate::fixtures::{START, env_number, text};
 use crate::sample;
 
 /// A decoder's peak memory allowance per input byte. See `codec::decode`.
@@ -50,7 +49,7 @@ fn snapshot_loader_never_panics() {
 /// batches just below and above each limit's maximum input length.
 #[test]
 fn smallest_commands_decode_at_any_batch_length() {
-    let smallest = Proposal { not_after: LogTime(0), ..Proposal::new(Command::ResumeProduct(product())) };
+    let smallest = Proposal { not_after: LogTime(0), ..Proposal::new(Command::ResumeProduct(text("x"))) };
     let batch = |count| Batch { now: LogTime(0), rules: RULES, proposals: vec![smallest.clone(); count] };
     let command_len = codec::encode(&batch(2)).len() - codec::encode(&batch(1)).len();
     for longest in [0x400, 0x1000, 0x4000, 0x1_0000] {
@@ -61,14 +60,10 @@ fn smallest_commands_decode_at_any_batch_length() {
     }
 }
 
-fn product() -> ProductId {
-    "x".parse().expect("a product")
-}
-
 /// Runs `decodes` on mutated samples. Asserts that it never panics and rejects at least one input.
 fn run(samples: &[Vec<u8>], decodes: impl Fn(&[u8]) -> bool) {
     samples.iter().for_each(|sample| assert!(decodes(sample), "unmodified samples should decode"));
-    let (first, cases) = (env_number("FUZZ_SEED", 1), env_number("FUZZ_CASES", 30_000));
+    let (first, cases) = (env_number("FUZZ_SEED").unwrap_or(1), env_number("FUZZ_CASES").unwrap_or(30_000));
     let mut errors = 0;
     for seed in first..first + cases {
         let mut random = Random(seed);
@@ -91,16 +86,10 @@ fn bounded<T>(bytes: &[u8], extra: usize, decode: impl Fn(&[u8]) -> Option<T>) -
     value
 }
 
-fn env_number(variable: &str, default: u64) -> u64 {
-    let text = std::env::var_os(variable).and_then(|text| text.into_string().ok());
-    text.map_or(default, |text| text.parse().expect("a number"))
-}
-
 /// Returns encoded samples: each command alone and in its own batch, an empty batch, and a batch of all
 /// commands.
 fn batches() -> Vec<Vec<u8>> {
-    let batch =
-        |proposals| codec::encode(&Batch { now: LogTime(1_795_737_600_000), rules: RULES, proposals });
+    let batch = |proposals| codec::encode(&Batch { now: START, rules: RULES, proposals });
     let all = sample::commands()
         .into_iter()
         .chain(sample::payments())
@@ -142,7 +131,7 @@ fn catalog() -> Vec<Command> {
         other => other,
     };
     let change = GroupChange { paused: Some(true), opens_at: Some(LogTime(1)), closes_at: Some(None) };
-    let group = Command::ChangeGroup(ChangeGroup { group: "shoe".parse().expect("a group"), change });
+    let group = Command::ChangeGroup(ChangeGroup { group: text("shoe"), change });
     sample::commands().into_iter().map(upgrade).chain([group]).collect()
 }
 
@@ -151,11 +140,7 @@ fn catalog_shard() -> Shard {
     commands.insert(1, Command::ActivateRules(ActivateRules { version: RULES }));
     let (mut shard, mut outcomes) = (Shard::new(sample::SHARD), Vec::new());
     for command in commands {
-        let batch = Batch {
-            now: LogTime(1_795_737_600_000),
-            rules: shard.rules(),
-            proposals: vec![Proposal::new(command)],
-        };
+        let batch = Batch { now: START, rules: shard.rules(), proposals: vec![Proposal::new(command)] };
         shard.apply_without_events(&batch, &mut outcomes);
     }
     assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");

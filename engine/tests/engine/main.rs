@@ -1,10 +1,11 @@
 //! Tests of the engine's public interface.
 
 mod bounds;
+mod fixtures;
 mod fuzz;
 mod lists;
+mod model;
 mod outbox;
-mod properties;
 mod property;
 mod sample;
 mod samples;

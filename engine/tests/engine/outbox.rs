@@ -2,16 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::command::{Acknowledge, AdjustStock, InitShard, PutProduct};
+use engine::command::{Acknowledge, AdjustStock};
 use engine::limits::OUTBOX_BYTES_MAX;
 use engine::{
-    AdjustmentId, Batch, Command, ConsumerName, Description, Event, EventId, Field, INITIAL_RULES, Loader,
-    LogDuration, LogTime, Money, OutboxReadError, Outcome, PaymentMode, Proposal, Refusal, Shard, ShardId,
+    AdjustmentId, Command, ConsumerName, Event, EventId, Field, LogTime, OutboxReadError, Outcome, Proposal,
+    Refusal, Shard, ShardId,
 };
 use proptest::prelude::*;
 
+use crate::fixtures::{INIT, START, apply, put_product, reloaded, terms, text};
+
 const SHARD: ShardId = ShardId(3);
-const NOW: LogTime = LogTime(1_795_737_600_000);
 
 /// A shard and the model of its outbox.
 struct World {
@@ -34,16 +35,14 @@ enum Action {
 impl World {
     fn new() -> World {
         let mut world = World { shard: Shard::new(SHARD), events: Vec::new(), cursors: BTreeMap::new() };
-        world.apply(vec![Command::InitShard(InitShard { secret: [7; 16] }), put()]);
+        world.apply(vec![INIT, put_product("shoe", terms(1, 1))]);
         world
     }
 
     fn apply(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
-        let proposals = commands.into_iter().map(Proposal::new).collect();
-        let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-        self.shard.apply(&Batch { now: NOW, rules: INITIAL_RULES, proposals }, &mut outcomes, &mut events);
-        self.events.extend(events);
-        outcomes
+        let applied = apply(&mut self.shard, START, commands.into_iter().map(Proposal::new));
+        self.events.extend(applied.events);
+        applied.outcomes
     }
 
     fn perform(&mut self, action: &Action) {
@@ -70,19 +69,8 @@ impl World {
                 self.cursors.remove(&consumer(number));
                 self.apply(vec![Command::Unsubscribe(consumer(number))]);
             }
-            Action::Reload => self.reload(),
+            Action::Reload => self.shard = reloaded(&self.shard),
         }
-    }
-
-    fn reload(&mut self) {
-        let mut loader = Loader::new(SHARD);
-        self.shard
-            .snapshot()
-            .chunks()
-            .for_each(|chunk| loader.feed(&chunk).expect("a fresh snapshot should load"));
-        let loaded = loader.finish().expect("a fresh snapshot should load");
-        assert_eq!(loaded.hash(), self.shard.hash());
-        self.shard = loaded;
     }
 
     fn check(&self) -> Result<(), TestCaseError> {
@@ -112,7 +100,7 @@ impl World {
 }
 
 fn consumer(number: u8) -> ConsumerName {
-    format!("consumer-{number}").parse().expect("a name")
+    text(&format!("consumer-{number}"))
 }
 
 fn acknowledge(number: u8, sequence: u64) -> Command {
@@ -122,30 +110,10 @@ fn acknowledge(number: u8, sequence: u64) -> Command {
 fn adjust() -> Command {
     Command::AdjustStock(AdjustStock {
         id: AdjustmentId([1; 16]),
-        product: "shoe".parse().expect("an id"),
+        product: text("shoe"),
         delta: 1,
-        reason: "counted again, and this time by somebody else".parse().expect("a reason"),
+        reason: text("counted again, this time by a second employee"),
     })
-}
-
-fn put() -> Command {
-    let description = Description {
-        name: "Shoe".parse().expect("a name"),
-        price: Money { amount: 100, currency: "usd".parse().expect("a currency") },
-        stock: 1,
-        max_per_buyer: 1,
-        max_per_buyer_in_group: None,
-        hold: LogDuration::from_secs(600),
-        opens_at: LogTime(0),
-        closes_at: None,
-        payment: PaymentMode::External,
-        lanes: 1,
-    };
-    Command::PutProduct(Box::new(PutProduct {
-        product: "shoe".parse().expect("an id"),
-        description,
-        if_revision: None,
-    }))
 }
 
 fn action() -> impl Strategy<Value = Action> {
@@ -188,7 +156,7 @@ fn lagging_consumer_must_resynchronize() {
     assert!(safe > oldest + 10_000 && safe < oldest + 100_000, "{oldest} {safe}");
     assert_eq!(world.shard.unacknowledged_events(&consumer(0), 1), Err(OutboxReadError::Lagged));
     assert_eq!(world.shard.unacknowledged_events(&consumer(1), 1), Ok(Vec::new()));
-    world.reload();
+    world.shard = reloaded(&world.shard);
     assert_eq!(world.shard.unacknowledged_events(&consumer(0), 1), Err(OutboxReadError::Lagged));
     let newest = world.shard.event_sequence();
     world.apply(vec![acknowledge(0, newest), adjust()]);

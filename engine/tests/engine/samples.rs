@@ -4,26 +4,21 @@
 //! next to the old ones; `WRITE_SAMPLES=1` writes missing samples. Snapshots include the state hash, so the
 //! samples pin that too.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use engine::{Batch, INITIAL_RULES, Loader, LogTime, Proposal, Shard, codec};
+use engine::{Batch, INITIAL_RULES, Proposal, Shard, codec};
 
+use crate::fixtures::{self, START};
 use crate::sample::{SHARD, chunks, commands, payments, shard, shard_with_payments};
 
 #[test]
-fn reads_format_1_batch() {
-    let proposals = commands().into_iter().map(Proposal::new).collect();
-    let batch = Batch { now: LogTime(1_795_737_600_000), rules: INITIAL_RULES, proposals };
-    let stored = read_sample("batch-1.hex", || vec![codec::encode(&batch)]);
-    assert_eq!(codec::decode(&stored[0]), Ok(batch));
-}
-
-#[test]
-fn reads_format_1_batch_with_payments() {
-    let proposals = payments().into_iter().map(Proposal::new).collect();
-    let batch = Batch { now: LogTime(1_795_737_600_000), rules: INITIAL_RULES, proposals };
-    let stored = read_sample("batch-1-payments.hex", || vec![codec::encode(&batch)]);
-    assert_eq!(codec::decode(&stored[0]), Ok(batch));
+fn reads_format_1_batches() {
+    for (name, commands) in [("batch-1.hex", commands()), ("batch-1-payments.hex", payments())] {
+        let proposals = commands.into_iter().map(Proposal::new).collect();
+        let batch = Batch { now: START, rules: INITIAL_RULES, proposals };
+        let stored = read_sample(name, || vec![codec::encode(&batch)]);
+        assert_eq!(codec::decode(&stored[0]), Ok(batch), "{name}");
+    }
 }
 
 #[test]
@@ -42,23 +37,17 @@ fn reads_format_1_snapshot_with_payments() {
 }
 
 fn load(chunks: &[Vec<u8>]) -> Shard {
-    let mut loader = Loader::new(SHARD);
-    chunks.iter().for_each(|chunk| loader.feed(chunk).expect("the sample should load"));
-    loader.finish().expect("the sample should load")
+    fixtures::load(SHARD, chunks).expect("the sample should load")
 }
 
 fn read_sample(name: &str, make: impl FnOnce() -> Vec<Vec<u8>>) -> Vec<Vec<u8>> {
-    let path = path(name);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples").join(name);
     if !path.exists() && std::env::var_os("WRITE_SAMPLES").is_some() {
         let lines = make().iter().map(|bytes| hex(bytes)).collect::<String>();
         std::fs::write(&path, lines).expect("failed to write the sample");
     }
     let text = std::fs::read_to_string(&path).expect("failed to read the sample");
     text.lines().map(unhex).collect()
-}
-
-fn path(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples").join(name)
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -8,14 +8,11 @@ use engine::{
     Batch, Command, INITIAL_RULES, Loader, LogTime, Proposal, Query, Shard, ShardId, ShardResponse, codec,
 };
 
+use crate::fixtures::{self, reloaded};
 use crate::sample::{SHARD, chunks, shard_with_payments as shard};
 
 fn load(chunks: &[Vec<u8>]) -> Result<Shard, Error> {
-    let mut loader = Loader::new(SHARD);
-    for chunk in chunks {
-        loader.feed(chunk)?;
-    }
-    loader.finish()
+    fixtures::load(SHARD, chunks)
 }
 
 fn without(chunks: &[Vec<u8>], index: usize) -> Vec<Vec<u8>> {
@@ -27,7 +24,7 @@ fn without(chunks: &[Vec<u8>], index: usize) -> Vec<Vec<u8>> {
 #[test]
 fn snapshot_round_trips() {
     let shard = shard();
-    let loaded = load(&chunks(&shard)).expect("a fresh snapshot should load");
+    let loaded = reloaded(&shard);
     assert_eq!(loaded.hash(), shard.hash());
     assert_eq!(loaded.recomputed_hash(), shard.hash());
     assert_eq!(loaded.event_sequence(), shard.event_sequence());
@@ -42,7 +39,7 @@ fn snapshot_round_trips() {
 
 #[test]
 fn loaded_shard_reports_open_sagas_once() {
-    let mut loaded = load(&chunks(&shard())).expect("a fresh snapshot should load");
+    let mut loaded = reloaded(&shard());
     let changed = loaded.take_changed_tasks();
     let open = changed.into_iter().filter(|saga| !saga.tasks.is_empty()).collect::<Vec<_>>();
     assert_eq!(open, loaded.tasks(None).collect::<Vec<_>>());
@@ -64,7 +61,7 @@ fn listed_views_match_queries() {
 
 #[test]
 fn loaded_shard_reports_products_once() {
-    let mut loaded = load(&chunks(&shard())).expect("a fresh snapshot should load");
+    let mut loaded = reloaded(&shard());
     let all = loaded.products().map(|view| view.id).collect::<Vec<_>>();
     let mut changed = loaded.take_changed_products().into_iter().map(|view| view.id).collect::<Vec<_>>();
     changed.sort();

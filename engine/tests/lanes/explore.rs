@@ -17,6 +17,17 @@ pub(crate) struct Stats {
 }
 
 impl Stats {
+    fn record(&mut self, world: &World) {
+        self.states += 1;
+        if world.is_final() {
+            self.final_states += 1;
+            let (granted, refused) = world.outcome();
+            self.transfers = self.transfers.max(world.transfers());
+            self.max_granted = self.max_granted.max(granted);
+            self.max_refused = self.max_refused.max(refused);
+        }
+    }
+
     /// Asserts the maximum granted and refused counts, and that the search covered transfers and over 1,000
     /// states.
     #[track_caller]
@@ -58,19 +69,6 @@ pub(crate) fn explore(scenario: &Scenario) -> Stats {
         panic!("no final state is reachable\nin {scenario:?}\nafter {:?}", graph.path(stuck));
     }
     stats
-}
-
-impl Stats {
-    fn record(&mut self, world: &World) {
-        self.states += 1;
-        if world.is_final() {
-            self.final_states += 1;
-            let (granted, refused) = world.outcome();
-            self.transfers = self.transfers.max(world.transfers());
-            self.max_granted = self.max_granted.max(granted);
-            self.max_refused = self.max_refused.max(refused);
-        }
-    }
 }
 
 /// The state graph, with states numbered in order of discovery.

@@ -3,15 +3,13 @@
 
 use std::rc::Rc;
 
-use engine::command::{Cancel, InitShard, PutLane, PutProduct, Reserve};
+use engine::command::{PutLane, PutProduct, Reserve};
 use engine::lane::LaneView;
 use engine::lanes::{RebalanceAction, Rebalancer, available_units, total_units};
-use engine::{
-    Batch, Command, Description, INITIAL_RULES, LogDuration, LogTime, OrderId, Outcome, PaymentMode,
-    ProductId, Proposal, Refusal, ReservationId, Shard, ShardId,
-};
+use engine::{Command, Description, Outcome, ProductId, Proposal, Refusal, Shard, ShardId};
 
-const NOW: LogTime = LogTime(1_795_737_600_000);
+use crate::fixtures::{self, INIT, START, cancel, one_unit, terms};
+
 const PRODUCT: &str = "shoe";
 
 /// The stock, lanes, buyers and fault budget of one exploration.
@@ -91,12 +89,9 @@ impl World {
             scenario,
         };
         for lane in 0..world.scenario.lanes {
-            let description = description(&world.scenario);
+            let description = Description { lanes: world.scenario.lanes, ..terms(world.scenario.stock, 100) };
             let put = PutProduct { product: product(), description, if_revision: None };
-            let log = vec![
-                Command::InitShard(InitShard { secret: [7; 16] }),
-                Command::PutLane(Box::new(PutLane { put, lane })),
-            ];
+            let log = vec![INIT, Command::PutLane(Box::new(PutLane { put, lane }))];
             let (shard, outcomes) = replay(lane, &log);
             assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
             world.views.push(view(&shard));
@@ -196,8 +191,7 @@ impl World {
         match self.buyers[index].clone() {
             BuyerState::New => self.attempt(index, plan),
             BuyerState::Holding => {
-                let reservation = reservation(index);
-                self.apply(plan.home, Command::Cancel(Cancel { reservation, buyer: None }));
+                self.apply(plan.home, cancel(index as u64 + 1));
                 self.buyers[index] = BuyerState::Cancelled;
             }
             BuyerState::Cancelled | BuyerState::Refused => {}
@@ -229,16 +223,8 @@ impl World {
     }
 
     fn attempt(&mut self, index: usize, plan: BuyerPlan) {
-        let reserve = Reserve {
-            reservation: reservation(index),
-            order: OrderId([0; 16]),
-            product: product(),
-            buyer: format!("buyer-{index}").parse().expect("an id"),
-            quantity: plan.quantity,
-            metadata: Default::default(),
-            reference: None,
-            purchase: false,
-        };
+        let reserve = one_unit(index as u64 + 1, PRODUCT, &format!("buyer-{index}"));
+        let reserve = Reserve { quantity: plan.quantity, ..reserve };
         self.buyers[index] = match self.apply(plan.home, Command::Reserve(reserve)) {
             Outcome::Done(_) => BuyerState::Holding,
             Outcome::Refused(Refusal::SoldOut { .. }) => {
@@ -289,27 +275,8 @@ impl World {
     }
 }
 
-fn description(scenario: &Scenario) -> Description {
-    Description {
-        name: "Shoe".parse().expect("a name"),
-        price: engine::Money { amount: 100, currency: "usd".parse().expect("a currency") },
-        stock: scenario.stock,
-        max_per_buyer: 100,
-        max_per_buyer_in_group: None,
-        hold: LogDuration::from_secs(600),
-        opens_at: LogTime(0),
-        closes_at: None,
-        payment: PaymentMode::External,
-        lanes: scenario.lanes,
-    }
-}
-
 fn product() -> ProductId {
     PRODUCT.parse().expect("an id")
-}
-
-fn reservation(index: usize) -> ReservationId {
-    ReservationId::new(ShardId(0), NOW.0, index as u64 + 1)
 }
 
 fn view(shard: &Shard) -> LaneView {
@@ -318,10 +285,8 @@ fn view(shard: &Shard) -> LaneView {
 
 fn replay(lane: u16, log: &[Command]) -> (Shard, Vec<Outcome>) {
     let mut shard = Shard::new(ShardId(lane));
-    let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-    for command in log {
-        let proposals = vec![Proposal::new(command.clone())];
-        shard.apply(&Batch { now: NOW, rules: INITIAL_RULES, proposals }, &mut outcomes, &mut events);
-    }
+    let apply =
+        |command: &Command| fixtures::apply(&mut shard, START, [Proposal::new(command.clone())]).outcomes;
+    let outcomes = log.iter().flat_map(apply).collect();
     (shard, outcomes)
 }

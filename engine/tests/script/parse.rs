@@ -1,147 +1,95 @@
-//! Parses script lines into steps.
+//! Parses the commands and queries of a script.
 
 use engine::command::{
-    Acknowledge, ActivateRules, AdjustStock, Cancel, Checkout, Confirm, InitShard, Pay, Purchase, PutLane,
-    PutProduct, Refund, Release, Reserve, SaveProduct,
+    Acknowledge, ActivateRules, AdjustStock, Cancel, ChangeGroup, ChangeStatus, ChangeStock, Checkout,
+    Confirm, GroupChange, InitShard, Pay, Purchase, PutLane, PutProduct, Refund, Release, Reserve,
+    SaveProduct, StatusChange, StockChange,
 };
+use engine::lane::Transfer;
 use engine::saga::PaymentParams;
-use engine::{Command, Details, IdempotencyScope, LogTime, PaymentMode, ProductId, Proposal, Query};
+use engine::{
+    BuyerId, Command, Description, Details, IdempotencyScope, LogTime, Metadata, OrderId, PaymentMode,
+    ProductId, Proposal, Query, ReservationId, Shard,
+};
 
-use super::step::{Request, Step};
 use super::words::Words;
-use super::world::World;
-use super::{catalog, lanes, names, provider};
+use super::{names, provider};
+use crate::fixtures::{one_unit, terms, text, usd};
 
-/// Parses one step. `world` supplies the current product descriptions, because a `put` lists only the changed
-/// fields.
-pub(crate) fn step(line: &str, world: &mut World) -> Step {
-    let mut words = Words::new(line);
-    match words.next().unwrap_or_default() {
-        "at" => Step::At(words.time()),
-        "after" => Step::After(words.duration()),
-        "unfounded" => Step::Uninitialized,
-        "tick" => Step::Tick,
-        "together" => Step::StartBatch,
-        "show" => Step::Show(query(&mut words)),
-        "consider" => {
-            let mut params = None;
-            let reserve = reserve(&mut words, &mut Options::default(), &mut params);
-            Step::CheckAttempt(reserve, params.is_some())
-        }
-        "refunds" => {
-            let (order, limit) = (words.read("a name like o1", names::order), words.parse("a page size"));
-            Step::Show(Query::Refunds { order, limit, after: words.next().and_then(names::refund) })
-        }
-        "deadline" => Step::Deadline,
-        "cap" => Step::Cap(words.parse("a number")),
-        "audit" => Step::Audit(words.parse("a product")),
-        "tasks" => Step::Tasks,
-        "alarms" => Step::Alarms,
-        "outbox" => Step::Outbox(words.parse("a consumer")),
-        "lane" => Step::Lane(words.parse("a product")),
-        "transfers" => Step::Transfers,
-        "takings" => Step::PaymentTotals(words.parse("a product")),
-        "payments" => Step::Payments(words.parse("a product")),
-        "snapshot" => Step::Reload,
-        _ => Step::Propose(request(line, world)),
-    }
+/// A parsed command and its options.
+pub(crate) struct Request {
+    pub(crate) proposal: Proposal,
+    /// The idempotency scope, if any. The fingerprint is computed when the command is sent.
+    pub(crate) scope: Option<IdempotencyScope>,
+    /// The batch's rules version.
+    pub(crate) rules: u16,
 }
 
-/// Parses a command with its idempotency key, deadline and rules version.
-pub(crate) fn request(line: &str, world: &mut World) -> Request {
+/// Parses a command with its idempotency key, deadline and rules version. A `put` lists only the changed
+/// fields, so it starts from the product in `shard`, or from a new one that opens at `now`.
+pub(crate) fn request(line: &str, shard: &Shard, now: LogTime) -> Request {
     let mut words = Words::new(line);
-    let mut options = Options::default();
     let verb = words.next().unwrap_or_default();
-    let command = command(verb, &mut words, &mut options, world);
-    options.parse_rest(&mut words);
+    let command = command(verb, &mut words, shard, now);
+    while let Some(word) = words.next() {
+        words.option(word);
+    }
+    let options = words.options;
     let route = format!("{verb} {}", line.split(' ').nth(1).unwrap_or_default());
     let principal = options.principal.unwrap_or_else(|| "operator".into());
     let proposal = Proposal { command, key: None, not_after: options.not_after.unwrap_or(LogTime::NEVER) };
     let scope = options.key.map(|key| IdempotencyScope { principal, route, key });
-    Request { proposal, scope, rules: options.rules.unwrap_or(world.rules()) }
+    Request { proposal, scope, rules: options.rules.unwrap_or(shard.rules()) }
 }
 
-/// The options that can follow any command.
-#[derive(Default)]
-struct Options {
-    principal: Option<String>,
-    key: Option<String>,
-    not_after: Option<LogTime>,
-    rules: Option<u16>,
-}
-
-impl Options {
-    fn parse_option(&mut self, word: &str, words: &mut Words<'_>) {
-        match word {
-            "key" => self.key = Some(words.parse("a key")),
-            "until" => self.not_after = Some(words.time()),
-            "rules" => self.rules = Some(words.parse("a version")),
-            _ => words.fail(&format!("a known option instead of '{word}'")),
-        }
-    }
-
-    fn parse_rest(&mut self, words: &mut Words<'_>) {
-        while let Some(word) = words.next() {
-            self.parse_option(word, words);
-        }
-    }
-}
-
-fn command(verb: &str, words: &mut Words<'_>, options: &mut Options, world: &mut World) -> Command {
+fn command(verb: &str, words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Command {
     match verb {
         "found" => Command::InitShard(InitShard { secret: [words.parse("a number"); 16] }),
         "activate" => Command::ActivateRules(ActivateRules { version: words.parse("a version") }),
-        "put" => put(words, options, world),
+        "put" => put(words, shard, now),
         "subscribe" => Command::Subscribe(words.parse("a consumer")),
         "unsubscribe" => Command::Unsubscribe(words.parse("a consumer")),
         "acknowledge" => Command::Acknowledge(Acknowledge {
             consumer: words.parse("a consumer"),
             sequence: words.parse("a number"),
         }),
-        "send" | "receive" | "settle" => {
-            lanes::transfer(verb, words, |word, words| options.parse_option(word, words))
-        }
+        "send" | "receive" | "settle" => transfer(verb, words),
         "pause" => Command::PauseProduct(words.parse("a product")),
         "resume" => Command::ResumeProduct(words.parse("a product")),
         "archive" => Command::ArchiveProduct(words.parse("a product")),
-        "adjust" => Command::AdjustStock(adjust(words, options)),
-        "status" => catalog::status(words),
-        "group" => catalog::group(words, |word, words| options.parse_option(word, words)),
-        "stock" => catalog::stock(words, |word, words| options.parse_option(word, words)),
-        "reserve" => {
-            let mut params = None;
-            let reserve = reserve(words, options, &mut params);
-            match params {
-                None => Command::Reserve(reserve),
-                Some(params) => Command::Purchase(Box::new(Purchase { reserve, params })),
-            }
-        }
-        "pay" => Command::Pay(Box::new(pay(words, options))),
-        "report" => Command::Report(provider::report(words, |word, words| options.parse_option(word, words))),
-        "notice" => Command::ProviderEvent(provider::provider_event(words, |word, words| {
-            options.parse_option(word, words)
-        })),
+        "adjust" => Command::AdjustStock(adjust(words)),
+        "status" => status(words),
+        "group" => group(words),
+        "stock" => stock(words),
+        "reserve" => match reserve(words) {
+            (reserve, None) => Command::Reserve(reserve),
+            (reserve, Some(params)) => Command::Purchase(Box::new(Purchase { reserve, params })),
+        },
+        "pay" => Command::Pay(Box::new(pay(words))),
+        "report" => Command::Report(provider::report(words)),
+        "notice" => Command::ProviderEvent(provider::provider_event(words)),
         "cancel" => {
-            let (reservation, buyer) = reservation_and_buyer(words, options);
+            let (reservation, buyer) = reservation_and_buyer(words);
             Command::Cancel(Cancel { reservation, buyer })
         }
         "checkout" => {
-            let (reservation, buyer) = reservation_and_buyer(words, options);
+            let (reservation, buyer) = reservation_and_buyer(words);
             Command::Checkout(Checkout { reservation, buyer })
         }
         "release" => {
-            let (reservation, buyer) = reservation_and_buyer(words, options);
+            let (reservation, buyer) = reservation_and_buyer(words);
             Command::Release(Release { reservation, buyer })
         }
-        "confirm" => Command::Confirm(confirm(words, options)),
-        "refund" => Command::Refund(refund(words, options)),
+        "confirm" => Command::Confirm(confirm(words)),
+        "refund" => Command::Refund(refund(words)),
         _ => words.fail("a known step"),
     }
 }
 
-fn put(words: &mut Words<'_>, options: &mut Options, world: &mut World) -> Command {
+fn put(words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Command {
     let product = words.parse::<ProductId>("a product");
-    let mut description = world.description(&product);
+    let defaults = Description { price: usd(10_000), opens_at: now, ..terms(10, 1) };
+    let mut description = shard.product(&product).map_or(defaults, |view| view.description);
     let (mut if_revision, mut lane) = (None, None);
     let (mut details, mut paused) = (None::<Details>, None);
     while let Some(word) = words.next() {
@@ -160,20 +108,17 @@ fn put(words: &mut Words<'_>, options: &mut Options, world: &mut World) -> Comma
             "lanes" => description.lanes = words.parse("a number"),
             "lane" => lane = Some(words.parse("a number")),
             "sku" => details.get_or_insert_default().sku = Some(words.parse("a SKU")),
-            "metadata" => details.get_or_insert_default().metadata = catalog::metadata(words),
+            "metadata" => details.get_or_insert_default().metadata = metadata(words),
             "no-details" => details = Some(Details::default()),
             "paused" => paused = Some(words.parse("true or false")),
             "if-revision" => if_revision = Some(words.parse("a number")),
-            _ => options.parse_option(word, words),
+            _ => words.option(word),
         }
     }
     let put = PutProduct { product, description, if_revision };
     if details.is_some() || paused.is_some() {
-        return Command::SaveProduct(Box::new(SaveProduct {
-            put,
-            details: details.unwrap_or_default(),
-            paused,
-        }));
+        let details = details.unwrap_or_default();
+        return Command::SaveProduct(Box::new(SaveProduct { put, details, paused }));
     }
     match lane {
         None => Command::PutProduct(Box::new(put)),
@@ -181,141 +126,124 @@ fn put(words: &mut Words<'_>, options: &mut Options, world: &mut World) -> Comma
     }
 }
 
-fn adjust(words: &mut Words<'_>, options: &mut Options) -> AdjustStock {
+fn adjust(words: &mut Words<'_>) -> AdjustStock {
     let product = words.parse("a product");
-    let mut adjust = AdjustStock {
-        id: names::adjustment("a1").expect("a name"),
-        product,
-        delta: 0,
-        reason: "counted again".parse().expect("a reason"),
-    };
+    let id = names::adjustment("a1").expect("a name");
+    let mut adjust = AdjustStock { id, product, delta: 0, reason: text("counted again") };
     while let Some(word) = words.next() {
         match word {
             "by" => adjust.delta = words.parse("units"),
             "because" => adjust.reason = words.parse("a reason"),
-            "as" => adjust.id = words.read("a name like a1", names::adjustment),
-            _ => options.parse_option(word, words),
+            "as" => adjust.id = words.adjustment(),
+            _ => words.option(word),
         }
     }
     adjust
 }
 
-/// Parses a reservation attempt. The order of `r7` defaults to `o7`.
-fn reserve(words: &mut Words<'_>, options: &mut Options, params: &mut Option<PaymentParams>) -> Reserve {
-    let product = words.parse("a product");
-    let mut reserve = Reserve {
-        reservation: names::reservation("r0").expect("a name"),
-        order: names::order("o0").expect("a name"),
-        product,
-        buyer: "nobody".parse().expect("a buyer"),
-        quantity: 1,
-        metadata: Default::default(),
-        reference: None,
-        purchase: false,
-    };
+/// Parses a reservation attempt, and its payment if it has one.
+pub(crate) fn reserve(words: &mut Words<'_>) -> (Reserve, Option<PaymentParams>) {
+    let product = words.parse::<ProductId>("a product");
+    let reservation = names::reservation("r0").expect("a name");
+    let mut reserve =
+        Reserve { reservation, order: default_order(reservation), ..one_unit(0, &product, "nobody") };
+    let mut params = None;
     while let Some(word) = words.next() {
         match word {
             "for" => reserve.buyer = words.parse("a buyer"),
             "quantity" => reserve.quantity = words.parse("units"),
             "reference" => reserve.reference = Some(words.parse("a reference")),
-            "order" => reserve.order = words.read("a name like o1", names::order),
-            "metadata" => reserve.metadata.0 = catalog::metadata(words),
+            "order" => reserve.order = words.order(),
+            "metadata" => reserve.metadata.0 = metadata(words),
             "purchase" => reserve.purchase = true,
-            "with" => *params = Some(self::payment_params(words)),
+            "with" => params = Some(payment_params(words)),
             "as" => {
-                reserve.reservation = words.read("a name like r1", names::reservation);
-                let name = names::reservation_name(reserve.reservation).replace('r', "o");
-                reserve.order = names::order(&name).expect("a name");
+                reserve.reservation = words.reservation();
+                reserve.order = default_order(reserve.reservation);
             }
-            _ => options.parse_option(word, words),
+            _ => words.option(word),
         }
     }
-    options.principal = Some(reserve.buyer.to_string());
-    reserve
+    words.options.principal = Some(reserve.buyer.to_string());
+    (reserve, params)
 }
 
-fn reservation_and_buyer(
-    words: &mut Words<'_>,
-    options: &mut Options,
-) -> (engine::ReservationId, Option<engine::BuyerId>) {
-    let reservation = words.read("a name like r1", names::reservation);
+/// The order of `r7` defaults to `o7`.
+fn default_order(reservation: ReservationId) -> OrderId {
+    names::order(&names::reservation_name(reservation).replace('r', "o")).expect("a name")
+}
+
+fn reservation_and_buyer(words: &mut Words<'_>) -> (ReservationId, Option<BuyerId>) {
+    let reservation = words.reservation();
     let mut buyer = None;
     while let Some(word) = words.next() {
         match word {
             "by" => buyer = Some(words.parse("a buyer")),
-            _ => options.parse_option(word, words),
+            _ => words.option(word),
         }
     }
-    options.principal = buyer.as_ref().map(ToString::to_string);
+    words.options.principal = buyer.as_ref().map(ToString::to_string);
     (reservation, buyer)
 }
 
-/// Parses a confirmation. The order of `r7` defaults to `o7`.
-fn confirm(words: &mut Words<'_>, options: &mut Options) -> Confirm {
-    let reservation = words.read("a name like r1", names::reservation);
-    let name = names::reservation_name(reservation).replace('r', "o");
+fn confirm(words: &mut Words<'_>) -> Confirm {
+    let reservation = words.reservation();
     let mut confirm = Confirm {
         reservation,
         buyer: None,
-        order: names::order(&name).expect("a name"),
-        payment: "pay-1".parse().expect("a payment"),
-        paid: Words::new("0 usd").money(),
+        order: default_order(reservation),
+        payment: text("pay-1"),
+        paid: usd(0),
     };
     while let Some(word) = words.next() {
         match word {
             "by" => confirm.buyer = Some(words.parse("a buyer")),
-            "order" => confirm.order = words.read("a name like o1", names::order),
+            "order" => confirm.order = words.order(),
             "payment" => confirm.payment = words.parse("a payment"),
             "paid" => confirm.paid = words.money(),
-            _ => options.parse_option(word, words),
+            _ => words.option(word),
         }
     }
     confirm
 }
 
-/// Parses a payment. The order of `r7` defaults to `o7`.
-fn pay(words: &mut Words<'_>, options: &mut Options) -> Pay {
-    let reservation = words.read("a name like r1", names::reservation);
-    let name = names::reservation_name(reservation).replace('r', "o");
-    let mut order = names::order(&name).expect("a name");
-    let (mut buyer, mut params) = (None::<engine::BuyerId>, self::payment_params(&mut Words::new("visa")));
+fn pay(words: &mut Words<'_>) -> Pay {
+    let reservation = words.reservation();
+    let mut order = default_order(reservation);
+    let (mut buyer, mut params) = (None::<BuyerId>, payment_params(&mut Words::new("visa")));
     while let Some(word) = words.next() {
         match word {
             "by" => buyer = Some(words.parse("a buyer")),
-            "order" => order = words.read("a name like o1", names::order),
-            "with" => params = self::payment_params(words),
+            "order" => order = words.order(),
+            "with" => params = payment_params(words),
             "at" => params.account = words.parse("an account"),
             "back-to" => params.return_url = Some(words.parse("a URL")),
-            _ => options.parse_option(word, words),
+            _ => words.option(word),
         }
     }
-    options.principal = buyer.as_ref().map(ToString::to_string);
+    words.options.principal = buyer.as_ref().map(ToString::to_string);
     Pay { reservation, buyer, order, params }
 }
 
 fn payment_params(words: &mut Words<'_>) -> PaymentParams {
-    PaymentParams {
-        account: "main".parse().expect("an account"),
-        method: words.parse("a card"),
-        return_url: None,
-    }
+    PaymentParams { account: text("main"), method: words.parse("a card"), return_url: None }
 }
 
-fn refund(words: &mut Words<'_>, options: &mut Options) -> Refund {
-    let order = words.read("a name like o1", names::order);
+fn refund(words: &mut Words<'_>) -> Refund {
+    let order = words.order();
     let mut refund = Refund { id: names::refund("f1").expect("a name"), order, amount: None, restock: false };
     while let Some(word) = words.next() {
         match word {
             "amount" => refund.amount = Some(words.amount()),
             "restock" => refund.restock = true,
-            "as" => refund.id = words.read("a name like f1", names::refund),
-            _ => options.parse_option(word, words),
+            "as" => refund.id = words.refund(),
+            _ => words.option(word),
         }
     }
     refund
 }
 
-fn query(words: &mut Words<'_>) -> Query {
+pub(crate) fn query(words: &mut Words<'_>) -> Query {
     let name = words.next().unwrap_or_else(|| words.fail("an object to show"));
     let mut buyer = || (words.next() == Some("for")).then(|| words.parse("a buyer"));
     if let Some(id) = names::reservation(name) {
@@ -327,4 +255,79 @@ fn query(words: &mut Words<'_>) -> Query {
     } else {
         Query::Product(name.parse().unwrap_or_else(|_| words.fail("a reservation, order, refund or product")))
     }
+}
+
+/// Parses a `send`, `receive` or `settle` step.
+fn transfer(verb: &str, words: &mut Words<'_>) -> Command {
+    let product = words.parse("a product");
+    let mut transfer = Transfer { product, from: 0, to: 0, number: 1, units: 1 };
+    while let Some(word) = words.next() {
+        match word {
+            "units" => transfer.units = words.parse("units"),
+            "from" => transfer.from = words.parse("a lane"),
+            "to" => transfer.to = words.parse("a lane"),
+            "number" => transfer.number = words.parse("a number"),
+            _ => words.option(word),
+        }
+    }
+    match verb {
+        "send" => Command::SendUnits(transfer),
+        "receive" => Command::ReceiveUnits(transfer),
+        _ => Command::SettleUnits(transfer),
+    }
+}
+
+fn metadata(words: &mut Words<'_>) -> Metadata {
+    words.read("key=value", |word| {
+        let (key, value) = word.split_once('=')?;
+        Metadata::new([(key.to_owned(), value.to_owned())].into()).ok()
+    })
+}
+
+fn status(words: &mut Words<'_>) -> Command {
+    let product = words.parse("a product");
+    let change = match (words.next(), words.next()) {
+        (Some("pause"), Some("if-revision")) => StatusChange::Pause,
+        (Some("resume"), Some("if-revision")) => StatusChange::Resume,
+        (Some("archive"), Some("if-revision")) => StatusChange::Archive,
+        _ => words.fail("pause, resume or archive, then if-revision"),
+    };
+    Command::ChangeStatus(ChangeStatus { product, change, if_revision: words.parse("a number") })
+}
+
+fn group(words: &mut Words<'_>) -> Command {
+    let (group, mut change) = (words.parse("a group"), GroupChange::default());
+    while let Some(word) = words.next() {
+        match word {
+            "pause" | "resume" => change.paused = Some(word == "pause"),
+            "opens" => change.opens_at = Some(words.time()),
+            "closes" => change.closes_at = Some(Some(words.time())),
+            "never-closes" => change.closes_at = Some(None),
+            _ => words.option(word),
+        }
+    }
+    Command::ChangeGroup(ChangeGroup { group, change })
+}
+
+fn stock(words: &mut Words<'_>) -> Command {
+    let mut command = ChangeStock {
+        id: names::adjustment("a1").expect("a name"),
+        product: words.parse("a product"),
+        change: StockChange::Delta(0),
+        reason: text("sync"),
+        expected_sold: None,
+        if_revision: None,
+    };
+    while let Some(word) = words.next() {
+        match word {
+            "by" => command.change = StockChange::Delta(words.parse("units")),
+            "total" => command.change = StockChange::Total(words.parse("units")),
+            "on-hand" => command.change = StockChange::OnHand(words.parse("units")),
+            "if-sold" => command.expected_sold = Some(words.parse("units")),
+            "if-revision" => command.if_revision = Some(words.parse("a number")),
+            "as" => command.id = words.adjustment(),
+            _ => words.option(word),
+        }
+    }
+    Command::ChangeStock(Box::new(command))
 }

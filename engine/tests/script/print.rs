@@ -1,6 +1,9 @@
 //! Formats engine values as script output.
 
-use engine::saga::{self, Task};
+use std::fmt::{Debug, Display};
+
+use engine::lane::{LaneView, Neighbour, Transfer};
+use engine::saga::{Task, TaskStep};
 use engine::snapshot::{CappedList, OpenAlarm, OpenAlarms, PaymentStats};
 use engine::view::{
     Alarms, CaptureStatus, OrderView, PaymentError, PaymentView, ProductView, RefundView, ReservationStatus,
@@ -15,7 +18,7 @@ use super::{clock, names};
 
 pub(crate) fn response(response: &ShardResponse) -> String {
     match response {
-        ShardResponse::Empty => "nothing to tell".into(),
+        ShardResponse::Empty => "no content".into(),
         ShardResponse::Product(view, created) => {
             format!("{}{}", product(view), if *created { ", created" } else { "" })
         }
@@ -51,12 +54,10 @@ pub(crate) fn stock(stock: &Stock) -> String {
 
 pub(crate) fn product(view: &ProductView) -> String {
     let description = &view.description;
-    let status = to_words(&format!("{:?}", view.status));
+    let status = to_words(view.status);
     let mut text = format!("{} {status} at {}", view.id, money(description.price));
     text.push_str(&format!(", limit {}", description.max_per_buyer));
-    if let Some(limit) = description.max_per_buyer_in_group {
-        text.push_str(&format!(", group limit {limit}"));
-    }
+    text += &optional(", group limit ", description.max_per_buyer_in_group.as_ref());
     match description.payment {
         PaymentMode::None => text.push_str(", free of payment"),
         PaymentMode::Provider => text.push_str(", by card"),
@@ -67,7 +68,7 @@ pub(crate) fn product(view: &ProductView) -> String {
 }
 
 pub(crate) fn reservation(view: &ReservationView) -> String {
-    let status = to_words(&format!("{:?}", view.status));
+    let status = to_words(view.status);
     let mut text =
         format!("{} {status}: {} x {}", names::reservation_name(view.id), view.quantity, view.product);
     text.push_str(&format!(" for {} at {}", view.buyer, money(view.price)));
@@ -79,9 +80,7 @@ pub(crate) fn reservation(view: &ReservationView) -> String {
         (_, _, Some(order)) => text.push_str(&format!(", order {}", names::order_name(order))),
         _ => {}
     }
-    if let Some(reference) = &view.reference {
-        text.push_str(&format!(", reference {reference}"));
-    }
+    text += &optional(", reference ", view.reference.as_ref());
     if let Some(payment) = &view.payment {
         text.push_str(&self::payment(payment));
     }
@@ -89,10 +88,10 @@ pub(crate) fn reservation(view: &ReservationView) -> String {
 }
 
 fn payment(view: &PaymentView) -> String {
-    let status = to_words(&format!("{:?}", view.status));
+    let status = to_words(view.status);
     let mut text = format!("; payment {} {status}", view.attempt);
     if let Some(action) = &view.next_action {
-        text.push_str(&format!(", the buyer has to: {}", &**action));
+        text.push_str(&format!(", next action: {}", &**action));
     }
     match &view.error {
         None => {}
@@ -107,34 +106,27 @@ fn payment(view: &PaymentView) -> String {
 /// Formats a pending provider task.
 pub(crate) fn task(task: &Task) -> String {
     let step = match &task.step {
-        saga::TaskStep::Start => "begin".into(),
-        saga::TaskStep::Create { method } => format!("create an intent for {method}"),
-        saga::TaskStep::Confirm { intent, method, return_url } => {
-            let redirect = return_url.as_ref().map_or(String::new(), |url| format!(", then back to {url}"));
+        TaskStep::Start => "begin".into(),
+        TaskStep::Create { method } => format!("create an intent for {method}"),
+        TaskStep::Confirm { intent, method, return_url } => {
+            let redirect = optional(", then back to ", return_url.as_ref());
             format!("confirm {intent} with {method}{redirect}")
         }
-        saga::TaskStep::Poll { intent } => format!("watch {intent}"),
-        saga::TaskStep::Capture { intent, order } => {
+        TaskStep::Poll { intent } => format!("watch {intent}"),
+        TaskStep::Capture { intent, order } => {
             format!("capture {intent} for {}", names::order_name(*order))
         }
-        saga::TaskStep::Cancel { intent } => format!("cancel {intent}"),
-        saga::TaskStep::Compensate { intent, provider_refund } => {
-            format!(
-                "give back all of {intent}{}",
-                provider_refund
-                    .as_ref()
-                    .map_or(String::new(), |provider_refund| format!(" by {provider_refund}"))
-            )
+        TaskStep::Cancel { intent } => format!("cancel {intent}"),
+        TaskStep::Compensate { intent, provider_refund } => {
+            format!("compensate {intent}{}", optional(" by ", provider_refund.as_ref()))
         }
-        saga::TaskStep::Refund { refund, intent, amount, provider_refund } => {
-            let by = provider_refund
-                .as_ref()
-                .map_or(String::new(), |provider_refund| format!(" by {provider_refund}"));
+        TaskStep::Refund { refund, intent, amount, provider_refund } => {
+            let by = optional(" by ", provider_refund.as_ref());
             format!("refund {} of {intent} as {}{by}", self::amount(*amount), names::refund_name(*refund))
         }
-        saga::TaskStep::Recheck { provider_refund, refund } => {
-            let of = refund.map_or(String::new(), |refund| format!(" of {}", names::refund_name(refund)));
-            format!("recheck {provider_refund}{of} now and then")
+        TaskStep::Recheck { provider_refund, refund } => {
+            let of = optional(" of ", refund.map(names::refund_name));
+            format!("recheck {provider_refund}{of} periodically")
         }
     };
     let id = names::reservation_name(task.reservation);
@@ -143,12 +135,7 @@ pub(crate) fn task(task: &Task) -> String {
     if task.due != LogTime::NEVER {
         text.push_str(&format!(", due {}", clock::format_time(task.due)));
     }
-    text.push_str(
-        &task
-            .pending_event
-            .map_or(")".to_owned(), |event_number| format!(", there is news: notice {event_number})")),
-    );
-    text
+    text + &optional(", pending event ", task.pending_event) + ")"
 }
 
 pub(crate) fn alarms(alarms: &Alarms) -> String {
@@ -157,18 +144,14 @@ pub(crate) fn alarms(alarms: &Alarms) -> String {
         0 => String::new(),
         count => format!(", {count} refunds returned"),
     };
-    format!(
-        "{unsettled} unsettled, {compensating} to be given back, {capture_failed} captures failed{returned}"
-    )
+    format!("{unsettled} unsettled, {compensating} compensating, {capture_failed} captures failed{returned}")
 }
 
 pub(crate) fn totals(totals: &PaymentTotals) -> String {
     let PaymentTotals { currency, pending, captured, refunded, refunding } = totals;
     let [pending, captured, refunded, refunding] =
         [pending, captured, refunded, refunding].map(|&sum| amount(sum));
-    format!(
-        "{currency}: {pending} pending, {captured} captured, {refunded} refunded, {refunding} on its way back"
-    )
+    format!("{currency}: {pending} pending, {captured} captured, {refunded} refunded, {refunding} refunding")
 }
 
 pub(crate) fn payments(payments: &PaymentStats) -> String {
@@ -191,7 +174,7 @@ pub(crate) fn open_alarms(open: &OpenAlarms) -> Vec<String> {
     let OpenAlarms { unsettled, compensating, capture_failed, refund_returned } = open;
     [
         lines("unsettled", unsettled),
-        lines("to be given back", compensating),
+        lines("compensating", compensating),
         lines("capture failed", capture_failed),
         lines("refund returned", refund_returned),
     ]
@@ -199,12 +182,10 @@ pub(crate) fn open_alarms(open: &OpenAlarms) -> Vec<String> {
 }
 
 pub(crate) fn order(view: &OrderView) -> String {
-    let status = to_words(&format!("{:?}", view.status));
+    let status = to_words(view.status);
     let mut text = format!("{} {status}: {} x {}", names::order_name(view.id), view.quantity, view.product);
     text.push_str(&format!(" for {} at {}", view.buyer, money(view.price)));
-    if let Some(payment) = &view.payment {
-        text.push_str(&format!(", payment {payment}"));
-    }
+    text += &optional(", payment ", view.payment.as_ref());
     match view.capture {
         CaptureStatus::External => {}
         CaptureStatus::Pending => text.push_str(", to be captured"),
@@ -214,9 +195,7 @@ pub(crate) fn order(view: &OrderView) -> String {
     if view.refunded > 0 {
         text.push_str(&format!(", {} refunded", amount(view.refunded)));
     }
-    if let Some(reference) = &view.reference {
-        text.push_str(&format!(", reference {reference}"));
-    }
+    text += &optional(", reference ", view.reference.as_ref());
     text + &catalog_data(view.sku.as_deref(), &view.metadata)
 }
 
@@ -228,8 +207,8 @@ fn catalog_data(sku: Option<&str>, metadata: &engine::Metadata) -> String {
 fn refund(view: &RefundView) -> String {
     let restock = if view.restock { ", units back on sale" } else { "" };
     let (id, order) = (names::refund_name(view.id), names::order_name(view.order));
-    let error = view.error.as_ref().map_or(String::new(), |error| format!(", {error}"));
-    let status = to_words(&format!("{:?}", view.status));
+    let error = optional(", ", view.error.as_ref());
+    let status = to_words(view.status);
     format!("{id} {status}: {} of {order}{restock}{error}", money(view.price))
 }
 
@@ -248,34 +227,26 @@ pub(crate) fn refusal(refusal: &Refusal) -> String {
         Refusal::LimitReached { limit, in_group, live } => {
             let live = live.iter().map(|&id| names::reservation_name(id)).collect::<Vec<_>>().join(" ");
             let of = if *in_group { "of the group " } else { "" };
-            format!(
-                "limit {of}reached, it is {limit}; live: {}",
-                if live.is_empty() { "none" } else { &live }
-            )
+            let live = if live.is_empty() { "none" } else { &live };
+            format!("limit {of}reached, it is {limit}; live: {live}")
         }
         Refusal::SoldOut { available, may_return } => {
-            format!(
-                "sold out, {available} available, {}",
-                if *may_return { "may return" } else { "none will return" }
-            )
+            let outlook = if *may_return { "may return" } else { "none will return" };
+            format!("sold out, {available} available, {outlook}")
         }
         Refusal::Conflict(status) => conflict(status),
         Refusal::StockCommitted { held, sold } => format!("stock committed, {held} held and {sold} sold"),
-        other => to_words(&format!("{other:?}")),
+        other => to_words(other),
     }
 }
 
 fn conflict(status: &ConflictState) -> String {
     match status {
-        ConflictState::Product(status) => {
-            format!("conflict, the product is {}", to_words(&format!("{status:?}")))
-        }
-        ConflictState::Reservation(status) => format!("conflict, it is {}", to_words(&format!("{status:?}"))),
-        ConflictState::Order(status) => {
-            format!("conflict, the order is {}", to_words(&format!("{status:?}")))
-        }
+        ConflictState::Product(status) => format!("conflict, the product is {}", to_words(status)),
+        ConflictState::Reservation(status) => format!("conflict, it is {}", to_words(status)),
+        ConflictState::Order(status) => format!("conflict, the order is {}", to_words(status)),
         ConflictState::PaymentModeMismatch(_, payment) => {
-            format!("conflict, the product is paid {}", to_words(&format!("{payment:?}")))
+            format!("conflict, the product is paid {}", to_words(payment))
         }
         ConflictState::TransferMismatch { newest } => {
             format!("conflict, the newest transfer is number {newest}")
@@ -290,7 +261,7 @@ fn field(field: &Field) -> String {
     match field {
         Field::Amount { expected } => format!("the amount takes {}", amount(*expected)),
         Field::Quantity => format!("the quantity takes 1 to {}", limits::QUANTITY_MAX),
-        other => to_words(&format!("{other:?}")),
+        other => to_words(other),
     }
 }
 
@@ -309,6 +280,11 @@ pub(crate) fn audit(audit: &ProductAudit) -> String {
     format!("{verdict}: counted {counted_held} held and {counted_sold} sold in {orders} orders")
 }
 
+/// Formats a value after `prefix`, or returns an empty string if there is none.
+fn optional(prefix: &str, value: Option<impl Display>) -> String {
+    value.map_or(String::new(), |value| format!("{prefix}{value}"))
+}
+
 fn money(money: Money) -> String {
     format!("{} {}", amount(money.amount), money.currency)
 }
@@ -317,14 +293,33 @@ fn amount(minor: u64) -> String {
     format!("{}.{:02}", minor / 100, minor % 100)
 }
 
-/// Converts a variant name to lower-case words: `SalePaused` becomes `sale paused`.
-fn to_words(name: &str) -> String {
+/// Converts a variant's name to lower-case words: `SalePaused` becomes `sale paused`.
+fn to_words(variant: impl Debug) -> String {
     let mut text = String::new();
-    for letter in name.chars() {
+    for letter in format!("{variant:?}").chars() {
         if letter.is_uppercase() && !text.is_empty() {
             text.push(' ');
         }
         text.extend(letter.to_lowercase());
     }
     text
+}
+
+pub(crate) fn lane(view: &LaneView) -> Vec<String> {
+    let (lane, stock) = (view.lane, view.stock);
+    let mut lines = vec![format!(
+        "lane {lane}: {} = {} available + {} held + {} sold, gained {}",
+        stock.total, stock.available, stock.held, stock.sold, view.gain_count
+    )];
+    let neighbours = (0_u16..).zip(&view.neighbours);
+    lines.extend(neighbours.filter(|(peer, _)| *peer != lane).map(|(peer, neighbour)| {
+        let Neighbour { sent, in_transit, received } = neighbour;
+        format!("of lane {peer}: {sent} sent, {in_transit} units in transit, {received} received")
+    }));
+    lines
+}
+
+pub(crate) fn transfer(transfer: &Transfer) -> String {
+    let Transfer { product, from, to, number, units } = transfer;
+    format!("transfer {number} of {units} {product} from lane {from} to {to}")
 }

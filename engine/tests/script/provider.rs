@@ -3,16 +3,13 @@
 use engine::command::ProviderEvent;
 use engine::saga::{ProviderResult, TaskReport};
 
-use super::names;
 use super::words::Words;
+use crate::fixtures::text;
 
 /// Parses a task report. By default it refers to the first payment attempt and covers all provider events so
 /// far.
-pub(crate) fn report(
-    words: &mut Words<'_>,
-    mut on_other_word: impl FnMut(&str, &mut Words<'_>),
-) -> TaskReport {
-    let reservation = words.read("a name like r1", names::reservation);
+pub(crate) fn report(words: &mut Words<'_>) -> TaskReport {
+    let reservation = words.reservation();
     let (mut attempt, mut last_seen_event, mut parsed) = (1, u64::MAX, None);
     while let Some(word) = words.next() {
         match word {
@@ -20,7 +17,7 @@ pub(crate) fn report(
             "noticed" => last_seen_event = words.parse("a number"),
             _ => match provider_result(word, words) {
                 Some(result) => parsed = Some(result),
-                None => on_other_word(word, words),
+                None => words.option(word),
             },
         }
     }
@@ -44,34 +41,27 @@ fn provider_result(word: &str, words: &mut Words<'_>) -> Option<ProviderResult> 
         "compensation-made" => ProviderResult::CompensationMade(words.parse("the provider's refund")),
         "compensated" => ProviderResult::Compensated,
         "compensation-failed" => ProviderResult::CompensationFailed(words.parse("a reason")),
-        "refund-made" => ProviderResult::RefundMade(refund(words), words.parse("the provider's refund")),
-        "refund-succeeded" => ProviderResult::RefundSucceeded(refund(words)),
-        "refund-failed" => ProviderResult::RefundFailed(refund(words), words.parse("a reason")),
-        "refund-unchanged" => ProviderResult::RefundUnchanged(refund(words)),
+        "refund-made" => ProviderResult::RefundMade(words.refund(), words.parse("the provider's refund")),
+        "refund-succeeded" => ProviderResult::RefundSucceeded(words.refund()),
+        "refund-failed" => ProviderResult::RefundFailed(words.refund(), words.parse("a reason")),
+        "refund-unchanged" => ProviderResult::RefundUnchanged(words.refund()),
         "unchanged" => ProviderResult::Unchanged,
         _ => return None,
     };
     Some(result)
 }
 
-fn refund(words: &mut Words<'_>) -> engine::RefundId {
-    words.read("a name like f1", names::refund)
-}
-
 /// Parses a provider event.
-pub(crate) fn provider_event(
-    words: &mut Words<'_>,
-    mut on_other_word: impl FnMut(&str, &mut Words<'_>),
-) -> ProviderEvent {
-    let reservation = words.read("a name like r1", names::reservation);
-    let event = "evt-1".parse().expect("an event");
+pub(crate) fn provider_event(words: &mut Words<'_>) -> ProviderEvent {
+    let reservation = words.reservation();
+    let event = text("evt-1");
     let mut provider_event = ProviderEvent { event, reservation, intent: None, refund: None };
     while let Some(word) = words.next() {
         match word {
             "event" => provider_event.event = words.parse("an event"),
             "intent" => provider_event.intent = Some(words.parse("an intent")),
-            "refund" => provider_event.refund = Some(refund(words)),
-            _ => on_other_word(word, words),
+            "refund" => provider_event.refund = Some(words.refund()),
+            _ => words.option(word),
         }
     }
     provider_event

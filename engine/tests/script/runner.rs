@@ -2,15 +2,13 @@
 
 use std::path::Path;
 
-use super::parse;
-use super::step::{Request, Step};
 use super::world::World;
 
 /// Runs the steps in `text` and returns the script with fresh output. The existing output (indented lines) is
 /// discarded.
 pub(crate) fn run(path: &Path, text: &str, mut world: World) -> String {
     let mut result = String::new();
-    let mut batch = None::<Vec<Request>>;
+    let mut batch = Vec::new();
     let lines = text.lines().filter(|line| !line.starts_with(' ')).collect::<Vec<_>>();
     for (index, line) in lines.iter().enumerate() {
         result.push_str(line);
@@ -29,25 +27,16 @@ pub(crate) fn run(path: &Path, text: &str, mut world: World) -> String {
 }
 
 /// Runs one line. Consecutive commands that start with a dash are collected and sent as one batch.
-fn run_line(line: &str, world: &mut World, batch: &mut Option<Vec<Request>>, next: &str) -> Vec<String> {
+fn run_line<'a>(line: &'a str, world: &mut World, batch: &mut Vec<&'a str>, next: &str) -> Vec<String> {
     if let Some(command) = line.strip_prefix("- ") {
-        let request = parse::request(command, world);
-        let collected = batch.get_or_insert_default();
-        collected.push(request);
-        if next.starts_with("- ") {
-            return Vec::new();
-        }
-        return world.send(batch.take().unwrap_or_default());
+        batch.push(command);
+        return if next.starts_with("- ") { Vec::new() } else { world.send(&std::mem::take(batch)) };
     }
     if let Some((times, command)) = line.split_once(" times ") {
         let times = times.parse().expect("expected a number before 'times'");
         return run_repeated(times, command, world);
     }
-    let step = parse::step(line, world);
-    if matches!(step, Step::StartBatch) {
-        *batch = Some(Vec::new());
-    }
-    world.run(step)
+    world.run(line)
 }
 
 /// Repeats a command, replacing `#` with the iteration number. Returns each distinct output line with its
@@ -55,8 +44,7 @@ fn run_line(line: &str, world: &mut World, batch: &mut Option<Vec<Request>>, nex
 fn run_repeated(times: u32, command: &str, world: &mut World) -> Vec<String> {
     let mut output = Vec::<(String, u32)>::new();
     for number in 1..=times {
-        let request = parse::request(&command.replace('#', &number.to_string()), world);
-        for line in world.send(vec![request]) {
+        for line in world.send(&[command.replace('#', &number.to_string()).as_str()]) {
             match output.iter_mut().find(|(seen, _)| *seen == line) {
                 Some((_, count)) => *count += 1,
                 None => output.push((line, 1)),

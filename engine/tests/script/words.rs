@@ -2,19 +2,29 @@
 
 use std::str::FromStr;
 
-use engine::{LogDuration, LogTime, Money};
+use engine::{AdjustmentId, LogDuration, LogTime, Money, OrderId, RefundId, ReservationId};
 
-use super::clock;
+use super::{clock, names};
+
+/// The options that can follow any command.
+#[derive(Default)]
+pub(crate) struct Options {
+    pub(crate) principal: Option<String>,
+    pub(crate) key: Option<String>,
+    pub(crate) not_after: Option<LogTime>,
+    pub(crate) rules: Option<u16>,
+}
 
 /// A cursor over the words of one step. A quoted word may contain spaces.
 pub(crate) struct Words<'a> {
     step: &'a str,
     rest: &'a str,
+    pub(crate) options: Options,
 }
 
 impl<'a> Words<'a> {
     pub(crate) fn new(step: &'a str) -> Words<'a> {
-        Words { step, rest: step.trim() }
+        Words { step, rest: step.trim(), options: Options::default() }
     }
 
     /// Returns the next word, if any.
@@ -57,6 +67,32 @@ impl<'a> Words<'a> {
             let (whole, cents) = word.split_once('.').unwrap_or((word, "00"));
             Some(whole.parse::<u64>().ok()? * 100 + cents.parse::<u64>().ok()?)
         })
+    }
+
+    pub(crate) fn reservation(&mut self) -> ReservationId {
+        self.read("a name like r1", names::reservation)
+    }
+
+    pub(crate) fn order(&mut self) -> OrderId {
+        self.read("a name like o1", names::order)
+    }
+
+    pub(crate) fn refund(&mut self) -> RefundId {
+        self.read("a name like f1", names::refund)
+    }
+
+    pub(crate) fn adjustment(&mut self) -> AdjustmentId {
+        self.read("a name like a1", names::adjustment)
+    }
+
+    /// Parses the option that starts with `word` into [`Words::options`].
+    pub(crate) fn option(&mut self, word: &str) {
+        match word {
+            "key" => self.options.key = Some(self.parse("a key")),
+            "until" => self.options.not_after = Some(self.time()),
+            "rules" => self.options.rules = Some(self.parse("a version")),
+            _ => self.fail(&format!("a known option instead of '{word}'")),
+        }
     }
 
     /// Panics with a syntax error.

@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 
 use engine::command::Attempt;
-use engine::lane::Transfer;
 use engine::{
-    Batch, Command, Description, Event, Fingerprint, INITIAL_RULES, Loader, LogDuration, LogTime, Outcome,
-    PaymentMode, ProductId, Proposal, ReservationId, Shard, Stock,
+    Batch, Fingerprint, INITIAL_RULES, LogTime, Outcome, ProductId, Proposal, Query, ReservationId, Shard,
+    Stock,
 };
 
 use super::names::SHARD;
-use super::step::{Request, Step};
-use super::{clock, lanes, names, print};
+use super::parse::{self, Request};
+use super::words::Words;
+use super::{clock, names, print};
+use crate::fixtures::{Applied, INIT, apply_batch, reloaded};
 
 /// A shard, its clock, and the stock and tasks last printed, so that only changes are shown.
 pub(crate) struct World {
     shard: Shard,
     now: LogTime,
     printed_stock: BTreeMap<ProductId, Stock>,
-    descriptions: BTreeMap<ProductId, Description>,
     tasks: BTreeMap<ReservationId, Vec<String>>,
     reloads: bool,
 }
@@ -31,12 +31,10 @@ impl World {
             shard: Shard::new(SHARD),
             now,
             printed_stock: BTreeMap::new(),
-            descriptions: BTreeMap::new(),
             tasks: BTreeMap::new(),
             reloads: false,
         };
-        let init = engine::command::InitShard { secret: [7; 16] };
-        world.apply(vec![Proposal::new(Command::InitShard(init))], INITIAL_RULES);
+        world.apply(vec![Proposal::new(INIT)], INITIAL_RULES);
         world
     }
 
@@ -45,94 +43,71 @@ impl World {
         World { reloads: true, ..World::new() }
     }
 
-    /// Returns the active rules version.
-    pub(crate) fn rules(&self) -> u16 {
-        self.shard.rules()
-    }
-
-    /// Returns a product's current description, or the defaults for a new product.
-    pub(crate) fn description(&self, product: &ProductId) -> Description {
-        let defaults = || Description {
-            name: "A thing".parse().expect("a name"),
-            price: engine::Money { amount: 10_000, currency: "usd".parse().expect("a currency") },
-            stock: 10,
-            max_per_buyer: 1,
-            max_per_buyer_in_group: None,
-            hold: LogDuration::from_secs(600),
-            opens_at: self.now,
-            closes_at: None,
-            payment: PaymentMode::External,
-            lanes: 1,
-        };
-        self.descriptions.get(product).cloned().unwrap_or_else(defaults)
-    }
-
-    /// Runs a step and returns its output lines.
-    pub(crate) fn run(&mut self, step: Step) -> Vec<String> {
+    /// Runs a step and returns its output lines. `scripts/README.md` describes the steps.
+    pub(crate) fn run(&mut self, line: &str) -> Vec<String> {
         if self.reloads {
-            self.reload();
+            self.shard = reloaded(&self.shard);
         }
-        match step {
-            Step::At(time) => self.now = time,
-            Step::After(duration) => self.now = self.now.after(duration),
-            Step::Uninitialized => self.shard = Shard::new(SHARD),
-            Step::Tick => return self.apply(Vec::new(), INITIAL_RULES),
-            Step::Propose(request) => return self.send(vec![request]),
-            Step::StartBatch => {}
-            Step::Show(query) => return vec![self.show(&query)],
-            Step::CheckAttempt(reserve, has_payment_params) => {
-                let availability =
-                    self.shard.check_attempt(Attempt { reserve: &reserve, has_payment_params }, false);
-                return vec![availability.map_or_else(
-                    |refusal| refused(&refusal),
-                    |availability| print::availability(&availability),
-                )];
-            }
-            Step::Deadline => {
-                return vec![self.shard.next_deadline().map_or("none".into(), clock::format_time)];
-            }
-            Step::Cap(max) => return vec![clock::format_time(self.shard.capped_time(self.now, max))],
-            Step::Audit(product) => {
-                return self.shard.snapshot().audit(Some(&product)).iter().map(print::audit).collect();
-            }
-            Step::Outbox(consumer) => {
-                return match self.shard.unacknowledged_events(&consumer, 100) {
-                    Err(error) => vec![error.to_string()],
-                    Ok(events) if events.is_empty() => vec!["nothing to tell".into()],
-                    Ok(events) => events.iter().map(print::event).collect(),
-                };
-            }
-            Step::Lane(product) => {
-                return self
-                    .shard
-                    .lane(&product)
-                    .map_or(vec!["no lane".into()], |view| lanes::format_lane(&view));
-            }
-            Step::Transfers => {
-                let transfers = self.shard.transfers();
-                let line = |transfer: &Transfer| {
-                    let Transfer { product, from, to, number, units } = transfer;
-                    format!("transfer {number} of {units} {product} from lane {from} to {to}")
-                };
-                return transfers.iter().map(line).collect();
-            }
-            Step::Tasks => return self.tasks(),
-            Step::Alarms => return vec![print::alarms(&self.shard.alarms())],
-            Step::Payments(product) => return self.payments(&product),
-            Step::PaymentTotals(product) => {
-                let audits = self.shard.snapshot().audit(Some(&product));
-                return audits.iter().flat_map(|audit| &audit.payments.totals).map(print::totals).collect();
-            }
-            Step::Reload => {
-                self.reload();
+        let words = &mut Words::new(line);
+        match words.next().unwrap_or_default() {
+            "at" => self.now = words.time(),
+            "after" => self.now = self.now.after(words.duration()),
+            "unfounded" => self.shard = Shard::new(SHARD),
+            "together" => {}
+            "tick" => return self.apply(Vec::new(), INITIAL_RULES),
+            "snapshot" => {
+                self.shard = reloaded(&self.shard);
                 return vec!["loaded, with the same hash".into()];
             }
+            verb => return self.query(verb, words).unwrap_or_else(|| self.send(&[line])),
         }
         Vec::new()
     }
 
+    /// Runs a step that changes nothing. Returns `None` if `verb` is not such a step.
+    fn query(&self, verb: &str, words: &mut Words<'_>) -> Option<Vec<String>> {
+        let shard = &self.shard;
+        let audits = |words: &mut Words<'_>| shard.snapshot().audit(Some(&words.parse("a product")));
+        Some(match verb {
+            "show" => vec![self.show(&parse::query(words))],
+            "refunds" => {
+                let (order, limit) = (words.order(), words.parse("a page size"));
+                vec![self.show(&Query::Refunds { order, limit, after: words.next().and_then(names::refund) })]
+            }
+            "consider" => {
+                let (reserve, params) = parse::reserve(words);
+                let attempt = Attempt { reserve: &reserve, has_payment_params: params.is_some() };
+                match shard.check_attempt(attempt, false) {
+                    Ok(availability) => vec![print::availability(&availability)],
+                    Err(refusal) => vec![refused(&refusal)],
+                }
+            }
+            "deadline" => vec![shard.next_deadline().map_or("none".into(), clock::format_time)],
+            "cap" => vec![clock::format_time(shard.capped_time(self.now, words.parse("a number")))],
+            "audit" => audits(words).iter().map(print::audit).collect(),
+            "takings" => {
+                audits(words).iter().flat_map(|audit| &audit.payments.totals).map(print::totals).collect()
+            }
+            "payments" => self.payments(&words.parse("a product")),
+            "tasks" => self.tasks(),
+            "alarms" => vec![print::alarms(&shard.alarms())],
+            "outbox" => match shard.unacknowledged_events(&words.parse("a consumer"), 100) {
+                Err(error) => vec![error.to_string()],
+                Ok(events) if events.is_empty() => vec!["no content".into()],
+                Ok(events) => events.iter().map(print::event).collect(),
+            },
+            "lane" => {
+                shard.lane(&words.parse("a product")).as_ref().map_or(vec!["no lane".into()], print::lane)
+            }
+            "transfers" => shard.transfers().iter().map(print::transfer).collect(),
+            _ => return None,
+        })
+    }
+
     /// Sends commands as one batch.
-    pub(crate) fn send(&mut self, requests: Vec<Request>) -> Vec<String> {
+    pub(crate) fn send(&mut self, commands: &[&str]) -> Vec<String> {
+        let requests: Vec<_> =
+            commands.iter().map(|line| parse::request(line, &self.shard, self.now)).collect();
         let rules = requests.iter().map(|request| request.rules).max().unwrap_or(INITIAL_RULES);
         let secret = self.shard.secret().copied().unwrap_or_default();
         let proposals = requests.into_iter().map(|Request { mut proposal, scope, .. }| {
@@ -145,19 +120,16 @@ impl World {
 
     fn apply(&mut self, proposals: Vec<Proposal>, rules: u16) -> Vec<String> {
         let batch = Batch { now: self.now, rules, proposals };
-        let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-        self.shard.apply(&batch, &mut outcomes, &mut events);
-        assert_eq!(outcomes.len(), batch.proposals.len(), "one outcome per command");
+        let Applied { outcomes, events } = apply_batch(&mut self.shard, &batch);
         assert_eq!(
             self.shard.hash(),
             self.shard.recomputed_hash(),
             "the incremental hash should match the recomputed one"
         );
         self.check_payments();
-        self.refresh_descriptions();
         let outcomes = outcomes.iter().map(|outcome| self.outcome(outcome));
         let mut lines = outcomes.collect::<Vec<_>>();
-        lines.extend(events.iter().map(|event: &Event| print::event(event)));
+        lines.extend(events.iter().map(print::event));
         lines.extend(self.changed_stocks());
         lines.extend(self.changed_tasks());
         lines
@@ -228,13 +200,9 @@ impl World {
         }
     }
 
-    fn show(&self, query: &engine::Query) -> String {
+    fn show(&self, query: &Query) -> String {
         let response = self.shard.query(query);
         response.map_or_else(|refusal| refused(&refusal), |response| print::response(&response))
-    }
-
-    fn refresh_descriptions(&mut self) {
-        self.descriptions = self.shard.products().map(|view| (view.id, view.description)).collect();
     }
 
     fn changed_stocks(&mut self) -> Vec<String> {
@@ -246,16 +214,6 @@ impl World {
             }
         }
         lines
-    }
-
-    fn reload(&mut self) {
-        let mut loader = Loader::new(SHARD);
-        for chunk in self.shard.snapshot().chunks() {
-            loader.feed(&chunk).expect("a fresh snapshot should load");
-        }
-        let loaded = loader.finish().expect("a fresh snapshot should load");
-        assert_eq!(loaded.hash(), self.shard.hash(), "a loaded shard has the same hash");
-        self.shard = loaded;
     }
 }
 

@@ -6,12 +6,14 @@ use engine::command::{
 };
 use engine::saga::{PaymentParams, ProviderResult, TaskReport};
 use engine::{
-    AdjustmentId, BuyerId, Command, Description, LogDuration, LogTime, Money, OrderId, PaymentMode,
-    ProductId, RefundId, ReservationId, ShardId, limits,
+    BuyerId, Command, Description, LogDuration, LogTime, Money, OrderId, PaymentMode, ProductId,
+    ReservationId, limits,
 };
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
+
+use crate::fixtures::{START, adjustment_id, order_id, refund_id, reservation_id, terms, text};
 
 /// A batch time and its commands.
 #[derive(Clone, Debug)]
@@ -30,8 +32,6 @@ pub(crate) struct Request {
     pub(crate) not_after: LogTime,
 }
 
-const START: u64 = 1_795_737_600_000;
-
 /// Generates fewer than `max_len` batches. Time usually advances a little, but sometimes jumps by a hold
 /// duration or a day, or goes backwards.
 pub(crate) fn batches(max_len: usize) -> impl Strategy<Value = Vec<TestBatch>> {
@@ -43,7 +43,7 @@ pub(crate) fn batches(max_len: usize) -> impl Strategy<Value = Vec<TestBatch>> {
     ];
     let batch = (step, prop::collection::vec(request(), 0..6), prop::bool::weighted(0.1));
     prop::collection::vec(batch, 1..max_len).prop_map(|batches| {
-        let mut now = START;
+        let mut now = START.0;
         batches
             .into_iter()
             .map(|(step, commands, reload)| {
@@ -79,19 +79,19 @@ fn command() -> impl Strategy<Value = Command> {
         5 => put(),
         1 => product().prop_map(Command::PauseProduct),
         2 => product().prop_map(Command::ResumeProduct),
-        1 => Just(Command::ArchiveProduct(id("shoe.44"))),
+        1 => Just(Command::ArchiveProduct(text("shoe.44"))),
         1 => (0..3_u16).prop_map(|version| Command::ActivateRules(ActivateRules { version })),
     ]
 }
 
 fn reserve() -> impl Strategy<Value = Reserve> {
     let quantity = prop_oneof![9 => 1..4_u32, 1 => select(vec![0, limits::QUANTITY_MAX, u32::MAX])];
-    let reference = option::weighted(0.2, Just("cart-7".parse().expect("well formed")));
+    let reference = option::weighted(0.2, Just(text("cart-7")));
     let id = prop_oneof![0..12_u64, 0..60_u64];
     (id, 0..60_u64, product(), 0..4_usize, quantity, reference, prop::bool::weighted(0.1)).prop_map(
         |(reservation, order, product, buyer, quantity, reference, purchase)| Reserve {
-            reservation: ReservationId::new(ShardId(0), 0, reservation),
-            order: OrderId::new(ShardId(0), 0, order),
+            reservation: reservation_id(reservation),
+            order: order_id(order),
             product,
             buyer: buyers()[buyer].clone(),
             quantity,
@@ -104,8 +104,8 @@ fn reserve() -> impl Strategy<Value = Reserve> {
 
 fn payment_params() -> impl Strategy<Value = PaymentParams> {
     select(vec!["visa", "mastercard"]).prop_map(|method| PaymentParams {
-        account: "main".parse().expect("well formed"),
-        method: method.parse().expect("well formed"),
+        account: text("main"),
+        method: text(method),
         return_url: None,
     })
 }
@@ -118,14 +118,14 @@ fn pay() -> impl Strategy<Value = Command> {
 
 /// Generates any report at any time, weighted towards the first attempt and the success path.
 fn report() -> impl Strategy<Value = Command> {
-    let code = || "no".parse().expect("well formed");
-    let provider_refund = || "re-1".parse().expect("well formed");
-    let refund = (0..20_u64).prop_map(|refund| RefundId::new(ShardId(0), 0, refund));
+    let code = || text("no");
+    let provider_refund = || text("re-1");
+    let refund = (0..20_u64).prop_map(refund_id);
     let result = prop_oneof![
         8 => Just(ProviderResult::Started),
-        8 => (0..2_u8).prop_map(|n| ProviderResult::Created(format!("pi-{n}").parse().expect("well formed"))),
+        8 => (0..2_u8).prop_map(|n| ProviderResult::Created(text(&format!("pi-{n}")))),
         1 => Just(ProviderResult::Rejected(code())),
-        2 => Just(ProviderResult::ActionRequired("{}".parse().expect("well formed"))),
+        2 => Just(ProviderResult::ActionRequired(text("{}"))),
         2 => Just(ProviderResult::Processing),
         8 => Just(ProviderResult::Authorized { capture_before: None }),
         2 => Just(ProviderResult::Declined(code())),
@@ -152,10 +152,10 @@ fn report() -> impl Strategy<Value = Command> {
 }
 
 fn provider_event() -> impl Strategy<Value = Command> {
-    let intent = option::of((0..2_u8).prop_map(|n| format!("pi-{n}").parse().expect("well formed")));
-    let refund = option::weighted(0.3, (0..20_u64).prop_map(|refund| RefundId::new(ShardId(0), 0, refund)));
+    let intent = option::of((0..2_u8).prop_map(|n| text(&format!("pi-{n}"))));
+    let refund = option::weighted(0.3, (0..20_u64).prop_map(refund_id));
     (0..4_u8, reservation(), intent, refund).prop_map(|(event, reservation, intent, refund)| {
-        let event = format!("evt-{event}").parse().expect("well formed");
+        let event = text(&format!("evt-{event}"));
         Command::ProviderEvent(ProviderEvent { event, reservation, intent, refund })
     })
 }
@@ -170,8 +170,8 @@ fn confirm() -> impl Strategy<Value = Command> {
                 reservation,
                 buyer,
                 order,
-                payment: format!("pay-{payment}").parse().expect("well formed"),
-                paid: Money { amount, currency: currency.parse().expect("well formed") },
+                payment: text(&format!("pay-{payment}")),
+                paid: Money { amount, currency: text(currency) },
             })
         },
     )
@@ -180,7 +180,7 @@ fn confirm() -> impl Strategy<Value = Command> {
 fn refund() -> impl Strategy<Value = Command> {
     let amount = option::of(select(vec![0, 1, 50, 100, 200, u64::MAX]));
     (0..20_u64, order(), amount, any::<bool>()).prop_map(|(refund, order, amount, restock)| {
-        let id = RefundId::new(ShardId(0), 0, refund);
+        let id = refund_id(refund);
         Command::Refund(Refund { id, order, amount, restock })
     })
 }
@@ -189,8 +189,8 @@ fn adjust() -> impl Strategy<Value = Command> {
     let delta =
         prop_oneof![8 => -4..8_i64, 1 => select(vec![i64::MIN, i64::MAX, 1_000_000_000, -1_000_000_000])];
     (product(), delta).prop_map(|(product, delta)| {
-        let id = AdjustmentId::new(ShardId(0), 0, 1);
-        let reason = "counted".parse().expect("well formed");
+        let id = adjustment_id(1);
+        let reason = text("counted");
         Command::AdjustStock(AdjustStock { id, product, delta, reason })
     })
 }
@@ -202,20 +202,17 @@ fn put() -> impl Strategy<Value = Command> {
     (product(), window, limits, rest).prop_map(
         |(product, (opens, closes), (limit, group), (hold, variant, if_revision))| {
             let description = Description {
-                name: "A thing".parse().expect("well formed"),
-                price: Money { amount: 100, currency: "usd".parse().expect("well formed") },
-                stock: if variant == 0 { u64::MAX } else { 12 },
-                max_per_buyer: limit,
                 max_per_buyer_in_group: group,
                 hold: LogDuration(if hold == 0 { 10_000 } else { hold }),
-                opens_at: LogTime(opens.map_or(0, |opens| START + opens)),
-                closes_at: closes.map(|closes| LogTime(START + closes * 20)),
+                opens_at: LogTime(opens.map_or(0, |opens| START.0 + opens)),
+                closes_at: closes.map(|closes| LogTime(START.0 + closes * 20)),
                 payment: match &*product {
                     "slot" => PaymentMode::None,
                     "card" if variant != 2 => PaymentMode::Provider,
                     _ => PaymentMode::External,
                 },
                 lanes: if variant == 1 { 2 } else { 1 },
+                ..terms(if variant == 0 { u64::MAX } else { 12 }, limit)
             };
             Command::PutProduct(Box::new(PutProduct { product, description, if_revision }))
         },
@@ -223,20 +220,22 @@ fn put() -> impl Strategy<Value = Command> {
 }
 
 fn product() -> impl Strategy<Value = ProductId> {
-    select(["shoe.42", "shoe.43", "shoe.44", "slot", "card", "card", "missing"].map(id).to_vec())
+    select(
+        ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "card", "missing"].map(text::<ProductId>).to_vec(),
+    )
 }
 
 fn reservation() -> impl Strategy<Value = ReservationId> {
-    prop_oneof![0..12_u64, 0..60_u64].prop_map(|number| ReservationId::new(ShardId(0), 0, number))
+    prop_oneof![0..12_u64, 0..60_u64].prop_map(reservation_id)
 }
 
 /// Picks from few enough reservations that some payments run to completion.
 fn few_reservations() -> impl Strategy<Value = ReservationId> {
-    (0..12_u64).prop_map(|number| ReservationId::new(ShardId(0), 0, number))
+    (0..12_u64).prop_map(reservation_id)
 }
 
 fn order() -> impl Strategy<Value = OrderId> {
-    (0..60_u64).prop_map(|number| OrderId::new(ShardId(0), 0, number))
+    (0..60_u64).prop_map(order_id)
 }
 
 fn buyer() -> impl Strategy<Value = Option<BuyerId>> {
@@ -244,9 +243,5 @@ fn buyer() -> impl Strategy<Value = Option<BuyerId>> {
 }
 
 fn buyers() -> Vec<BuyerId> {
-    ["alice", "bob", "carol", "dora"].map(|name| name.parse().expect("well formed")).to_vec()
-}
-
-fn id(text: &str) -> ProductId {
-    text.parse().expect("well formed")
+    ["alice", "bob", "carol", "dora"].map(text::<BuyerId>).to_vec()
 }

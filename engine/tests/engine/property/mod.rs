@@ -1,4 +1,7 @@
-//! Replicas, generators and oracles for the property tests.
+//! Property tests over random commands at random times.
+//!
+//! A failure prints the shrunk sequence and saves its seed in `regressions.txt`. Set
+//! `PROPTEST_CASES` to run more cases.
 
 mod batches;
 mod lists;
@@ -9,10 +12,123 @@ mod shop;
 mod stats;
 mod stock;
 
-pub(crate) use batches::{Request, TestBatch, batches};
-pub(crate) use lists::ListOracle;
-pub(crate) use replica::Replica;
-pub(crate) use responses::ResponseOracle;
-pub(crate) use shop::{Shop, actions};
-pub(crate) use stats::StatsOracle;
-pub(crate) use stock::StockOracle;
+use batches::{TestBatch, batches};
+use engine::Outcome;
+use lists::ListOracle;
+use proptest::prelude::*;
+use proptest::test_runner::FileFailurePersistence;
+use replica::Replica;
+use responses::ResponseOracle;
+use shop::{Shop, actions};
+use stock::StockOracle;
+
+fn config() -> ProptestConfig {
+    let file = FileFailurePersistence::Direct("tests/engine/property/regressions.txt");
+    ProptestConfig {
+        cases: ProptestConfig::default().cases.max(400),
+        max_shrink_iters: 4_000,
+        failure_persistence: Some(Box::new(file)),
+        ..ProptestConfig::default()
+    }
+}
+
+proptest! {
+    #![proptest_config(config())]
+
+    /// Four replicas apply the same commands: in batches, one by one, with occasional snapshot reloads, and
+    /// without collecting events. They must agree on outcomes, events and hashes. The stock must add up, and
+    /// the incrementally updated lists must match the state.
+    #[test]
+    fn replicas_agree_and_stock_adds_up(batches in batches(80)) {
+        let (mut batched, mut single, mut loaded) = (Replica::new(), Replica::new(), Replica::new());
+        let mut eventless = Replica::new();
+        let (mut stock, mut lists) = (StockOracle::default(), ListOracle::default());
+        for batch in &batches {
+            let applied = batched.apply(batch);
+            prop_assert_eq!(&applied, &single.apply_one_by_one(batch));
+            if batch.reload {
+                loaded.reload();
+            }
+            prop_assert_eq!(&applied, &loaded.apply(batch));
+            prop_assert_eq!(&applied.outcomes, &eventless.apply_without_events(batch));
+            prop_assert_eq!(batched.shard.hash(), single.shard.hash());
+            prop_assert_eq!(batched.shard.hash(), loaded.shard.hash());
+            prop_assert_eq!(batched.shard.hash(), eventless.shard.hash());
+            prop_assert_eq!(batched.shard.hash(), batched.shard.recomputed_hash());
+            stock.record(&applied.events);
+            stock.check(&batched.shard)?;
+            lists.record(&applied.events);
+            if batch.reload {
+                lists.check(&batched.shard)?;
+            }
+            batched.check()?;
+            loaded.check()?;
+        }
+        lists.check(&loaded.shard)?;
+    }
+
+    /// The leader's check before proposing an attempt predicts the outcome of applying it.
+    #[test]
+    fn admission_predicts_apply(batches in batches(80)) {
+        let mut replica = Replica::new();
+        for batch in &batches {
+            replica.apply(&TestBatch { commands: Vec::new(), ..batch.clone() });
+            for request in &batch.commands {
+                let expected = replica.predict(request);
+                let applied = replica.send(batch.now, std::slice::from_ref(request));
+                if let Some(expected) = expected {
+                    prop_assert_eq!(expected.err(), match &applied.outcomes[0] {
+                        Outcome::Refused(refusal) => Some(refusal.clone()),
+                        Outcome::Done(_) | Outcome::Replayed(_) => None,
+                    });
+                }
+            }
+        }
+    }
+
+    /// For a day, a retry with the same key returns the first response, regardless of later changes.
+    #[test]
+    fn retry_returns_first_response(batches in batches(80)) {
+        let mut replica = Replica::new();
+        let mut responses = ResponseOracle::default();
+        for batch in &batches {
+            for request in &batch.commands {
+                let applied = replica.send(batch.now, std::slice::from_ref(request));
+                responses.check(&replica.shard, request, &applied.outcomes[0])?;
+            }
+            if batch.reload {
+                replica.reload();
+            }
+        }
+    }
+
+    /// Payments fail at random, reports are lost, delayed or duplicated, and a stale executor runs old tasks.
+    /// Units are still never oversold. Once the provider recovers, every saga finishes and no buyer is
+    /// charged without an order.
+    #[test]
+    fn sagas_finish_and_match_provider_balances(actions in actions(250)) {
+        let mut shop = Shop::new();
+        for action in &actions {
+            shop.perform(action);
+            shop.check()?;
+        }
+        shop.run_to_completion()?;
+        shop.check()?;
+        shop.check_balances()?;
+    }
+}
+
+/// Guards against the saga property passing vacuously because no order is ever created.
+#[test]
+fn saga_strategy_produces_orders() {
+    use proptest::strategy::{Strategy, ValueTree};
+    let mut runner = proptest::test_runner::TestRunner::deterministic();
+    let orders = (0..50).map(|_| {
+        let mut shop = Shop::new();
+        let actions =
+            actions(250).new_tree(&mut runner).expect("the strategy generates a sequence").current();
+        actions.iter().for_each(|action| shop.perform(action));
+        shop.order_count()
+    });
+    assert!(orders.sum::<usize>() > 50);
+}

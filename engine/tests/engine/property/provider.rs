@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use engine::saga::{ProviderResult, Task, TaskReport, TaskStep};
 use engine::{IntentId, ProviderRefundId};
 
+use crate::fixtures::text;
+
 /// The status of an intent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IntentStatus {
@@ -46,7 +48,7 @@ impl FakeProvider {
                         ProviderResult::CompensationMade(self.create_refund(key, intent, amount))
                     }
                     Some(provider_refund) if self.fails(provider_refund, roll) => {
-                        ProviderResult::CompensationFailed(code("bad_luck"))
+                        ProviderResult::CompensationFailed(text("random_failure"))
                     }
                     Some(_) => ProviderResult::Compensated,
                 }
@@ -57,7 +59,7 @@ impl FakeProvider {
                     self.create_refund(refund.to_string(), intent, *amount),
                 ),
                 Some(provider_refund) if self.fails(provider_refund, roll) => {
-                    ProviderResult::RefundFailed(*refund, code("bad_luck"))
+                    ProviderResult::RefundFailed(*refund, text("random_failure"))
                 }
                 Some(_) => ProviderResult::RefundSucceeded(*refund),
             },
@@ -65,8 +67,8 @@ impl FakeProvider {
                 match (self.is_returned(provider_refund, roll), refund) {
                     (false, None) => ProviderResult::Compensated,
                     (false, Some(refund)) => ProviderResult::RefundSucceeded(*refund),
-                    (true, None) => ProviderResult::CompensationFailed(code("bad_luck")),
-                    (true, Some(refund)) => ProviderResult::RefundFailed(*refund, code("bad_luck")),
+                    (true, None) => ProviderResult::CompensationFailed(text("random_failure")),
+                    (true, Some(refund)) => ProviderResult::RefundFailed(*refund, text("random_failure")),
                 }
             }
         };
@@ -87,8 +89,7 @@ impl FakeProvider {
     }
 
     fn create(&mut self, task: &Task) -> ProviderResult {
-        let id =
-            format!("pi-{}-{}", task.reservation, task.attempt).parse::<IntentId>().expect("well formed");
+        let id = text::<IntentId>(&format!("pi-{}-{}", task.reservation, task.attempt));
         self.intents.entry(id.clone()).or_insert((IntentStatus::Open, task.price.amount));
         ProviderResult::Created(id)
     }
@@ -100,13 +101,13 @@ impl FakeProvider {
         }
         match roll % 6 {
             0 | 1 => *intent = IntentStatus::Authorized,
-            2 => return ProviderResult::Declined(code("bad_luck")),
+            2 => return ProviderResult::Declined(text("random_failure")),
             3 => *intent = IntentStatus::Processing,
             4 => {
                 *intent = IntentStatus::Processing;
-                return ProviderResult::ActionRequired("{}".parse().expect("well formed"));
+                return ProviderResult::ActionRequired(text("{}"));
             }
-            _ => return ProviderResult::Rejected(code("bad_luck")),
+            _ => return ProviderResult::Rejected(text("random_failure")),
         }
         self.current_result(id)
     }
@@ -117,7 +118,7 @@ impl FakeProvider {
             (IntentStatus::Processing, 0 | 1) => *intent = IntentStatus::Authorized,
             (IntentStatus::Processing, 2) => {
                 *intent = IntentStatus::Open;
-                return ProviderResult::Declined(code("bad_luck"));
+                return ProviderResult::Declined(text("random_failure"));
             }
             (IntentStatus::Processing, 4) => *intent = IntentStatus::Cancelled,
             _ => {}
@@ -129,12 +130,12 @@ impl FakeProvider {
         let intent = self.intent(id);
         match (*intent, roll % 6) {
             (IntentStatus::Authorized, 2) => *intent = IntentStatus::Cancelled,
-            (IntentStatus::Authorized, 3) => return ProviderResult::CaptureFailed(code("so_it_seemed")),
+            (IntentStatus::Authorized, 3) => return ProviderResult::CaptureFailed(text("spurious")),
             (IntentStatus::Authorized, _) => *intent = IntentStatus::Captured,
             _ => {}
         }
         match *intent {
-            IntentStatus::Cancelled => ProviderResult::CaptureFailed(code("expired")),
+            IntentStatus::Cancelled => ProviderResult::CaptureFailed(text("expired")),
             _ => self.current_result(id),
         }
     }
@@ -151,7 +152,7 @@ impl FakeProvider {
     }
 
     fn create_refund(&mut self, key: String, intent: &IntentId, amount: u64) -> ProviderRefundId {
-        let id = format!("re-{key}").parse().expect("well formed");
+        let id = text(&format!("re-{key}"));
         if !self.refunds.contains_key(&key) {
             assert!(amount <= self.net(intent), "refund exceeds the remaining amount of {intent}");
             self.refunds.insert(key, (intent.clone(), amount, None));
@@ -188,8 +189,4 @@ impl FakeProvider {
     fn intent(&mut self, id: &IntentId) -> &mut IntentStatus {
         &mut self.intents.get_mut(id).expect("the intent exists").0
     }
-}
-
-fn code(text: &str) -> engine::DeclineCode {
-    text.parse().expect("well formed")
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use engine::{Outcome, Refusal, Shard, ShardResponse, limits};
+use engine::{Command, Done, Outcome, Refusal, Shard, ShardResponse, limits};
 use proptest::prelude::*;
 
-use super::Request;
+use super::batches::Request;
 
 /// The request, execution time and response for each key.
 #[derive(Default)]
@@ -26,29 +26,21 @@ impl ResponseOracle {
         };
         let now = shard.now().0;
         self.first.retain(|_, (_, at, _)| *at + limits::RETENTION.0 > now);
+        let canonical = canonical_request(request);
+        let first = self.first.get(&key);
+        let is_retry = first.map(|(first, _, _)| *first == canonical);
         match outcome {
             Outcome::Done(done) => {
                 let response = shard.response(done);
-                prop_assert!(response != ShardResponse::Empty || matches!(done, engine::Done::Internal));
-                prop_assert!(self.first.insert(key, (canonical_request(request), now, response)).is_none());
+                prop_assert!(response != ShardResponse::Empty || matches!(done, Done::Internal));
+                prop_assert!(self.first.insert(key, (canonical, now, response)).is_none());
             }
             Outcome::Replayed(done) => {
-                let first = self
-                    .first
-                    .get(&key)
-                    .map(|(canonical, _, response)| (canonical.clone(), response.clone()));
-                prop_assert_eq!(first, Some((canonical_request(request), shard.response(done))));
+                let first = first.map(|(canonical, _, response)| (canonical.clone(), response.clone()));
+                prop_assert_eq!(first, Some((canonical, shard.response(done))));
             }
-            Outcome::Refused(Refusal::KeyReused) => {
-                let is_different =
-                    self.first.get(&key).is_some_and(|(first, _, _)| *first != canonical_request(request));
-                prop_assert!(is_different);
-            }
-            Outcome::Refused(_) => {
-                let is_same =
-                    self.first.get(&key).is_some_and(|(first, _, _)| *first == canonical_request(request));
-                prop_assert!(!is_same, "a retry of a recorded request was refused");
-            }
+            Outcome::Refused(Refusal::KeyReused) => prop_assert_eq!(is_retry, Some(false)),
+            Outcome::Refused(_) => prop_assert!(is_retry != Some(true), "a recorded request was refused"),
         }
         Ok(())
     }
@@ -58,13 +50,13 @@ impl ResponseOracle {
 fn canonical_request(request: &Request) -> String {
     let mut command = request.command.clone();
     match &mut command {
-        engine::Command::Reserve(reserve) => {
+        Command::Reserve(reserve) => {
             (reserve.reservation, reserve.order) = Default::default();
         }
-        engine::Command::Confirm(confirm) => confirm.order = Default::default(),
-        engine::Command::Refund(refund) => refund.id = Default::default(),
-        engine::Command::Pay(pay) => pay.order = Default::default(),
-        engine::Command::Purchase(purchase) => {
+        Command::Confirm(confirm) => confirm.order = Default::default(),
+        Command::Refund(refund) => refund.id = Default::default(),
+        Command::Pay(pay) => pay.order = Default::default(),
+        Command::Purchase(purchase) => {
             (purchase.reserve.reservation, purchase.reserve.order) = Default::default();
         }
         _ => {}

@@ -2,18 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use engine::command::{Cancel, Pay, ProviderEvent, Purchase, Refund, Reserve};
+use engine::command::{Pay, ProviderEvent, Purchase, Refund, Reserve};
 use engine::lists::{self, Filter, ShardLists};
 use engine::saga::{PaymentParams, Task, TaskReport, TaskStep};
 use engine::view::{Alarms, CaptureStatus, OrderStatus, OrderView};
-use engine::{
-    Batch, Command, INITIAL_RULES, LogTime, OrderId, Outcome, Proposal, RefundId, ReservationId, Shard,
-    ShardId,
-};
+use engine::{Command, LogTime, Proposal, Shard};
 use proptest::prelude::*;
 
 use super::provider::{FakeProvider, IntentStatus};
-use super::replica;
+use super::replica::Replica;
+use crate::fixtures::{START, apply, cancel, one_unit, order_id, refund_id, reloaded, reservation_id, text};
 
 /// One step of the simulation. Indexes are taken modulo the number of existing items.
 #[derive(Clone, Debug)]
@@ -67,47 +65,31 @@ pub(crate) struct Shop {
 
 impl Shop {
     pub(crate) fn new() -> Shop {
-        let (shard, now) = (replica::initial_shard(), LogTime(1_795_737_600_000));
+        let (shard, now) = (Replica::new().shard, START);
         Shop { shard, now, provider: FakeProvider::default(), past_tasks: Vec::new(), reports: Vec::new() }
     }
 
     pub(crate) fn perform(&mut self, action: &Action) {
         match *action {
             Action::Purchase(number, order_number) => {
-                let purchase =
-                    Purchase { reserve: self.reserve(number, order_number), params: payment_params() };
+                let purchase = Purchase { reserve: reserve(number, order_number), params: payment_params() };
                 self.send(Command::Purchase(Box::new(purchase)));
             }
-            Action::Reserve(number) => self.send(Command::Reserve(self.reserve(number, number))),
+            Action::Reserve(number) => self.send(Command::Reserve(reserve(number, number))),
             Action::Pay(number, order_number) => {
-                let pay = Pay {
-                    reservation: id(number),
-                    buyer: None,
-                    order: order(order_number),
-                    params: payment_params(),
-                };
+                let (reservation, order) = (reservation_id(number), order_id(order_number));
+                let pay = Pay { reservation, buyer: None, order, params: payment_params() };
                 self.send(Command::Pay(Box::new(pay)));
             }
-            Action::Cancel(number) => {
-                self.send(Command::Cancel(Cancel { reservation: id(number), buyer: None }))
-            }
+            Action::Cancel(number) => self.send(cancel(number)),
             Action::Refund(number, order_number, amount, restock) => {
-                let refund = RefundId::new(ShardId(0), 0, number);
-                self.send(Command::Refund(Refund {
-                    id: refund,
-                    order: order(order_number),
-                    amount,
-                    restock,
-                }));
+                let (id, order) = (refund_id(number), order_id(order_number));
+                self.send(Command::Refund(Refund { id, order, amount, restock }));
             }
             Action::ProviderEvent(number, event) => {
-                let event = format!("evt-{event}").parse().expect("well formed");
-                self.send(Command::ProviderEvent(ProviderEvent {
-                    event,
-                    reservation: id(number),
-                    intent: None,
-                    refund: None,
-                }));
+                let (event, reservation) = (text(&format!("evt-{event}")), reservation_id(number));
+                let event = ProviderEvent { event, reservation, intent: None, refund: None };
+                self.send(Command::ProviderEvent(event));
             }
             Action::Execute(index, roll, is_delivered) => {
                 let open = self.tasks();
@@ -127,9 +109,9 @@ impl Shop {
             }
             Action::Wait(millis) => {
                 self.now = LogTime(self.now.0 + millis);
-                self.apply(Vec::new());
+                apply(&mut self.shard, self.now, []);
             }
-            Action::Reload => self.shard = replica::reloaded(&self.shard),
+            Action::Reload => self.shard = reloaded(&self.shard),
         }
     }
 
@@ -220,42 +202,16 @@ impl Shop {
     }
 
     fn send(&mut self, command: Command) {
-        self.apply(vec![Proposal::new(command)]);
+        apply(&mut self.shard, self.now, [Proposal::new(command)]);
     }
+}
 
-    fn apply(&mut self, proposals: Vec<Proposal>) -> Vec<Outcome> {
-        let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-        self.shard.apply(
-            &Batch { now: self.now, rules: INITIAL_RULES, proposals },
-            &mut outcomes,
-            &mut events,
-        );
-        outcomes
-    }
-
-    fn reserve(&self, number: u64, order_number: u64) -> Reserve {
-        Reserve {
-            reservation: id(number),
-            order: order(order_number),
-            product: "card".parse().expect("well formed"),
-            buyer: format!("buyer-{}", number % 5).parse().expect("well formed"),
-            quantity: 1 + u32::try_from(number % 2).expect("the value is small"),
-            metadata: Default::default(),
-            reference: None,
-            purchase: true,
-        }
-    }
+fn reserve(number: u64, order_number: u64) -> Reserve {
+    let quantity = 1 + u32::from(number % 2 == 1);
+    let reserve = one_unit(number, "card", &format!("buyer-{}", number % 5));
+    Reserve { order: order_id(order_number), quantity, purchase: true, ..reserve }
 }
 
 fn payment_params() -> PaymentParams {
-    let account = "main".parse().expect("well formed");
-    PaymentParams { account, method: "visa".parse().expect("well formed"), return_url: None }
-}
-
-fn id(number: u64) -> ReservationId {
-    ReservationId::new(ShardId(0), 0, number)
-}
-
-fn order(number: u64) -> OrderId {
-    OrderId::new(ShardId(0), 0, number)
+    PaymentParams { account: text("main"), method: text("visa"), return_url: None }
 }

@@ -7,12 +7,8 @@
 
 mod attempts;
 mod dispatch;
-mod durations;
 mod holds;
 mod idempotency;
-mod orders;
-mod payment_attempt;
-mod payments;
 mod products;
 mod records;
 mod refunds;
@@ -24,7 +20,6 @@ mod transitions;
 mod views;
 
 pub(crate) use dispatch::Request;
-pub(crate) use payment_attempt::{PaymentAttempt, Stage};
-pub(crate) use records::{OrderPayment, Reservation};
+pub(crate) use records::{OrderPayment, PaymentAttempt, Reservation, Stage};
 pub(crate) use shop::Shop;
 pub(crate) use transitions::Transition;

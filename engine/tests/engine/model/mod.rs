@@ -14,15 +14,12 @@ mod compare;
 mod coverage;
 mod fixtures;
 mod moves;
-mod pick;
 mod provider;
 mod reference;
 mod replicas;
 mod required_coverage;
 mod resolve;
 mod runner;
-mod scopes;
-mod shrink;
 mod trace;
 
 use std::cell::RefCell;
@@ -38,6 +35,8 @@ use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
 use runner::{Case, Runner, Setup};
 
+use crate::fixtures::env_number;
+
 /// The default number of sequences per run, and their average length.
 const CASES: u64 = 1_300;
 const MOVES: usize = 200;
@@ -52,10 +51,12 @@ fn engine_matches_reference_model() {
     log(&format!("model: seeds {} to {}", seeds.start, seeds.end - 1));
     let coverage = run_seeds(seeds);
     log(&format!("model: {} commands", coverage.commands));
+    let missed = coverage.missed();
     if cases >= CASES {
         assert!(coverage.commands >= COMMANDS_MIN, "only {} commands were run", coverage.commands);
-        let missed = coverage.missed();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
+    } else if first.is_none() {
+        log(&format!("model: this short run reached these situations too rarely: {missed:?}"));
     }
 }
 
@@ -87,7 +88,7 @@ fn run_seed(seed: u64, coverage: &RefCell<Coverage>) {
     match result {
         Ok(()) => {}
         Err(TestError::Fail(_, case)) => {
-            panic!("seed {seed} fails:\n{}", failure_trace(&shrink::shrink(case)))
+            panic!("seed {seed} fails:\n{}", failure_trace(&runner::shrink(case)))
         }
         Err(error) => panic!("seed {seed}: {error}"),
     }
@@ -95,12 +96,12 @@ fn run_seed(seed: u64, coverage: &RefCell<Coverage>) {
 
 fn cases() -> impl Strategy<Value = Case> {
     let setup = prop_oneof![
-            1 => Just(Setup::Uninitialized),
-            15 => Just(Setup::Sale),
-    30 => Just(Setup::Upgraded),
-            5 => Just(Setup::NearKeyLimit),
-            5 => Just(Setup::LargeGroup),
-        ];
+        1 => Just(Setup::Uninitialized),
+        15 => Just(Setup::Sale),
+        30 => Just(Setup::Upgraded),
+        5 => Just(Setup::NearKeyLimit),
+        5 => Just(Setup::LargeGroup),
+    ];
     let moves = prop_oneof![moves::moves(MOVES, Pace::Fast), moves::moves(MOVES, Pace::Slow)];
     (setup, moves).prop_map(|(setup, moves)| Case { setup, moves })
 }
@@ -118,16 +119,6 @@ fn failure_trace(case: &Case) -> String {
     let mut trace = runner.trace.unwrap_or_default();
     trace.push(failure);
     trace.join("\n")
-}
-
-fn env_number(name: &str) -> Option<u64> {
-    let value = std::env::var_os(name)?;
-    Some(
-        value
-            .to_str()
-            .and_then(|value| value.parse().ok())
-            .expect("the environment variable must be a number"),
-    )
 }
 
 /// Writes directly to stderr, bypassing output capture, so that passing runs print their seeds too.

@@ -1,18 +1,11 @@
 //! Two replicas of one shard. The first applies one command at a time and is sometimes reloaded from its
 //! snapshot. The second applies the same commands in larger batches and never restarts.
 
-use engine::{Batch, Event, Fingerprint, Loader, Outcome, Proposal, Shard};
+use engine::{Batch, Fingerprint, Proposal, Shard};
 
 use super::fixtures::SHARD;
 use super::reference::Request;
-use super::resolve::SECRET;
-
-/// The outcomes and events of some commands.
-#[derive(Default)]
-pub(crate) struct Applied {
-    pub(crate) outcomes: Vec<Outcome>,
-    pub(crate) events: Vec<Event>,
-}
+use crate::fixtures::{Applied, SECRET, apply_batch, load};
 
 /// The result of a check, with a description of the mismatch on failure.
 pub(crate) type CheckResult = Result<(), String>;
@@ -62,7 +55,8 @@ impl Replicas {
     /// Checks that the first replica survives a snapshot round trip. If `replace` is set, continues with the
     /// loaded copy.
     pub(crate) fn reload(&mut self, replace: bool) -> CheckResult {
-        let loaded = round_trip(&self.first)?;
+        let loaded = load(SHARD, self.first.snapshot().chunks());
+        let loaded = loaded.map_err(|error| format!("failed to load a snapshot: {error}"))?;
         check_eq("hash before and after a reload", &self.first.hash(), &loaded.hash())?;
         if replace {
             check_eq("recomputed and incremental hash", &loaded.recomputed_hash(), &loaded.hash())?;
@@ -76,25 +70,20 @@ impl Replicas {
     }
 }
 
-pub(crate) fn check_eq<T: PartialEq + std::fmt::Debug>(what: &str, expected: &T, actual: &T) -> CheckResult {
+pub(crate) fn check_eq<T: PartialEq + std::fmt::Debug>(
+    subject: &str,
+    expected: &T,
+    actual: &T,
+) -> CheckResult {
     if expected == actual {
         Ok(())
     } else {
-        Err(format!("mismatch in {what}\n  expected {expected:?}\n  actual   {actual:?}"))
+        Err(format!("mismatch in {subject}\n  expected {expected:?}\n  actual   {actual:?}"))
     }
-}
-
-fn round_trip(shard: &Shard) -> Result<Shard, String> {
-    let mut loader = Loader::new(SHARD);
-    for chunk in shard.snapshot().chunks() {
-        loader.feed(&chunk).map_err(|error| format!("failed to load a snapshot chunk: {error}"))?;
-    }
-    loader.finish().map_err(|error| format!("failed to finish loading a snapshot: {error}"))
 }
 
 fn apply(shard: &mut Shard, batch: Batch) -> Applied {
-    let mut applied = Applied::default();
-    shard.apply(&batch, &mut applied.outcomes, &mut applied.events);
+    let applied = apply_batch(shard, &batch);
     // Drain the change lists. They are not part of the replicated state and are not checked here.
     let _ = (shard.take_changed_products(), shard.take_changed_tasks());
     applied

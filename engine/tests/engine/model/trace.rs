@@ -5,8 +5,9 @@ use engine::{
     BuyerId, Command, Description, Done, LogTime, OrderId, Outcome, RefundId, Refusal, ReservationId,
 };
 
-use super::fixtures::{START, number};
+use super::fixtures::number;
 use super::reference::Request;
+use crate::fixtures::START;
 
 /// Formats one request and its outcome.
 pub(crate) fn step(request: &Request, outcome: &Outcome, reloads: bool) -> String {

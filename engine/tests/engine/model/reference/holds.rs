@@ -1,13 +1,15 @@
-//! Commands on a hold: cancellation and the steps of an external payment.
+//! Commands on a hold: cancellation, payment and order creation.
 
-use engine::command::{Cancel, Checkout, Confirm, Release};
+use engine::command::{Cancel, Checkout, Confirm, Pay, Release};
 use engine::view::ReservationStatus;
-use engine::{BuyerId, ConflictState, Done, Field, PaymentMode, Refusal, ReservationId};
+use engine::{BuyerId, ConflictState, Done, Field, OrderId, PaymentMode, Refusal, ReservationId};
 
-use super::orders;
-use super::records::{OrderPayment, Reservation};
+use super::records::{DAY, Order, OrderPayment, PaymentAttempt, Reservation, add_millis};
 use super::refusals::Refusals;
 use super::shop::Shop;
+
+/// The maximum number of payment attempts per reservation.
+const PAYMENT_ATTEMPTS_MAX: usize = 3;
 
 impl Shop {
     pub(crate) fn check_cancel(&self, cancel: &Cancel, refusals: &mut Refusals) {
@@ -54,7 +56,7 @@ impl Shop {
         check_status(reservation, &[ReservationStatus::Held, ReservationStatus::Paying], refusals);
         if reservation.status.is_live() {
             self.check_external_payment(reservation, refusals);
-            orders::check_id_unused(self, confirm.order, refusals);
+            check_id_unused(self, confirm.order, refusals);
         }
     }
 
@@ -108,14 +110,67 @@ impl Shop {
         let paid = reservation.order.map(|order| &self.orders[&order].payment);
         matches!(paid, Some(OrderPayment::External(payment)) if *payment == confirm.payment)
     }
+
+    pub(crate) fn create_order(&mut self, reservation: ReservationId, id: OrderId, paid: OrderPayment) {
+        self.finish(reservation, ReservationStatus::Paid);
+        let record = self.reservations.get_mut(&reservation).expect("the record exists");
+        record.order = Some(id);
+        let order = Order {
+            reservation,
+            product: record.product.clone(),
+            buyer: record.buyer.clone(),
+            quantity: record.quantity,
+            price: record.price,
+            sku: self.products[&record.product].details.sku.clone(),
+            metadata: record.metadata.clone(),
+            reference: record.reference.clone(),
+            payment: paid,
+            cancelled: false,
+            is_restocked: false,
+            wants_restock: false,
+            created_at: self.now,
+        };
+        self.orders.insert(id, order);
+    }
+
+    /// Sets a reservation's final status and retains it for another day.
+    pub(crate) fn finish(&mut self, id: ReservationId, status: ReservationStatus) {
+        let retained_until = add_millis(self.now, DAY);
+        let record = self.reservations.get_mut(&id).expect("the record exists");
+        (record.status, record.retained_until) = (status, retained_until);
+    }
+
+    pub(crate) fn check_pay(&self, pay: &Pay, has_key: bool, refusals: &mut Refusals) {
+        let Some(reservation) = self.visible(pay.reservation, pay.buyer.as_ref()) else {
+            return refusals.add(Refusal::NotFound);
+        };
+        refusals.add_if(has_key && !self.is_below_key_limit(&reservation.buyer), Refusal::TooManyKeys);
+        check_status(reservation, &[ReservationStatus::Held], refusals);
+        if reservation.status != ReservationStatus::Held {
+            return;
+        }
+        let mode = self.products[&reservation.product].description.payment;
+        let status = self.product_status(&reservation.product);
+        let mode_mismatch = Refusal::Conflict(ConflictState::PaymentModeMismatch(status, mode));
+        refusals.add_if(mode != PaymentMode::Provider, mode_mismatch);
+        refusals.add_if(
+            reservation.attempts.len() >= PAYMENT_ATTEMPTS_MAX,
+            Refusal::Conflict(ConflictState::PaymentAttemptsExhausted),
+        );
+        check_id_unused(self, pay.order, refusals);
+    }
+
+    pub(crate) fn start_payment(&mut self, id: ReservationId, payment: PaymentAttempt) -> Done {
+        let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
+        reservation.attempts.push(payment);
+        reservation.status = ReservationStatus::Paying;
+        let attempt = u8::try_from(reservation.attempts.len()).expect("at most three payment attempts");
+        Done::PaymentStarted { reservation: id, attempt }
+    }
 }
 
 /// Refuses a reservation whose status is not in `allowed`. An expired one always gets `ReservationExpired`.
-pub(crate) fn check_status(
-    reservation: &Reservation,
-    allowed: &[ReservationStatus],
-    refusals: &mut Refusals,
-) {
+fn check_status(reservation: &Reservation, allowed: &[ReservationStatus], refusals: &mut Refusals) {
     if reservation.status == ReservationStatus::Expired {
         return refusals.add(Refusal::ReservationExpired);
     }
@@ -123,4 +178,11 @@ pub(crate) fn check_status(
         !allowed.contains(&reservation.status),
         Refusal::Conflict(ConflictState::Reservation(reservation.status)),
     );
+}
+
+/// Refuses an order id that is already in use.
+pub(crate) fn check_id_unused(shop: &Shop, id: OrderId, refusals: &mut Refusals) {
+    if shop.orders.contains_key(&id) {
+        refusals.add(Refusal::Conflict(ConflictState::Order(shop.order_status(id))));
+    }
 }

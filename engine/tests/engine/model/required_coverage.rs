@@ -121,7 +121,7 @@ const OUTCOMES: &[(&str, &str)] = &[
 ];
 
 /// The transition table in `engine/src/shard/saga/mod.rs`: every provider result in every stage.
-const STAGES: &str = "Queued, Begun, Created, Processing, RequiresAction, Authorized, Captured, Cancelling, Declined, \
+const STAGES: &str = "Queued, Started, Created, Processing, RequiresAction, Authorized, Captured, Cancelling, Declined, \
     Unsettled, Compensating, Dead";
 const PROVIDER_RESULTS: &str = "Started, Created, Rejected, ActionRequired, Processing, Authorized, Declined, Cancelled, Captured, \
      CaptureFailed, CompensationMade, Compensated, CompensationFailed, Unchanged";
@@ -146,8 +146,8 @@ const EDGE_CASES: &[&str] = &[
     "timeout: Held, Declined, final",
     "timeout: Held, Unsettled, final",
     "timeout: Held, no attempt, final",
-    "timeout: Paying, Begun",
-    "timeout: Paying, Begun, final",
+    "timeout: Paying, Started",
+    "timeout: Paying, Started, final",
     "timeout: Paying, Cancelling, final",
     "timeout: Paying, Compensating, final",
     "timeout: Paying, Created",

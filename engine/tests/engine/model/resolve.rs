@@ -7,17 +7,17 @@ use engine::command::{
 use engine::saga::PaymentParams;
 use engine::view::ReservationStatus;
 use engine::{
-    BuyerId, Command, Description, Extension, LogDuration, LogTime, OrderId, PaymentMode, RefundId,
-    ReservationId,
+    BuyerId, Command, Description, Extension, IdempotencyScope, LogDuration, LogTime, OrderId, PaymentMode,
+    RefundId, ReservationId,
 };
 
-use super::fixtures::{self, text};
-use super::moves::{Action, Amount, Caller, Change, Id, PaidAmount, PastRequest, Pick, ReserveSpec};
-use super::pick::{nth_newest, pick_from, pick_reservation};
-use super::provider;
+use super::moves::{
+    Action, Amount, Caller, Change, Id, Key, PaidAmount, PastRequest, Pick, ReserveSpec, nth_newest,
+    pick_from, pick_reservation,
+};
 use super::reference::{Request, Reservation, Shop};
-
-pub(crate) const SECRET: [u8; 16] = [9; 16];
+use super::{fixtures, provider};
+use crate::fixtures::{adjustment_id, cancel, order_id, refund_id, reservation_id, terms, text, usd};
 
 /// The requests sent and the ids issued so far.
 #[derive(Default)]
@@ -64,7 +64,7 @@ impl Resolver {
             Action::Stock(product, change, sold, revision) => {
                 let product = fixtures::product(*product);
                 Command::ChangeStock(Box::new(ChangeStock {
-                    id: fixtures::adjustment(self.history.len() as u64),
+                    id: adjustment_id(self.history.len() as u64),
                     change: *change,
                     reason: text("sync"),
                     expected_sold: sold.map(|is_current| shop.sold(&product) + u64::from(!is_current)),
@@ -76,7 +76,7 @@ impl Resolver {
             Action::Resume(product) => Command::ResumeProduct(fixtures::product(*product)),
             Action::Archive(product) => Command::ArchiveProduct(fixtures::product(*product)),
             Action::Adjust(product, delta) => Command::AdjustStock(AdjustStock {
-                id: fixtures::adjustment(self.history.len() as u64),
+                id: adjustment_id(self.history.len() as u64),
                 product: fixtures::product(*product),
                 delta: *delta,
                 reason: text("counted again"),
@@ -97,11 +97,10 @@ impl Resolver {
             Action::Confirm(pick, caller, order, payment, paid_amount) => {
                 let (reservation, buyer) =
                     pick_target(*pick, *caller, shop, |record| record.attempts.is_empty());
-                let price =
-                    shop.reservations.get(&reservation).map_or(fixtures::usd(100), |record| record.price);
+                let price = shop.reservations.get(&reservation).map_or(usd(100), |record| record.price);
                 let paid = match paid_amount {
                     PaidAmount::Exact => price,
-                    PaidAmount::TooLittle => fixtures::usd(price.amount.wrapping_sub(1)),
+                    PaidAmount::TooLittle => usd(price.amount.wrapping_sub(1)),
                     PaidAmount::OtherCurrency => engine::Money { currency: text("eur"), ..price },
                 };
                 let (order, payment) = (self.order(*order), text(&format!("pay-{payment}")));
@@ -109,7 +108,7 @@ impl Resolver {
             }
             Action::Pay(pick, caller, order, card) => {
                 let (reservation, buyer) = pick_target(*pick, *caller, shop, is_held);
-                let (order, params) = (self.payment_order_id(*order, shop), self.payment_params(*card));
+                let (order, params) = (self.payment_order_id(*order, shop), payment_params(*card));
                 Command::Pay(Box::new(Pay { reservation, buyer, order, params }))
             }
             Action::Refund(pick, id, amount, restock) => self.refund(*pick, *id, *amount, *restock, shop),
@@ -125,9 +124,7 @@ impl Resolver {
             Action::RefundEvent(pick, event, is_matching) => {
                 provider::refund_event(*pick, *event, *is_matching, shop)
             }
-            Action::Resend(..) => {
-                Command::Cancel(Cancel { reservation: fixtures::reservation(0), buyer: None })
-            }
+            Action::Resend(..) => cancel(0),
         }
     }
 
@@ -189,15 +186,13 @@ impl Resolver {
         let skips_card = mode == Some(PaymentMode::External) && !spec.reference;
         match spec.card.filter(|_| !skips_card) {
             None => Command::Reserve(reserve),
-            Some(card) => {
-                Command::Purchase(Box::new(Purchase { reserve, params: self.payment_params(card) }))
-            }
+            Some(card) => Command::Purchase(Box::new(Purchase { reserve, params: payment_params(card) })),
         }
     }
 
     fn refund(&mut self, pick: Pick, id: Id, amount: Amount, restock: bool, shop: &Shop) -> Command {
         let orders = shop.orders.keys().copied().collect::<Vec<_>>();
-        let order = pick_from(&orders, pick).unwrap_or(fixtures::order(0));
+        let order = pick_from(&orders, pick).unwrap_or(order_id(0));
         let amount = match amount {
             Amount::All => None,
             Amount::Remainder => shop.orders.get(&order).map(|_| shop.refundable(order)),
@@ -207,19 +202,14 @@ impl Resolver {
         Command::Refund(engine::command::Refund { id, order, amount, restock })
     }
 
-    fn payment_params(&self, card: u8) -> PaymentParams {
-        let method = text(["visa", "mastercard"][usize::from(card) % 2]);
-        PaymentParams { account: text("eu"), method, return_url: None }
-    }
-
     fn reservation(&mut self, id: Id) -> ReservationId {
         if let Id::Known(nth) = id
             && let Some(before) = self.reservations.checked_sub(1 + u64::from(nth))
         {
-            return fixtures::reservation(fixtures::FIRST_MOVE_ID + before);
+            return reservation_id(fixtures::FIRST_MOVE_ID + before);
         }
         self.reservations += 1;
-        fixtures::reservation(fixtures::FIRST_MOVE_ID + self.reservations - 1)
+        reservation_id(fixtures::FIRST_MOVE_ID + self.reservations - 1)
     }
 
     fn order(&mut self, id: Id) -> OrderId {
@@ -228,7 +218,7 @@ impl Resolver {
         {
             return self.orders[at];
         }
-        let order = fixtures::order(fixtures::FIRST_MOVE_ID + self.orders.len() as u64);
+        let order = order_id(fixtures::FIRST_MOVE_ID + self.orders.len() as u64);
         self.orders.push(order);
         order
     }
@@ -251,10 +241,10 @@ impl Resolver {
         if let Id::Known(nth) = id
             && let Some(number) = self.refunds.checked_sub(u64::from(nth)).filter(|&number| number > 0)
         {
-            return fixtures::refund(number);
+            return refund_id(number);
         }
         self.refunds += 1;
-        fixtures::refund(self.refunds)
+        refund_id(self.refunds)
     }
 }
 
@@ -291,7 +281,7 @@ fn put(product: u8, change: Change, revision: Option<bool>, shop: &Shop) -> PutP
     let from_now = |millis: i64| LogTime(shop.now.0.saturating_add_signed(millis));
     match change {
         Change::Nothing => {}
-        Change::Price(amount) => description.price = fixtures::usd(amount),
+        Change::Price(amount) => description.price = usd(amount),
         Change::Stock(stock) => description.stock = stock,
         Change::Limit(limit) => description.max_per_buyer = limit,
         Change::GroupLimit(limit) => description.max_per_buyer_in_group = limit,
@@ -315,19 +305,66 @@ fn revision_of(product: &str, is_current: bool, shop: &Shop) -> u64 {
 /// Returns a product's initial description.
 pub(crate) fn initial_description(product: &str) -> Description {
     Description {
-        name: text("A thing"),
-        price: fixtures::usd(100),
-        stock: 8,
-        max_per_buyer: 5,
         max_per_buyer_in_group: product.starts_with("shoe").then_some(6),
         hold: LogDuration(if product == "card" { 600_000 } else { 60_000 }),
-        opens_at: LogTime(0),
-        closes_at: None,
         payment: match product {
             "slot" => PaymentMode::None,
             "card" | "shoe.44" => PaymentMode::Provider,
             _ => PaymentMode::External,
         },
-        lanes: 1,
+        ..terms(8, 5)
     }
+}
+
+/// Returns the scope of `key` for `command`, or `None` for a `Key::Own` on a command that has no route here.
+pub(crate) fn scope(command: &Command, key: Key) -> Option<IdempotencyScope> {
+    let (principal, route, key) = match key {
+        Key::Own(key) => (principal(command), route(command)?, key),
+        Key::Shared(key) => ("shared".to_owned(), "POST /anything".to_owned(), key),
+    };
+    Some(IdempotencyScope { principal, route, key: format!("key-{key}") })
+}
+
+fn principal(command: &Command) -> String {
+    let principal_of =
+        |buyer: &Option<BuyerId>| buyer.as_ref().map_or("service".to_owned(), |buyer| buyer.to_string());
+    match command {
+        Command::Reserve(reserve) => reserve.buyer.to_string(),
+        Command::Purchase(purchase) => purchase.reserve.buyer.to_string(),
+        Command::Cancel(cancel) => principal_of(&cancel.buyer),
+        Command::Checkout(checkout) => principal_of(&checkout.buyer),
+        Command::Confirm(confirm) => principal_of(&confirm.buyer),
+        Command::Release(release) => principal_of(&release.buyer),
+        Command::Pay(pay) => principal_of(&pay.buyer),
+        _ => "admin".to_owned(),
+    }
+}
+
+fn route(command: &Command) -> Option<String> {
+    let product = |id: &str, action: &str| format!("POST /v1/products/{id}/{action}");
+    let reservation = |id: ReservationId, action: &str| format!("POST /v1/reservations/{id}/{action}");
+    let route = match command {
+        Command::PutProduct(put) => format!("PUT /v1/products/{}", put.product),
+        Command::PauseProduct(id) => product(id, "pause"),
+        Command::ResumeProduct(id) => product(id, "resume"),
+        Command::ArchiveProduct(id) => product(id, "archive"),
+        Command::AdjustStock(adjust) => product(&adjust.product, "stock-adjustments"),
+        Command::Reserve(reserve) => product(&reserve.product, "reservations"),
+        Command::Purchase(purchase) => product(&purchase.reserve.product, "purchases"),
+        Command::Cancel(cancel) => format!("DELETE /v1/reservations/{}", cancel.reservation),
+        Command::Checkout(checkout) => reservation(checkout.reservation, "checkout"),
+        Command::Confirm(confirm) => reservation(confirm.reservation, "confirm"),
+        Command::Release(release) => reservation(release.reservation, "release"),
+        Command::Pay(pay) => reservation(pay.reservation, "payment"),
+        Command::Refund(refund) => format!("POST /v1/orders/{}/refunds", refund.order),
+        // Internal commands have no route, and lane commands are not modelled. Catalog edits use shared keys
+        // only.
+        _ => return None,
+    };
+    Some(route)
+}
+
+fn payment_params(card: u8) -> PaymentParams {
+    let method = text(["visa", "mastercard"][usize::from(card) % 2]);
+    PaymentParams { account: text("eu"), method, return_url: None }
 }

@@ -4,7 +4,7 @@ use engine::saga::ProviderResult;
 use engine::view::PaymentError;
 use engine::{DeclineCode, IntentId, ProviderRefundId};
 
-use super::payment_attempt::{PaymentAttempt, Stage};
+use super::records::{PaymentAttempt, Stage};
 
 /// The effect of a provider result on a payment attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl Transition {
         }
         match payment.stage {
             Stage::Queued => queued(result),
-            Stage::Begun => started(result),
+            Stage::Started => started(result),
             Stage::Created | Stage::Processing | Stage::RequiresAction => confirmed(result),
             Stage::Authorized => authorized(result),
             Stage::Captured => unchanged_if(matches!(result, ProviderResult::Captured)),
@@ -58,7 +58,7 @@ impl Transition {
 
 fn queued(result: &ProviderResult) -> Transition {
     match result {
-        ProviderResult::Started => Transition::To(Stage::Begun),
+        ProviderResult::Started => Transition::To(Stage::Started),
         ProviderResult::Rejected(code) => declined(Stage::Dead, code),
         _ => Transition::Refused,
     }

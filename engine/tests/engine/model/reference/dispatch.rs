@@ -6,7 +6,7 @@ use engine::view::{PaymentStatus, PaymentView, ReservationView};
 use engine::{Command, Done, IdempotencyScope, LogTime, Outcome, RefundId, Refusal, ShardResponse};
 
 use super::idempotency::{canonical_request, reservation_of};
-use super::payment_attempt::PaymentAttempt;
+use super::records::PaymentAttempt;
 use super::refusals::Refusals;
 use super::shop::Shop;
 

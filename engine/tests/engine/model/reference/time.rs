@@ -3,8 +3,7 @@
 use engine::view::{PaymentError, ReservationStatus};
 use engine::{LogTime, ReservationId};
 
-use super::durations::{DAY, REFUND_RECHECK_PERIOD, add_millis};
-use super::payment_attempt::{PaymentAttempt, Stage};
+use super::records::{DAY, PaymentAttempt, REFUND_RECHECK_PERIOD, Stage, add_millis};
 use super::shop::Shop;
 
 impl Shop {

@@ -4,10 +4,8 @@ use engine::command::Reserve;
 use engine::view::ReservationStatus;
 use engine::{ConflictState, Done, Field, Money, PaymentMode, ProductId, Refusal};
 
-use super::durations::add_millis;
-use super::orders;
-use super::payment_attempt::PaymentAttempt;
-use super::records::{OrderPayment, Reservation};
+use super::holds::check_id_unused;
+use super::records::{OrderPayment, PaymentAttempt, Reservation, add_millis};
 use super::refusals::Refusals;
 use super::shop::Shop;
 
@@ -78,7 +76,7 @@ impl Shop {
             refusals.add(Refusal::Conflict(ConflictState::Reservation(existing.status)));
         }
         if gets_order {
-            orders::check_id_unused(self, reserve.order, refusals);
+            check_id_unused(self, reserve.order, refusals);
         }
     }
 

@@ -4,9 +4,10 @@
 //! every state, units are conserved and not oversold, and a final state is reachable. A buyer is refused as
 //! sold out only if too few units were available at some instant during the request.
 
-#[path = "lanes/explore.rs"]
 mod explore;
-#[path = "lanes/world.rs"]
+#[allow(dead_code, reason = "this test uses only some of the fixtures")]
+#[path = "../engine/fixtures.rs"]
+mod fixtures;
 mod world;
 
 use explore::explore;

@@ -5,9 +5,7 @@ use engine::saga::{ProviderResult, TaskReport};
 use engine::view::{CaptureStatus, PaymentError, RefundStatus, ReservationStatus};
 use engine::{ConflictState, DeclineCode, ProviderEventId, Refusal, ReservationId};
 
-use super::durations::{DAY, add_millis};
-use super::payment_attempt::{PaymentAttempt, Stage};
-use super::records::{OrderPayment, Reservation};
+use super::records::{DAY, OrderPayment, PaymentAttempt, Reservation, Stage, add_millis};
 use super::refusals::Refusals;
 use super::shop::Shop;
 use super::transitions::Transition;
@@ -82,7 +80,7 @@ impl Shop {
         let now = self.now;
         let payment = self.payment_attempt_mut(id, attempt);
         payment.set_stage(stage);
-        if stage == Stage::Begun {
+        if stage == Stage::Started {
             payment.started_at = Some(now);
         }
         if let ProviderResult::ActionRequired(action) = result {

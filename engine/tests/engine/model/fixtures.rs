@@ -1,13 +1,10 @@
-//! The products, buyers and ids that the sequences use, addressed by number.
+//! The products and buyers that the sequences use, addressed by number.
 
-use engine::{
-    AdjustmentId, BuyerId, Details, LogTime, Metadata, Money, OrderId, ProductId, RefundId, ReservationId,
-    ShardId,
-};
+use engine::{BuyerId, Details, Metadata, ProductId, ShardId};
+
+use crate::fixtures::text;
 
 pub(crate) const SHARD: ShardId = ShardId(0);
-/// The start time of every sequence.
-pub(crate) const START: LogTime = LogTime(1_795_737_600_000);
 
 /// Three products of one group (one with provider payment), a free product, a provider-paid product, and one
 /// that exists only if a random move creates it.
@@ -51,32 +48,7 @@ pub(crate) fn details(number: u8) -> Details {
     }
 }
 
-pub(crate) fn usd(amount: u64) -> Money {
-    Money { amount, currency: text("usd") }
-}
-
-pub(crate) fn reservation(number: u64) -> ReservationId {
-    ReservationId::new(SHARD, 0, number)
-}
-
-pub(crate) fn order(number: u64) -> OrderId {
-    OrderId::new(SHARD, 0, number)
-}
-
-pub(crate) fn refund(number: u64) -> RefundId {
-    RefundId::new(SHARD, 0, number)
-}
-
-pub(crate) fn adjustment(number: u64) -> AdjustmentId {
-    AdjustmentId::new(SHARD, 0, number)
-}
-
 /// Extracts the number from an id's random bits.
 pub(crate) fn number(random: u64) -> u64 {
     random & 0x3fff_ffff_ffff_ffff
-}
-
-/// Parses text that is known to be valid.
-pub(crate) fn text<T: std::str::FromStr>(text: &str) -> T {
-    text.parse().ok().expect("fixture text should be valid")
 }

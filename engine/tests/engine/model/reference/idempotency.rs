@@ -2,8 +2,7 @@
 
 use engine::{AccountName, BuyerId, Command, Done, IdempotencyScope, ShardResponse};
 
-use super::durations::{DAY, add_millis};
-use super::records::IdempotencyRecord;
+use super::records::{DAY, IdempotencyRecord, add_millis};
 use super::shop::Shop;
 
 /// The maximum number of idempotency records per buyer.

@@ -28,11 +28,8 @@ impl PreviousViews {
     pub(crate) fn compare(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
         check_eq("log time", &shop.now, &shard.now())?;
         let timeout = shop.next_timeout().map(|(at, _)| at);
-        check_eq(
-            "next deadline",
-            &timeout.into_iter().chain(shop.window_times()).min(),
-            &shard.next_deadline(),
-        )?;
+        let deadline = timeout.into_iter().chain(shop.window_times()).min();
+        check_eq("next deadline", &deadline, &shard.next_deadline())?;
         self.products(shop, shard)?;
         self.reservations(shop, shard, events)?;
         self.orders(shop, shard, events)?;
@@ -63,12 +60,8 @@ impl PreviousViews {
         let views = shop.reservations.keys().map(|&id| (id, shop.reservation_view(id)));
         let views = views.collect::<BTreeMap<_, _>>();
         for (&id, view) in &views {
-            let query = Query::Reservation(id, None);
-            check_eq(
-                "reservation",
-                &Ok(ShardResponse::Reservation(Box::new(view.clone()))),
-                &shard.query(&query),
-            )?;
+            let response = shard.query(&Query::Reservation(id, None));
+            check_eq("reservation", &Ok(ShardResponse::Reservation(Box::new(view.clone()))), &response)?;
             if self.reservations.get(&id) != Some(view) {
                 let mut published = events.iter().rev().filter_map(|event| match &event.payload {
                     EventPayload::Reservation(published) if published.id == id => Some(&**published),
@@ -145,32 +138,23 @@ pub(crate) fn normalize_outcome(actual: &Outcome, expected: &Outcome) -> Outcome
 }
 
 /// Removes the stock version from a response.
-pub(crate) fn normalize_response(actual: &ShardResponse) -> ShardResponse {
-    match actual {
-        ShardResponse::Product(product, created) => {
-            ShardResponse::Product(Box::new(without_version(product)), *created)
-        }
-        ShardResponse::Adjustment(adjustment) => {
-            let mut adjustment = adjustment.clone();
-            adjustment.stock.version = 0;
-            ShardResponse::Adjustment(adjustment)
-        }
-        other => other.clone(),
+pub(crate) fn normalize_response(mut response: ShardResponse) -> ShardResponse {
+    match &mut response {
+        ShardResponse::Product(product, _) => product.stock.version = 0,
+        ShardResponse::Adjustment(adjustment) => adjustment.stock.version = 0,
+        _ => {}
     }
+    response
 }
 
-fn normalize_done(actual: &Done) -> Done {
-    match actual {
-        Done::Product { created, product } => {
-            Done::Product { created: *created, product: Box::new(without_version(product)) }
-        }
-        Done::Adjusted(adjustment) => {
-            let mut adjustment = adjustment.clone();
-            adjustment.stock.version = 0;
-            Done::Adjusted(adjustment)
-        }
-        other => other.clone(),
+fn normalize_done(done: &Done) -> Done {
+    let mut done = done.clone();
+    match &mut done {
+        Done::Product { product, .. } => product.stock.version = 0,
+        Done::Adjusted(adjustment) => adjustment.stock.version = 0,
+        _ => {}
     }
+    done
 }
 
 fn without_version(product: &ProductView) -> ProductView {

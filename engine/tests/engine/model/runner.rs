@@ -1,19 +1,19 @@
-//! Runs one sequence on the model and the engine in lockstep.
+//! Runs one sequence on the model and the engine in lockstep, and shrinks a failing one.
 
 use std::cell::RefCell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use engine::command::{ActivateRules, Cancel, InitShard, PutProduct, Reserve};
+use engine::command::{ActivateRules, Cancel};
 use engine::{Command, Done, IdempotencyScope, LogDuration, LogTime, Outcome};
 
 use super::compare::{self, PreviousViews};
 use super::coverage::Coverage;
-use super::fixtures::{self, START};
 use super::moves::{Action, Due, Move, Wait};
 use super::reference::{Request, Shop};
-use super::replicas::{Applied, CheckResult, Replicas, check_eq};
-use super::resolve::{Resolver, SECRET, initial_description};
-use super::scopes::scope;
-use super::trace;
+use super::replicas::{CheckResult, Replicas, check_eq};
+use super::resolve::{Resolver, initial_description, scope};
+use super::{fixtures, trace};
+use crate::fixtures::{Applied, INIT, START, one_unit, put_product};
 
 /// A setup and the sequence of moves that follows it.
 #[derive(Clone, Debug)]
@@ -76,9 +76,9 @@ impl<'a> Runner<'a> {
 
     fn set_up(&mut self, setup: Setup) -> CheckResult {
         if matches!(setup, Setup::Uninitialized) {
-            return self.send(setup_request(Command::InitShard(InitShard { secret: SECRET }), 0), false);
+            return self.send(setup_request(INIT, 0), false);
         }
-        self.send(setup_request(Command::InitShard(InitShard { secret: SECRET }), 1), false)?;
+        self.send(setup_request(INIT, 1), false)?;
         let has_large_group = matches!(setup, Setup::LargeGroup);
         let extra = fixtures::LARGE_GROUP.filter(|_| has_large_group);
         for number in fixtures::ON_SALE.into_iter().chain(extra) {
@@ -87,8 +87,7 @@ impl<'a> Runner<'a> {
             if has_large_group {
                 (description.max_per_buyer_in_group, description.hold) = (Some(14), LogDuration(600_000));
             }
-            let put = PutProduct { product, description, if_revision: None };
-            self.send(setup_request(Command::PutProduct(Box::new(put)), 1), false)?;
+            self.send(setup_request(put_product(&product, description), 1), false)?;
         }
         match setup {
             Setup::NearKeyLimit => self.use_up_keys(),
@@ -103,7 +102,7 @@ impl<'a> Runner<'a> {
     /// Reserves most products of the large group for one buyer.
     fn hold_large_group(&mut self) -> CheckResult {
         for number in fixtures::LARGE_GROUP.skip(1) {
-            let reserve = reserve(u64::from(number), number);
+            let reserve = one_unit(u64::from(number), &fixtures::product(number), "alice");
             self.send(setup_request(Command::Reserve(reserve), 1), false)?;
         }
         Ok(())
@@ -111,7 +110,7 @@ impl<'a> Runner<'a> {
 
     /// Uses up one buyer's keys by cancelling the same hold repeatedly, each time with a new key.
     fn use_up_keys(&mut self) -> CheckResult {
-        let reserve = reserve(1, 0);
+        let reserve = one_unit(1, &fixtures::product(0), "alice");
         let reservation = reserve.reservation;
         self.send(setup_request(Command::Reserve(reserve), 1), false)?;
         let cancels = (0..SETUP_KEYS).map(|key| {
@@ -200,7 +199,7 @@ impl<'a> Runner<'a> {
         check_eq("outcome", &expected, &compare::normalize_outcome(actual, &expected))?;
         if let (Some(expected), Outcome::Done(done) | Outcome::Replayed(done)) = (&response, actual) {
             let actual_response = self.replicas.first.response(done);
-            check_eq("response", expected, &compare::normalize_response(&actual_response))?;
+            check_eq("response", expected, &compare::normalize_response(actual_response))?;
             self.compare_with_first(request, actual, done)?;
         }
         self.previous_views.compare(&self.shop, &self.replicas.first, &applied.events)
@@ -227,20 +226,38 @@ impl<'a> Runner<'a> {
     }
 }
 
-/// Builds a reservation for the setup's buyer.
-fn reserve(id: u64, product: u8) -> Reserve {
-    Reserve {
-        reservation: fixtures::reservation(id),
-        order: fixtures::order(id),
-        product: fixtures::product(product),
-        buyer: fixtures::buyer(0),
-        quantity: 1,
-        metadata: Default::default(),
-        reference: None,
-        purchase: false,
-    }
-}
-
 fn setup_request(command: Command, rules: u16) -> Request {
     Request { now: START, rules, command, key: None, not_after: LogTime::NEVER }
+}
+
+/// Removes every move that the failure does not need. Proptest can leave such moves behind, because it tries
+/// to remove moves before it simplifies the remaining ones.
+pub(crate) fn shrink(mut case: Case) -> Case {
+    let mut size = case.moves.len() / 2;
+    while size > 0 {
+        let mut has_shrunk = false;
+        let mut start = 0;
+        while start < case.moves.len() {
+            let shorter = without(&case, start, size);
+            if fails(&shorter) {
+                (case, has_shrunk) = (shorter, true);
+            } else {
+                start += size;
+            }
+        }
+        size = if has_shrunk && size == 1 { 1 } else { size / 2 };
+    }
+    case
+}
+
+fn without(case: &Case, start: usize, size: usize) -> Case {
+    let mut shorter = case.clone();
+    shorter.moves.drain(start..case.moves.len().min(start + size));
+    shorter
+}
+
+fn fails(case: &Case) -> bool {
+    let coverage = RefCell::<Coverage>::default();
+    let result = catch_unwind(AssertUnwindSafe(|| Runner::new(&coverage).run(case)));
+    !matches!(result, Ok(Ok(())))
 }

@@ -4,10 +4,10 @@ use engine::command::ProviderEvent;
 use engine::saga::{ProviderResult, TaskReport};
 use engine::{Command, RefundId, ReservationId};
 
-use super::fixtures::{self, number, text};
-use super::moves::{Pick, ResultChoice};
-use super::pick::{pick_from, pick_reservation};
+use super::fixtures::number;
+use super::moves::{Pick, ResultChoice, pick_from, pick_reservation};
 use super::reference::{OrderPayment, PaymentAttempt, Reservation, Shop, Stage, Transition};
+use crate::fixtures::{refund_id, reservation_id, text};
 
 pub(crate) fn report(
     pick: Pick,
@@ -101,7 +101,7 @@ pub(crate) fn provider_event(pick: Pick, event: u8, intent: Option<bool>, shop: 
 
 pub(crate) fn refund_event(pick: Pick, event: u8, is_matching: bool, shop: &Shop) -> Command {
     let (refund, reservation, _) = refund(pick, shop);
-    let reservation = if is_matching { reservation } else { fixtures::reservation(0) };
+    let reservation = if is_matching { reservation } else { reservation_id(0) };
     let event = text(&format!("evt-{event}"));
     Command::ProviderEvent(ProviderEvent { event, reservation, intent: None, refund: Some(refund) })
 }
@@ -114,7 +114,7 @@ fn refund(pick: Pick, shop: &Shop) -> (RefundId, ReservationId, u8) {
     let refunds =
         shop.refunds.keys().copied().filter(|id| wants_any || is_provider_refund(id)).collect::<Vec<_>>();
     let Some(id) = pick_from(&refunds, pick) else {
-        return (fixtures::refund(0), fixtures::reservation(0), 1);
+        return (refund_id(0), reservation_id(0), 1);
     };
     let attempt = match paid(&id) {
         OrderPayment::Provider { attempt, .. } => *attempt,

@@ -1,0 +1,142 @@
+//! Default values and helpers shared by the engine's tests.
+
+use std::fmt::Debug;
+use std::str::FromStr;
+
+use engine::command::{Cancel, InitShard, PutProduct, Reserve};
+use engine::{
+    AdjustmentId, Batch, Command, Description, Event, Fingerprint, INITIAL_RULES, IdempotencyScope, Loader,
+    LogDuration, LogTime, Money, OrderId, Outcome, PaymentMode, Proposal, RefundId, ReservationId, Shard,
+    ShardId, snapshot,
+};
+
+/// Friday, 27 November 2026, midnight.
+pub(crate) const START: LogTime = LogTime(1_795_737_600_000);
+pub(crate) const SECRET: [u8; 16] = [5; 16];
+pub(crate) const INIT: Command = Command::InitShard(InitShard { secret: SECRET });
+
+/// Parses text that is known to be valid.
+pub(crate) fn text<T: FromStr<Err: Debug>>(text: &str) -> T {
+    text.parse().expect("fixture text should be valid")
+}
+
+pub(crate) fn usd(amount: u64) -> Money {
+    Money { amount, currency: text("usd") }
+}
+
+pub(crate) fn reservation_id(number: u64) -> ReservationId {
+    ReservationId::new(ShardId(0), 0, number)
+}
+
+pub(crate) fn order_id(number: u64) -> OrderId {
+    OrderId::new(ShardId(0), 0, number)
+}
+
+pub(crate) fn refund_id(number: u64) -> RefundId {
+    RefundId::new(ShardId(0), 0, number)
+}
+
+pub(crate) fn adjustment_id(number: u64) -> AdjustmentId {
+    AdjustmentId::new(ShardId(0), 0, number)
+}
+
+/// The terms of a product that is on sale from the start. The stored samples depend on these values.
+pub(crate) fn terms(stock: u64, max_per_buyer: u32) -> Description {
+    Description {
+        name: text("A thing"),
+        price: usd(100),
+        stock,
+        max_per_buyer,
+        max_per_buyer_in_group: None,
+        hold: LogDuration::from_secs(600),
+        opens_at: LogTime(0),
+        closes_at: None,
+        payment: PaymentMode::External,
+        lanes: 1,
+    }
+}
+
+pub(crate) fn put_product(product: &str, description: Description) -> Command {
+    Command::PutProduct(Box::new(PutProduct { product: text(product), description, if_revision: None }))
+}
+
+/// An attempt to reserve one unit, with reservation and order `number`.
+pub(crate) fn one_unit(number: u64, product: &str, buyer: &str) -> Reserve {
+    Reserve {
+        reservation: reservation_id(number),
+        order: order_id(number),
+        product: text(product),
+        buyer: text(buyer),
+        quantity: 1,
+        metadata: Default::default(),
+        reference: None,
+        purchase: false,
+    }
+}
+
+pub(crate) fn cancel(number: u64) -> Command {
+    Command::Cancel(Cancel { reservation: reservation_id(number), buyer: None })
+}
+
+/// A proposal without a deadline. All keys share one scope, which the stored samples depend on.
+pub(crate) fn proposal(key: Option<u32>, command: Command) -> Proposal {
+    let scope = |key: u32| IdempotencyScope {
+        principal: "anybody".into(),
+        route: "POST /".into(),
+        key: key.to_string(),
+    };
+    let key = key.map(|key| Fingerprint::new(&SECRET, &scope(key), &command));
+    Proposal { key, ..Proposal::new(command) }
+}
+
+/// The outcomes and events of some commands.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Applied {
+    pub(crate) outcomes: Vec<Outcome>,
+    pub(crate) events: Vec<Event>,
+}
+
+impl Applied {
+    #[track_caller]
+    pub(crate) fn assert_done(&self) {
+        let outcomes = &self.outcomes;
+        assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
+    }
+}
+
+pub(crate) fn apply_batch(shard: &mut Shard, batch: &Batch) -> Applied {
+    let mut applied = Applied::default();
+    shard.apply(batch, &mut applied.outcomes, &mut applied.events);
+    assert_eq!(applied.outcomes.len(), batch.proposals.len(), "one outcome per command");
+    applied
+}
+
+/// Applies one batch under the initial rules.
+pub(crate) fn apply(
+    shard: &mut Shard,
+    now: LogTime,
+    proposals: impl IntoIterator<Item = Proposal>,
+) -> Applied {
+    apply_batch(shard, &Batch { now, rules: INITIAL_RULES, proposals: proposals.into_iter().collect() })
+}
+
+pub(crate) fn load(
+    shard: ShardId,
+    chunks: impl IntoIterator<Item: AsRef<[u8]>>,
+) -> Result<Shard, snapshot::Error> {
+    let mut loader = Loader::new(shard);
+    chunks.into_iter().try_for_each(|chunk| loader.feed(chunk.as_ref()))?;
+    loader.finish()
+}
+
+/// Returns a copy of the shard, loaded from its snapshot.
+pub(crate) fn reloaded(shard: &Shard) -> Shard {
+    let loaded = load(shard.id(), shard.snapshot().chunks()).expect("a fresh snapshot should load");
+    assert_eq!(loaded.hash(), shard.hash(), "a loaded shard has the same hash");
+    loaded
+}
+
+pub(crate) fn env_number(name: &str) -> Option<u64> {
+    std::env::var_os(name)
+        .map(|value| value.to_string_lossy().parse().expect("the variable must be a number"))
+}

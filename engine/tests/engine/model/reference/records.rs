@@ -1,0 +1,214 @@
+//! The model's records, and the durations that their deadlines depend on.
+
+use engine::view::{CaptureStatus, PaymentError, PaymentStatus, RefundStatus, ReservationStatus};
+use engine::{
+    BuyerId, DeclineCode, Description, Details, Done, IdempotencyScope, IntentId, LogTime, Metadata, Money,
+    NextAction, OrderId, PaymentReference, ProductId, ProviderEventId, ProviderRefundId, Reference,
+    ReservationId, ShardResponse, Sku,
+};
+
+// Durations are in milliseconds.
+
+/// The retention period of idempotency records and final reservations.
+pub(crate) const DAY: u64 = 24 * 3_600_000;
+/// How long a started payment may continue after its hold expires.
+pub(crate) const PAYMENT_GRACE: u64 = 15 * 60_000;
+/// How long a payment may take after its first request to the provider.
+pub(crate) const PAYMENT_WINDOW: u64 = 120_000;
+/// How long a succeeded compensating refund is rechecked.
+pub(crate) const REFUND_RECHECK_PERIOD: u64 = 30 * DAY;
+
+pub(crate) fn add_millis(at: LogTime, millis: u64) -> LogTime {
+    LogTime(at.0 + millis)
+}
+
+pub(crate) struct Product {
+    pub(crate) description: Description,
+    pub(crate) details: Details,
+    pub(crate) revision: u64,
+    /// The initial stock plus all adjustments.
+    pub(crate) total: u64,
+    pub(crate) paused: bool,
+    pub(crate) archived: bool,
+    pub(crate) created_at: LogTime,
+}
+
+pub(crate) struct Reservation {
+    pub(crate) product: ProductId,
+    pub(crate) buyer: BuyerId,
+    pub(crate) quantity: u32,
+    pub(crate) price: Money,
+    pub(crate) metadata: Metadata,
+    pub(crate) reference: Option<Reference>,
+    pub(crate) status: ReservationStatus,
+    pub(crate) created_at: LogTime,
+    pub(crate) expires_at: LogTime,
+    pub(crate) order: Option<OrderId>,
+    pub(crate) attempts: Vec<PaymentAttempt>,
+    pub(crate) seen_events: Vec<ProviderEventId>,
+    /// The time at which a final reservation is purged.
+    pub(crate) retained_until: LogTime,
+}
+
+pub(crate) struct Order {
+    pub(crate) reservation: ReservationId,
+    pub(crate) product: ProductId,
+    pub(crate) buyer: BuyerId,
+    pub(crate) quantity: u32,
+    pub(crate) price: Money,
+    pub(crate) metadata: Metadata,
+    pub(crate) reference: Option<Reference>,
+    pub(crate) sku: Option<Sku>,
+    pub(crate) payment: OrderPayment,
+    /// Whether the capture failed.
+    pub(crate) cancelled: bool,
+    /// Whether its units went back on sale.
+    pub(crate) is_restocked: bool,
+    /// Whether the units go back on sale once the order is fully refunded.
+    pub(crate) wants_restock: bool,
+    pub(crate) created_at: LogTime,
+}
+
+/// How an order was paid.
+#[derive(Clone)]
+pub(crate) enum OrderPayment {
+    Free,
+    External(PaymentReference),
+    Provider { intent: IntentId, attempt: u8, capture: CaptureStatus },
+}
+
+pub(crate) struct Refund {
+    pub(crate) order: OrderId,
+    pub(crate) amount: u64,
+    pub(crate) restock: bool,
+    pub(crate) status: RefundStatus,
+    /// Whether the refund ever succeeded, even if it failed later.
+    pub(crate) has_succeeded: bool,
+    pub(crate) error: Option<DeclineCode>,
+    pub(crate) provider_id: Option<ProviderRefundId>,
+    pub(crate) created_at: LogTime,
+}
+
+impl Reservation {
+    /// Returns the final deadline for any payment, external or through the provider.
+    pub(crate) fn release_by(&self) -> LogTime {
+        add_millis(self.expires_at, PAYMENT_GRACE)
+    }
+
+    /// Returns the time of the next timeout, if any.
+    pub(crate) fn deadline(&self) -> Option<LogTime> {
+        match self.status {
+            ReservationStatus::Held => Some(self.expires_at),
+            ReservationStatus::Paying => match self.attempts.last() {
+                Some(last) if last.stage.is_active() => Some(last.pay_by(self.release_by())),
+                _ => Some(self.release_by()),
+            },
+            _ => None,
+        }
+    }
+}
+
+/// The stored result for one idempotency key.
+pub(crate) struct IdempotencyRecord {
+    pub(crate) scope: IdempotencyScope,
+    /// The request in canonical form.
+    pub(crate) request: String,
+    pub(crate) at: LogTime,
+    /// The buyer whose key limit the record counts against, or `None` for an operator's request.
+    pub(crate) buyer: Option<BuyerId>,
+    pub(crate) done: Done,
+    pub(crate) response: ShardResponse,
+}
+
+impl IdempotencyRecord {
+    pub(crate) fn expires_at(&self) -> LogTime {
+        add_millis(self.at, DAY)
+    }
+}
+
+/// The stage of a payment attempt: a row of the table in `engine/src/shard/saga/mod.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stage {
+    Queued,
+    Started,
+    Created,
+    Processing,
+    RequiresAction,
+    Authorized,
+    Captured,
+    Cancelling,
+    Declined,
+    Unsettled,
+    Compensating,
+    Dead,
+}
+
+impl Stage {
+    /// Returns whether the attempt can still be authorized.
+    pub(crate) fn is_active(self) -> bool {
+        self <= Stage::RequiresAction
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct PaymentAttempt {
+    pub(crate) stage: Stage,
+    pub(crate) order: OrderId,
+    pub(crate) started_at: Option<LogTime>,
+    pub(crate) intent: Option<IntentId>,
+    pub(crate) action: Option<NextAction>,
+    pub(crate) error: Option<PaymentError>,
+    /// The provider's id of the compensating refund.
+    pub(crate) compensation: Option<ProviderRefundId>,
+    /// The time at which the compensating refund succeeded.
+    pub(crate) compensated_at: LogTime,
+    /// The number of provider events received, and how many of them a reported poll has covered.
+    pub(crate) events_received: u64,
+    pub(crate) events_polled: u64,
+}
+
+impl PaymentAttempt {
+    pub(crate) fn new(order: OrderId) -> PaymentAttempt {
+        PaymentAttempt {
+            stage: Stage::Queued,
+            order,
+            started_at: None,
+            intent: None,
+            action: None,
+            error: None,
+            compensation: None,
+            compensated_at: LogTime::default(),
+            events_received: 0,
+            events_polled: 0,
+        }
+    }
+
+    pub(crate) fn set_stage(&mut self, stage: Stage) {
+        (self.stage, self.action) = (stage, None);
+    }
+
+    /// Records the error unless an earlier one is already recorded.
+    pub(crate) fn record_error(&mut self, error: PaymentError) {
+        self.error.get_or_insert(error);
+    }
+
+    /// Returns the deadline for the authorization.
+    pub(crate) fn pay_by(&self, release_by: LogTime) -> LogTime {
+        self.started_at
+            .map_or(release_by, |started_at| add_millis(started_at, PAYMENT_WINDOW).min(release_by))
+    }
+
+    /// Returns the status that clients see. `is_paying` says whether the reservation is `paying`.
+    pub(crate) fn status(&self, is_paying: bool) -> PaymentStatus {
+        match self.stage {
+            Stage::Queued => PaymentStatus::Queued,
+            Stage::Started | Stage::Created | Stage::Processing => PaymentStatus::Processing,
+            Stage::RequiresAction => PaymentStatus::RequiresAction,
+            Stage::Authorized | Stage::Captured => PaymentStatus::Authorized,
+            Stage::Cancelling => PaymentStatus::Cancelling,
+            Stage::Compensating if is_paying => PaymentStatus::Cancelling,
+            Stage::Unsettled | Stage::Compensating => PaymentStatus::Unsettled,
+            Stage::Declined | Stage::Dead => PaymentStatus::Declined,
+        }
+    }
+}
