@@ -8,7 +8,7 @@ use clap::{Parser, Subcommand};
 
 use crate::config::{self, Config};
 use crate::error::{CliError, EXIT_USAGE};
-use crate::{backup, certs, client, demo, file_size_limit, logging, output, rehearse, serve, simulate, up};
+use crate::{backup, certs, client, demo, logging, output, rehearse, serve, signals, simulate, up};
 
 /// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
 ///
@@ -54,8 +54,8 @@ struct ServeArgs {
     #[arg(long, value_name = "ID")]
     node: u64,
     /// Stop when stdin is closed, so that the node does not outlive its parent process.
-    #[arg(long, hide = true)]
-    leashed: bool,
+    #[arg(long = "leashed", hide = true)]
+    stop_with_parent: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -112,38 +112,39 @@ impl CommandLine {
     /// Runs the selected command.
     pub(crate) fn run(self) -> Result<(), CliError> {
         logging::init(self.log_format);
-        file_size_limit::ignore_sigxfsz().map_err(CliError::Signals)?;
+        signals::ignore_sigxfsz()?;
         match self.command {
-            Command::Demo(args) => Ok(demo::run(&args)?),
-            Command::Up(args) => Ok(up::run(&args)?),
+            Command::Demo(args) => block_on(demo::run(&args)),
+            Command::Up(args) => block_on(up::run(&args)),
             Command::Serve(args) => run_node(&args),
             Command::Config(ConfigCommand::Check { config, node, json }) => {
-                let report = config::check::report(&config, node)?;
-                if json {
-                    output::json(&report)
-                } else {
-                    output::line(report)
-                };
+                output::report(&config::check::report(&config, node)?, json);
                 Ok(())
             }
             Command::Certs(args) => Ok(certs::run(&args)?),
             Command::Restore(args) => Ok(backup::run(&args)?),
             Command::Simulator(args) => Ok(simulate::run(&args)?),
-            Command::Rehearse(args) => Ok(rehearse::run(&args)?),
+            Command::Rehearse(args) => block_on(rehearse::run(&args)),
             Command::Client(command) => Ok(client::run(*command)?),
         }
     }
 }
 
+/// Runs a command on a single-threaded runtime.
+fn block_on(command: impl Future<Output = Result<(), impl Into<CliError>>>) -> Result<(), CliError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(CliError::Runtime)?.block_on(command).map_err(Into::into)
+}
+
 fn run_node(args: &ServeArgs) -> Result<(), CliError> {
-    serve::prefault::prepare(&args.config);
+    serve::memory::prepare_prefault(&args.config);
     let config = Config::load(&args.config)?;
     config.node(args.node)?;
     for warning in config.warnings(args.node) {
         tracing::warn!("{warning}");
     }
-    if args.leashed {
-        up::parent_watch::spawn();
+    if args.stop_with_parent {
+        signals::terminate_with_parent();
     }
     Ok(serve::run(config, args.node)?)
 }

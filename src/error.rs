@@ -5,8 +5,10 @@ use std::process::ExitCode;
 /// An error from any command.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
-    #[error("cannot install signal handlers: {0}")]
-    Signals(std::io::Error),
+    #[error(transparent)]
+    Signals(#[from] crate::signals::Error),
+    #[error("cannot start a runtime: {0}")]
+    Runtime(std::io::Error),
     #[error(transparent)]
     Config(#[from] crate::config::Error),
     #[error(transparent)]
@@ -28,7 +30,7 @@ pub(crate) enum CliError {
 }
 
 /// Exit code for a runtime failure.
-pub(crate) const EXIT_FAILURE: u8 = 1;
+const EXIT_FAILURE: u8 = 1;
 /// Exit code for invalid usage or configuration.
 pub(crate) const EXIT_USAGE: u8 = 2;
 
@@ -36,12 +38,12 @@ impl CliError {
     /// Returns 2 for invalid usage or configuration, and 1 for any other failure.
     pub(crate) fn exit_code(&self) -> ExitCode {
         let is_misuse = match self {
-            CliError::Signals(_) => false,
+            CliError::Signals(_) | CliError::Runtime(_) => false,
             CliError::Config(_) => true,
             CliError::Serve(error) => matches!(error, crate::serve::Error::Config(_)),
             CliError::Client(error) => error.is_misuse(),
             CliError::Backup(error) => error.is_misuse(),
-            CliError::Certs(error) => error.is_usage_error(),
+            CliError::Certs(error) => error.is_misuse(),
             CliError::Up(error) => error.is_misuse(),
             CliError::Simulate(error) => error.is_misuse(),
             CliError::Demo(error) => error.is_misuse(),

@@ -23,6 +23,11 @@ pub(crate) fn json(value: &impl Serialize) {
     line(serde_json::to_string(value).unwrap_or_else(|error| format!("{{\"error\":\"{error}\"}}")));
 }
 
+/// Prints `value` to stdout as JSON or as text.
+pub(crate) fn report(value: &(impl Serialize + Display), as_json: bool) {
+    if as_json { json(value) } else { line(value) }
+}
+
 /// Prints a progress message or warning to stderr.
 pub(crate) fn note(text: impl Display) {
     // A failure to write to stderr cannot be reported anywhere.

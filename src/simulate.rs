@@ -8,8 +8,8 @@ use simulator::{ClockMode, FaultScript, Options, ScriptError, Simulator};
 use tempfile::NamedTempFile;
 
 use crate::output;
+use crate::signals::{self, Signals};
 use crate::tls::pem;
-use crate::up::Signals;
 
 /// Runs a payment provider simulator until Ctrl-C.
 ///
@@ -66,7 +66,7 @@ pub(crate) enum Error {
     #[error(transparent)]
     Simulator(#[from] simulator::Error),
     #[error(transparent)]
-    Signals(#[from] crate::up::Error),
+    Signals(#[from] signals::Error),
     #[error("cannot start a runtime: {0}")]
     Runtime(#[source] std::io::Error),
 }
@@ -108,9 +108,8 @@ fn parse_time(text: &str) -> Result<SystemTime, String> {
 }
 
 fn read_script(path: &Path) -> Result<FaultScript, ScriptError> {
-    FaultScript::parse(
-        &catalog::text::read(path).map_err(|source| ScriptError::Read { path: path.to_owned(), source })?,
-    )
+    let unreadable = |source| ScriptError::Read { path: path.to_owned(), source };
+    FaultScript::parse(&catalog::text::read(path).map_err(unreadable)?)
 }
 
 /// Copies the certificates in `path` to a temporary file as plain ASCII, the only encoding that the simulator
@@ -149,6 +148,6 @@ fn print_ready(args: &Args, running: &simulator::RunningSimulator) {
         let now = humantime::format_rfc3339_millis(now);
         output::line(format_args!("the clock is frozen at {now}; advance it with /_simulator/clock/advance"));
     }
-    output::line(format_args!("{}", running.url()));
+    output::line(running.url());
     output::line("ready");
 }

@@ -6,18 +6,17 @@ use std::path::{Path, PathBuf};
 /// An error while writing or restoring a backup.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    #[error("cannot {action} {path}: {source}", path = .path.display())]
+    #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
-    #[error("{path} is not empty; a backup requires a new or empty directory", path = .path.display())]
+    #[error("{path} is not empty; a backup requires a new or empty directory")]
     NotEmpty { path: PathBuf },
     #[error(
-        "{path} contains an interrupted backup without a manifest; remove it or choose another directory",
-        path = .path.display()
+        "{path} contains an interrupted backup without a manifest; remove it or choose another directory"
     )]
     Incomplete { path: PathBuf },
-    #[error("invalid backup manifest {path}: {reason}; a backup without a valid manifest is incomplete", path = .path.display())]
+    #[error("invalid backup manifest {path}: {reason}; a backup without a valid manifest is incomplete")]
     Manifest { path: PathBuf, reason: String },
-    #[error("{path} does not match the manifest: {reason}", path = .path.display())]
+    #[error("{path} does not match the manifest: {reason}")]
     Mismatch { path: PathBuf, reason: String },
     #[error(transparent)]
     Files(#[from] node::restore::Error),
@@ -25,11 +24,12 @@ pub(crate) enum Error {
     Config(#[from] Box<crate::config::Error>),
     #[error(
         "{path} uses the cluster name {name:?}, the same as the backup; choose another name so that \
-         restored nodes never connect to the old ones",
-        path = .path.display()
+         restored nodes never connect to the old ones"
     )]
     SameName { path: PathBuf, name: String },
-    #[error("{path} configures {configured} shards, but the backup has {shards}; the shard count cannot change", path = .path.display())]
+    #[error(
+        "{path} configures {configured} shards, but the backup has {shards}; the shard count cannot change"
+    )]
     ShardCountMismatch { path: PathBuf, configured: u16, shards: usize },
     #[error(
         "node {node} of cluster {cluster:?} is still running at {http}, so both clusters would process the \

@@ -1,5 +1,8 @@
-//! The cluster's certificate authority.
+//! The cluster's certificate authority and the files that it writes.
 
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -12,20 +15,22 @@ use rustls::sign::CertifiedKey;
 use time::OffsetDateTime;
 
 use super::Error;
-use super::files::{self, ReadAccess};
 use crate::tls::pem;
 
 /// Validity period of a CA certificate.
 const LIFETIME: Duration = Duration::from_secs(3_650 * 86_400);
 /// Certificates are backdated so that machines with slow clocks accept them.
 const BACKDATE: Duration = Duration::from_secs(2 * 86_400);
+/// File permissions.
+pub(super) const KEY_MODE: u32 = 0o600;
+pub(super) const CERTIFICATE_MODE: u32 = 0o644;
 
 /// The signing CA and the bundle of all trusted CA certificates.
 pub(super) struct CertificateAuthority {
     files: CaPaths,
     issuer: Issuer<'static, KeyPair>,
-    signing_certificate: CertificateDer<'static>,
-    trusted: Vec<CertificateDer<'static>>,
+    pub(super) signing_certificate: CertificateDer<'static>,
+    pub(super) trusted: Vec<CertificateDer<'static>>,
 }
 
 /// Paths of the CA bundle and the CA key.
@@ -35,19 +40,12 @@ pub(super) struct CaPaths {
     pub(super) key: PathBuf,
 }
 
-impl CaPaths {
-    /// Derives the key path from the bundle path.
-    pub(super) fn new(certificates: &Path) -> CaPaths {
-        CaPaths { certificates: certificates.to_owned(), key: certificates.with_extension("key") }
-    }
-}
-
 impl CertificateAuthority {
     /// Loads the CA, or returns `None` if neither file exists. Blocks.
     pub(super) fn open(files: &CaPaths) -> Result<Option<CertificateAuthority>, Error> {
         let CaPaths { certificates, key } = files;
         let incomplete = |existing: &Path, missing: &Path| Error::IncompleteCa {
-            there: existing.into(),
+            existing: existing.into(),
             missing: missing.into(),
         };
         match (certificates.exists(), key.exists()) {
@@ -97,18 +95,8 @@ impl CertificateAuthority {
         };
         // Write the bundle first: after a crash in between, the old key still matches a certificate in it.
         authority.write_certificates()?;
-        files::write(&files.key, &key, ReadAccess::Owner)?;
+        write_atomically(&files.key, &key, KEY_MODE)?;
         Ok(authority)
-    }
-
-    /// Returns all trusted CA certificates.
-    pub(super) fn trusted(&self) -> &[CertificateDer<'static>] {
-        &self.trusted
-    }
-
-    /// Returns the certificate of the signing CA.
-    pub(super) fn signing_certificate(&self) -> &CertificateDer<'static> {
-        &self.signing_certificate
     }
 
     /// Removes all certificates except the signing CA's from the bundle. Blocks.
@@ -132,7 +120,7 @@ impl CertificateAuthority {
     }
 
     fn write_certificates(&self) -> Result<(), Error> {
-        files::write(&self.files.certificates, &pem::encode(&self.trusted), ReadAccess::Everyone)
+        write_atomically(&self.files.certificates, &pem::encode(&self.trusted), CERTIFICATE_MODE)
     }
 }
 
@@ -146,4 +134,22 @@ pub(super) fn common_name(name: &str) -> DistinguishedName {
 fn validity_period(lifetime: Duration) -> (OffsetDateTime, OffsetDateTime) {
     let now = OffsetDateTime::UNIX_EPOCH + telemetry::wall_clock::now();
     (now - BACKDATE, now + lifetime)
+}
+
+/// Creates or replaces a file, so that a concurrent reader sees either the old or the new content.
+pub(super) fn write_atomically(path: &Path, text: &str, mode: u32) -> Result<(), Error> {
+    let temp_path = &path.with_added_extension("unfinished");
+    // A leftover temporary file may have different permissions.
+    if let Err(error) = fs::remove_file(temp_path)
+        && error.kind() != ErrorKind::NotFound
+    {
+        return Err(Error::io("remove", temp_path)(error));
+    }
+    let file = File::options().write(true).create_new(true).mode(mode).open(temp_path);
+    let written = file.and_then(|mut file| {
+        file.write_all(text.as_bytes())?;
+        file.sync_all()
+    });
+    written.map_err(Error::io("write", temp_path))?;
+    fs::rename(temp_path, path).map_err(Error::io("rename", temp_path))
 }

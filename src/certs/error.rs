@@ -8,29 +8,27 @@ use std::path::{Path, PathBuf};
 pub(crate) enum Error {
     #[error(transparent)]
     Config(#[from] crate::config::Error),
-    #[error("{path}: `tls.directory` is not set; set it to the nodes' certificate directory, or use --out", path = .path.display())]
+    #[error("{path}: `tls.directory` is not set; set it to the nodes' certificate directory, or use --out")]
     NoDirectory { path: PathBuf },
     #[error(transparent)]
     Pem(#[from] crate::tls::Error),
-    #[error("cannot {what} {path}: {source}", path = .path.display())]
-    Io { what: &'static str, path: PathBuf, source: io::Error },
+    #[error("cannot {action} {path}: {source}")]
+    Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error(
-        "{there} exists but {missing} does not; run this command where the CA key is, or create a new CA in \
-         another directory",
-        there = .there.display(), missing = .missing.display()
+        "{existing} exists but {missing} does not; run this command where the CA key is, or create a new \
+         CA in another directory"
     )]
-    IncompleteCa { there: PathBuf, missing: PathBuf },
+    IncompleteCa { existing: PathBuf, missing: PathBuf },
     #[error(
         "{path} was signed by the old CA and would no longer be trusted; run --renew first and copy the new \
-         certificates to the nodes",
-        path = .path.display()
+         certificates to the nodes"
     )]
     NotRenewed { path: PathBuf },
-    #[error("{path} is not valid for {name}; add --renew to issue new certificates", path = .path.display())]
+    #[error("{path} is not valid for {name}; add --renew to issue new certificates")]
     MissingName { path: PathBuf, name: String },
-    #[error("{key} does not match any certificate in {certificates}", key = .key.display(), certificates = .certificates.display())]
+    #[error("{key} does not match any certificate in {certificates}")]
     KeyMismatch { key: PathBuf, certificates: PathBuf },
-    #[error("{path}: the CA cannot sign: {source}", path = .path.display())]
+    #[error("{path}: the CA cannot sign: {source}")]
     Ca { path: PathBuf, source: rcgen::Error },
     #[error(
         "cannot create the certificate of node {node}: {source}; --name and `advertise` must be host names \
@@ -40,13 +38,13 @@ pub(crate) enum Error {
 }
 
 impl Error {
-    pub(super) fn io(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
+    pub(super) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
         let path = path.to_owned();
-        move |source| Error::Io { what, path, source }
+        move |source| Error::Io { action, path, source }
     }
 
-    /// Returns whether this is a usage error.
-    pub(crate) fn is_usage_error(&self) -> bool {
+    /// Returns whether the error is caused by invalid usage or configuration.
+    pub(crate) fn is_misuse(&self) -> bool {
         match self {
             Error::Config(_)
             | Error::NoDirectory { .. }

@@ -1,16 +1,18 @@
-//! Issues missing certificates and renews existing ones.
+//! Issues missing certificates, renews existing ones, and reports the result.
 
+use std::fmt::{self, Display};
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rcgen::string::Ia5String;
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyUsagePurpose, SanType};
+use serde::Serialize;
 
 use super::Error;
-use super::authority::{CaPaths, CertificateAuthority, common_name};
-use super::files::{self, ReadAccess};
-use super::report::{CaReport, IssueReport, NodeCertificateReport};
+use super::authority::{
+    CERTIFICATE_MODE, CaPaths, CertificateAuthority, KEY_MODE, common_name, write_atomically,
+};
 use crate::backup::private;
 use crate::config::{NodeSection, TlsConfig};
 use crate::tls::{CertificateInfo, pem};
@@ -47,7 +49,8 @@ pub(crate) enum IssueMode {
 /// Issues certificates. Blocks.
 pub(crate) fn issue(request: &IssueRequest<'_>) -> Result<IssueReport, Error> {
     private::create_dir(&request.tls.directory).map_err(Error::io("create", &request.tls.directory))?;
-    let files = CaPaths::new(&request.tls.files(0).ca);
+    let bundle = request.tls.files(0).ca;
+    let files = CaPaths { key: bundle.with_extension("key"), certificates: bundle };
     let (ca, authority) = prepare_ca(request, &files)?;
     let nodes: Result<Vec<NodeCertificateReport>, Error> = match request.mode {
         IssueMode::CreateMissing | IssueMode::Renew => {
@@ -56,7 +59,7 @@ pub(crate) fn issue(request: &IssueRequest<'_>) -> Result<IssueReport, Error> {
         // Node certificates stay unchanged until every node trusts the new CA.
         IssueMode::NewCa | IssueMode::DropOldCa => Ok(Vec::new()),
     };
-    Ok(IssueReport { cluster: request.cluster.to_owned(), change: request.mode, ca, nodes: nodes? })
+    Ok(IssueReport { cluster: request.cluster.to_owned(), mode: request.mode, ca, nodes: nodes? })
 }
 
 fn prepare_ca(
@@ -67,7 +70,7 @@ fn prepare_ca(
     let (authority, is_new) = match (existing, request.mode) {
         (None, _) => (CertificateAuthority::create(files, request.cluster, Vec::new())?, true),
         (Some(old), IssueMode::NewCa) => {
-            (CertificateAuthority::create(files, request.cluster, old.trusted().to_vec())?, true)
+            (CertificateAuthority::create(files, request.cluster, old.trusted)?, true)
         }
         (Some(mut existing), IssueMode::DropOldCa) => {
             check_renewed(request, &existing, &files.certificates)?;
@@ -76,7 +79,7 @@ fn prepare_ca(
         }
         (Some(existing), IssueMode::CreateMissing | IssueMode::Renew) => (existing, false),
     };
-    let certificates = authority.trusted().iter();
+    let certificates = authority.trusted.iter();
     let trusted = certificates.map(|certificate| CertificateInfo::parse(certificate, &files.certificates));
     let expires = trusted.map(|parsed| Ok(parsed?.expiry_date())).collect::<Result<_, Error>>()?;
     let (file, key) = (files.certificates.clone(), files.key.clone());
@@ -90,10 +93,10 @@ fn check_renewed(
     authority: &CertificateAuthority,
     file: &Path,
 ) -> Result<(), Error> {
-    let ca = CertificateInfo::parse(authority.signing_certificate(), file)?;
+    let ca = CertificateInfo::parse(&authority.signing_certificate, file)?;
     let certificates = request.nodes.iter().map(|node| request.tls.files(node.id).peer.certificate);
     for path in certificates.filter(|path| path.exists()) {
-        if CertificateInfo::parse(&pem::certificates(&path)?[0], &path)?.has_other_issuer(&ca) {
+        if read_certificate(&path)?.has_other_issuer(&ca) {
             return Err(Error::NotRenewed { path });
         }
     }
@@ -112,10 +115,11 @@ fn issue_for_node(
         let failed = |source| Error::Node { node: node.id, source };
         let params = params(request, node).map_err(failed)?;
         let (certificate, key) = authority.sign(params, request.lifetime).map_err(failed)?;
-        files::write(&pair.key, &key, ReadAccess::Owner)?;
-        files::write(&pair.certificate, &certificate, ReadAccess::Everyone)?;
+        write_atomically(&pair.key, &key, KEY_MODE)?;
+        write_atomically(&pair.certificate, &certificate, CERTIFICATE_MODE)?;
     }
-    let (names, expires) = read_names_and_expiry(&pair.certificate)?;
+    let info = read_certificate(&pair.certificate)?;
+    let (expires, names) = (info.expiry_date(), info.names);
     if let Some(name) = request.names.iter().find(|name| !is_new && !contains_name(name, &names)) {
         return Err(Error::MissingName { path: pair.certificate, name: name.clone() });
     }
@@ -138,11 +142,8 @@ fn contains_name(name: &str, names: &[String]) -> bool {
     }
 }
 
-fn read_names_and_expiry(path: &Path) -> Result<(Vec<String>, String), Error> {
-    let chain = pem::certificates(path)?;
-    let certificate = CertificateInfo::parse(&chain[0], path)?;
-    let expires = certificate.expiry_date();
-    Ok((certificate.names, expires))
+fn read_certificate(path: &Path) -> Result<CertificateInfo, Error> {
+    Ok(CertificateInfo::parse(&pem::certificates(path)?[0], path)?)
 }
 
 /// Builds the certificate parameters: a URI that identifies the node to its peers, and host names for
@@ -164,4 +165,67 @@ fn params(request: &IssueRequest<'_>, node: &NodeSection) -> Result<CertificateP
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     Ok(params)
+}
+
+/// Created and existing files.
+#[derive(Debug, Serialize)]
+pub(crate) struct IssueReport {
+    cluster: String,
+    #[serde(skip)]
+    mode: IssueMode,
+    ca: CaReport,
+    nodes: Vec<NodeCertificateReport>,
+}
+
+/// The CA files.
+#[derive(Debug, Serialize)]
+struct CaReport {
+    file: PathBuf,
+    key: PathBuf,
+    /// Whether this run created the CA.
+    is_new: bool,
+    /// Expiry dates of the trusted CAs, signing CA first.
+    expires: Vec<String>,
+}
+
+/// Certificate files of one node.
+#[derive(Debug, Serialize)]
+struct NodeCertificateReport {
+    node: u64,
+    /// Whether this run created the certificate.
+    is_new: bool,
+    ca: PathBuf,
+    certificate: PathBuf,
+    key: PathBuf,
+    names: Vec<String>,
+    expires: String,
+}
+
+impl Display for IssueReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let IssueReport { ca, nodes, mode, .. } = self;
+        let status = |is_new| if is_new { "created" } else { "kept" };
+        let (bundle, ca_key) = (ca.file.display(), ca.key.display());
+        let bundle_status = if *mode == IssueMode::DropOldCa { "changed" } else { status(ca.is_new) };
+        writeln!(f, "{bundle_status:<7} {bundle}, valid until {}", ca.expires.join(" and "))?;
+        writeln!(f, "{:<7} {ca_key}, keep it safe and do not copy it to any node", status(ca.is_new))?;
+        for NodeCertificateReport { is_new, certificate, key, names, expires, .. } in nodes {
+            let files = format!("{} and {}", certificate.display(), key.display());
+            writeln!(f, "{:<7} {files}, valid until {expires}, for {}", status(*is_new), names.join(", "))?;
+        }
+        for NodeCertificateReport { node, ca, certificate, key, .. } in nodes {
+            writeln!(f, "copy to node {node}: {} {} {}", ca.display(), certificate.display(), key.display())?;
+        }
+        let distribute = format!("next: replace the CA file on all nodes and clients with {bundle}");
+        match mode {
+            IssueMode::NewCa => write!(f, "{distribute}, then run --renew"),
+            IssueMode::DropOldCa => f.write_str(&distribute),
+            IssueMode::CreateMissing | IssueMode::Renew => {
+                write!(
+                    f,
+                    "clients verify the nodes with {bundle}: curl --cacert {bundle}, flashsale --ca {bundle}"
+                )
+            }
+        }
+    }
 }

@@ -2,9 +2,7 @@
 
 mod authority;
 mod error;
-mod files;
 mod issue;
-mod report;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -78,10 +76,6 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         lifetime: Duration::from_secs(u64::from(args.days) * 86_400),
         mode,
     })?;
-    if args.json {
-        output::json(&report)
-    } else {
-        output::line(&report)
-    }
+    output::report(&report, args.json);
     Ok(())
 }

@@ -1,10 +1,11 @@
 //! `flashsale audit`: checks the cluster's consistency.
 
-mod payments;
-
-use super::responses::AuditReport;
+use super::responses::{
+    Alarms, AuditReport, CurrencyTotals, OpenAlarm, PaymentAudit, PaymentCounts, ProductAudit,
+};
 use super::table::Table;
 use super::{Call, Error, Target};
+use crate::output;
 
 /// Audits the cluster's consistency; exits with status 1 on a violation.
 ///
@@ -23,48 +24,34 @@ pub(crate) struct Args {
 /// Runs `flashsale audit`.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let reply = args.target.api()?.call(Call::get("/v1/audit").query("product_id", args.product)).await?;
-    let json = args.target.json.then(|| reply.text.clone());
+    let text = reply.text.clone();
     let report: AuditReport = reply.json()?;
-    match json {
-        Some(text) => crate::output::line(&text),
-        None => crate::output::line(show(&report)),
-    }
+    output::line(if args.target.json { text } else { show(&report) });
     if report.ok { Ok(()) } else { Err(Error::Violations { count: report.violations.len() }) }
 }
 
 fn show(report: &AuditReport) -> String {
-    let rows = report.products.iter().map(|product| {
-        let counts =
-            [product.node, product.total, product.available, product.held, product.sold, product.orders];
-        let [node, total, available, held, sold, orders] = counts.map(|count| count.to_string());
-        [product.product_id.clone(), node, total, available, held, sold, orders]
-    });
-    let headings = ["product", "node", "total", "available", "held", "sold", "orders"];
-    let table = Table::new(headings).rows(rows).render();
-    [Some(table), payments::show(report), Some(summary(report))]
-        .into_iter()
-        .flatten()
-        .collect::<Vec<_>>()
-        .join("\n")
+    let mut table = Table::new(["product", "node", "total", "available", "held", "sold", "orders"]);
+    for ProductAudit { product_id, node, total, available, held, sold, orders, .. } in &report.products {
+        table.row([product_id, node, total, available, held, sold, orders]);
+    }
+    let payments = show_payments(report).map(|section| section + "\n").unwrap_or_default();
+    format!("{}\n{payments}{}", table.render(), summary(report))
 }
 
 fn summary(report: &AuditReport) -> String {
     let mut lines = report.violations.clone();
-    let (reached, missing) = (&report.reached, &report.not_reached);
-    match (report.ok, missing.is_empty()) {
+    let (reached, missing) = (format_nodes(&report.reached), format_nodes(&report.not_reached));
+    match (report.ok, report.not_reached.is_empty()) {
         (true, true) => lines.push("audit passed".to_owned()),
         (true, false) => {
-            let verb = if reached.len() == 1 { "is" } else { "are" };
-            lines.push(format!(
-                "{} {verb} consistent; {} could not be reached",
-                format_nodes(reached),
-                format_nodes(missing)
-            ));
+            let verb = if report.reached.len() == 1 { "is" } else { "are" };
+            lines.push(format!("{reached} {verb} consistent; {missing} could not be reached"));
         }
         (false, true) => {}
-        (false, false) => lines.push(format!("{} could not be reached", format_nodes(missing))),
+        (false, false) => lines.push(format!("{missing} could not be reached")),
     }
-    lines.extend(payments::alarm_summary(&report.payments));
+    lines.extend(alarm_summary(&report.payments));
     lines.join("\n")
 }
 
@@ -78,9 +65,89 @@ fn format_nodes(ids: &[u64]) -> String {
     }
 }
 
+/// Formats per-product counts, currency totals and open alarms. Returns `None` if no product has provider
+/// payments.
+fn show_payments(report: &AuditReport) -> Option<String> {
+    let paid = || report.products.iter().filter(|product| has_payments(&product.payments));
+    paid().next()?;
+    let mut table = Table::new([
+        "product",
+        "node",
+        "paying",
+        "to capture",
+        "captured",
+        "capture failed",
+        "refunds pending",
+        "refunds failed",
+        "alarms",
+    ]);
+    for ProductAudit { product_id, node, payments, .. } in paid() {
+        let PaymentCounts { paying, orders, refunds, alarms, .. } = payments;
+        table.row([
+            product_id,
+            node,
+            paying,
+            &orders.pending,
+            &orders.captured,
+            &orders.failed,
+            &refunds.pending,
+            &refunds.failed,
+            &alarm_count(alarms),
+        ]);
+    }
+    let mut lines = vec![String::new(), "provider payments".to_owned(), table.render()];
+    lines.extend(report.payments.counts.takings.iter().map(totals));
+    lines.extend(format_alarms(&report.payments));
+    lines.push(String::new());
+    Some(lines.join("\n"))
+}
+
+/// Returns a line with the number of open alarms, if there are any.
+fn alarm_summary(payments: &PaymentAudit) -> Option<String> {
+    match alarm_count(&payments.counts.alarms) {
+        0 => None,
+        1 => Some("1 payment alarm is open: not a violation, but it needs attention".to_owned()),
+        total => Some(format!("{total} payment alarms are open: not violations, but they need attention")),
+    }
+}
+
+fn has_payments(payments: &PaymentCounts) -> bool {
+    let (orders, refunds) = (&payments.orders, &payments.refunds);
+    let counts = [orders.pending, orders.captured, orders.failed, refunds.pending, refunds.failed];
+    counts.into_iter().chain([payments.paying, alarm_count(&payments.alarms)]).any(|count| count > 0)
+}
+
+fn alarm_count(alarms: &Alarms) -> u64 {
+    alarms.unsettled + alarms.compensating + alarms.capture_failed + alarms.refund_returned
+}
+
+fn totals(totals: &CurrencyTotals) -> String {
+    let CurrencyTotals { currency, pending, captured, refunded, refunding } = totals;
+    let [pending, captured, refunded, refunding] =
+        [pending, captured, refunded, refunding].map(|amount| catalog::money::display(*amount, currency));
+    format!("{pending} to capture, {captured} captured, {refunded} refunded, {refunding} being refunded")
+}
+
+/// Formats the listed alarms and the number of unlisted ones.
+fn format_alarms(payments: &PaymentAudit) -> Option<String> {
+    let open = &payments.open_alarms;
+    let mut table = Table::new(["ALARM", "reservation", "product", "try", "payment"]);
+    for OpenAlarm { alarm, reservation_id, product_id, attempt, payment_id } in open {
+        table.row([alarm, reservation_id, product_id, attempt, &payment_id.as_deref().unwrap_or_default()]);
+    }
+    let table = table.render();
+    let more = alarm_count(&payments.counts.alarms).saturating_sub(open.len() as u64);
+    match (open.is_empty(), more) {
+        (true, _) => None,
+        (false, 0) => Some(format!("\n{table}")),
+        (false, more) => Some(format!("\n{table}\nand {more} more")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use super::super::responses::PaymentAudit;
+    use serde_json::{Value, json};
+
     use super::*;
 
     fn report(ok: bool, violations: &[&str], reached: &[u64], not_reached: &[u64]) -> AuditReport {
@@ -112,5 +179,72 @@ mod tests {
         assert_eq!(summary(&good), format!("audit passed\n{one}"));
         good.payments.counts.alarms.capture_failed = 6;
         assert!(summary(&good).starts_with("audit passed\n7 payment alarms are open"));
+    }
+
+    fn payment_report(unsettled: u64) -> AuditReport {
+        let counts = json!({
+            "orders": { "pending": 1, "captured": 2, "failed": 3 },
+            "paying": 4,
+            "refunds": { "pending": 5, "failed": 6 },
+            "takings": [{ "currency": "usd", "pending": 10, "captured": 20, "refunded": 7, "refunding": 3 }],
+            "alarms": { "unsettled": unsettled, "compensating": 0, "capture_failed": 0, "refund_returned": 0 },
+        });
+        let zeros = json!({
+            "orders": { "pending": 0, "captured": 0, "failed": 0 },
+            "paying": 0,
+            "refunds": { "pending": 0, "failed": 0 },
+            "takings": [],
+            "alarms": { "unsettled": 0, "compensating": 0, "capture_failed": 0, "refund_returned": 0 },
+        });
+        let product = |id: &str, payments: &Value| {
+            json!({
+                "product_id": id, "node": 1, "total": 9, "available": 3, "held": 0, "sold": 6, "orders": 6,
+                "payments": payments,
+            })
+        };
+        let alarm = json!({ "alarm": "unsettled", "reservation_id": "r-1", "product_id": "shoe", "try": 2, "payment_id": "pi_1" });
+        let mut payments = counts.clone();
+        payments["open_alarms"] = if unsettled > 0 { json!([alarm]) } else { json!([]) };
+        let report = json!({
+            "ok": true,
+            "violations": [],
+            "reached": [1, 2, 3],
+            "not_reached": [],
+            "products": [product("shoe", &counts), product("book", &zeros)],
+            "payments": payments,
+        });
+        serde_json::from_value(report).expect("a report")
+    }
+
+    #[test]
+    fn products_without_payments_are_omitted() {
+        let text = show_payments(&payment_report(0)).expect("there are payments");
+        let lines: Vec<&str> = text.lines().collect();
+        assert_eq!(lines[1], "provider payments");
+        let row: Vec<&str> = lines[3].split_whitespace().collect();
+        assert_eq!(row, ["shoe", "1", "4", "1", "2", "3", "5", "6", "0"]);
+        assert_eq!(
+            lines[4],
+            "0.10 USD to capture, 0.20 USD captured, 0.07 USD refunded, 0.03 USD being refunded"
+        );
+        assert_eq!(lines.len(), 5, "{text}");
+        assert_eq!(alarm_summary(&payment_report(0).payments), None);
+    }
+
+    #[test]
+    fn open_alarms_are_listed() {
+        let text = show_payments(&payment_report(1)).expect("there are payments");
+        assert!(text.contains("ALARM      reservation  product  try  payment"), "{text}");
+        assert!(text.contains("\nunsettled  r-1          shoe       2  pi_1"), "{text}");
+        assert!(!text.contains("more"), "{text}");
+        let many = show_payments(&payment_report(7)).expect("there are payments");
+        assert!(many.contains("\nand 6 more"), "{many}");
+    }
+
+    #[test]
+    fn section_is_omitted_without_payments() {
+        let mut report = payment_report(0);
+        report.products.remove(0);
+        assert_eq!(show_payments(&report), None);
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use super::responses::ClusterStatus;
-use super::{Api, Call, Error, Target};
+use super::{Call, Error, Target};
 use crate::backup::{self, Manifest, manifest};
 use crate::output;
 
@@ -32,7 +32,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     prepare_dir(&out)?;
     let shards = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     for shard in 0..shards {
-        download_shard(&api, shard, &out).await?;
+        let call = Call::get(format!("/v1/cluster/shards/{shard}/snapshot"));
+        api.download(&call, &out.join(manifest::shard_file_name(shard))).await?;
         output::note(format!("downloaded shard {shard} of {shards}"));
     }
     let nodes = status.nodes.iter().map(|node| manifest::Node { id: node.id, http: node.http.clone() });
@@ -42,11 +43,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         output::json(&json!({ "out": out.display().to_string(), "manifest": manifest }));
     } else {
         let bytes: u64 = manifest.shards.iter().map(|shard| shard.bytes).sum();
-        output::line(format!(
-            "{} has {shards} shards, {bytes} bytes, taken at {}",
-            out.display(),
-            manifest.taken_at
-        ));
+        let (out, taken_at) = (out.display(), manifest.taken_at);
+        output::line(format!("{out} has {shards} shards, {bytes} bytes, taken at {taken_at}"));
     }
     Ok(())
 }
@@ -60,9 +58,4 @@ fn prepare_dir(out: &Path) -> Result<(), Error> {
         Some(_) if Manifest::is_incomplete_backup(out) => Err(backup::Error::Incomplete { path }.into()),
         Some(_) => Err(backup::Error::NotEmpty { path }.into()),
     }
-}
-
-async fn download_shard(api: &Api, shard: u16, out: &Path) -> Result<(), Error> {
-    let path = out.join(manifest::shard_file_name(shard));
-    api.download(&Call::get(format!("/v1/cluster/shards/{shard}/snapshot")), &path).await
 }

@@ -100,19 +100,17 @@ fn has_quorum(shard: &Shard) -> bool {
 fn show(cluster: ClusterStatus) -> String {
     let warning =
         if cluster.nodes.len() == 1 { format!("\n\nwarning: {NO_FAILOVER}") } else { String::new() };
-    let nodes = cluster.nodes.into_iter().map(|node| {
+    let mut nodes = Table::new(["node", "", "http", "peer"]);
+    for node in &cluster.nodes {
         let reachable = if node.reachable { "reachable" } else { "not reachable" };
-        [node.id.to_string(), reachable.to_owned(), node.http, node.peer]
-    });
-    let nodes = Table::new(["node", "", "http", "peer"]).rows(nodes).render();
-    let shards = cluster.shards.iter().map(|shard| {
-        [shard.id.to_string(), members(shard), leader(shard), shard.term.to_string(), replicas(shard)]
-    });
-    let shards = Table::new(["shard", "members", "leader", "term", "applied by node"]).rows(shards).render();
-    format!(
-        "cluster {}, as seen by node {}\n\n{nodes}\n\n{shards}{warning}",
-        cluster.name, cluster.answered_by
-    )
+        nodes.row([&node.id, &reachable, &node.http, &node.peer]);
+    }
+    let mut shards = Table::new(["shard", "members", "leader", "term", "applied by node"]);
+    for shard in &cluster.shards {
+        shards.row([&shard.id, &members(shard), &leader(shard), &shard.term, &replicas(shard)]);
+    }
+    let heading = format!("cluster {}, as seen by node {}", cluster.name, cluster.answered_by);
+    format!("{heading}\n\n{}\n\n{}{warning}", nodes.render(), shards.render())
 }
 
 /// Formats a shard's members, with the role of each one that is not a plain voter.
@@ -148,13 +146,8 @@ mod tests {
     fn shard(leader: Option<u64>, lags: &[u64]) -> Shard {
         let replica = |(node, &lag)| Replica { node, applied_index: 40 - lag, lag };
         let replicas = (1..).zip(lags).map(replica).collect();
-        Shard {
-            id: 0,
-            leader,
-            term: 3,
-            members: (1..4).map(|node| member(node, "voter")).collect(),
-            replicas,
-        }
+        let members = (1..4).map(|node| member(node, "voter")).collect();
+        Shard { id: 0, leader, term: 3, members, replicas }
     }
 
     fn member(node: u64, role: &str) -> Member {

@@ -10,7 +10,8 @@ use query::{Filter, OrderDetails, Pages};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::responses::{List, Refund};
+use super::product::fields::minor_units;
+use super::responses::{List, Order, Refund};
 use super::table::{self, Table};
 use super::{Call, Error, Target, path};
 use crate::output;
@@ -45,7 +46,7 @@ pub(crate) enum Command {
         /// The order's id.
         id: String,
         /// The amount in minor units [default: the unrefunded remainder].
-        #[arg(long, value_parser = super::minor_units)]
+        #[arg(long, value_parser = minor_units)]
         amount: Option<u64>,
         /// Put the units back on sale; allowed only if this refund completes a full refund of the order.
         #[arg(long)]
@@ -75,14 +76,15 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
 
 fn list(orders: List<OrderDetails>) -> String {
     let headings = ["order", "status", "units", "amount", "refunded", "buyer", "created", "product", "sku"];
-    let rows = orders.data.into_iter().map(|OrderDetails { order, product_id, sku, .. }| {
+    let mut table = Table::new(headings);
+    for OrderDetails { order, product_id, sku, .. } in orders.data {
+        let Order { id, status, quantity, buyer_id, created_at, currency, .. } = order;
         let [amount, refunded] =
-            [order.amount, order.refunded_amount].map(|amount| display(amount, &order.currency));
-        let (units, sku) = (order.quantity.to_string(), sku.unwrap_or_default());
-        [order.id, order.status, units, amount, refunded, order.buyer_id, order.created_at, product_id, sku]
-    });
-    let table = Table::new(headings).rows(rows).render();
-    table::with_cursor(table, orders.next_cursor.filter(|_| orders.has_more))
+            [order.amount, order.refunded_amount].map(|amount| display(amount, &currency));
+        let sku = sku.unwrap_or_default();
+        table.row([&id, &status, &quantity, &amount, &refunded, &buyer_id, &created_at, &product_id, &sku]);
+    }
+    table::with_cursor(table.render(), orders.next_cursor.filter(|_| orders.has_more))
 }
 
 fn refund(refund: Refund) -> String {
@@ -134,19 +136,23 @@ fn details(OrderDetails { order, product_id, sku, reference, metadata }: OrderDe
         ("reference", reference),
         ("reservation", Some(order.reservation_id)),
     ];
-    let fields = fields.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?]));
-    let metadata = metadata.into_iter().map(|(key, value)| [format!("metadata.{key}"), value]);
-    Table::new(["order", &order.id]).rows(fields).rows(metadata).render()
+    let fields = fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+    let metadata = metadata.into_iter().map(|(key, value)| (format!("metadata.{key}"), value));
+    let mut table = Table::new(["order", &order.id]);
+    fields.chain(metadata).for_each(|(name, value)| table.row([&name, &value]));
+    table.render()
 }
 
 fn refund_table(refunds: Vec<RefundDetails>) -> String {
     if refunds.is_empty() {
         return "no refunds".to_owned();
     }
-    let rows = refunds.into_iter().map(|RefundDetails { refund, restock, failure_reason, created_at }| {
-        let (amount, restock) =
-            (display(refund.amount, &refund.currency), if restock { "yes" } else { "no" });
-        [refund.id, refund.status, amount, restock.to_owned(), created_at, failure_reason.unwrap_or_default()]
-    });
-    Table::new(["refund", "status", "amount", "restock", "created", "failure"]).rows(rows).render()
+    let mut table = Table::new(["refund", "status", "amount", "restock", "created", "failure"]);
+    for RefundDetails { refund, restock, failure_reason, created_at } in refunds {
+        let (amount, failure) =
+            (display(refund.amount, &refund.currency), failure_reason.unwrap_or_default());
+        let restock = if restock { "yes" } else { "no" };
+        table.row([&refund.id, &refund.status, &amount, &restock, &created_at, &failure]);
+    }
+    table.render()
 }

@@ -1,16 +1,20 @@
 //! `flashsale product`: manages products and their stock.
 
+mod display;
+mod edit;
+pub(super) mod fields;
+mod import;
+
 use clap::{ArgGroup, Subcommand};
+use display::{list, show};
+use edit::{Precondition, PutArgs, UpdateArgs};
+use fields::{Schedule, sparse_object};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::edit::{self, Precondition, PutArgs, UpdateArgs};
-use super::fields::{Schedule, sparse_object};
 use super::path::{product_path as path, segment};
-use super::responses::{Adjustment, List, Product};
-use super::table::Table;
-use super::{Call, Error, Target, import};
-use crate::output::escape;
+use super::responses::Adjustment;
+use super::{Call, Error, Target};
 
 /// Subcommands of `flashsale product`.
 #[derive(Debug, Subcommand)]
@@ -134,9 +138,8 @@ impl Selection {
                         "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
                     )
                 };
-                target
-                    .call_and_print(Call::post(format!("/v1/groups/{}{action}", segment(&group)), body), show)
-                    .await
+                let call = Call::post(format!("/v1/groups/{}{action}", segment(&group)), body);
+                target.call_and_print(call, show).await
             }
             (None, Some(body)) => {
                 edit::write(&target, &id, precondition.apply(Call::patch(path(&id, ""), body))).await
@@ -160,9 +163,8 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 None => None,
             };
             let call = Call::get("/v1/products").query("limit", limit.map(|limit| limit.to_string()));
-            target
-                .call_and_print(call.query("after", after).query("sku", sku).query("group", group), list)
-                .await
+            let call = call.query("after", after).query("sku", sku).query("group", group);
+            target.call_and_print(call, list).await
         }
         Command::Show { id, target } => target.call_and_print(Call::get(path(&id, "")), show).await,
         Command::Adjust { id, delta, total, on_hand, expected_sold, reason, precondition, target } => {
@@ -200,62 +202,4 @@ async fn stored_sku(target: &Target, sku: String) -> Result<String, Error> {
     }
     let exact = target.api()?.call(Call::get("/v1/products").query("sku", Some(sku.clone()))).await?;
     Ok(if exact.body["data"][0].is_null() { normalized } else { sku })
-}
-
-fn list(products: List<Product>) -> String {
-    let headings = ["product", "status", "price", "total", "available", "held", "sold", "name", "sku"];
-    let rows = products.data.into_iter().map(|product| {
-        let stock = product.current_stock;
-        let price = product.price.to_string();
-        let counts = [stock.total, stock.available, stock.held, stock.sold].map(|count| count.to_string());
-        let [total, available, held, sold] = counts;
-        [
-            product.id,
-            product.status,
-            price,
-            total,
-            available,
-            held,
-            sold,
-            product.name,
-            product.sku.unwrap_or_default(),
-        ]
-    });
-    let table = Table::new(headings).rows(rows).render();
-    super::table::with_cursor(table, products.next_cursor.filter(|_| products.has_more))
-}
-
-pub(super) fn show(product: Product) -> String {
-    let stock = product.current_stock;
-    let counts = format!(
-        "{} = {} available + {} held + {} sold",
-        stock.total, stock.available, stock.held, stock.sold
-    );
-    let rows = [
-        ("product", product.id),
-        ("name", product.name),
-        ("status", product.status),
-        ("stock", counts),
-        ("price", product.price.to_string()),
-        ("payment", product.payment),
-        ("per buyer", product.max_per_buyer.to_string()),
-        ("hold", format!("{} s", product.hold_seconds)),
-        ("opens", product.opens_at.unwrap_or_else(|| "immediately".to_owned())),
-        ("closes", product.closes_at.unwrap_or_else(|| "never".to_owned())),
-        ("revision", product.revision.to_string()),
-    ];
-    let optional = [
-        ("per group", product.max_per_buyer_in_group.map(|units| units.to_string())),
-        ("sku", product.sku),
-        ("image", product.image_url),
-        ("description", product.description.as_deref().map(catalog::text::abbreviate)),
-    ];
-    let optional = optional.into_iter().filter_map(|(name, value)| Some((name, value?)));
-    let metadata = product.metadata.iter().map(|(key, value)| ("metadata", format!("{key}={value}")));
-    let rows: Vec<_> = rows.into_iter().chain(optional).chain(metadata).collect();
-    let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-    rows.iter()
-        .map(|(name, value)| format!("{name:<width$}  {}", escape(value)))
-        .collect::<Vec<_>>()
-        .join("\n")
 }

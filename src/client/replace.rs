@@ -55,22 +55,15 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         let status = show(&progress);
         if status != last_status {
             output::note(format!("{:>6.1} s  {status}", started_at.elapsed().as_secs_f64()));
-            last_status = status;
+            last_status.clone_from(&status);
         }
         if progress.done {
-            if target.json {
-                output::line(&text);
-            } else {
-                output::line(format!("node {new} has replaced node {old} in every shard"));
-            }
+            let message = format!("node {new} has replaced node {old} in every shard");
+            output::line(if target.json { text } else { message });
             return Ok(());
         }
         if started_at.elapsed() > within {
-            return Err(Error::ReplacementIncomplete {
-                old: old.into(),
-                new: new.into(),
-                status: last_status,
-            });
+            return Err(Error::ReplacementIncomplete { old: old.into(), new: new.into(), status });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

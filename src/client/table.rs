@@ -1,5 +1,7 @@
 //! Plain-text tables.
 
+use std::fmt::Display;
+
 use crate::output::escape;
 
 /// A table whose first row holds the headings.
@@ -12,10 +14,9 @@ impl<const COLUMNS: usize> Table<COLUMNS> {
         Table { rows: vec![headings.map(str::to_owned)] }
     }
 
-    /// Appends rows. Cells are escaped here so that column widths match what is printed.
-    pub(super) fn rows(mut self, rows: impl IntoIterator<Item = [String; COLUMNS]>) -> Table<COLUMNS> {
-        self.rows.extend(rows.into_iter().map(|row| row.map(|cell| escape(&cell))));
-        self
+    /// Appends a row. Cells are escaped here so that column widths match what is printed.
+    pub(super) fn row(&mut self, cells: [&dyn Display; COLUMNS]) {
+        self.rows.push(cells.map(|cell| escape(&cell.to_string())));
     }
 
     /// Renders the table, fitting each column to its widest cell and right-aligning numeric columns.
@@ -27,12 +28,10 @@ impl<const COLUMNS: usize> Table<COLUMNS> {
             self.rows.len() > 1 && self.rows[1..].iter().all(|row| row[column].parse::<i64>().is_ok())
         });
         let lines = self.rows.iter().map(|row| {
-            let cells = row.iter().zip(widths.iter().zip(numeric));
-            let cells = cells.map(
-                |(cell, (&width, right))| {
-                    if right { format!("{cell:>width$}") } else { format!("{cell:<width$}") }
-                },
-            );
+            let cells = (0..COLUMNS).map(|column| {
+                let (cell, width) = (&row[column], widths[column]);
+                if numeric[column] { format!("{cell:>width$}") } else { format!("{cell:<width$}") }
+            });
             cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
         });
         lines.collect::<Vec<_>>().join("\n")
@@ -53,14 +52,16 @@ mod tests {
 
     #[test]
     fn numeric_columns_are_right_aligned() {
-        let rows = [["a", "7"], ["longer", "1234"]].map(|row| row.map(str::to_owned));
-        let table = Table::new(["id", "sold"]).rows(rows);
+        let mut table = Table::new(["id", "sold"]);
+        table.row([&"a", &7]);
+        table.row([&"longer", &1234]);
         assert_eq!(table.render(), "id      sold\na          7\nlonger  1234");
     }
 
     #[test]
     fn a_cell_cannot_add_a_row() {
-        let table = Table::new(["id", "n"]).rows([["a\nb", "7"].map(str::to_owned)]);
+        let mut table = Table::new(["id", "n"]);
+        table.row([&"a\nb", &7]);
         assert_eq!(table.render(), "id    n\na\\nb  7");
     }
 

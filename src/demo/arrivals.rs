@@ -109,6 +109,7 @@ impl ArrivalRate {
         ArrivalRate { warm_up_rate: f64::from(stock.clamp(10, 5_000) * 2), ramp_secs: 0.0, carry: 0.0 }
     }
 
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "small and non-negative")]
     fn due(&mut self, elapsed: Duration, warming_up: bool) -> usize {
         let seconds = elapsed.as_secs_f64();
         if !warming_up {
@@ -119,13 +120,7 @@ impl ArrivalRate {
             self.warm_up_rate + (PEAK_RATE - self.warm_up_rate).max(0.0) * ramp_fraction * ramp_fraction;
         let due = self.carry + rate * seconds;
         self.carry = due.fract();
-        #[expect(
-            clippy::cast_possible_truncation,
-            clippy::cast_sign_loss,
-            reason = "the value is small and non-negative"
-        )]
-        let whole = due as usize;
-        whole
+        due as usize
     }
 }
 

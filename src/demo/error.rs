@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::{client, loadgen, up};
+use crate::{client, loadgen, signals, up};
 
 /// An error from `flashsale demo`.
 #[derive(Debug, thiserror::Error)]
@@ -18,9 +18,9 @@ pub(crate) enum Error {
     TemporaryDirectory { source: std::io::Error },
     #[error(transparent)]
     LoadGenerator(#[from] loadgen::Error),
-    #[error("demo verification failed: {reasons}; node data and logs are in {kept}", kept = .kept.display())]
+    #[error("demo verification failed: {reasons}; node data and logs are in {kept}")]
     VerificationFailed { reasons: String, kept: PathBuf },
-    #[error("{source}; node data and logs are in {kept}", kept = .kept.display())]
+    #[error("{source}; node data and logs are in {kept}")]
     Aborted { source: Box<Error>, kept: PathBuf },
     #[error("interrupted")]
     Interrupted,
@@ -28,8 +28,8 @@ pub(crate) enum Error {
     Up(#[from] up::Error),
     #[error(transparent)]
     Client(#[from] client::Error),
-    #[error("cannot start a runtime: {source}")]
-    Runtime { source: std::io::Error },
+    #[error(transparent)]
+    Signals(#[from] signals::Error),
 }
 
 impl Error {

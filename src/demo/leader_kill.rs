@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use engine::ProductId;
+use rustix::process::Signal;
 
 use super::Error;
 use super::plan::DemoPlan;
@@ -17,7 +18,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Kills the leader while units are available, holds are active and payments are in progress, and restarts it
 /// once the new leader has responded.
 ///
-/// Returns the killed node's id, or `None` if the conditions were never met.
+/// Returns the killed node's id, or `None` if the plan has no kill or the conditions were never met.
 pub(super) async fn kill_and_restart(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,
@@ -25,7 +26,7 @@ pub(super) async fn kill_and_restart(
     outage: &Outage,
 ) -> Result<Option<u64>, Error> {
     let api = cluster.api()?;
-    if !wait_until(|| progress.granted.get() > 0).await {
+    if !plan.kill || !wait_until(|| progress.granted.get() > 0).await {
         return Ok(None);
     }
     let Some(leader) = leader(&api).await? else { return Ok(None) };
@@ -34,7 +35,7 @@ pub(super) async fn kill_and_restart(
     }
     let Some(node) = cluster.node(leader) else { return Ok(None) };
     outage.record_kill();
-    node.kill();
+    node.signal(Signal::KILL);
     // Fails only if the process was already reaped.
     let _ = node.wait().await;
     outage.record_exit();
@@ -71,9 +72,5 @@ async fn leader(api: &Api) -> Result<Option<u64>, Error> {
     let product = ProductId::new(DemoPlan::PRODUCT).expect("the product id is valid");
     let shards = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     let shard = product.shard(shards);
-    Ok(status
-        .shards
-        .into_iter()
-        .find(|candidate| candidate.id == shard.0)
-        .and_then(|candidate| candidate.leader))
+    Ok(status.shards.iter().find(|status| status.id == shard.0).and_then(|status| status.leader))
 }

@@ -1,7 +1,7 @@
 //! Compares the provider simulator's ledger with the cluster's orders.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use simulator::{AuditedIntent, RunningSimulator};
 
@@ -12,10 +12,8 @@ use crate::loadgen;
 
 /// How long captures and cancellations may take to finish after the sale.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
-const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Totals and violations from the provider's ledger.
-#[derive(Debug, Default)]
 pub(super) struct LedgerSummary {
     /// Captured charges.
     pub(super) captured: u64,
@@ -28,25 +26,20 @@ pub(super) struct LedgerSummary {
 
 /// Compares the ledger with the orders, retrying until they match or `SETTLE_TIMEOUT` elapses.
 pub(super) async fn verify(provider: &RunningSimulator, api: &Api) -> Result<LedgerSummary, Error> {
-    let start = Instant::now();
-    loop {
+    let mut intents: Vec<AuditedIntent> = Vec::new();
+    let violations = loadgen::retry_check(SETTLE_TIMEOUT, async || {
         let orders = loadgen::orders(api, DemoPlan::PRODUCT).await?;
-        let intents: Vec<AuditedIntent> =
-            provider.audit().accounts.into_iter().flat_map(|account| account.intents).collect();
-        let violations = compare(&orders, &intents);
-        if violations.is_empty() || start.elapsed() > SETTLE_TIMEOUT {
-            let refunds = intents.iter().flat_map(|intent| &intent.refunds);
-            let succeeded = refunds.filter(|refund| refund.status == simulator::RefundStatus::Succeeded);
-            let captured = intents.iter().filter(|intent| intent.captured > 0);
-            return Ok(LedgerSummary {
-                captured: captured.count() as u64,
-                refunded: succeeded.count() as u64,
-                faults: provider.fault_counts().into_iter().sum(),
-                violations,
-            });
-        }
-        tokio::time::sleep(RETRY_DELAY).await;
-    }
+        intents = provider.audit().accounts.into_iter().flat_map(|account| account.intents).collect();
+        Ok(compare(&orders, &intents))
+    });
+    let violations = violations.await?;
+    let refunds = intents.iter().flat_map(|intent| &intent.refunds);
+    Ok(LedgerSummary {
+        captured: intents.iter().filter(|intent| intent.captured > 0).count() as u64,
+        refunded: refunds.filter(|refund| refund.status == simulator::RefundStatus::Succeeded).count() as u64,
+        faults: provider.fault_counts().into_iter().sum(),
+        violations,
+    })
 }
 
 /// Checks that each order has exactly one net charge of the right amount, that no other reservation was
@@ -70,12 +63,8 @@ fn compare(orders: &[Order], intents: &[AuditedIntent]) -> Vec<String> {
         if amounts.len() != 1 || amounts.first().copied() != i64::try_from(order.amount).ok() {
             let money = |amount| catalog::money::display(amount, &order.currency);
             let charges: Vec<String> = amounts.iter().map(|amount| money(amount.unsigned_abs())).collect();
-            violations.push(format!(
-                "order {} of {} was charged [{}]",
-                order.id,
-                money(order.amount),
-                charges.join(", ")
-            ));
+            let (price, charges) = (money(order.amount), charges.join(", "));
+            violations.push(format!("order {} of {price} was charged [{charges}]", order.id));
         }
         if order.capture != "captured" {
             violations.push(format!("the capture of order {} is {}", order.id, order.capture));

@@ -5,30 +5,27 @@ use std::sync::Arc;
 use serde_json::json;
 
 use super::plan::DemoPlan;
-use super::{Error, arrivals, leader_kill, ledger};
-use crate::client::{Call, Endpoint};
+use super::{Args, Error, arrivals, leader_kill, ledger};
+use crate::client::Call;
 use crate::loadgen::{
     self, ClientStats, LoadConfig, LoadProgress, LoadReport, Outage, RunConditions, SalesTotals, VerifiedNode,
 };
 use crate::output;
-use crate::up::{ClusterDir, DEFAULT_NODES, LocalCluster, LocalClusterOptions, Ports, Signals};
+use crate::signals::Signals;
+use crate::up::{ClusterDir, DEFAULT_NODES, LocalCluster, LocalClusterOptions, Ports};
 
 /// Runs the demo in a temporary directory, which is kept on failure.
-pub(super) async fn run(plan: DemoPlan, json: bool) -> Result<(), Error> {
+pub(crate) async fn run(args: &Args) -> Result<(), Error> {
+    let plan = DemoPlan::from_args(args)?;
     let mut signals = Signals::install()?;
     let temp_dir = tempfile::Builder::new().prefix("flashsale-demo-").tempdir();
     let temp_dir = temp_dir.map_err(|source| Error::TemporaryDirectory { source })?;
     output::note(format_args!("{} units, {} buyers, --seed {}", plan.stock, plan.buyers, plan.seed));
     let ports = Ports::any(DEFAULT_NODES)?;
-    let mut cluster = LocalCluster::start(
-        ClusterDir::open(temp_dir.path(), false)?,
-        ports,
-        plan.provider_options()?,
-        &LocalClusterOptions::default(),
-    )
-    .await?;
+    let (directory, options) = (ClusterDir::open(temp_dir.path(), false)?, LocalClusterOptions::default());
+    let mut cluster = LocalCluster::start(directory, ports, plan.provider_options()?, &options).await?;
     let result = tokio::select! {
-        result = sell_and_verify(&plan, &mut cluster, json) => result,
+        result = sell_and_verify(&plan, &mut cluster, args.json) => result,
         () = signals.recv() => Err(Error::Interrupted),
     };
     tokio::select! {
@@ -53,18 +50,18 @@ async fn sell_and_verify(
 ) -> Result<Vec<String>, Error> {
     cluster.wait_ready().await?;
     open_sale(plan, cluster).await?;
-    let outage = Arc::new(Outage::default());
+    let outage = Arc::default();
     let (stats, killed) = sell(plan, cluster, &outage).await?;
-    let ledger = ledger::verify(cluster.provider.simulator(), &cluster.api()?).await?;
+    let ledger = ledger::verify(&cluster.provider, &cluster.api()?).await?;
     cluster.wait_ready().await?;
     let workload = plan.workload();
     let verification = loadgen::verify(&workload, &nodes(cluster)?, &stats, true).await?;
-    let unreachable = verification.unheard.clone();
+    let unreachable = verification.unreachable.clone();
     let verification = verification.with_violations(&ledger.violations).with_violations(&unreachable);
     let sold = loadgen::stock(&cluster.api()?, DemoPlan::PRODUCT).await?.sold;
     let totals = SalesTotals {
         sold,
-        oversold: verification.orders().max(sold).saturating_sub(workload.stock),
+        oversold: verification.orders.max(sold).saturating_sub(workload.stock),
         captured: ledger.captured,
         refunded: ledger.refunded,
     };
@@ -74,11 +71,7 @@ async fn sell_and_verify(
         killed_node: killed,
     };
     let report = LoadReport::new(&workload, conditions, &stats, &outage, totals, verification);
-    if json {
-        output::json(&report)
-    } else {
-        output::line(&report)
-    };
+    output::report(&report, json);
     let mut violations = report.violations();
     if sold != workload.stock {
         violations.push(format!("{sold} of {} units were sold", workload.stock));
@@ -119,7 +112,7 @@ async fn sell(
     outage: &Arc<Outage>,
 ) -> Result<(ClientStats, Option<u64>), Error> {
     let progress = Arc::new(LoadProgress::default());
-    let nodes: Vec<Endpoint> = cluster.nodes.iter().map(|node| node.http.into()).collect();
+    let nodes = cluster.nodes.iter().map(|node| node.http.into()).collect();
     let config = LoadConfig {
         workload: plan.workload(),
         nodes,
@@ -129,14 +122,8 @@ async fn sell(
     let owned_plan = *plan;
     let stats = loadgen::spawn(config, async move |generator| arrivals::drive(owned_plan, generator).await)?;
     let sale = async {
-        let kill = async {
-            if plan.kill {
-                leader_kill::kill_and_restart(plan, cluster, &progress, outage).await
-            } else {
-                Ok(None)
-            }
-        };
-        let (stats, killed) = tokio::join!(stats, kill);
+        let (stats, killed) =
+            tokio::join!(stats, leader_kill::kill_and_restart(plan, cluster, &progress, outage));
         Ok((stats?, killed?))
     };
     tokio::select! {

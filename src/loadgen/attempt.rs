@@ -15,10 +15,9 @@ pub(crate) fn spawn_attempt(generator: &Rc<LoadGenerator>, visit: Visit) {
     generator.task_started();
     let generator = Rc::clone(generator);
     tokio::task::spawn_local(async move {
-        let mut client = generator.attempt_pool.acquire().await;
-        let request = generator.requests.attempt(visit, &visit.id(&generator.workload));
-        let result = client.send(&request, generator.workload.behavior == BuyerBehavior::Realistic).await;
-        drop(client);
+        let request = || generator.requests.attempt(visit, &visit.id(&generator.workload));
+        let retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;
+        let result = generator.attempt_pool.send(request, retry_rejected).await;
         record_result(&generator, visit, &result);
         generator.task_finished();
     });
@@ -34,11 +33,8 @@ pub(crate) fn record_not_sent(generator: &LoadGenerator) {
 fn record_result(generator: &Rc<LoadGenerator>, visit: Visit, result: &RetryOutcome) {
     let done_at = Instant::now();
     generator.progress.attempts.add(1);
-    generator.stats.borrow_mut().record_attempt(
-        visit.scheduled_at.unwrap_or(result.first_sent_at),
-        done_at,
-        &generator.outage,
-    );
+    let sent_at = visit.scheduled_at.unwrap_or(result.first_sent_at);
+    generator.stats.borrow_mut().record_attempt(sent_at, done_at, &generator.outage);
     match &result.outcome {
         Err(RetryTimeout::Unknown) => generator.stats.borrow_mut().unknown += 1,
         Err(RetryTimeout::NotExecuted) => on_refused(generator, "unavailable"),

@@ -1,9 +1,7 @@
-//! Simulated buyers and what they do with a hold.
+//! Simulated buyers: what they do with a hold, and the test cards that they pay with.
 
 use std::time::{Duration, Instant};
 
-use super::random::Random;
-use super::wallet::{Card, Wallet, random_wallet};
 use super::workload::{BuyerBehavior, Workload};
 
 /// One visit of a buyer, which makes one reservation attempt.
@@ -80,6 +78,73 @@ impl Visit {
     /// Returns the idempotency key of this visit's attempt.
     pub(super) fn idempotency_key(self) -> String {
         format!("visit-{}-{}", self.buyer, self.returns)
+    }
+}
+
+/// A test card, and the buyer's response if it requires authentication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Card {
+    /// The payment succeeds.
+    Good,
+    /// The card is declined.
+    Declined,
+    /// The card requires authentication, which the buyer passes.
+    AuthSucceeds,
+    /// The card requires authentication, which the buyer fails.
+    AuthFails,
+}
+
+/// Cards in the order in which a buyer tries them, one per allowed payment attempt. The last always succeeds.
+pub(super) type Wallet = [Card; 3];
+
+fn random_wallet(random: &mut Random) -> Wallet {
+    use Card::{AuthFails, AuthSucceeds, Declined, Good};
+    match random.below(100) {
+        0..70 => [Good; 3],
+        70..80 => [Declined, Good, Good],
+        80..85 => [Declined, Declined, Good],
+        85..95 => [AuthSucceeds, Good, Good],
+        _ => [AuthFails, AuthSucceeds, Good],
+    }
+}
+
+impl Card {
+    /// Returns the provider's payment method id.
+    pub(super) fn method(self) -> &'static str {
+        match self {
+            Card::Good => "pm_card_visa",
+            Card::Declined => "pm_card_visa_chargeDeclinedInsufficientFunds",
+            Card::AuthSucceeds | Card::AuthFails => "pm_card_authenticationRequired",
+        }
+    }
+
+    /// Returns the form body that the buyer submits on the authentication page.
+    pub(super) fn auth_form(self) -> &'static str {
+        if self == Card::AuthFails { "outcome=fail" } else { "outcome=succeed" }
+    }
+}
+
+/// A stream of seeded pseudorandom numbers (SplitMix64).
+struct Random(u64);
+
+impl Random {
+    /// Creates the generator for stream number `stream` of `seed`.
+    fn new(seed: u64, stream: u64) -> Random {
+        let mut random = Random(seed ^ stream.wrapping_mul(0xd6e8_feb8_6659_fd93));
+        random.next();
+        random
+    }
+
+    /// Returns a number in `0..bound`.
+    fn below(&mut self, bound: u64) -> u64 {
+        self.next() % bound.max(1)
+    }
+
+    fn next(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
     }
 }
 

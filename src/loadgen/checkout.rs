@@ -1,20 +1,24 @@
 //! Follows a granted hold to its end: payment, cancellation or expiry.
 
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use serde::Deserialize;
 use tokio::time::sleep;
 
-use super::buyer::{HoldAction, Visit};
+use super::buyer::{Card, HoldAction, Visit, Wallet};
 use super::connection::RawResponse;
 use super::generator::LoadGenerator;
-use super::hold::{HoldOutcome, HoldRecord};
-use super::payment::Payer;
-use super::wallet::Wallet;
+use super::request::{RawRequest, RequestFactory};
+use super::stats::{HoldOutcome, HoldRecord};
 use super::workload::BuyerBehavior;
 
 /// Extra wait after an abandoned hold's duration, because log time can lag the wall clock.
 const EXPIRY_MARGIN: Duration = Duration::from_millis(200);
+/// Interval between polls of the payment's status.
+const POLL_INTERVAL: Duration = Duration::from_millis(60);
+/// How long a buyer polls, which is longer than the cluster takes to resolve a payment.
+const POLL_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Performs the buyer's action on a hold and records the outcome.
 pub(super) async fn run(generator: Rc<LoadGenerator>, visit: Visit, reservation: String) {
@@ -35,7 +39,7 @@ pub(super) async fn run(generator: Rc<LoadGenerator>, visit: Visit, reservation:
         }
         HoldAction::Pay { think_time, auth_time, wallet } => {
             sleep(think_time).await;
-            active.buy(auth_time, wallet).await
+            active.pay(wallet, auth_time).await
         }
     };
     let hold = HoldRecord { reservation, buyer, outcome };
@@ -61,30 +65,108 @@ struct ActiveHold<'c> {
 }
 
 impl ActiveHold<'_> {
-    /// Pays for the hold, or cancels it if every card is declined.
-    async fn buy(&self, auth_time: Duration, wallet: Wallet) -> HoldOutcome {
-        let ActiveHold { generator, visit, buyer, reservation } = *self;
-        let payer = Payer { generator, visit, buyer, reservation, auth_time };
-        match payer.pay(wallet).await {
-            Some(outcome) => outcome,
-            None => self.cancel().await,
+    /// Tries each card in turn, and cancels the hold if all are declined.
+    async fn pay(&self, wallet: Wallet, auth_time: Duration) -> HoldOutcome {
+        for (number, card) in (1..).zip(wallet) {
+            self.generator.progress.paying.add(1);
+            let pay = |requests: &RequestFactory| {
+                requests.pay(self.visit, self.buyer, self.reservation, number, card)
+            };
+            let outcome = match self.send(pay).await {
+                Some(response) if response.status == 202 => self.await_payment(card, auth_time).await,
+                other => Some(outcome_of_failure(other)),
+            };
+            self.generator.progress.paying.add(-1);
+            if let Some(outcome) = outcome {
+                return outcome;
+            }
+            self.generator.stats.borrow_mut().declined += 1;
+        }
+        self.cancel().await
+    }
+
+    /// Polls the payment until it resolves, completing card authentication when required. Returns `None` if
+    /// the card was declined and the hold is still active.
+    async fn await_payment(&self, card: Card, auth_time: Duration) -> Option<HoldOutcome> {
+        let (started_at, mut authenticated_url) = (Instant::now(), None);
+        while started_at.elapsed() < POLL_TIMEOUT {
+            sleep(POLL_INTERVAL).await;
+            let Some(PolledReservation { status, order_id, payment }) = self.poll().await else { continue };
+            match (status.as_str(), payment) {
+                ("paid", _) => return Some(HoldOutcome::Paid { order: order_id.unwrap_or_default() }),
+                ("held", _) => return None,
+                ("expired", _) => return Some(HoldOutcome::TooLate),
+                ("paying", Some(Payment { status, next_action: Some(action) }))
+                    if status == "requires_action" =>
+                {
+                    let Some(Redirect { url }) = action.redirect_to_url else { continue };
+                    if authenticated_url.as_ref() != Some(&url) {
+                        sleep(auth_time).await;
+                        self.authenticate(&url, card).await;
+                        authenticated_url = Some(url);
+                    }
+                }
+                _ => {}
+            }
+        }
+        Some(HoldOutcome::Unknown)
+    }
+
+    async fn poll(&self) -> Option<PolledReservation> {
+        let response = self.send(|requests| requests.get_reservation(self.buyer, self.reservation)).await?;
+        serde_json::from_slice(&response.body).ok()
+    }
+
+    async fn authenticate(&self, url: &str, card: Card) {
+        let form =
+            self.generator.auth_client.post(url).header("Content-Type", "application/x-www-form-urlencoded");
+        if let Err(error) = form.body(card.auth_form()).send().await {
+            tracing::warn!(%error, "cannot submit the card authentication form");
         }
     }
 
     async fn cancel(&self) -> HoldOutcome {
-        let request = self.generator.requests.cancel(self.buyer, self.reservation);
-        match self.generator.checkout_pool.send(&request).await.outcome {
-            Ok(response) if response.status == 200 => match response.str_field("status") {
+        match self.send(|requests| requests.cancel(self.buyer, self.reservation)).await {
+            Some(response) if response.status == 200 => match response.str_field("status") {
                 Some("expired") => HoldOutcome::Expired,
                 _ => HoldOutcome::Cancelled,
             },
-            other => outcome_of_failure(other.ok()),
+            other => outcome_of_failure(other),
         }
+    }
+
+    /// Sends a request, also retrying on 429 and 503. Returns `None` if the retries time out.
+    async fn send(&self, build: impl FnOnce(&RequestFactory) -> RawRequest) -> Option<RawResponse> {
+        self.generator.checkout_pool.send(|| build(&self.generator.requests), true).await.outcome.ok()
     }
 }
 
+/// The reservation fields that a buyer reads.
+#[derive(Debug, Deserialize)]
+struct PolledReservation {
+    status: String,
+    order_id: Option<String>,
+    payment: Option<Payment>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Payment {
+    status: String,
+    next_action: Option<NextAction>,
+}
+
+#[derive(Debug, Deserialize)]
+struct NextAction {
+    redirect_to_url: Option<Redirect>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Redirect {
+    url: String,
+}
+
 /// Returns a hold's outcome after a payment or cancellation request failed.
-pub(super) fn outcome_of_failure(response: Option<RawResponse>) -> HoldOutcome {
+fn outcome_of_failure(response: Option<RawResponse>) -> HoldOutcome {
     match response {
         None => HoldOutcome::Unknown,
         Some(response) if response.str_field("code") == Some("reservation_expired") => HoldOutcome::TooLate,

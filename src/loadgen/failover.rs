@@ -37,9 +37,7 @@ pub(super) struct FailoverClient {
 #[derive(Debug)]
 pub(super) struct RetryOutcome {
     pub(super) outcome: Result<RawResponse, RetryTimeout>,
-    /// The time of the first send.
     pub(super) first_sent_at: Instant,
-    /// The time of the last send.
     pub(super) last_sent_at: Instant,
 }
 
@@ -82,15 +80,11 @@ impl FailoverClient {
             }
             // A failed connect means that nothing was sent.
             if let Ok(connection) = self.connection(node).await {
+                // After an unknown outcome, a 429 or 503 does not reveal whether the earlier send took effect,
+                // so keep retrying.
+                let retry_rejected = retry_rejected || failure == RetryTimeout::Unknown;
                 match connection.send(request).await {
-                    // After an unknown outcome, a 429 or 503 does not reveal whether the earlier send took
-                    // effect, so keep retrying.
-                    Ok(response)
-                        if !should_retry(
-                            response.status,
-                            retry_rejected || failure == RetryTimeout::Unknown,
-                        ) =>
-                    {
+                    Ok(response) if !should_retry(response.status, retry_rejected) => {
                         return RetryOutcome { outcome: Ok(response), first_sent_at, last_sent_at };
                     }
                     Ok(response) if response.status != 504 => {}

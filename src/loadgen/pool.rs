@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::Semaphore;
 
 use super::failover::{FailoverClient, RetryOutcome, TargetNodes};
 use super::request::RawRequest;
@@ -21,13 +21,6 @@ pub(crate) struct ClientPool {
     created: Cell<usize>,
 }
 
-/// A client borrowed from the pool, and returned on drop.
-pub(super) struct PooledClient<'d> {
-    pool: &'d ClientPool,
-    client: Option<FailoverClient>,
-    _permit: Option<SemaphorePermit<'d>>,
-}
-
 impl ClientPool {
     /// Creates an empty pool of at most `size` clients.
     pub(super) fn new(nodes: Rc<TargetNodes>, size: usize) -> ClientPool {
@@ -40,22 +33,20 @@ impl ClientPool {
         }
     }
 
-    /// Waits for a client, in FIFO order.
-    pub(super) async fn acquire(&self) -> PooledClient<'_> {
+    /// Waits for a client, in FIFO order, and calls [`FailoverClient::send`]. The request is built only then,
+    /// so that waiting tasks stay small.
+    pub(super) async fn send(
+        &self,
+        build: impl FnOnce() -> RawRequest,
+        retry_rejected: bool,
+    ) -> RetryOutcome {
         self.waiters.set(self.waiters.get() + 1);
-        let permit = self.permits.acquire().await;
+        let _permit = self.permits.acquire().await;
         self.waiters.set(self.waiters.get() - 1);
-        let idle = self.idle.borrow_mut().pop();
-        PooledClient {
-            pool: self,
-            client: Some(idle.unwrap_or_else(|| self.create_client())),
-            _permit: permit.ok(),
-        }
-    }
-
-    /// Sends a request until its outcome is known, also retrying on 429 and 503.
-    pub(super) async fn send(&self, request: &RawRequest) -> RetryOutcome {
-        self.acquire().await.send(request, true).await
+        let mut client = self.idle.borrow_mut().pop().unwrap_or_else(|| self.create_client());
+        let outcome = client.send(&build(), retry_rejected).await;
+        self.idle.borrow_mut().push(client);
+        outcome
     }
 
     /// Returns the number of tasks waiting for a client.
@@ -66,19 +57,5 @@ impl ClientPool {
     fn create_client(&self) -> FailoverClient {
         let home = self.created.replace(self.created.get() + 1);
         FailoverClient::new(Rc::clone(&self.nodes), home)
-    }
-}
-
-impl PooledClient<'_> {
-    /// Sends a request until its outcome is known. With `retry_rejected`, also retries on 429 and 503.
-    pub(super) async fn send(&mut self, request: &RawRequest, retry_rejected: bool) -> RetryOutcome {
-        let client = self.client.as_mut().expect("the client is present until drop");
-        client.send(request, retry_rejected).await
-    }
-}
-
-impl Drop for PooledClient<'_> {
-    fn drop(&mut self) {
-        self.pool.idle.borrow_mut().extend(self.client.take());
     }
 }

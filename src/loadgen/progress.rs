@@ -1,6 +1,14 @@
-//! Live counters of a run, readable from other threads.
+//! Live counters of a run, readable from other threads, and the progress bar that shows them.
 
+use std::convert::Infallible;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressStyle};
+
+use super::outage::Outage;
+
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The progress of a run, as observed by its clients.
 #[derive(Debug, Default)]
@@ -44,4 +52,42 @@ impl LoadProgress {
     pub(crate) fn available(&self, stock: u64) -> i64 {
         i64::try_from(stock).unwrap_or(i64::MAX) - self.held.get() - self.sold.get()
     }
+}
+
+/// Draws the progress bar on stderr, if it is a terminal, until the future is dropped. `total` is the expected
+/// number of arrivals.
+pub(crate) async fn show_progress(total: u64, progress: &LoadProgress, outage: &Outage) -> Infallible {
+    let bar = ProgressBar::new(total);
+    let style = ProgressStyle::with_template("{bar:32} {pos}/{len} buyers  {msg}");
+    bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+    let (mut last_tick, mut last_attempts) = (Instant::now(), 0);
+    loop {
+        tokio::time::sleep(REFRESH_INTERVAL).await;
+        let attempts = progress.attempts.get();
+        let rate = per_second(attempts.abs_diff(last_attempts), last_tick.elapsed());
+        (last_tick, last_attempts) = (Instant::now(), attempts);
+        bar.set_position(progress.arrived.get().unsigned_abs());
+        bar.set_message(message(progress, outage, rate));
+    }
+}
+
+fn message(progress: &LoadProgress, outage: &Outage, rate: u64) -> String {
+    let leader = match (outage.has_started(), outage.duration()) {
+        (false, _) => String::new(),
+        (true, None) => "  leader killed".to_owned(),
+        (true, Some(length)) => format!("  leader killed, back after {} ms", length.as_millis()),
+    };
+    format!(
+        "{rate}/s  held {} (paying {})  sold {}  refused {}{leader}",
+        progress.held.get(),
+        progress.paying.get(),
+        progress.sold.get(),
+        progress.refused.get()
+    )
+}
+
+/// Returns `count / elapsed` as a rate per second.
+pub(super) fn per_second(count: u64, elapsed: Duration) -> u64 {
+    let micros = elapsed.as_micros().max(1);
+    u64::try_from(u128::from(count) * 1_000_000 / micros).unwrap_or(u64::MAX)
 }

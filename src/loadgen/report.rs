@@ -7,8 +7,8 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-use super::display::per_second;
 use super::outage::Outage;
+use super::progress::per_second;
 use super::stats::ClientStats;
 use super::verification::VerificationReport;
 use super::workload::Workload;
@@ -24,10 +24,8 @@ pub(crate) struct LoadReport {
     granted: u64,
     refused: BTreeMap<String, u64>,
     unknown: u64,
-    sold: u64,
-    oversold: u64,
-    captured: u64,
-    refunded: u64,
+    #[serde(flatten)]
+    totals: SalesTotals,
     /// The number of declined cards.
     declined: u64,
     provider_faults: Option<u64>,
@@ -52,7 +50,7 @@ pub(crate) struct LoadReport {
 }
 
 /// Totals read from the cluster or the provider after a run.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(crate) struct SalesTotals {
     /// Units sold.
     pub(crate) sold: u64,
@@ -101,6 +99,7 @@ impl LoadReport {
         audit: VerificationReport,
     ) -> LoadReport {
         let (arrival_attempts, arrival_time) = stats.arrival_phase();
+        let whole_millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         LoadReport {
             stock: workload.stock,
             buyers: conditions.buyers,
@@ -109,24 +108,16 @@ impl LoadReport {
             granted: stats.grants_before_kill + stats.grants_after_kill,
             refused: stats.refused.clone(),
             unknown: stats.unknown,
-            sold: totals.sold,
-            oversold: totals.oversold,
-            captured: totals.captured,
-            refunded: totals.refunded,
+            totals,
             declined: stats.declined,
             provider_faults: conditions.provider_faults,
             leader_kills: u64::from(conditions.killed_node.is_some()),
             killed_node: conditions.killed_node,
             grants_before_kill: stats.grants_before_kill,
             grants_after_kill: stats.grants_after_kill,
-            failover_ms: outage
-                .duration()
-                .map(|duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)),
+            failover_ms: outage.duration().map(whole_millis),
             seconds: (millis(stats.finished_at - stats.started_at) / 10.0).round() / 100.0,
-            attempts_per_second: per_second(
-                i64::try_from(arrival_attempts).unwrap_or(i64::MAX),
-                arrival_time,
-            ),
+            attempts_per_second: per_second(arrival_attempts, arrival_time),
             attempts_in_best_second: stats.peak_rate(),
             latency_ms: Latency::from_histogram(&stats.latency),
             measured: stats.latency.len(),
@@ -138,8 +129,8 @@ impl LoadReport {
     /// Returns the violated invariants, including overselling.
     pub(crate) fn violations(&self) -> Vec<String> {
         let mut violations = self.audit.violations.clone();
-        if self.oversold > 0 {
-            violations.push(format!("{} units were oversold", self.oversold));
+        if self.totals.oversold > 0 {
+            violations.push(format!("{} units were oversold", self.totals.oversold));
         }
         violations
     }
@@ -163,26 +154,24 @@ impl LoadReport {
 impl fmt::Display for LoadReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Latency { p50, p90, p99, p999, max } = &self.latency_ms;
+        let SalesTotals { sold, oversold, captured, refunded } = self.totals;
         writeln!(
             f,
             "attempts   {} by {} buyers in {:.1} s, {} per second (peak {})",
             self.attempts, self.buyers, self.seconds, self.attempts_per_second, self.attempts_in_best_second
         )?;
         write!(f, "granted    {}", self.granted)?;
-        match self.granted.saturating_sub(self.sold) {
+        match self.granted.saturating_sub(sold) {
             // In a run without payments every hold is unpaid, so the count is omitted.
-            unpaid @ 1.. if self.sold > 0 => writeln!(f, ", {unpaid} of which were not paid")?,
+            unpaid @ 1.. if sold > 0 => writeln!(f, ", {unpaid} of which were not paid")?,
             _ => writeln!(f)?,
         }
         for (code, count) in &self.refused {
             writeln!(f, "refused    {count} {code}")?;
         }
         writeln!(f, "unknown    {}", self.unknown)?;
-        writeln!(
-            f,
-            "sold       {} of {}, {} oversold, {} captured, {} refunded, {} cards declined",
-            self.sold, self.stock, self.oversold, self.captured, self.refunded, self.declined
-        )?;
+        write!(f, "sold       {sold} of {}, {oversold} oversold, {captured} captured, ", self.stock)?;
+        writeln!(f, "{refunded} refunded, {} cards declined", self.declined)?;
         if let Some(faults) = self.provider_faults {
             writeln!(f, "provider   {faults} faults injected")?;
         }

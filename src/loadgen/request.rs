@@ -1,7 +1,6 @@
 //! Prebuilt HTTP requests that can be resent unchanged.
 
-use super::buyer::Visit;
-use super::wallet::Card;
+use super::buyer::{Card, Visit};
 use super::workload::Workload;
 
 /// A serialized HTTP/1.1 request without its `Host` header.

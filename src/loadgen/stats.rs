@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 
-use super::hold::HoldRecord;
 use super::outage::Outage;
 
 /// Upper bound of the latency histogram. Longer latencies are clamped to it.
@@ -70,9 +69,7 @@ impl ClientStats {
 
     fn count_second(&mut self, done_at: Instant) {
         let second = usize::try_from((done_at - self.started_at).as_secs()).unwrap_or(usize::MAX);
-        while self.attempts_by_second.len() <= second {
-            self.attempts_by_second.push(0);
-        }
+        self.attempts_by_second.resize(self.attempts_by_second.len().max(second + 1), 0);
         self.attempts_by_second[second] += 1;
     }
 
@@ -105,5 +102,40 @@ impl ClientStats {
     pub(super) fn arrival_phase(&self) -> (u64, Duration) {
         let (attempts, finished_at) = self.arrivals_end.unwrap_or((self.attempts, self.finished_at));
         (attempts, finished_at - self.started_at)
+    }
+}
+
+/// An acknowledged hold.
+#[derive(Clone, Debug)]
+pub(super) struct HoldRecord {
+    pub(super) reservation: String,
+    pub(super) buyer: String,
+    pub(super) outcome: HoldOutcome,
+}
+
+/// The outcome of a hold, as observed by its client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum HoldOutcome {
+    /// The buyer abandoned the hold, and it expired.
+    Expired,
+    /// The buyer cancelled the hold.
+    Cancelled,
+    /// The hold became this order.
+    Paid { order: String },
+    /// The hold expired before the buyer could pay or cancel.
+    TooLate,
+    /// The last request got no definite response.
+    Unknown,
+}
+
+impl HoldOutcome {
+    /// Returns whether the `status` and `order` reported by the cluster are consistent with this outcome.
+    pub(super) fn is_consistent_with(&self, status: &str, order: Option<&str>) -> bool {
+        match self {
+            HoldOutcome::Expired | HoldOutcome::TooLate => status == "expired" && order.is_none(),
+            HoldOutcome::Cancelled => status == "cancelled" && order.is_none(),
+            HoldOutcome::Paid { order: expected } => status == "paid" && order == Some(expected),
+            HoldOutcome::Unknown => true,
+        }
     }
 }

@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
 use super::Error;
-use super::hold::{HoldOutcome, HoldRecord};
-use super::stats::ClientStats;
+use super::stats::{ClientStats, HoldOutcome, HoldRecord};
 use super::workload::Workload;
 use crate::client::{self, Api, AuditReport, Call, List, Order, Stock};
 
@@ -36,19 +35,15 @@ pub(crate) struct VerificationReport {
     /// The number of nodes that responded.
     pub(super) nodes: usize,
     /// The error for each node that did not respond.
-    pub(crate) unheard: Vec<String>,
+    #[serde(rename = "unheard")]
+    pub(crate) unreachable: Vec<String>,
     /// The number of acknowledged holds that were checked.
     pub(super) holds: usize,
     /// The number of orders placed by this run's buyers.
-    pub(super) orders: u64,
+    pub(crate) orders: u64,
 }
 
 impl VerificationReport {
-    /// Returns the number of orders placed by this run's buyers.
-    pub(crate) fn orders(&self) -> u64 {
-        self.orders
-    }
-
     /// Adds violations found by other checks.
     pub(crate) fn with_violations(mut self, violations: &[String]) -> VerificationReport {
         self.violations.extend(violations.iter().cloned());
@@ -70,7 +65,7 @@ pub(crate) async fn verify(
     let mut reachable = Vec::new();
     for node in nodes {
         match retry_check(CATCH_UP_TIMEOUT, async || audit(&node.api, workload).await).await {
-            Err(Error::Client(client::Error::NoResponse { tried })) => result.unheard.push(tried),
+            Err(Error::Client(client::Error::NoResponse { tried })) => result.unreachable.push(tried),
             violations => {
                 let name = &node.name;
                 let violations = violations?.into_iter().map(|violation| format!("{name}: {violation}"));
@@ -80,13 +75,13 @@ pub(crate) async fn verify(
         }
     }
     if reachable.is_empty() {
-        return Err(client::Error::NoResponse { tried: result.unheard.join("; ") }.into());
+        return Err(client::Error::NoResponse { tried: result.unreachable.join("; ") }.into());
     }
     result.nodes = reachable.len();
     result.violations.extend(check_holds(&reachable, holds).await?);
     for VerifiedNode { name, api } in &reachable {
         let violations = retry_check(CATCH_UP_TIMEOUT, async || {
-            let mut orders = list_all(api, &workload.product).await?;
+            let mut orders = self::orders(api, &workload.product).await?;
             orders.retain(|order| workload.has_buyer(&order.buyer_id));
             result.orders = result.orders.max(orders.len() as u64);
             Ok(check_orders(workload, &orders, holds, sold_out))
@@ -180,12 +175,8 @@ fn check_orders(workload: &Workload, orders: &[Order], holds: &[HoldRecord], sol
     for order in orders {
         *by_buyer.entry(&order.buyer_id).or_default() += order.quantity;
     }
-    violations.extend(
-        by_buyer
-            .into_iter()
-            .filter(|(_, units)| *units > workload.per_buyer)
-            .map(|(buyer, units)| format!("{buyer} bought {units} units")),
-    );
+    let over_limit = by_buyer.into_iter().filter(|(_, units)| *units > workload.per_buyer);
+    violations.extend(over_limit.map(|(buyer, units)| format!("{buyer} bought {units} units")));
     let listed: BTreeSet<&str> = orders.iter().map(|order| order.id.as_str()).collect();
     let acknowledged = holds.iter().filter_map(|hold| match &hold.outcome {
         HoldOutcome::Paid { order } => Some(order.as_str()),
@@ -197,7 +188,7 @@ fn check_orders(workload: &Workload, orders: &[Order], holds: &[HoldRecord], sol
 }
 
 /// Fetches every page of a product's orders.
-pub(crate) async fn list_all(api: &Api, product: &str) -> Result<Vec<Order>, Error> {
+pub(crate) async fn orders(api: &Api, product: &str) -> Result<Vec<Order>, Error> {
     let mut orders = Vec::new();
     let mut after = None;
     loop {

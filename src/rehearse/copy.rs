@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 
-use super::{Args, Error};
+use super::Error;
 use crate::client::{self, Api, Call};
 use crate::output;
 
@@ -21,13 +21,18 @@ pub(super) struct ProductCopy {
 
 impl ProductCopy {
     /// Reads the original product and prepares the copy without creating it.
-    pub(super) async fn plan(args: &Args, api: &Api) -> Result<ProductCopy, Error> {
-        let original: Value = api.call(Call::get(client::product_path(&args.product, ""))).await?.json()?;
+    pub(super) async fn plan(
+        api: &Api,
+        product: &str,
+        duration: Duration,
+        pay: bool,
+    ) -> Result<ProductCopy, Error> {
+        let original: Value = api.call(Call::get(client::product_path(product, ""))).await?.json()?;
         let payment = original["payment"].as_str().unwrap_or_default();
-        if args.pay && payment != "provider" {
-            return Err(Error::NotPayable { product: args.product.clone(), payment: payment.to_owned() });
+        if pay && payment != "provider" {
+            return Err(Error::NotPayable { product: product.to_owned(), payment: payment.to_owned() });
         }
-        let closes_at = SystemTime::now() + Duration::from_secs(args.duration) + CLOSE_MARGIN;
+        let closes_at = SystemTime::now() + duration + CLOSE_MARGIN;
         // No sku or metadata: a warehouse must not mistake the copy for the article.
         let body = json!({
             "name": "Rehearsal (not for sale)",
@@ -38,7 +43,7 @@ impl ProductCopy {
             "hold_seconds": original["hold_seconds"],
             "closes_at": humantime::format_rfc3339_seconds(closes_at).to_string(),
             // The copy is public. With external payment, a real buyer who finds it cannot pay for it.
-            "payment": if args.pay { "provider" } else { "external" },
+            "payment": if pay { "provider" } else { "external" },
         });
         Ok(ProductCopy { id: format!("rehearsal-{}", uuid::Uuid::new_v4().simple()), body })
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{client, loadgen, up};
+use crate::{client, loadgen, signals};
 
 /// An error from `flashsale rehearse`.
 #[derive(Debug, thiserror::Error)]
@@ -30,9 +30,7 @@ pub(crate) enum Error {
     #[error(transparent)]
     LoadGenerator(#[from] loadgen::Error),
     #[error(transparent)]
-    Signals(#[from] up::Error),
-    #[error("cannot start a runtime: {source}")]
-    Runtime { source: std::io::Error },
+    Signals(#[from] signals::Error),
 }
 
 impl Error {

@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use super::Error;
 use super::copy::ProductCopy;
 use super::schedule::Schedule;
-use super::{Args, Error};
 use crate::client::{self, Api, Call, Order, Product, Target};
 use crate::loadgen::{
     self, BuyerBehavior, ClientStats, LoadConfig, LoadProgress, LoadReport, Outage, RunConditions,
     SalesTotals, VerifiedNode, Workload,
 };
 use crate::output;
-use crate::up::Signals;
+use crate::signals::Signals;
 
 /// Maximum attempts in flight. Each needs a connection, and the open file limit is often 1,024.
 const CONCURRENCY: usize = 500;
@@ -24,15 +24,63 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Scheduling lag above which the load generator distorts the measured latencies.
 const LAG_WARNING_MS: i64 = 50;
 
+/// Load-tests a product on a running cluster and prints a report.
+///
+/// Attempts are sent at a fixed rate, without waiting for earlier responses, and latency is measured from
+/// each attempt's scheduled time. Attempts refused as overloaded or rate_limited are not retried. Without
+/// --pay, holds are kept until all buyers have arrived and then cancelled, which restores the stock. With
+/// --pay, units are sold using the payment provider's test cards: use --copy, or a product created for the
+/// test.
+///
+/// Buyer ids have the form rehearsal-NUMBER-NUMBER. FLASHSALE_TOKEN is used for the final audit, and as the
+/// service token if `auth.buyers = "service"`.
+///
+/// Ctrl-C stops the test early and prints the report. Exits with status 0 only if the final audit passes.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The product's id.
+    #[arg(long, value_name = "ID")]
+    product: String,
+    /// Use a temporary, open copy of the product, for example of a scheduled one, and archive it afterwards. The product
+    /// itself is only read. Requires an admin token.
+    #[arg(long)]
+    copy: bool,
+    /// The number of distinct buyers, reused in rotation [default: one per attempt].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    buyers: Option<u64>,
+    /// Attempts per second, up to 100000.
+    #[arg(long, value_name = "R", default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    rate: u32,
+    /// Test duration: seconds, or a duration such as 10m, up to 1h.
+    #[arg(long, value_name = "S", default_value_t = 10, value_parser = parse_duration)]
+    duration: u64,
+    /// Pay for granted holds.
+    #[arg(long)]
+    pay: bool,
+    /// URL for buyer traffic, if a node has a separate `admin` listener; --url is still used for the product,
+    /// orders and audit. Repeat the flag, or separate URLs with commas or spaces.
+    #[arg(long = "buyers-url", value_name = "URL")]
+    buyers_urls: Vec<String>,
+    #[command(flatten)]
+    target: Target,
+}
+
+fn parse_duration(text: &str) -> Result<u64, String> {
+    match catalog::time::seconds(text).map_err(|error| error.to_string())? {
+        seconds @ 1..=3_600 => Ok(seconds),
+        _ => Err("must be from 1s to 1h".to_owned()),
+    }
+}
+
 /// Runs the load test, prints the report, and fails if verification finds violations.
-pub(super) async fn run(args: &Args) -> Result<(), Error> {
+pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let mut signals = Signals::install()?;
     let api = args.target.api()?;
     if !args.copy {
         return rehearse(args, &args.product, &api, &mut signals).await;
     }
     let copy = tokio::select! {
-        copy = ProductCopy::plan(args, &api) => copy?,
+        copy = ProductCopy::plan(&api, &args.product, Duration::from_secs(args.duration), args.pay) => copy?,
         () = signals.recv() => return Err(Error::Interrupted),
     };
     // A signal does not cancel this request, which could otherwise take effect after the one that archives the copy.
@@ -107,18 +155,16 @@ async fn verify_and_report(
     stats: &ClientStats,
     buyers: u64,
 ) -> Result<(), Error> {
-    let audit = loadgen::verify(workload, &nodes(&args.target)?, stats, false).await?;
-    for failure in &audit.unheard {
+    let nodes = args.target.nodes()?.into_iter().map(|(name, api)| VerifiedNode { name, api: Arc::new(api) });
+    let nodes: Vec<_> = nodes.collect();
+    let audit = loadgen::verify(workload, &nodes, stats, false).await?;
+    for failure in &audit.unreachable {
         output::note(format_args!("unreachable node excluded from the audit: {failure}"));
     }
     let totals = sales_totals(workload, api).await?;
     let conditions = RunConditions { buyers, ..RunConditions::default() };
     let report = LoadReport::new(workload, conditions, stats, &Outage::default(), totals, audit);
-    if args.target.wants_json() {
-        output::json(&report)
-    } else {
-        output::line(&report)
-    }
+    output::report(&report, args.target.json);
     match report.violations() {
         violations if violations.is_empty() => Ok(()),
         violations => Err(Error::VerificationFailed { reasons: violations.join("; ") }),
@@ -176,11 +222,6 @@ async fn sell(
         ));
     }
     Ok(stats)
-}
-
-fn nodes(target: &Target) -> Result<Vec<VerifiedNode>, Error> {
-    let nodes = target.nodes()?.into_iter();
-    Ok(nodes.map(|(name, api)| VerifiedNode { name, api: Arc::new(api) }).collect())
 }
 
 /// Waits for pending captures, then totals this run's orders.

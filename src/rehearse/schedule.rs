@@ -83,10 +83,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::loadgen::{
-        self, BuyerBehavior, LoadConfig, LoadProgress, LoadReport, Outage, RunConditions, SalesTotals,
-        Workload,
-    };
+    use crate::loadgen::{self, BuyerBehavior, LoadConfig, LoadReport, Workload};
 
     const RESPONSE_DELAY: Duration = Duration::from_millis(20);
 
@@ -126,21 +123,14 @@ mod tests {
         let config = LoadConfig {
             workload: workload.clone(),
             nodes: vec![slow_node().await.into()],
-            progress: Arc::new(LoadProgress::default()),
-            outage: Arc::new(Outage::default()),
+            progress: Arc::default(),
+            outage: Arc::default(),
         };
         let schedule = Schedule { rate: 100, attempts: 40, buyers: 10, stop: CancellationToken::new() };
         let stats = loadgen::spawn(config, async move |generator| schedule.drive(generator).await);
         let stats = stats.expect("a thread").await.expect("the run succeeds");
-        let (conditions, totals) = (RunConditions::default(), SalesTotals::default());
-        let report = LoadReport::new(
-            &workload,
-            conditions,
-            &stats,
-            &Outage::default(),
-            totals,
-            loadgen::VerificationReport::default(),
-        );
+        let (conditions, outage, totals, audit) = Default::default();
+        let report = LoadReport::new(&workload, conditions, &stats, &outage, totals, audit);
         let report = serde_json::to_value(&report).expect("JSON");
         assert_eq!(report["refused"]["sold_out"], 40, "{report}");
         // Attempt 20 is scheduled at 190 ms and completes at 400 ms at the earliest.

@@ -1,14 +1,15 @@
-//! The cluster audit: checks each replica's counts, and that the replicas agree.
+//! The cluster audit: checks each replica's counts and payments, and that the replicas agree.
 
-mod payments;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::ShardId;
-use engine::snapshot::ProductAudit as EngineAudit;
-use gateway::port::{AuditReport, PaymentCounts, ProductAudit, ReplicaHash, ShardAudit};
+use engine::snapshot::{
+    CappedList, Mismatch, MismatchKind, OpenAlarms, PaymentStats, ProductAudit as EngineAudit,
+};
+use engine::{ShardId, Stock};
+use gateway::port::{AuditReport, PaymentAudit, PaymentCounts, ProductAudit, ReplicaHash, ShardAudit};
 use node::{AuditResult, ReplicaReport};
 
 /// Returns the highest log index for which every report has a state hash.
@@ -23,36 +24,40 @@ pub(super) fn common_index(reports: &[ReplicaReport]) -> Option<u64> {
 
 /// Combines the replicas' reports into one audit report.
 pub(super) fn build_report(nodes: &BTreeSet<u64>, reports: &[(ShardId, Vec<ReplicaReport>)]) -> AuditReport {
-    let mut violations = Vec::new();
-    let (mut products, mut shards, mut payments) = (Vec::new(), Vec::new(), payments::PaymentSum::default());
+    let (mut violations, mut products, mut shards) = (Vec::new(), Vec::new(), Vec::new());
     for (shard, reports) in reports {
         if reports.len() * 2 <= nodes.len() {
             let (reached, total) = (reports.len(), nodes.len());
             violations.push(format!("shard {shard}: only {reached} of {total} replicas could be reached"));
         }
         shards.push(compare_hashes(*shard, reports, &mut violations));
-        payments.add(reports);
         for report in reports {
-            let Some(audited) = audited(report) else { continue };
+            let (node, Some(audited)) = (report.node, audited(report)) else { continue };
             if !audited.hash_matches {
-                violations.push(format!(
-                    "shard {shard} on node {}: the state does not match its hash",
-                    report.node
-                ));
+                violations.push(format!("shard {shard} on node {node}: the state does not match its hash"));
             }
-            products.extend(
-                audited
-                    .products
-                    .iter()
-                    .map(|recount| audit_product(report, audited, recount, &mut violations)),
-            );
-            violations.extend(payments::violations(report.node, audited));
+            for recount in &audited.products {
+                products.push(audit_product(node, audited.index, recount, &mut violations));
+            }
+            violations.extend(payment_violations(node, audited));
         }
     }
     let (reached, not_reached) =
         nodes.iter().partition(|&&node| reports.iter().all(|entry| has_report(node, entry)));
-    let (ok, payments) = (violations.is_empty(), payments.into_audit());
+    let (ok, payments) = (violations.is_empty(), sum_payments(reports));
     AuditReport { ok, violations, reached, not_reached, products, shards, payments }
+}
+
+/// Sums payments and alarms over the shards, using each shard's replica with the highest applied index.
+fn sum_payments(reports: &[(ShardId, Vec<ReplicaReport>)]) -> PaymentAudit {
+    let (mut counts, mut alarms) = (PaymentStats::default(), OpenAlarms::default());
+    for (_, reports) in reports {
+        if let Some(latest) = reports.iter().filter_map(audited).max_by_key(|audited| audited.index) {
+            latest.products.iter().for_each(|product| counts.add(&product.payments));
+            alarms.append(latest.payments.alarms.clone());
+        }
+    }
+    PaymentAudit::new(&counts, alarms)
 }
 
 fn has_report(node: u64, (_, reports): &(ShardId, Vec<ReplicaReport>)) -> bool {
@@ -65,24 +70,18 @@ fn audited(report: &ReplicaReport) -> Option<&AuditResult> {
 
 fn compare_hashes(shard: ShardId, reports: &[ReplicaReport], violations: &mut Vec<String>) -> ShardAudit {
     let index = common_index(reports);
-    let mut hashes = BTreeMap::new();
-    for report in reports {
-        let recent = audited(report).into_iter().flat_map(|audited| &audited.hashes);
-        let at_index = recent.filter(|(at, _)| Some(*at) == index).map(|&(_, hash)| hash).next();
-        if let Some(hash) = at_index {
-            hashes.insert(report.node, hash);
-        }
-    }
+    let hash_at_index = |report: &ReplicaReport| {
+        let &(_, hash) = audited(report)?.hashes.iter().find(|(at, _)| Some(*at) == index)?;
+        Some((report.node, hash))
+    };
+    let hashes: BTreeMap<_, _> = reports.iter().filter_map(hash_at_index).collect();
+    let mut violated = |message: &str| violations.push(format!("shard {shard}: {message}"));
     match index {
         None if reports.len() > 1 => {
-            violations.push(format!(
-                "shard {shard}: the replicas could not be compared because one is too far behind"
-            ));
+            violated("the replicas could not be compared because one is too far behind")
         }
         Some(index) if hashes.values().collect::<BTreeSet<_>>().len() > 1 => {
-            violations.push(format!(
-                "shard {shard}: the replicas' states differ at log index {index}: {hashes:x?}"
-            ));
+            violated(&format!("the replicas' states differ at log index {index}: {hashes:x?}"));
         }
         _ => {}
     }
@@ -90,50 +89,64 @@ fn compare_hashes(shard: ShardId, reports: &[ReplicaReport], violations: &mut Ve
     ShardAudit { shard: shard.0, index, hashes: hashes.collect() }
 }
 
-fn audit_product(
-    report: &ReplicaReport,
-    audited: &AuditResult,
-    recount: &EngineAudit,
-    violations: &mut Vec<String>,
-) -> ProductAudit {
-    let stock = recount.stock;
-    let location =
-        format!("product {} on node {} at log index {}", recount.product, report.node, audited.index);
-    if stock.available.checked_add(stock.held).and_then(|sum| sum.checked_add(stock.sold))
-        != Some(stock.total)
-    {
-        violations.push(format!(
-            "{location}: available {} + held {} + sold {} does not equal total {}",
-            stock.available, stock.held, stock.sold, stock.total
-        ));
+fn audit_product(node: u64, index: u64, recount: &EngineAudit, violations: &mut Vec<String>) -> ProductAudit {
+    let EngineAudit { ref product, stock, counted_held, counted_sold, orders, frozen, .. } = *recount;
+    let Stock { total, available, held, sold, .. } = stock;
+    let mut violated = |message: &str| {
+        violations.push(format!("product {product} on node {node} at log index {index}: {message}"));
+    };
+    if available.checked_add(held).and_then(|sum| sum.checked_add(sold)) != Some(total) {
+        violated(&format!("available {available} + held {held} + sold {sold} does not equal total {total}"));
     }
-    if recount.counted_held != stock.held {
-        violations.push(format!(
-            "{location}: reservations hold {} units, but the stock counter is {}",
-            recount.counted_held, stock.held
-        ));
+    if counted_held != held {
+        violated(&format!("reservations hold {counted_held} units, but the stock counter is {held}"));
     }
-    if recount.counted_sold != stock.sold {
-        violations.push(format!(
-            "{location}: orders have {} units, but the stock counter is {}",
-            recount.counted_sold, stock.sold
-        ));
+    if counted_sold != sold {
+        violated(&format!("orders have {counted_sold} units, but the stock counter is {sold}"));
     }
-    if recount.frozen {
-        violations.push(format!("{location}: frozen after an invariant violation"));
+    if frozen {
+        violated("frozen after an invariant violation");
     }
     ProductAudit {
-        product_id: recount.product.to_string(),
-        node: report.node,
-        index: audited.index,
-        total: stock.total,
-        available: stock.available,
-        held: stock.held,
-        sold: stock.sold,
-        counted_held: recount.counted_held,
-        counted_sold: recount.counted_sold,
-        orders: recount.orders,
-        frozen: recount.frozen,
+        product_id: product.to_string(),
+        node,
+        index,
+        total,
+        available,
+        held,
+        sold,
+        counted_held,
+        counted_sold,
+        orders,
+        frozen,
         payments: PaymentCounts::from(&recount.payments),
+    }
+}
+
+/// Describes one replica's mismatches between orders and charges: the first ones, then a count of the rest.
+fn payment_violations(node: u64, audited: &AuditResult) -> impl Iterator<Item = String> {
+    let CappedList { count, items: first } = &audited.payments.mismatches;
+    let location = format!("on node {node} at log index {}", audited.index);
+    let more = count.saturating_sub(first.len() as u64);
+    let more = (more > 0).then(|| format!("{more} more mismatches between orders and charges {location}"));
+    first.iter().map(move |mismatch| describe_mismatch(mismatch, &location)).chain(more)
+}
+
+fn describe_mismatch(Mismatch { reservation, order, kind }: &Mismatch, location: &str) -> String {
+    let order = order.map_or("without an order".to_owned(), |order| format!("with order {order}"));
+    format!("reservation {reservation} {order} {location}: {}", describe_kind(*kind))
+}
+
+fn describe_kind(kind: MismatchKind) -> &'static str {
+    match kind {
+        MismatchKind::MissingOrder => "funds are authorized or captured, but no order references the charge",
+        MismatchKind::CaptureStatus => "the order's capture status differs from its payment's",
+        MismatchKind::CancelledButCaptured => {
+            "the order is cancelled, but its captured amount is not fully refunded"
+        }
+        MismatchKind::ActiveButCaptureFailed => "the capture failed, but the order is not cancelled",
+        MismatchKind::OverRefunded => "completed and pending refunds exceed the amount paid",
+        MismatchKind::RefundedBeforeCapture => "an uncaptured amount was refunded",
+        MismatchKind::RefundSum => "the refunded and pending amounts do not match the sum of the refunds",
     }
 }

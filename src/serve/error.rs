@@ -28,6 +28,6 @@ pub(crate) enum Error {
     Webhooks(#[source] io::Error),
     #[error("cannot start a runtime: {0}")]
     Runtime(#[source] io::Error),
-    #[error("cannot install signal handlers: {0}")]
-    Signals(#[source] io::Error),
+    #[error(transparent)]
+    Signals(crate::signals::Error),
 }

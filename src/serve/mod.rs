@@ -4,26 +4,20 @@ mod audit;
 mod error;
 mod events;
 mod gateway_config;
-mod huge_pages;
 mod jwt_keys;
 mod lists;
-mod memory_limit;
+pub(crate) mod memory;
 mod metrics;
 mod node_config;
 mod open_files;
 mod operations;
-mod panics;
 mod payments;
-pub(crate) mod prefault;
-mod replacement;
 mod sale;
-mod signals;
-mod snapshots;
 #[cfg(test)]
 mod test_node;
+mod threads;
 mod trace_export;
 mod verifier;
-mod workers;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -40,6 +34,7 @@ use node::payments::{PaymentWorker, ProviderHandle};
 use node::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
 use node::{Env, Node};
 use prometheus_client::registry::Registry;
+use threads::Workers;
 use tokio::net::TcpListener;
 use tokio::runtime::{self, Handle, LocalOptions};
 use tokio::sync::Semaphore;
@@ -48,9 +43,9 @@ use tokio_util::sync::CancellationToken;
 use trace_export::TraceExporter;
 use tracing::info;
 use verifier::SiteVerify;
-use workers::Workers;
 
 use crate::config::{self, Config, NodeSection as NodeSettings};
+use crate::signals;
 use crate::tls::NodeCertificates;
 
 /// Interval between checks that the list worker has released the node.
@@ -58,7 +53,7 @@ const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Runs node `id` until SIGTERM or SIGINT, then shuts it down gracefully.
 pub(crate) fn run(config: Config, id: u64) -> Result<(), Error> {
-    panics::install_abort_hook();
+    threads::install_abort_hook();
     open_files::raise_limit();
     let workers = Workers::start(config.limits.threads - 1).map_err(Error::Runtime)?;
     let mut runtime = runtime::Builder::new_current_thread();
@@ -79,10 +74,10 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     // Prefault after binding, so that a node started twice fails before it takes memory from the running one,
     // and before loading the state, which uses that memory.
     tokio::select! {
-        () = prefault::touch(config.storage.prefault_bytes) => {}
+        () = memory::prefault(config.storage.prefault_bytes) => {}
         () = &mut stop => return Ok(()),
     }
-    huge_pages::disable();
+    memory::disable_huge_pages();
     let trace_exporter = TraceExporter::start(config, id).map_err(Error::TraceExporter)?;
     let provider = config.payment.as_ref().map(ProviderHandle::new).transpose().map_err(Error::Provider)?;
     let verifier =

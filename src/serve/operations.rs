@@ -1,26 +1,33 @@
 //! The gateway's operator backend: cluster status, audit, node replacement, snapshots and readiness.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use engine::{ProductId, ShardId};
+use futures_util::future::join_all;
+use futures_util::stream::{StreamExt, try_unfold};
 use gateway::port::{
     AuditReport, ClusterStatus, MemberRole, MemberStatus, NodeStatus, Operations, Replacement,
-    ReplacementError, ReplacementStatus, ReplicaStatus, ShardSnapshot, ShardStatus, SnapshotExportError,
+    ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus, ReplicaStatus, ShardSnapshot,
+    ShardStatus, SnapshotExportError,
 };
-use node::{Node, ReplicaReport};
+use node::{BackupSnapshotError, Node, ReplaceError, ReplaceStage, ReplicaReport};
 use raft::members::Members;
+use raft::snapshot::SnapshotFile;
 use tokio::sync::Semaphore;
 
-use super::{audit, replacement, snapshots};
+use super::audit;
 
 /// Maximum polls for the replicas to share a log index, while a lagging one catches up.
 const POLLS_MAX: u32 = 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum full recounts per audit.
 const RECOUNTS_MAX: u32 = 3;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// The [`Operations`] implementation backed by this node.
 pub(super) struct NodeOperations {
@@ -66,8 +73,7 @@ impl Operations for NodeOperations {
     async fn cluster(&self) -> ClusterStatus {
         let requests =
             self.shards().map(|shard| async move { (shard, self.node.reports(shard, false, None).await) });
-        let (reports, topology) =
-            tokio::join!(futures_util::future::join_all(requests), self.node.topology());
+        let (reports, topology) = tokio::join!(join_all(requests), self.node.topology());
         let pids: BTreeMap<u64, u32> = reports
             .iter()
             .flat_map(|(_, reports)| reports.iter().map(|report| (report.node, report.pid)))
@@ -102,18 +108,43 @@ impl Operations for NodeOperations {
         };
         let requests =
             shards.into_iter().map(|shard| async move { (shard, self.audit_shard(shard, product).await) });
-        let reports = futures_util::future::join_all(requests).await;
+        let reports = join_all(requests).await;
         let members = reports.iter().map(|(shard, _)| self.node.members(*shard));
         let nodes: BTreeSet<u64> = members.flat_map(|members| members.all_voters()).collect();
         audit::build_report(&nodes, &reports)
     }
 
     async fn replace(&self, replacement: Replacement) -> Result<ReplacementStatus, ReplacementError> {
-        replacement::advance(&self.node, replacement).await
+        let Replacement { old, new, peer } = replacement;
+        let result = self.node.replace(&node::Replacement { old, new, address: peer }).await;
+        let progress = result.map_err(|error| match error {
+            ReplaceError::Refused(reason) => ReplacementError::Refused(reason),
+            ReplaceError::WrongNode => ReplacementError::WrongNode,
+        })?;
+        let shards = progress.shards.into_iter();
+        let shards =
+            shards.map(|(shard, stage)| ReplacementShard { id: shard.0, stage: map_stage(stage) }).collect();
+        Ok(ReplacementStatus { old, new, done: progress.done, shards, waiting: progress.waiting })
     }
 
+    /// Streams a snapshot that includes every write acknowledged so far.
     async fn snapshot(&self, shard: u16, deadline: Instant) -> Result<ShardSnapshot, SnapshotExportError> {
-        snapshots::take(&self.node, shard, deadline).await
+        let file =
+            self.node.snapshot(ShardId(shard), deadline.into()).await.map_err(|error| match error {
+                BackupSnapshotError::UnknownShard => SnapshotExportError::ShardNotFound,
+                why => {
+                    tracing::warn!(shard, %why, "cannot provide a snapshot");
+                    SnapshotExportError::Unavailable
+                }
+            })?;
+        let index = file.meta().last_log_id.map_or(0, |last| last.index);
+        let bytes = file.file_bytes();
+        let content = try_unfold((file, 0), |(file, offset)| async move {
+            let (file, chunk) = read_chunk(file, offset).await?;
+            let next_offset = offset + chunk.len() as u64;
+            io::Result::Ok((!chunk.is_empty()).then_some((chunk, (file, next_offset))))
+        });
+        Ok(ShardSnapshot { index, bytes, content: content.boxed() })
     }
 
     fn ready(&self) -> Result<(), String> {
@@ -184,6 +215,25 @@ fn role(members: &Members, node: u64) -> MemberRole {
         (true, true) if members.voters.iter().all(|set| set.contains(&node)) => MemberRole::Voter,
         (true, true) => MemberRole::Joining,
     }
+}
+
+fn map_stage(stage: ReplaceStage) -> ReplacementStage {
+    match stage {
+        ReplaceStage::Done => ReplacementStage::Done,
+        ReplaceStage::Adding => ReplacementStage::Adding,
+        ReplaceStage::CatchingUp(behind) => ReplacementStage::CatchingUp { behind },
+        ReplaceStage::TransferringLeadership => ReplacementStage::HandingOver,
+        ReplaceStage::Swapping => ReplacementStage::Swapping,
+        ReplaceStage::Waiting(reason) | ReplaceStage::Refused(reason) => ReplacementStage::Waiting { reason },
+    }
+}
+
+async fn read_chunk(file: SnapshotFile, offset: u64) -> io::Result<(SnapshotFile, Bytes)> {
+    let reading = tokio::task::spawn_blocking(move || {
+        let chunk = file.read_raw_at(offset, CHUNK_BYTES)?;
+        Ok((file, chunk))
+    });
+    reading.await.map_err(io::Error::other)?
 }
 
 #[cfg(test)]

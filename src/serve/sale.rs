@@ -36,7 +36,7 @@ impl Sale for NodeSale {
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
         let result = self.node.request(shard, ShardOp::Query(query), deadline.into()).await?;
         Ok(match result {
-            CommandResult::Done { response: answer, .. } => Ok(answer),
+            CommandResult::Done { response, .. } => Ok(response),
             CommandResult::Refused(refusal) => Err(refusal),
         })
     }

@@ -1,23 +1,34 @@
-//! Starts in-process nodes for unit tests.
+//! In-process nodes and a product for unit tests.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::{Description, LogDuration, LogTime, Money, PaymentMode};
 use node::shard::payment_admission::AdmitAll;
 use node::{Config, Node, Timing};
 use tokio::net::TcpListener;
 
-/// Starts node `id` of a single-shard cluster.
-pub(super) async fn start(
-    id: u64,
-    listener: TcpListener,
-    members: &BTreeMap<u64, String>,
-    data: &Path,
-) -> Arc<Node> {
+/// Starts the nodes of a single-shard cluster.
+pub(super) async fn start_cluster(size: u64, data: &Path) -> Vec<Arc<Node>> {
+    let (mut listeners, mut members) = (Vec::new(), BTreeMap::new());
+    for id in 1..=size {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        members.insert(id, listener.local_addr().expect("an address").to_string());
+        listeners.push((id, listener));
+    }
+    let mut nodes = Vec::new();
+    for (id, listener) in listeners {
+        let node = Node::start(config(id, &members, data), listener, Arc::new(AdmitAll)).await;
+        nodes.push(Arc::new(node.expect("the node starts")));
+    }
+    nodes
+}
+
+fn config(id: u64, members: &BTreeMap<u64, String>, data: &Path) -> Config {
     let millis = Duration::from_millis;
-    let config = Config {
+    Config {
         cluster: "test".to_owned(),
         node: id,
         http: String::new(),
@@ -30,6 +41,20 @@ pub(super) async fn start(
         snapshot_log_bytes: 1 << 20,
         retained_entries: Config::RETAINED_ENTRIES,
         rules: engine::RULES,
-    };
-    Arc::new(Node::start(config, listener, Arc::new(AdmitAll)).await.expect("the node starts"))
+    }
+}
+
+pub(super) fn description() -> Description {
+    Description {
+        name: "Shoe".parse().expect("valid name"),
+        price: Money { amount: 100, currency: "usd".parse().expect("valid currency") },
+        stock: 10,
+        max_per_buyer: 10,
+        max_per_buyer_in_group: None,
+        hold: LogDuration::from_secs(600),
+        opens_at: LogTime(0),
+        closes_at: None,
+        payment: PaymentMode::External,
+        lanes: 1,
+    }
 }

@@ -12,8 +12,8 @@ use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
 use tokio_util::sync::CancellationToken;
 
-use super::certificate::EXPIRY_WARNING_DAYS;
 use super::reloader::Reloader;
+use super::x509::EXPIRY_WARNING_DAYS;
 use super::{CertificateInfo, Error, pem};
 use crate::config::{CertKeyPaths, Config, TlsPaths};
 

@@ -6,16 +6,16 @@ use std::path::PathBuf;
 /// Error loading a certificate or key. Every variant names the file.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    #[error("{path}: {source}; create it with `flashsale certs`", path = .path.display())]
+    #[error("{path}: {source}; create it with `flashsale certs`")]
     Unreadable { path: PathBuf, source: io::Error },
-    #[error("{path}: larger than {max} bytes, which is too large for a certificate or key", path = .path.display())]
+    #[error("{path}: larger than {max} bytes, which is too large for a certificate or key")]
     TooLong { path: PathBuf, max: u64 },
-    #[error("{path}: no PEM {what} found", path = .path.display())]
-    Missing { path: PathBuf, what: &'static str },
-    #[error("{path}: {source}", path = .path.display())]
+    #[error("{path}: no PEM {expected} found")]
+    Missing { path: PathBuf, expected: &'static str },
+    #[error("{path}: {source}")]
     Credentials { path: PathBuf, source: raft::peer::tls::CredentialsError },
-    #[error("{path}: unusable certificate or key: {source}", path = .path.display())]
+    #[error("{path}: unusable certificate or key: {source}")]
     Key { path: PathBuf, source: rustls::Error },
-    #[error("{path}: invalid certificate: {reason}", path = .path.display())]
+    #[error("{path}: invalid certificate: {reason}")]
     Malformed { path: PathBuf, reason: String },
 }

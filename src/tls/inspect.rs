@@ -1,9 +1,12 @@
 //! Certificate inspection for `flashsale config check`.
 
+use std::fmt;
+use std::path::Path;
+
 use serde::Serialize;
 
-use super::certificate::EXPIRY_WARNING_DAYS;
 use super::certificates::{load_https_certificate, load_peer_credentials};
+use super::x509::EXPIRY_WARNING_DAYS;
 use super::{CertificateInfo, Error};
 use crate::config::{Config, NodeSection};
 
@@ -36,17 +39,25 @@ pub(crate) fn certificates(
             continue;
         }
         let clients = files.http.as_ref().filter(|&http| Some(http) != peer);
+        let mut add = |shown_to, path: &Path, certificate: CertificateInfo| {
+            warnings.extend(warning(&certificate, path));
+            let (file, expires) = (path.display().to_string(), certificate.expiry_date());
+            summaries.push(CertificateSummary {
+                node: node.id,
+                shown_to,
+                file,
+                names: certificate.names,
+                expires,
+            });
+        };
         if let Some(peer) = peer {
             let (_, certificate) = load_peer_credentials(&files, &config.cluster.name, node.id)?;
-            warnings.extend(warning(&certificate, &peer.certificate));
-            let shown_to =
-                if files.http.is_some() && clients.is_none() { "nodes and clients" } else { "nodes" };
-            summaries.push(CertificateSummary::new(node.id, shown_to, &peer.certificate, certificate));
+            let is_shared = files.http.is_some() && clients.is_none();
+            add(if is_shared { "nodes and clients" } else { "nodes" }, &peer.certificate, certificate);
         }
         if let Some(pair) = clients {
             let (_, certificate) = load_https_certificate(pair)?;
-            warnings.extend(warning(&certificate, &pair.certificate));
-            summaries.push(CertificateSummary::new(node.id, "clients", &pair.certificate, certificate));
+            add("clients", &pair.certificate, certificate);
         }
     }
     if summaries.is_empty() {
@@ -57,7 +68,7 @@ pub(crate) fn certificates(
     Ok((summaries, warnings))
 }
 
-fn warning(certificate: &CertificateInfo, path: &std::path::Path) -> Option<String> {
+fn warning(certificate: &CertificateInfo, path: &Path) -> Option<String> {
     let path = path.display();
     match certificate.days_left() {
         None => Some(format!("{path} has expired and is no longer trusted")),
@@ -66,31 +77,10 @@ fn warning(certificate: &CertificateInfo, path: &std::path::Path) -> Option<Stri
     }
 }
 
-impl CertificateSummary {
-    fn new(
-        node: u64,
-        shown_to: &'static str,
-        file: &std::path::Path,
-        certificate: CertificateInfo,
-    ) -> CertificateSummary {
-        let expires = certificate.expiry_date();
-        CertificateSummary {
-            node,
-            shown_to,
-            file: file.display().to_string(),
-            names: certificate.names,
-            expires,
-        }
-    }
-}
-
-impl std::fmt::Display for CertificateSummary {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl fmt::Display for CertificateSummary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let CertificateSummary { node, shown_to, file, names, expires } = self;
-        write!(
-            f,
-            "node {node} presents to {shown_to}: {file}, valid until {expires}, for {}",
-            names.join(", ")
-        )
+        let names = names.join(", ");
+        write!(f, "node {node} presents to {shown_to}: {file}, valid until {expires}, for {names}")
     }
 }

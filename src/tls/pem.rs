@@ -19,7 +19,7 @@ const LINE_LENGTH: usize = 64;
 
 /// Reads the certificates in a file, and fails if there are none. Blocks.
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let missing = || Error::Missing { path: path.to_owned(), what: "certificate" };
+    let missing = || Error::Missing { path: path.to_owned(), expected: "certificate" };
     let text = read(path)?;
     let found: Vec<_> =
         CertificateDer::pem_slice_iter(&text).collect::<Result<_, _>>().map_err(|_| missing())?;
@@ -28,7 +28,7 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
 
 /// Reads the first private key in a file. Blocks.
 pub(crate) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
-    let missing = |_| Error::Missing { path: path.to_owned(), what: "private key" };
+    let missing = |_| Error::Missing { path: path.to_owned(), expected: "private key" };
     PrivateKeyDer::from_pem_slice(&read(path)?).map_err(missing)
 }
 

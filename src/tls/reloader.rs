@@ -2,7 +2,7 @@
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use tokio::sync::watch;
 
@@ -72,12 +72,8 @@ impl<T: Send + Sync + 'static> Reloader<T> {
 }
 
 fn stamps(files: &[PathBuf]) -> Vec<Option<FileStamp>> {
-    files.iter().map(|file| stamp(file)).collect()
-}
-
-fn stamp(file: &Path) -> Option<FileStamp> {
-    let to_stamp = |file: Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
-    std::fs::metadata(file).ok().map(to_stamp)
+    let stamp = |file: Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
+    files.iter().map(|file| file.metadata().ok().map(stamp)).collect()
 }
 
 #[cfg(test)]
@@ -98,7 +94,7 @@ mod tests {
         let path = file.clone();
         let load = move || {
             let text = std::fs::read_to_string(&path).expect("file exists");
-            text.parse::<u32>().map_err(|_| Error::Missing { path: path.clone(), what: "number" })
+            text.parse::<u32>().map_err(|_| Error::Missing { path: path.clone(), expected: "number" })
         };
         let mut reloader = Reloader::open("a number", vec![file.clone()], load).expect("valid initial value");
         let latest = reloader.subscribe();

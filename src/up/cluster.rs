@@ -1,31 +1,25 @@
 //! Starts, restarts and stops the processes of a local cluster.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use http::Uri;
+use futures_util::future::select_all;
+use rustix::process::Signal;
+use simulator::RunningSimulator;
 use tokio::time::timeout;
 
 use super::node::NodeProcess;
 use super::{
-    ClusterDir, Error, LocalProvider, Ports, SimulatorOptions, certificates, scheduling, settings, webhook,
+    ClusterDir, Error, LocalClusterOptions, Ports, SimulatorOptions, provider, scheduling, settings,
 };
-use crate::client::Api;
+use crate::client::{Api, Call, ClusterStatus};
 use crate::config::{Config, Secret, env_var};
 
+/// Startup timeout, which allows for crash recovery and replaying long logs.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a node may take to stop before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Optional features of a local cluster.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct LocalClusterOptions {
-    /// Whether the default limits apply to local clients.
-    pub(crate) limits: bool,
-    /// Whether all connections use TLS.
-    pub(crate) tls: bool,
-    /// The URL that receives webhook events.
-    pub(crate) webhook: Option<Uri>,
-}
 
 /// A cluster of child processes, which are killed on drop.
 pub(crate) struct LocalCluster {
@@ -33,7 +27,7 @@ pub(crate) struct LocalCluster {
     pub(crate) ports: Ports,
     pub(crate) nodes: Vec<NodeProcess>,
     pub(crate) admin_token: Secret,
-    pub(crate) provider: LocalProvider,
+    pub(crate) provider: RunningSimulator,
     /// The path of the CA certificate, if TLS is enabled.
     pub(crate) ca: Option<PathBuf>,
 }
@@ -48,11 +42,11 @@ impl LocalCluster {
     ) -> Result<LocalCluster, Error> {
         directory.write("cluster.toml", &settings::render(ports, &provider_options, options))?;
         if options.webhook.is_some() {
-            webhook::ensure_key(&directory)?;
+            settings::ensure_webhook_key(&directory)?;
         }
         let tls = options.tls;
-        let ca = tls.then(|| certificates::issue(&directory)).transpose()?;
-        let provider = LocalProvider::start(&directory, ports, &provider_options, ca.clone()).await?;
+        let ca = tls.then(|| settings::issue_certificates(&directory)).transpose()?;
+        let provider = provider::start(&directory, ports, &provider_options, ca.clone()).await?;
         let admin_token = directory.token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
         directory.token("service.token", None)?;
         // Report invalid environment overrides once here, instead of in every node's log.
@@ -88,7 +82,19 @@ impl LocalCluster {
         Ok(Api::new(&[node.url()], Some(self.admin_token.clone()), self.ca.as_deref())?)
     }
 
-    /// Waits until any node exits, and returns its id and exit status.
+    /// Waits until every node responds and every shard has a leader. Fails if a node exits first.
+    pub(crate) async fn wait_ready(&mut self) -> Result<(), Error> {
+        let apis = self.nodes.iter().map(|node| self.api_at(node)).collect::<Result<Vec<_>, _>>()?;
+        tokio::select! {
+            ready = poll_until_ready(&apis) => ready,
+            (node, status) = self.next_exit() => {
+                let last_error = self.node(node).map(|node| node.last_error()).unwrap_or_default();
+                Err(Error::NodeExited { node, status, last_error })
+            }
+        }
+    }
+
+    /// Waits until any node exits, and returns its id and exit status. Panics if there are no nodes.
     pub(crate) async fn next_exit(&mut self) -> (u64, String) {
         let exits = self.nodes.iter_mut().map(|node| {
             Box::pin(async move {
@@ -96,31 +102,54 @@ impl LocalCluster {
                 (node.id, status.map_or_else(|error| error.to_string(), |status| status.to_string()))
             })
         });
-        let mut exits: Vec<_> = exits.collect();
-        std::future::poll_fn(|context| {
-            let exited = exits.iter_mut().find_map(|exit| match exit.as_mut().poll(context) {
-                std::task::Poll::Ready(exited) => Some(exited),
-                std::task::Poll::Pending => None,
-            });
-            exited.map_or(std::task::Poll::Pending, std::task::Poll::Ready)
-        })
-        .await
+        let (exit, ..) = select_all(exits).await;
+        exit
     }
 
     /// Stops the nodes with SIGTERM, then the provider. Kills nodes that exceed `STOP_TIMEOUT`, and returns
     /// their ids.
     pub(crate) async fn stop(mut self) -> Vec<u64> {
-        self.nodes.iter().for_each(NodeProcess::terminate);
+        self.nodes.iter().for_each(|node| node.signal(Signal::TERM));
         let mut killed = Vec::new();
         for node in &mut self.nodes {
             if timeout(STOP_TIMEOUT, node.wait()).await.is_err() {
-                node.kill();
+                node.signal(Signal::KILL);
                 killed.push(node.id);
                 // SIGKILL cannot be ignored, so this needs no timeout.
                 let _ = node.wait().await;
             }
         }
-        self.provider.stop().await;
+        // Every acknowledged request is already in the ledger.
+        self.provider.shutdown().await;
         killed
     }
+}
+
+async fn poll_until_ready(apis: &[Api]) -> Result<(), Error> {
+    let start = Instant::now();
+    loop {
+        let Some(reason) = not_ready_reason(apis).await else { return Ok(()) };
+        if start.elapsed() > READY_TIMEOUT {
+            return Err(Error::NotReady { seconds: READY_TIMEOUT.as_secs(), reason });
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the reason why the cluster is not ready, or `None` if it is.
+async fn not_ready_reason(apis: &[Api]) -> Option<String> {
+    for api in apis {
+        if let Err(error) = api.call(Call::get("/readyz")).await {
+            return Some(error.to_string());
+        }
+        match api.call(Call::get("/v1/cluster")).await.and_then(|reply| reply.json::<ClusterStatus>()) {
+            Err(error) => return Some(error.to_string()),
+            Ok(status) => {
+                if let Some(shard) = status.shards.iter().find(|shard| shard.leader.is_none()) {
+                    return Some(format!("shard {} has no leader", shard.id));
+                }
+            }
+        }
+    }
+    None
 }

@@ -1,12 +1,16 @@
 //! The directory of a local cluster: configuration, tokens, node data and logs.
 
-use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{File, OpenOptions, TryLockError};
 use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use super::{DEFAULT_NODES, Error, webhook};
+use super::Error;
+use crate::backup::private;
 use crate::config::{CLUSTER_SIZES, Secret};
+
+/// The size of a new local cluster, unless `--nodes` is given.
+pub(crate) const DEFAULT_NODES: u64 = 3;
 
 /// `DATA`, `LOGS` and `FILES` list every top-level entry that `up` writes. Nothing else is ever deleted.
 const DATA: [&str; 9] =
@@ -21,10 +25,11 @@ const FILES: [&str; 9] = [
     "webhook-2.secret",
     "webhook-3.secret",
     "webhook-4.secret",
-    webhook::KEY_FILE,
+    WEBHOOK_KEY,
     LOCK,
 ];
 const LOCK: &str = "up.lock";
+pub(super) const WEBHOOK_KEY: &str = "webhook.key";
 /// The subdirectory for TLS certificates.
 pub(super) const CERTIFICATES: &str = "tls";
 
@@ -38,14 +43,13 @@ pub(crate) struct ClusterDir {
 impl ClusterDir {
     /// Opens and locks the directory, creating it if needed. With `fresh`, deletes the previous cluster.
     pub(crate) fn open(path: &Path, fresh: bool) -> Result<ClusterDir, Error> {
-        let failed = |source| Error::File { path: path.to_owned(), source };
         if path.is_file() {
             return Err(Error::NotADirectory { path: path.to_owned() });
         }
-        DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed)?;
+        private::create_dir(path).map_err(Error::file(path))?;
         check_managed(path)?;
         let lock = lock(path)?;
-        let path = std::path::absolute(path).map_err(failed)?;
+        let path = std::path::absolute(path).map_err(Error::file(path))?;
         let directory = ClusterDir { path, _lock: lock };
         if fresh {
             directory.clear()?;
@@ -83,68 +87,54 @@ impl ClusterDir {
     /// Writes a file that only its owner can read.
     pub(crate) fn write(&self, name: &str, text: &str) -> Result<(), Error> {
         let path = self.file(name);
-        let written = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&path)
-            .and_then(|mut file| file.write_all(text.as_bytes()));
-        written.map_err(|source| Error::File { path, source })
+        let written = private::create_file(&path).and_then(|mut file| file.write_all(text.as_bytes()));
+        written.map_err(Error::file(&path))
     }
 
     /// Stores and returns the token in file `name`: `given` if set, otherwise the stored token or a new one.
     pub(crate) fn token(&self, name: &str, given: Option<String>) -> Result<Secret, Error> {
         let path = self.file(name);
         let found = match given {
-            None if path.exists() => {
-                Some(catalog::text::read(&path).map_err(|source| Error::File { path, source })?)
-            }
+            None if path.exists() => Some(catalog::text::read(&path).map_err(Error::file(&path))?),
             given => given,
         };
         let token = match found.as_deref().map(str::trim) {
-            Some(token) if !token.is_empty() => {
-                Secret::new(token).map_err(|source| Error::Token { source })?
-            }
-            _ => random_token().map_err(|source| Error::Token { source })?,
+            Some(token) if !token.is_empty() => Secret::new(token),
+            _ => Secret::new(&random_token()),
         };
+        let token = token.map_err(|source| Error::Token { source })?;
         self.write(name, &format!("{}\n", token.expose()))?;
         Ok(token)
     }
 
     fn clear(&self) -> Result<(), Error> {
-        let paths = |names: &[&str]| names.iter().map(|name| self.file(name)).collect::<Vec<_>>();
-        let nodes = paths(&DATA).into_iter().map(|path| (std::fs::remove_dir_all(&path), path));
-        let files = [paths(&LOGS), paths(&FILES)].concat();
-        let files = files.into_iter().filter(|path| !path.ends_with(LOCK));
-        let files = files.map(|path| (std::fs::remove_file(&path), path));
-        for (removed, path) in nodes.chain(files) {
-            match removed {
-                Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
-                    return Err(Error::File { path, source });
-                }
-                _ => {}
+        for name in entries().filter(|&name| name != LOCK) {
+            let path = self.file(name);
+            let remove = if DATA.contains(&name) { std::fs::remove_dir_all } else { std::fs::remove_file };
+            if let Err(source) = remove(&path)
+                && source.kind() != std::io::ErrorKind::NotFound
+            {
+                return Err(Error::File { path, source });
             }
         }
         Ok(())
     }
 }
 
+fn entries() -> impl Iterator<Item = &'static str> {
+    DATA.into_iter().chain(LOGS).chain(FILES)
+}
+
 /// Rejects a directory that `up` did not create.
 fn check_managed(path: &Path) -> Result<(), Error> {
-    let failed = |source| Error::File { path: path.to_owned(), source };
     let names: Vec<String> = std::fs::read_dir(path)
-        .map_err(failed)?
-        .map(|entry| entry.map(|entry| entry.file_name().to_string_lossy().into_owned()))
-        .collect::<Result<_, _>>()
-        .map_err(failed)?;
-    let is_known = |name: &&String| [&DATA[..], &LOGS, &FILES].concat().contains(&name.as_str());
-    match names.iter().find(|name| !is_known(name)) {
+        .and_then(|dir| dir.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect())
+        .map_err(Error::file(path))?;
+    let unknown = names.iter().find(|name| !entries().any(|known| known == name.as_str()));
+    // Known file names without the lock file indicate a cluster that `up` does not manage.
+    let unmanaged = names.first().filter(|_| !names.iter().any(|name| name == LOCK));
+    match unknown.or(unmanaged) {
         Some(entry) => Err(Error::ForeignDirectory { path: path.to_owned(), entry: entry.clone() }),
-        // Known file names without the lock file indicate a cluster that `up` does not manage.
-        None if !names.is_empty() && !names.iter().any(|name| name == LOCK) => {
-            Err(Error::ForeignDirectory { path: path.to_owned(), entry: names[0].clone() })
-        }
         None => Ok(()),
     }
 }
@@ -152,7 +142,7 @@ fn check_managed(path: &Path) -> Result<(), Error> {
 fn lock(path: &Path) -> Result<File, Error> {
     let lock_path = path.join(LOCK);
     let file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&lock_path);
-    let file = file.map_err(|source| Error::File { path: lock_path.clone(), source })?;
+    let file = file.map_err(Error::file(&lock_path))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(Error::InUse { path: path.to_owned() }),
@@ -161,9 +151,8 @@ fn lock(path: &Path) -> Result<File, Error> {
 }
 
 /// Generates a token with 244 random bits.
-fn random_token() -> Result<Secret, crate::config::SecretError> {
-    let half = || uuid::Uuid::new_v4().simple().to_string();
-    Secret::new(&format!("{}{}", half(), half()))
+fn random_token() -> String {
+    format!("{}{}", uuid::Uuid::new_v4().simple(), uuid::Uuid::new_v4().simple())
 }
 
 #[cfg(test)]

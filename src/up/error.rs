@@ -1,31 +1,29 @@
 //! Local cluster errors.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use crate::{client, config};
+use crate::{client, config, signals};
 
 /// An error while starting or running a local cluster.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(
         "--data {path}: contains `{entry}`, which `flashsale up` did not create; use an empty directory or \
-         one from an earlier `up`",
-        path = .path.display()
+         one from an earlier `up`"
     )]
     ForeignDirectory { path: PathBuf, entry: String },
-    #[error("--data {path}: expected a directory, found a file", path = .path.display())]
+    #[error("--data {path}: expected a directory, found a file")]
     NotADirectory { path: PathBuf },
     #[error(
         "--nodes {requested}: {path} holds a {stored}-node cluster; omit --nodes to run it, choose another --data, or \
-         add --fresh to delete it; `flashsale backup` and `flashsale restore` move data to another size",
-        path = .path.display()
+         add --fresh to delete it; `flashsale backup` and `flashsale restore` move data to another size"
     )]
     SizeMismatch { path: PathBuf, stored: u64, requested: u64 },
     #[error(transparent)]
     Config(#[from] Box<config::Error>),
-    #[error("--data {path}: in use by another `flashsale up`; stop it or choose another directory", path = .path.display())]
+    #[error("--data {path}: in use by another `flashsale up`; stop it or choose another directory")]
     InUse { path: PathBuf },
-    #[error("{path}: {source}", path = .path.display())]
+    #[error("{path}: {source}")]
     File { path: PathBuf, source: std::io::Error },
     #[error("FLASHSALE_ADMIN_TOKEN: {source}; expected 1 to 256 visible ASCII characters")]
     Token { source: config::SecretError },
@@ -52,13 +50,15 @@ pub(crate) enum Error {
     AllNodesExited,
     #[error(transparent)]
     Client(#[from] client::Error),
-    #[error("cannot install signal handlers: {source}")]
-    Signals { source: std::io::Error },
-    #[error("cannot start a runtime: {source}")]
-    Runtime { source: std::io::Error },
+    #[error(transparent)]
+    Signals(#[from] signals::Error),
 }
 
 impl Error {
+    pub(super) fn file(path: &Path) -> impl Fn(std::io::Error) -> Error {
+        move |source| Error::File { path: path.to_owned(), source }
+    }
+
     /// Returns whether the error is caused by invalid usage or configuration.
     pub(crate) fn is_misuse(&self) -> bool {
         match self {

@@ -33,7 +33,7 @@ impl NodeProcess {
         let failed = |source| Error::Spawn { node: id, source };
         let log = directory.log(id);
         let stderr = OpenOptions::new().create(true).append(true).open(&log);
-        let stderr = stderr.map_err(|source| Error::File { path: log.clone(), source })?;
+        let stderr = stderr.map_err(Error::file(&log))?;
         let mut child = Command::new(std::env::current_exe().map_err(failed)?)
             .arg("serve")
             .arg("--config")
@@ -62,16 +62,6 @@ impl NodeProcess {
         format!("{scheme}://{}", self.http)
     }
 
-    /// Sends SIGTERM.
-    pub(crate) fn terminate(&self) {
-        self.signal(Signal::TERM);
-    }
-
-    /// Sends SIGKILL.
-    pub(crate) fn kill(&self) {
-        self.signal(Signal::KILL);
-    }
-
     /// Waits until the process exits.
     pub(crate) async fn wait(&mut self) -> std::io::Result<ExitStatus> {
         self.child.wait().await
@@ -84,7 +74,7 @@ impl NodeProcess {
         message.map_or_else(|| format!("see {}", self.log.display()), str::to_owned)
     }
 
-    fn signal(&self, signal: Signal) {
+    pub(crate) fn signal(&self, signal: Signal) {
         let pid = self.child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
         // The process may have exited already.
         let _ = pid.map(|pid| kill_process(pid, signal));

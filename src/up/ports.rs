@@ -39,12 +39,11 @@ impl Ports {
     /// Picks free ports below the ephemeral range, so that an outgoing connection cannot take a killed node's
     /// port before it restarts.
     pub(crate) fn any(nodes: u64) -> Result<Ports, Error> {
-        let candidates = (0_u16..100).map(|_| {
+        let mut candidates = (0..100).map(|_| {
             let random = RandomState::new().hash_one(0) % 20_000;
             Ports { http: 10_000 + u16::try_from(random).unwrap_or(0), nodes }
         });
-        let free = candidates.into_iter().find(|ports| ports.check_free().is_ok());
-        free.ok_or(Error::NoPorts)
+        candidates.find(|ports| ports.check_free().is_ok()).ok_or(Error::NoPorts)
     }
 
     /// Returns a node's HTTP address. Ids start at 1.

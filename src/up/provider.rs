@@ -1,6 +1,5 @@
 //! The in-process payment provider simulator of a local cluster, and its configuration section.
 
-use std::fmt::Write;
 use std::path::PathBuf;
 
 use simulator::{Account, ApiRateLimits, FaultScript, Options, RunningSimulator, Simulator};
@@ -8,7 +7,7 @@ use simulator::{Account, ApiRateLimits, FaultScript, Options, RunningSimulator, 
 use super::{ClusterDir, Error, Ports};
 
 /// The number of provider accounts.
-pub(super) const ACCOUNTS: u16 = 4;
+const ACCOUNTS: u16 = 4;
 
 /// The simulator's faults and rate limits.
 #[derive(Clone, Debug)]
@@ -28,72 +27,54 @@ impl Default for SimulatorOptions {
     }
 }
 
-/// A running provider simulator, which stops on drop.
-pub(crate) struct LocalProvider {
-    running: RunningSimulator,
+/// Starts the simulator with its ledger in `directory`, and subscribes the nodes to its webhooks, over
+/// HTTPS if `ca` is set.
+pub(super) async fn start(
+    directory: &ClusterDir,
+    ports: Ports,
+    provider_options: &SimulatorOptions,
+    ca: Option<PathBuf>,
+) -> Result<RunningSimulator, Error> {
+    let scheme = if ca.is_some() { "https" } else { "http" };
+    let options = Options {
+        listen: ports.provider(),
+        faults: provider_options.faults.clone(),
+        rates: ApiRateLimits {
+            account: Some(provider_options.per_second),
+            endpoint: Some(provider_options.per_endpoint),
+        },
+        accounts: (1..=ACCOUNTS).map(Account::numbered).collect(),
+        ca,
+        ..Options::new(directory.file("provider"))
+    };
+    let running = Simulator::start(options).await.map_err(|source| Error::Provider { source })?;
+    for (number, account) in (1..).zip(running.accounts()) {
+        let node = u64::from(number - 1) % ports.nodes + 1;
+        let url = format!("{scheme}://{}/v1/webhooks/stripe", ports.http(node));
+        let secret = running.subscribe(account, url).expect("the account belongs to this simulator");
+        directory.write(&secret_file(number), &format!("{secret}\n"))?;
+    }
+    Ok(running)
 }
 
-impl LocalProvider {
-    /// Starts the simulator with its ledger in `directory`, and subscribes the nodes to its webhooks, over
-    /// HTTPS if `ca` is set.
-    pub(crate) async fn start(
-        directory: &ClusterDir,
-        ports: Ports,
-        provider_options: &SimulatorOptions,
-        ca: Option<PathBuf>,
-    ) -> Result<LocalProvider, Error> {
-        let scheme = if ca.is_some() { "https" } else { "http" };
-        let options = Options {
-            listen: ports.provider(),
-            faults: provider_options.faults.clone(),
-            rates: ApiRateLimits {
-                account: Some(provider_options.per_second),
-                endpoint: Some(provider_options.per_endpoint),
-            },
-            accounts: (1..=ACCOUNTS).map(Account::numbered).collect(),
-            ca,
-            ..Options::new(directory.file("provider"))
-        };
-        let running = Simulator::start(options).await.map_err(|source| Error::Provider { source })?;
-        for (number, account) in (1..).zip(running.accounts()) {
-            let node = u64::from(number - 1) % ports.nodes + 1;
-            let url = format!("{scheme}://{}/v1/webhooks/stripe", ports.http(node));
-            let secret = running.subscribe(account, url).expect("the account belongs to this simulator");
-            directory.write(&secret_file(number), &format!("{secret}\n"))?;
-        }
-        Ok(LocalProvider { running })
+/// Returns the `[payment]` section of the nodes' configuration.
+pub(super) fn config_section(ports: Ports, provider_options: &SimulatorOptions) -> String {
+    let SimulatorOptions { per_second, per_endpoint, .. } = provider_options;
+    let mut text = format!("\n[payment]\nbase_url = \"http://{}\"\n", ports.provider());
+    for number in 1..=ACCOUNTS {
+        let account = Account::numbered(number);
+        let (secret, public, file) = (account.secret_key, account.publishable_key, secret_file(number));
+        text += &format!(
+            "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
+             publishable_key = \"{public}\"\nwebhook_secrets = [\"file:{file}\"]\n\
+             requests_per_second = {per_second}\nrequests_per_second_per_endpoint = {per_endpoint}\n"
+        );
     }
-
-    /// Returns the `[payment]` section of the nodes' configuration.
-    pub(super) fn config_section(ports: Ports, provider_options: &SimulatorOptions) -> String {
-        let mut text = format!("\n[payment]\nbase_url = \"http://{}\"\n", ports.provider());
-        for number in 1..=ACCOUNTS {
-            let account = Account::numbered(number);
-            let (secret, public, file) = (account.secret_key, account.publishable_key, secret_file(number));
-            write!(
-                text,
-                "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
-                 publishable_key = \"{public}\"\nwebhook_secrets = [\"file:{file}\"]\n\
-                 requests_per_second = {}\nrequests_per_second_per_endpoint = {}\n",
-                provider_options.per_second, provider_options.per_endpoint
-            )
-            .expect("writing to a string cannot fail");
-        }
-        text
-    }
-
-    pub(crate) fn simulator(&self) -> &RunningSimulator {
-        &self.running
-    }
-
-    /// Stops the simulator. Every acknowledged request is already in its ledger.
-    pub(super) async fn stop(self) {
-        self.running.shutdown().await;
-    }
+    text
 }
 
 /// Returns the name of the file that holds an account's webhook signing secret.
-pub(super) fn secret_file(account: u16) -> String {
+fn secret_file(account: u16) -> String {
     format!("webhook-{account}.secret")
 }
 

@@ -1,7 +1,20 @@
-//! Generates a local cluster's `cluster.toml`.
+//! Generates a local cluster's `cluster.toml`, and the keys and certificates that it refers to.
 
-use super::directory::CERTIFICATES;
-use super::{LocalClusterOptions, LocalProvider, Ports, SimulatorOptions, webhook};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use http::Uri;
+use uuid::Uuid;
+
+use super::directory::{CERTIFICATES, WEBHOOK_KEY};
+use super::{ClusterDir, Error, Ports, SimulatorOptions, provider};
+use crate::certs::{self, IssueMode, IssueRequest};
+use crate::config::Topology;
+
+/// Validity of a node certificate. Each start issues new ones.
+const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
 /// Settings that lift the limits. Local clients share one address and may be numerous, and load generators
 /// retry immediately.
@@ -11,6 +24,17 @@ unlimited = [\"127.0.0.0/8\", \"::1\"]
 per_buyer = \"off\"
 suspicious = \"off\"
 ";
+
+/// Optional features of a local cluster.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LocalClusterOptions {
+    /// Whether the default limits apply to local clients.
+    pub(crate) limits: bool,
+    /// Whether all connections use TLS.
+    pub(crate) tls: bool,
+    /// The URL that receives webhook events.
+    pub(crate) webhook: Option<Uri>,
+}
 
 /// Returns the contents of `cluster.toml`.
 pub(super) fn render(
@@ -22,7 +46,7 @@ pub(super) fn render(
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = (processors as u64 / ports.nodes).max(1);
     let tls = if options.tls { format!("\n[tls]\ndirectory = \"{CERTIFICATES}\"\n") } else { String::new() };
-    let webhook = options.webhook.as_ref().map(webhook::config_section).unwrap_or_default();
+    let webhook = options.webhook.as_ref().map(webhook_section).unwrap_or_default();
     let nodes: String = (1..=ports.nodes).map(|node| node_section(ports, node)).collect();
     format!(
         "# Written by `flashsale up` each time it starts.\n\n\
@@ -31,7 +55,7 @@ pub(super) fn render(
          [auth]\nbuyers = \"open\"\n\n\
          [auth.tokens]\nservice = [\"file:service.token\"]\nadmin = [\"file:admin.token\"]\n\n\
          [limits]\n# The nodes share one machine.\nthreads = {threads}\n{limits}{tls}{}{webhook}{nodes}",
-        LocalProvider::config_section(ports, provider_options)
+        provider::config_section(ports, provider_options)
     )
 }
 
@@ -41,4 +65,35 @@ fn node_section(ports: Ports, node: u64) -> String {
         ports.http(node),
         ports.peer(node)
     )
+}
+
+fn webhook_section(url: &Uri) -> String {
+    let url = toml::Value::from(url.to_string());
+    format!("\n[[webhook]]\nname = \"local\"\nurl = {url}\nsecrets = [\"file:{WEBHOOK_KEY}\"]\n")
+}
+
+/// Generates the webhook signing key unless it exists.
+pub(super) fn ensure_webhook_key(directory: &ClusterDir) -> Result<(), Error> {
+    if directory.file(WEBHOOK_KEY).exists() {
+        return Ok(());
+    }
+    let bytes = [Uuid::new_v4().into_bytes(), Uuid::new_v4().into_bytes()].concat();
+    directory.write(WEBHOOK_KEY, &format!("whsec_{}\n", STANDARD.encode(bytes)))
+}
+
+/// Issues certificates for the configured nodes, creating the CA if needed, and returns the CA certificate's
+/// path. Blocks briefly.
+pub(super) fn issue_certificates(directory: &ClusterDir) -> Result<PathBuf, Error> {
+    let topology = Topology::load(&directory.config()).map_err(certs::Error::from)?;
+    let tls = topology.tls.clone().expect("the generated configuration has a [tls] section");
+    let request = IssueRequest {
+        cluster: &topology.cluster,
+        nodes: topology.nodes.iter().collect(),
+        tls: &tls,
+        names: &[],
+        lifetime: CERTIFICATE_LIFETIME,
+        mode: IssueMode::Renew,
+    };
+    certs::issue(&request)?;
+    Ok(tls.files(1).ca)
 }

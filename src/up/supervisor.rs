@@ -1,14 +1,68 @@
 //! The lifecycle of `flashsale up`: starts the cluster, monitors it and stops it.
 
+use std::path::PathBuf;
+
+use http::Uri;
 use serde_json::json;
 
-use super::signals::Signals;
-use super::{Args, ClusterDir, Error, LocalCluster, LocalClusterOptions, Ports, SimulatorOptions, sample};
-use crate::config::NO_FAILOVER;
+use super::node::NodeProcess;
+use super::{ClusterDir, Error, LocalCluster, LocalClusterOptions, Ports, SimulatorOptions};
+use crate::client::{self, Call};
+use crate::config::{CLUSTER_SIZES, NO_FAILOVER};
 use crate::output;
+use crate::signals::Signals;
+
+const SAMPLE_ID: &str = "sample";
+
+/// Runs a cluster of 1, 3, 5 or 7 nodes on this machine until Ctrl-C.
+///
+/// Node i serves HTTP on port HTTP_PORT + i - 1. Once all nodes are ready, the command prints a line for
+/// each, a curl command that reserves a sample product, and finally `ready`. Acknowledged writes persist
+/// across runs with the same --data.
+///
+/// Payments go to a provider simulator, which stores its ledger in DIR/provider and accepts the provider's
+/// test cards, such as `pm_card_visa`.
+///
+/// Buyers are not authenticated (`auth.buyers = "open"`), so the nodes listen on loopback only. The admin
+/// token is read from FLASHSALE_ADMIN_TOKEN or generated, and stored in DIR/admin.token. Each node logs to
+/// DIR/node-i.log.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Number of nodes: 1 (no failover), 3, 5 or 7 [default: as many as DIR has, or 3].
+    #[arg(long, value_name = "N", value_parser = parse_size)]
+    nodes: Option<u64>,
+    /// The directory for the cluster's configuration, data and logs.
+    #[arg(long, value_name = "DIR", default_value = "flashsale-local")]
+    data: PathBuf,
+    /// The first node's HTTP port, up to 63535, or 0 to pick free ports. The other nodes use the following
+    /// ports, peer traffic uses ports 1000 higher, and the payment provider simulator uses the port 2000
+    /// higher.
+    #[arg(long, alias = "port", value_name = "PORT", default_value_t = 8080, value_parser = clap::value_parser!(u16).range(0..=i64::from(Ports::HTTP_MAX)))]
+    http_port: u16,
+    /// Delete the data of an earlier `up` in DIR before starting.
+    #[arg(long)]
+    fresh: bool,
+    /// Use generated certificates for mutual TLS between nodes and HTTPS for clients. Clients must trust
+    /// DIR/tls/ca.crt.
+    #[arg(long)]
+    tls: bool,
+    /// Apply the default rate and connection limits to buyers and local clients.
+    #[arg(long)]
+    limits: bool,
+    /// Send webhook events to URL, signed with the key in DIR/webhook.key.
+    #[arg(long, value_name = "URL")]
+    webhook: Option<Uri>,
+    /// Print one JSON object when ready, instead of text.
+    #[arg(long)]
+    json: bool,
+}
+
+fn parse_size(text: &str) -> Result<u64, &'static str> {
+    text.parse().ok().filter(|nodes| CLUSTER_SIZES.contains(nodes)).ok_or("a cluster has 1, 3, 5 or 7 nodes")
+}
 
 /// Runs a local cluster until SIGINT or SIGTERM.
-pub(super) async fn run(args: &Args) -> Result<(), Error> {
+pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let mut signals = Signals::install()?;
     let directory = ClusterDir::open(&args.data, args.fresh)?;
     let ports = Ports::starting_at(args.http_port, directory.nodes(args.nodes)?)?;
@@ -17,41 +71,58 @@ pub(super) async fn run(args: &Args) -> Result<(), Error> {
     }
     let options = LocalClusterOptions { limits: args.limits, tls: args.tls, webhook: args.webhook.clone() };
     let mut cluster = LocalCluster::start(directory, ports, SimulatorOptions::default(), &options).await?;
-    let started = tokio::select! {
-        started = initialize(&mut cluster) => Some(started),
-        () = signals.recv() => None,
-    };
-    let result = match started {
-        Some(Ok(())) => {
-            print_ready(&cluster, args.json);
-            monitor(&mut cluster, &mut signals).await
-        }
-        Some(Err(error)) => Err(error),
-        None => Ok(()),
+    let result = tokio::select! {
+        result = supervise(&mut cluster, args.json) => result,
+        () = signals.recv() => Ok(()),
     };
     stop(cluster, &mut signals).await;
     result
 }
 
-async fn initialize(cluster: &mut LocalCluster) -> Result<(), Error> {
+/// Waits until the cluster is ready, then reports nodes that exit until none is left.
+async fn supervise(cluster: &mut LocalCluster, json: bool) -> Result<(), Error> {
     cluster.wait_ready().await?;
-    sample::create(cluster).await
+    create_sample(cluster).await?;
+    print_ready(cluster, json);
+    while !cluster.nodes.is_empty() {
+        let (node, status) = cluster.next_exit().await;
+        remove_exited(cluster, node, &status);
+    }
+    Err(Error::AllNodesExited)
+}
+
+/// Creates the sample product unless it exists.
+async fn create_sample(cluster: &LocalCluster) -> Result<(), Error> {
+    let api = cluster.api()?;
+    let path = format!("/v1/products/{SAMPLE_ID}");
+    match api.call(Call::get(&path)).await {
+        Err(client::Error::Refused { status: 404, .. }) => {}
+        found => return Ok(found.map(drop)?),
+    }
+    let product = json!({"name": "A sample", "price": {"amount": 1999, "currency": "usd"}, "stock": 100});
+    api.call(Call::put(path, product)).await?;
+    Ok(())
+}
+
+/// Returns a curl command that reserves the sample product.
+fn sample_curl(cluster: &LocalCluster) -> String {
+    let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();
+    let ca = cluster.ca.as_ref().map(|ca| format!("--cacert {} ", ca.display())).unwrap_or_default();
+    format!(
+        "curl -si {ca}{url}/v1/products/{SAMPLE_ID}/reservations -H 'Buyer-Id: alice' -H 'Idempotency-Key: alice-1' \
+         -H 'Content-Type: application/json' -d '{{\"quantity\": 1}}'"
+    )
 }
 
 /// Prints the nodes, token and sample product, followed by the `ready` line.
 fn print_ready(cluster: &LocalCluster, json: bool) {
-    let token = cluster.directory.file("admin.token");
+    let (token, curl) = (cluster.directory.file("admin.token"), sample_curl(cluster));
     if json {
-        let nodes = cluster
-            .nodes
-            .iter()
-            .map(|node| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log}));
-        let nodes: Vec<_> = nodes.collect();
-        let curl = sample::curl(cluster);
-        output::json(
-            &json!({"nodes": nodes, "product": sample::ID, "curl": curl, "admin_token": token, "ca": cluster.ca, "ready": true}),
-        );
-        return;
+        let node = |node: &NodeProcess| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log});
+        let nodes: Vec<_> = cluster.nodes.iter().map(node).collect();
+        return output::json(&json!({
+            "nodes": nodes, "product": SAMPLE_ID, "curl": curl, "admin_token": token, "ca": cluster.ca, "ready": true,
+        }));
     }
     for node in &cluster.nodes {
         let pid = node.pid().unwrap_or_default();
@@ -61,36 +132,23 @@ fn print_ready(cluster: &LocalCluster, json: bool) {
     if let Some(ca) = &cluster.ca {
         output::line(format_args!("CA certificate in {}", ca.display()));
     }
-    output::line(format_args!(
-        "product `{}`, 100 units; reserve one:\n  {}",
-        sample::ID,
-        sample::curl(cluster)
-    ));
+    output::line(format_args!("product `{SAMPLE_ID}`, 100 units; reserve one:\n  {curl}"));
     output::line("ready");
 }
 
-/// Reports nodes that exit, until a signal arrives or no node is left.
-async fn monitor(cluster: &mut LocalCluster, signals: &mut Signals) -> Result<(), Error> {
-    loop {
-        let (node, status) = tokio::select! {
-            () = signals.recv() => return Ok(()),
-            exit = cluster.next_exit() => exit,
-        };
-        let program = std::env::current_exe().unwrap_or_else(|_| env!("CARGO_PKG_NAME").into());
-        let config = cluster.directory.config();
-        let last_error = cluster.node(node).map(|node| node.last_error()).unwrap_or_default();
-        cluster.nodes.retain(|other| other.id != node);
-        output::note(format_args!(
-            "node {node} exited ({status}), {}: {last_error}\nto restart it (you must then stop it yourself):\n  \
-             {} serve --config {} --node {node}",
-            describe_availability(cluster.nodes.len() as u64, cluster.ports.nodes),
-            program.display(),
-            config.display()
-        ));
-        if cluster.nodes.is_empty() {
-            return Err(Error::AllNodesExited);
-        }
-    }
+/// Removes a node that has exited from the cluster, and prints how to restart it.
+fn remove_exited(cluster: &mut LocalCluster, node: u64, status: &str) {
+    let program = std::env::current_exe().unwrap_or_else(|_| env!("CARGO_PKG_NAME").into());
+    let config = cluster.directory.config();
+    let last_error = cluster.node(node).map(|node| node.last_error()).unwrap_or_default();
+    cluster.nodes.retain(|other| other.id != node);
+    output::note(format_args!(
+        "node {node} exited ({status}), {}: {last_error}\nto restart it (you must then stop it yourself):\n  \
+         {} serve --config {} --node {node}",
+        describe_availability(cluster.nodes.len() as u64, cluster.ports.nodes),
+        program.display(),
+        config.display()
+    ));
 }
 
 /// Describes the cluster's availability with `running` of `size` nodes.

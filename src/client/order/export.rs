@@ -112,11 +112,11 @@ impl Export {
         let mut count = 0;
         while let Some(page) = pages.next::<OrderDetails>().await? {
             for (details, json) in page {
-                let garbled = |error| Error::InvalidResponse {
+                let invalid = |error| Error::InvalidResponse {
                     url: "a node".to_owned(),
                     reason: format!("created_at: {error}"),
                 };
-                let created: Timestamp = details.order.created_at.parse().map_err(garbled)?;
+                let created: Timestamp = details.order.created_at.parse().map_err(invalid)?;
                 // The list is sorted by creation time.
                 if self.since.is_some_and(|since| created < since) {
                     return Ok(count);

@@ -78,14 +78,14 @@ impl Pages<'_> {
         let Some(call) = self.next.take() else { return Ok(None) };
         let reply = self.fetch(call).await?;
         let url = reply.url.clone();
-        let garbled = |reason: String| Error::InvalidResponse { url: url.clone(), reason };
+        let invalid = |reason: String| Error::InvalidResponse { url: url.clone(), reason };
         let page: List<Value> = reply.json()?;
         if page.has_more {
-            let cursor = page.next_cursor.ok_or_else(|| garbled("a page has no cursor".to_owned()))?;
+            let cursor = page.next_cursor.ok_or_else(|| invalid("a page has no cursor".to_owned()))?;
             self.next = Some(self.first.clone().query("after", Some(cursor)));
         }
         let items = page.data.into_iter().map(|json| T::deserialize(&json).map(|item| (item, json)));
-        items.collect::<Result<_, _>>().map(Some).map_err(|error| garbled(error.to_string()))
+        items.collect::<Result<_, _>>().map(Some).map_err(|error| invalid(error.to_string()))
     }
 
     /// Viewer tokens are rate-limited by address, and a long list exceeds the default limit.

@@ -134,9 +134,8 @@ impl<W: Write> Sheet<W> {
             &serde_json::to_string(metadata)?,
         ];
         let values = self.keys.iter().map(|key| metadata.get(key).map_or("", String::as_str));
-        Ok(self
-            .writer
-            .write_record(fixed.into_iter().chain(values).map(|text| cell(text, self.is_terminal)))?)
+        let cells = fixed.into_iter().chain(values).map(|text| cell(text, self.is_terminal));
+        Ok(self.writer.write_record(cells)?)
     }
 
     pub(super) fn finish(mut self) -> io::Result<()> {

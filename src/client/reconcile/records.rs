@@ -98,7 +98,7 @@ pub(super) async fn list_sales(api: &Api, from: u64, since: u64) -> Result<Vec<S
 
 /// Converts an order to a sale. Returns `None` if it was not paid through the provider.
 fn to_sale(order: &Order, since: u64) -> Option<SaleRecord> {
-    let taken = match order.capture.as_str() {
+    let capture = match order.capture.as_str() {
         "pending" => CaptureState::Pending,
         "captured" => CaptureState::Captured,
         "failed" => CaptureState::Failed,
@@ -109,7 +109,7 @@ fn to_sale(order: &Order, since: u64) -> Option<SaleRecord> {
         reservation: order.reservation_id.parse().ok()?,
         intent: order.payment_id.as_deref()?.parse().ok()?,
         price: Money { amount: order.amount, currency: order.currency.parse().ok()? },
-        capture: taken,
+        capture,
         refunded: order.refunded_amount,
         is_in_period: created_at_secs(order) >= since,
     })

@@ -55,9 +55,9 @@ fn describe(difference: &Difference, currencies: &HashMap<String, String>) -> St
                  for {order}"
             )
         }
-        Difference::WrongAmount { order, intent, expected, captured: taken } => {
-            let (expected, taken) = (display_text(expected), display_text(taken));
-            format!("order {order}: payment {intent} captured {taken} instead of {expected}")
+        Difference::WrongAmount { order, intent, expected, captured } => {
+            let (expected, captured) = (display_text(expected), display_text(captured));
+            format!("order {order}: payment {intent} captured {captured} instead of {expected}")
         }
         Difference::WrongRefund { order, intent, expected, refunded } => {
             let (expected, refunded) = (money(*expected, intent), money(*refunded, intent));
@@ -92,9 +92,9 @@ fn difference_json(difference: &Difference) -> Value {
             "kind": "held_charge", "account": account.to_string(), "payment_id": intent,
             "reservation_id": reservation, "order_id": order.map(|order| order.to_string()), "amount": held,
         }),
-        Difference::WrongAmount { order, intent, expected, captured: taken } => json!({
+        Difference::WrongAmount { order, intent, expected, captured } => json!({
             "kind": "wrong_amount", "order_id": order.to_string(), "payment_id": intent,
-            "expected": expected, "taken": taken,
+            "expected": expected, "taken": captured,
         }),
         Difference::WrongRefund { order, intent, expected, refunded } => json!({
             "kind": "wrong_refund", "order_id": order.to_string(), "payment_id": intent,

@@ -1,7 +1,7 @@
 //! Tests for combining replica reports.
 
-use engine::snapshot::{Mismatch, MismatchKind, OpenAlarm, PaymentStats};
-use engine::{OrderId, PaymentAudit, ReservationId, Stock};
+use engine::snapshot::OpenAlarm;
+use engine::{OrderId, PaymentAudit, ReservationId};
 use gateway::port::{self, AlarmKind};
 
 use super::*;

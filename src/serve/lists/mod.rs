@@ -78,17 +78,15 @@ impl Lists for NodeLists {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
     use std::time::Duration;
 
     use engine::command::{PutProduct, Reserve};
-    use engine::{Command, CommandResult, Description, LogDuration, LogTime, Money, PaymentMode, ShardId};
+    use engine::{Command, CommandResult, ShardId};
     use node::shard::request;
-    use tokio::net::TcpListener;
     use tokio::time::Instant;
 
     use super::*;
-    use crate::serve::test_node::start;
+    use crate::serve::test_node::{description, start_cluster};
 
     async fn command(node: &Node, command: Command) {
         let deadline = Instant::now() + Duration::from_secs(60);
@@ -97,20 +95,8 @@ mod tests {
     }
 
     fn put() -> Command {
-        let description = Description {
-            name: "Shoe".parse().expect("valid name"),
-            price: Money { amount: 100, currency: "usd".parse().expect("valid currency") },
-            stock: 10,
-            max_per_buyer: 10,
-            max_per_buyer_in_group: None,
-            hold: LogDuration::from_secs(600),
-            opens_at: LogTime(0),
-            closes_at: None,
-            payment: PaymentMode::External,
-            lanes: 1,
-        };
         let product = "shoe".parse().expect("valid product id");
-        Command::PutProduct(Box::new(PutProduct { product, description, if_revision: None }))
+        Command::PutProduct(Box::new(PutProduct { product, description: description(), if_revision: None }))
     }
 
     fn reserve(reservation: ReservationId) -> Command {
@@ -134,9 +120,7 @@ mod tests {
     #[tokio::test(flavor = "local")]
     async fn lists_track_node_state_and_fail_after_stop() {
         let data = tempfile::tempdir().expect("a directory");
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let members = BTreeMap::from([(1, listener.local_addr().expect("an address").to_string())]);
-        let node = start(1, listener, &members, data.path()).await;
+        let node = start_cluster(1, data.path()).await.remove(0);
         let (lists, worker) = NodeLists::start(&node);
         command(&node, put()).await;
         assert_eq!(list_ids(&lists, None).await, []);

@@ -52,10 +52,11 @@ impl ListWorker {
         loop {
             match requests.recv_timeout(IDLE_TIMEOUT) {
                 // A panic fails only this request. The lists may be partly refreshed, so discard them.
-                Ok(request) => match catch_unwind(AssertUnwindSafe(|| self.handle(request))) {
-                    Ok(_replied) => {}
-                    Err(_panic) => self.shards = Vec::new(),
-                },
+                Ok(request) => {
+                    if catch_unwind(AssertUnwindSafe(|| self.handle(request))).is_err() {
+                        self.shards = Vec::new();
+                    }
+                }
                 Err(RecvTimeoutError::Timeout) => self.shards = Vec::new(),
                 Err(RecvTimeoutError::Disconnected) => return,
             }

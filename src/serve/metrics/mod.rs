@@ -3,10 +3,8 @@
 
 pub(super) mod payments;
 mod process;
-mod replication;
 mod sale;
 mod shards;
-mod storage;
 mod writer;
 
 use std::sync::{Arc, Weak};
@@ -36,25 +34,23 @@ impl Collector for NodeMetrics {
         let Some(node) = self.0.upgrade() else { return Ok(()) };
         let writer = &mut MetricWriter(&mut encoder);
         sale::write(writer, &node)?;
-        shards::write(writer, &node)?;
-        replication::write(writer, &node)?;
-        storage::write(writer, &node)?;
+        shards::write_requests(writer, &node)?;
+        shards::write_replication(writer, &node)?;
+        shards::write_storage(writer, &node)?;
         process::write(writer, self.1.worker_total_busy_duration(0))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
     use std::time::Duration;
 
     use engine::{Command, ShardId};
     use node::shard::request::ShardOp;
-    use tokio::net::TcpListener;
     use tokio::time::Instant;
 
     use super::*;
-    use crate::serve::test_node::start;
+    use crate::serve::test_node::start_cluster;
 
     fn scrape(node: &Arc<Node>) -> String {
         let mut registry = Registry::default();
@@ -74,16 +70,7 @@ mod tests {
     #[tokio::test(flavor = "local")]
     async fn commands_update_stage_and_lag_metrics() {
         let data = tempfile::tempdir().expect("a directory");
-        let (mut listeners, mut members) = (Vec::new(), BTreeMap::new());
-        for number in 1..=3 {
-            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-            members.insert(number, listener.local_addr().expect("an address").to_string());
-            listeners.push(listener);
-        }
-        let mut nodes = Vec::new();
-        for (number, listener) in (1..).zip(listeners) {
-            nodes.push(start(number, listener, &members, data.path()).await);
-        }
+        let mut nodes = start_cluster(3, data.path()).await;
         // The product does not exist, but the command still goes through the log, which is all that this test
         // needs.
         let pause = Command::PauseProduct("nothing".parse().expect("valid product id"));

@@ -1,6 +1,7 @@
 //! Metrics of this node's payment saga and provider calls.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use payment::saga::{PaymentPhase, SagaExecutor};
 use prometheus_client::collector::Collector;
@@ -44,7 +45,7 @@ fn write(writer: &mut MetricWriter<'_, '_>, saga: &SagaExecutor) -> WriteResult 
     writer.gauges("flashsale_payment_waiting_calls", help, waiting)?;
     let help = "Pending payment tasks of the shards that this node leads";
     writer.gauge("flashsale_payment_tasks", help, metrics.tasks as u64)?;
-    let age = |phase| metrics.ages.get(&phase).map_or(0.0, std::time::Duration::as_secs_f64);
+    let age = |phase| metrics.ages.get(&phase).map_or(0.0, Duration::as_secs_f64);
     let ages = PaymentPhase::ALL.into_iter().map(|phase| ([("leg", phase.name())], age(phase)));
     let help = "Age of the oldest pending payment task, or 0 if there is none";
     writer.gauges("flashsale_payment_oldest_task_age_seconds", help, ages)?;

@@ -124,28 +124,17 @@ fn split_labeled(mut products: Vec<Arc<ProductView>>) -> (Vec<Arc<ProductView>>,
 
 #[cfg(test)]
 mod tests {
-    use engine::{Description, LogDuration, LogTime, Money, PaymentMode};
+    use engine::LogTime;
 
     use super::*;
+    use crate::serve::test_node::description;
 
     fn product(id: &str, status: ProductStatus, version: u64) -> Arc<ProductView> {
-        let description = Description {
-            name: "Thing".parse().expect("a name"),
-            price: Money { amount: 100, currency: "usd".parse().expect("a currency") },
-            stock: 10,
-            max_per_buyer: 1,
-            max_per_buyer_in_group: None,
-            hold: LogDuration::from_secs(60),
-            opens_at: LogTime(0),
-            closes_at: None,
-            payment: PaymentMode::None,
-            lanes: 1,
-        };
         let stock = Stock { total: 10, available: 10, version, ..Stock::default() };
         let id = id.parse().expect("an id");
         Arc::new(ProductView {
             id,
-            description,
+            description: description(),
             details: Default::default(),
             revision: 1,
             status,

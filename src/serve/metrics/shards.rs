@@ -1,4 +1,6 @@
-//! Per-shard request processing metrics.
+//! Metrics of the shards: request processing, replication, and the log that they share.
+
+use std::collections::BTreeSet;
 
 use engine::ShardId;
 use engine::view::Alarms;
@@ -8,6 +10,7 @@ use telemetry::metrics::Histogram;
 
 use super::writer::{MetricWriter, WriteResult};
 
+type ShardLabel = [(&'static str, String); 1];
 /// A request stage's label and the accessor for its latency histogram.
 type Stage = (&'static str, fn(&ShardStats) -> &Histogram);
 
@@ -21,21 +24,19 @@ const STAGES: [Stage; 6] = [
 ];
 
 /// Writes stage latencies, backlog, batch sizes, clock spread, frozen products and payment alarms.
-pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
+pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     let stages = STAGES.iter().flat_map(|(stage, histogram)| {
         let labels = |shard: ShardId| [("shard", shard.to_string()), ("stage", (*stage).to_owned())];
         node.shard_stats().map(move |(shard, stats)| (labels(shard), histogram(stats).snapshot()))
     });
     let help = "Time spent in each stage of request processing";
     writer.histograms("flashsale_stage_duration_seconds", help, stages)?;
-    let waiting = node.shard_stats().map(|(shard, stats)| (shard_label(shard), stats.backlog()));
+    let waiting = by_shard(node, |stats| stats.backlog());
     let help = "Attempts waiting to be proposed or for in-flight proposals to finish";
     writer.gauges("flashsale_waiting_attempts", help, waiting)?;
-    let batches =
-        node.shard_stats().map(|(shard, stats)| (shard_label(shard), stats.batch_commands.snapshot()));
+    let batches = by_shard(node, |stats| stats.batch_commands.snapshot());
     writer.histograms("flashsale_batch_commands", "Commands per log entry proposed by this node", batches)?;
-    let spread = |stats: &ShardStats| seconds(stats.clock_spread().0);
-    let spreads = node.shard_stats().map(|(shard, stats)| (shard_label(shard), spread(stats)));
+    let spreads = by_shard(node, |stats| stats.clock_spread().0 as f64 / 1e3);
     let help = "Spread between the nodes' wall clocks, as measured by the shard's leader";
     writer.gauges("flashsale_clock_spread_seconds", help, spreads)?;
     let frozen = node.product_cache().frozen_counts();
@@ -57,11 +58,70 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
     writer.gauges("flashsale_payment_alarms", help, alarms)
 }
 
-pub(super) fn shard_label(shard: ShardId) -> [(&'static str, String); 1] {
+/// Returns one series per shard.
+fn by_shard<V>(node: &Node, value: fn(&ShardStats) -> V) -> impl Iterator<Item = (ShardLabel, V)> {
+    node.shard_stats().map(move |(shard, stats)| (shard_label(shard), value(stats)))
+}
+
+fn shard_label(shard: ShardId) -> ShardLabel {
     [("shard", shard.to_string())]
 }
 
-#[expect(clippy::cast_precision_loss, reason = "f64 is precise enough for a metric")]
-fn seconds(millis: u64) -> f64 {
-    millis as f64 / 1e3
+/// Writes leadership, lag, consistency check and peer metrics.
+pub(super) fn write_replication(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
+    let is_leader =
+        node.group_statuses().map(|(shard, group)| (shard_label(shard), u64::from(group.is_leader)));
+    let help = "1 if this node is the shard's leader, confirmed by a quorum";
+    writer.gauges("flashsale_raft_is_leader", help, is_leader)?;
+    let terms = node.group_statuses().map(|(shard, group)| (shard_label(shard), group.term));
+    writer.gauges("flashsale_raft_term", "Current Raft term, which increases with every election", terms)?;
+    let applied = by_shard(node, |stats| stats.applied_index());
+    writer.gauges("flashsale_raft_applied_index", "Last applied log index", applied)?;
+    let lags = node.apply_lags().map(|(shard, lag)| (shard_label(shard), lag));
+    let help = "Entries in this node's log that are not yet applied";
+    writer.gauges("flashsale_raft_apply_lag_entries", help, lags)?;
+    let lags = node
+        .replication_lags()
+        .map(|(shard, other, lag)| ([("shard", shard.to_string()), ("node", other.to_string())], lag));
+    let help = "Log entries that a follower is not yet known to have, reported by the leader";
+    writer.gauges("flashsale_raft_replication_lag_entries", help, lags)?;
+    let rules = by_shard(node, |stats| u64::from(stats.rules()));
+    writer.gauges("flashsale_rules", "Active rules (state machine) version", rules)?;
+    let compared = by_shard(node, |stats| stats.compared_index());
+    let help = "Log index of the last state hash comparison with other replicas";
+    writer.gauges("flashsale_raft_compared_index", help, compared)?;
+    let differing = by_shard(node, |stats| stats.differing_replicas());
+    let help = "Replicas whose state hash differed in the last comparison";
+    writer.gauges("flashsale_raft_differing_replicas", help, differing)?;
+    let connected: BTreeSet<u64> = node.peers().connected().into_iter().collect();
+    let peers = peers(node);
+    let peers = peers.iter().map(|peer| ([("node", peer.to_string())], u64::from(connected.contains(peer))));
+    writer.gauges("flashsale_peer_connected", "1 if this node is connected to the peer", peers)
+}
+
+/// Returns the other members of all shards.
+fn peers(node: &Node) -> BTreeSet<u64> {
+    let own_id = node.config().node;
+    let members = node.shard_stats().flat_map(|(shard, _)| node.members(shard).nodes().collect::<Vec<_>>());
+    members.filter(|&member| member != own_id).collect()
+}
+
+/// Writes the log's counters and the disk's capacity.
+pub(super) fn write_storage(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
+    let stats = node.log_stats();
+    let help = "Time to write and sync a frame of the log";
+    writer.histogram("flashsale_log_sync_duration_seconds", help, &stats.syncs)?;
+    writer.counter("flashsale_log_records", "Records written to the log", stats.records)?;
+    writer.counter("flashsale_log_written_bytes", "Bytes written to the log", stats.bytes)?;
+    let help = "Log entries read back from disk";
+    writer.counter("flashsale_log_reread_entries", help, stats.entries_reread)?;
+    writer.gauge("flashsale_log_segments", "Log segments that contain frames", stats.segments)?;
+    let help = "1 while there is not enough disk space for the next log segment";
+    writer.gauge("flashsale_log_short_of_room", help, u64::from(node.disk_shortage().is_some()))?;
+    // If `statvfs` fails, omit the disk metrics instead of failing the scrape.
+    let Ok(disk) = rustix::fs::statvfs(&node.config().data) else { return Ok(()) };
+    let help = "Bytes available to this node on the data directory's file system";
+    writer.gauge("flashsale_disk_available_bytes", help, disk.f_bavail * disk.f_frsize)?;
+    let help = "Size of the data directory's file system in bytes";
+    writer.gauge("flashsale_disk_size_bytes", help, disk.f_blocks * disk.f_frsize)
 }

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use super::Error;
+use crate::client::Error;
 
 /// A product's editable fields.
 #[derive(Debug, clap::Args)]
@@ -14,7 +14,7 @@ pub(super) struct Fields {
     #[arg(long)]
     name: Option<String>,
     /// The price of one unit in minor units: 1999 is 19.99 EUR.
-    #[arg(long, value_name = "AMOUNT", value_parser = super::minor_units)]
+    #[arg(long, value_name = "AMOUNT", value_parser = minor_units)]
     price: Option<u64>,
     /// The price's ISO 4217 currency, such as EUR.
     #[arg(long, value_name = "CODE")]
@@ -44,7 +44,7 @@ pub(super) struct Fields {
     #[arg(long, value_name = "MODE")]
     payment: Option<String>,
     #[command(flatten)]
-    schedule: Schedule,
+    pub(super) schedule: Schedule,
     /// Unset a field; repeat for more.
     #[arg(long, value_name = "FIELD", value_delimiter = ',')]
     clear: Vec<Clearable>,
@@ -111,10 +111,6 @@ impl Fields {
         }
         Ok(body)
     }
-
-    pub(super) fn schedule(&self) -> &Schedule {
-        &self.schedule
-    }
 }
 
 impl Schedule {
@@ -152,4 +148,10 @@ pub(super) fn sparse_object<const N: usize>(members: [(&str, Value); N]) -> Valu
 
 fn entry(text: &str) -> Result<(String, String), &'static str> {
     text.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned())).ok_or("expected KEY=VALUE")
+}
+
+/// Parses an amount of money in minor units.
+pub(in crate::client) fn minor_units(text: &str) -> Result<u64, String> {
+    let message = "expected a whole number of minor units, such as 1950 for 19.50 in a currency with cents";
+    text.parse().map_err(|_| message.to_owned())
 }

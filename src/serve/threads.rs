@@ -1,4 +1,5 @@
-//! Threads that serve HTTP connections in addition to the node's main thread (ADR 19).
+//! Threads that serve HTTP connections in addition to the node's main thread (ADR 19), and the panic policy
+//! of all threads.
 
 use std::io;
 use std::thread::{Builder, JoinHandle};
@@ -7,6 +8,7 @@ use tokio::runtime::{self, Handle};
 use tokio_util::sync::CancellationToken;
 
 /// Worker threads, each with its own runtime. Dropping this stops and joins them.
+#[derive(Default)]
 pub(super) struct Workers {
     stop: CancellationToken,
     threads: Vec<JoinHandle<()>>,
@@ -16,8 +18,7 @@ pub(super) struct Workers {
 impl Workers {
     /// Starts `count` threads, which may be zero.
     pub(super) fn start(count: usize) -> io::Result<Workers> {
-        let mut workers =
-            Workers { stop: CancellationToken::new(), threads: Vec::new(), handles: Vec::new() };
+        let mut workers = Workers::default();
         for number in 1..=count {
             let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
             workers.handles.push(runtime.handle().clone());
@@ -42,4 +43,19 @@ impl Drop for Workers {
             let _result = thread.join();
         }
     }
+}
+
+/// Installs a hook that aborts the process on any panic outside a tokio task.
+///
+/// Tasks handle their own panics: the gateway returns an error response, critical tasks such as the shard
+/// actors exit the process, lists are rebuilt and connections are reopened. A panic elsewhere, such as in the
+/// log writer, would leave a partly working node that its peers still count towards a quorum.
+pub(super) fn install_abort_hook() {
+    let previous_hook = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        previous_hook(panic);
+        if tokio::task::try_id().is_none() {
+            std::process::abort();
+        }
+    }));
 }

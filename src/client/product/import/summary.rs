@@ -1,11 +1,9 @@
-//! Prints an import's progress and result.
+//! Prints an import's result.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use catalog::product::Price;
 use catalog::{Action, Plan, Report, Step};
-use indicatif::{ProgressBar, ProgressFinish};
 use serde::{Deserialize, Serialize};
 
 use super::execute::Outcome;
@@ -84,31 +82,5 @@ fn list(rows: &[usize], shown: usize) -> String {
         1 => format!("row {numbers}"),
         count if count <= shown => format!("rows {numbers}"),
         count => format!("rows {numbers} and {} more", count - shown),
-    }
-}
-
-/// Progress on stderr: a bar on a terminal, otherwise a line every two seconds.
-pub(super) struct Progress {
-    bar: ProgressBar,
-    label: &'static str,
-    printed: Instant,
-}
-
-impl Progress {
-    pub(super) fn new(label: &'static str, total: Option<usize>) -> Progress {
-        let bar = total.map_or_else(ProgressBar::new_spinner, |total| ProgressBar::new(total as u64));
-        Progress { bar: bar.with_finish(ProgressFinish::AndClear), label, printed: Instant::now() }
-    }
-
-    pub(super) fn advance(&mut self, count: usize) {
-        self.bar.inc(count as u64);
-        let total = self.bar.length().map(|total| format!(" of {total}")).unwrap_or_default();
-        let line = format!("{}{total} {}", self.bar.position(), self.label);
-        if !self.bar.is_hidden() {
-            self.bar.set_message(line);
-        } else if self.printed.elapsed() >= Duration::from_secs(2) {
-            output::note(line);
-            self.printed = Instant::now();
-        }
     }
 }

@@ -2,10 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use catalog::product::{self, Change};
 use serde_json::{Map, Value, json};
 
+use super::display;
 use super::fields::{self, Fields};
-use super::{Api, Call, Error, Target, path, product};
+use crate::client::{Api, Call, Error, Target, product_path};
 use crate::output;
 
 /// Arguments of `product put`.
@@ -76,7 +78,7 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     let shown = body.clone();
     // Released servers reject the read-only fields that `product show --json` prints.
     if let Some(members) = body.as_object_mut() {
-        members.retain(|name, _| !catalog::product::READ_ONLY.contains(&name.as_str()));
+        members.retain(|name, _| !product::READ_ONLY.contains(&name.as_str()));
     }
     if let Some(stock) = args.stock {
         body["stock"] = stock.into();
@@ -84,7 +86,7 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     if args.paused || (shown["status"] == "paused" && body.get("paused").is_none()) {
         body["paused"] = true.into();
     }
-    let call = Call::put(path::product_path(&args.id, ""), body);
+    let call = Call::put(product_path(&args.id, ""), body);
     let is_shown = shown.get("id").or(shown.get("revision")).is_some();
     let call = if is_shown && args.precondition.if_match.as_deref() != Some("*") {
         guard_shown(&args, &shown, call).await?
@@ -108,20 +110,15 @@ async fn guard_shown(args: &PutArgs, shown: &Value, call: Call) -> Result<Call, 
         ))
     };
     if shown.get("id").is_some_and(|shown| *shown != current["id"]) {
-        return Err(refuse(format!(
-            "the file describes the product {}, and {id} already exists",
-            shown["id"]
-        )));
+        let described = &shown["id"];
+        return Err(refuse(format!("the file describes the product {described}, and {id} already exists")));
     }
     if has_flag {
         return Ok(args.precondition.apply(call));
     }
     let revision = &current["revision"];
-    if shown.get("revision").is_some_and(|shown| shown != revision) {
-        return Err(refuse(format!(
-            "the file has revision {}, but {id} is at {revision}",
-            shown["revision"]
-        )));
+    if let Some(stale) = shown.get("revision").filter(|&shown| shown != revision) {
+        return Err(refuse(format!("the file has revision {stale}, but {id} is at {revision}")));
     }
     if current["status"] == "paused" && shown["status"] != "paused" && shown["paused"] != false {
         output::note(format_args!(
@@ -132,7 +129,7 @@ async fn guard_shown(args: &PutArgs, shown: &Value, call: Call) -> Result<Call, 
 }
 
 async fn find(api: &Api, id: &str) -> Result<Option<Value>, Error> {
-    match api.call(Call::get(path::product_path(id, ""))).await {
+    match api.call(Call::get(product_path(id, ""))).await {
         Ok(reply) => Ok(Some(reply.body)),
         // Either the product is new, or the write fails too and reports the cause.
         Err(Error::Refused { .. }) => Ok(None),
@@ -145,7 +142,7 @@ pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
     if body == json!({}) {
         return Err(Error::Usage("nothing to update; pass a field, such as --price".to_owned()));
     }
-    let call = Call::patch(path::product_path(&args.id, ""), body);
+    let call = Call::patch(product_path(&args.id, ""), body);
     write(&args.target, &args.id, args.precondition.apply(call)).await
 }
 
@@ -161,7 +158,7 @@ fn body(fields: &Fields, file: Option<&Path>) -> Result<Value, Error> {
     let text = catalog::text::read(path).map_err(|error| invalid(error.to_string()))?;
     let mut body =
         serde_json::from_str::<Map<_, _>>(&text).map_err(|error| invalid(error.to_string()))?.into();
-    fields.schedule().apply(&mut body)?;
+    fields.schedule.apply(&mut body)?;
     Ok(body)
 }
 
@@ -172,20 +169,7 @@ pub(super) async fn write(target: &Target, id: &str, call: Call) -> Result<(), E
     let old = find(&api, id).await?;
     let reply = api.call(call).await?;
     let new = &reply.body;
-    let summary = match old.as_ref().map(|old| catalog::product::changes(old, new)) {
-        None => "created".to_owned(),
-        Some(mut changes) => {
-            let from =
-                old.as_ref().map(|old| old["status"].clone()).filter(|status| *status != new["status"]);
-            changes.extend(from.map(|from| catalog::product::Change {
-                field: "status".to_owned(),
-                from,
-                to: new["status"].clone(),
-            }));
-            let lines: Vec<_> = changes.iter().map(|change| format!("changed {change}")).collect();
-            if lines.is_empty() { "nothing changed".to_owned() } else { lines.join("\n") }
-        }
-    };
+    let summary = old.as_ref().map_or("created".to_owned(), |old| describe_changes(old, new));
     if let Some(currency) =
         new["price"]["currency"].as_str().filter(|code| catalog::money::exponent(code).is_none())
     {
@@ -202,11 +186,21 @@ pub(super) async fn write(target: &Target, id: &str, call: Call) -> Result<(), E
             "warning: the sale was scheduled for {time} and is now {status}, with no future opening time; to undo this, run `flashsale product update {id} --opens-at {time}`"
         ));
     }
-    if target.wants_json() {
+    if target.json {
         output::note(summary);
         output::line(&reply.text);
     } else {
-        output::line(format_args!("{}\n\n{summary}", product::show(reply.json()?)));
+        output::line(format_args!("{}\n\n{summary}", display::show(reply.json()?)));
     }
     Ok(())
+}
+
+fn describe_changes(old: &Value, new: &Value) -> String {
+    let mut changes = product::changes(old, new);
+    if old["status"] != new["status"] {
+        let (from, to) = (old["status"].clone(), new["status"].clone());
+        changes.push(Change { field: "status".to_owned(), from, to });
+    }
+    let lines: Vec<_> = changes.iter().map(|change| format!("changed {change}")).collect();
+    if lines.is_empty() { "nothing changed".to_owned() } else { lines.join("\n") }
 }

@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use catalog::{Catalog, ChargeLimits, Cluster, Options, StockIs};
 use jiff::tz::TimeZone;
 
-use super::{Api, Call, ClusterStatus, Error, List, Product, Target, fields};
+use super::fields;
+use crate::client::{Api, Call, ClusterStatus, Error, List, Product, Target};
 use crate::output;
 
 /// Arguments of `product import`.
@@ -74,22 +75,19 @@ fn decimal_separator(text: &str) -> Result<char, &'static str> {
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let Args {
-        file, currency, payment, stock, timezone, stock_is, decimal_separator, encoding, sheet, ..
-    } = args;
-    let opens_at = args.opens_at.map(|text| fields::time(&text, timezone.as_ref())).transpose();
-    let opens_at = opens_at.map_err(|error| Error::Usage(format!("--opens-at: {error}")))?;
+    let opens_at = args.opens_at.map(|text| fields::time(&text, args.timezone.as_ref())).transpose();
     let options = Options {
-        currency,
-        payment,
-        stock,
-        opens_at,
-        timezone,
-        stock_is,
-        decimal_separator,
-        encoding,
-        sheet,
+        currency: args.currency,
+        payment: args.payment,
+        stock: args.stock,
+        opens_at: opens_at.map_err(|error| Error::Usage(format!("--opens-at: {error}")))?,
+        timezone: args.timezone,
+        stock_is: args.stock_is,
+        decimal_separator: args.decimal_separator,
+        encoding: args.encoding,
+        sheet: args.sheet,
     };
+    let file = args.file;
     let rejected =
         |reason: &dyn std::fmt::Display| Error::Usage(format!("cannot import {}: {reason}", file.display()));
     let catalog = Catalog::parse(&read(&file).map_err(|error| rejected(&error))?, options, fields::now())
@@ -107,7 +105,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         )),
         _ => None,
     };
-    if !args.target.wants_json() {
+    if !args.target.json {
         summary::print_report(&plan.report);
     }
     let mut outcome = execute::Outcome::default();
@@ -118,7 +116,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         result = execute::run(&api, &plan.products, &mut outcome).await;
     }
     let summary = summary::Summary { dry_run: args.dry_run, outcome, plan };
-    if args.target.wants_json() {
+    if args.target.json {
         output::json(&summary);
     } else {
         summary.print();
@@ -151,7 +149,7 @@ fn charge_limits(currency: &str) -> Option<ChargeLimits> {
 async fn products(api: &Api) -> Result<Vec<Product>, Error> {
     let first = Call::get("/v1/products").query("limit", Some("100")).query("consistent", Some("true"));
     let (mut products, mut after) = (Vec::new(), None::<String>);
-    let mut progress = summary::Progress::new("existing products read", None);
+    let mut progress = execute::Progress::new("existing products read", None);
     loop {
         let page: List<Product> = execute::send(api, first.clone().query("after", after)).await?.json()?;
         progress.advance(page.data.len());

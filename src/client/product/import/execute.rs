@@ -1,16 +1,17 @@
 //! Sends a plan's requests. Each one is conditional or has an idempotency key, so a retry cannot apply twice.
 
 use std::cell::Cell;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use catalog::{Action, Step};
 use futures_util::{StreamExt, stream};
+use indicatif::{ProgressBar, ProgressFinish};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::summary::Progress;
 use crate::client::reply::Reply;
 use crate::client::{Api, Call, Error, product_path};
+use crate::output;
 
 /// Enough for writes to share disk syncs, and well below the default limit on connections per address.
 const CONCURRENCY: usize = 32;
@@ -74,18 +75,13 @@ async fn apply(api: &Api, step: &Step) -> Result<(), Error> {
     match &step.action {
         Action::Unchanged => {}
         Action::Create { product } => {
-            write(api, Call::put(&path, product.clone()).header("If-None-Match", "*"), &path, product)
-                .await?;
+            let call = Call::put(&path, product.clone()).header("If-None-Match", "*");
+            write(api, call, &path, product).await?;
         }
         Action::Update { revision, patch, adjustment, .. } => {
             if let Some(patch) = patch {
-                write(
-                    api,
-                    Call::patch(&path, patch.clone()).header("If-Match", format!("\"{revision}\"")),
-                    &path,
-                    patch,
-                )
-                .await?;
+                let call = Call::patch(&path, patch.clone()).header("If-Match", format!("\"{revision}\""));
+                write(api, call, &path, patch).await?;
             }
             if adjustment.is_some() {
                 send(api, Call::post(format!("{path}/stock-adjustments"), adjustment.clone())).await?;
@@ -115,4 +111,30 @@ pub(super) async fn send(api: &Api, call: Call) -> Result<Reply, Error> {
         }
     }
     api.call(call).await
+}
+
+/// Progress on stderr: a bar on a terminal, otherwise a line every two seconds.
+pub(super) struct Progress {
+    bar: ProgressBar,
+    label: &'static str,
+    printed: Instant,
+}
+
+impl Progress {
+    pub(super) fn new(label: &'static str, total: Option<usize>) -> Progress {
+        let bar = total.map_or_else(ProgressBar::new_spinner, |total| ProgressBar::new(total as u64));
+        Progress { bar: bar.with_finish(ProgressFinish::AndClear), label, printed: Instant::now() }
+    }
+
+    pub(super) fn advance(&mut self, count: usize) {
+        self.bar.inc(count as u64);
+        let total = self.bar.length().map(|total| format!(" of {total}")).unwrap_or_default();
+        let line = format!("{}{total} {}", self.bar.position(), self.label);
+        if !self.bar.is_hidden() {
+            self.bar.set_message(line);
+        } else if self.printed.elapsed() >= Duration::from_secs(2) {
+            output::note(line);
+            self.printed = Instant::now();
+        }
+    }
 }

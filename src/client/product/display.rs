@@ -1,0 +1,45 @@
+//! Products as text.
+
+use crate::client::table::{self, Table};
+use crate::client::{List, Product, Stock};
+use crate::output::escape;
+
+pub(super) fn list(products: List<Product>) -> String {
+    let mut table =
+        Table::new(["product", "status", "price", "total", "available", "held", "sold", "name", "sku"]);
+    for Product { id, status, price, current_stock, name, sku, .. } in products.data {
+        let Stock { total, available, held, sold, .. } = current_stock;
+        table.row([&id, &status, &price, &total, &available, &held, &sold, &name, &sku.unwrap_or_default()]);
+    }
+    table::with_cursor(table.render(), products.next_cursor.filter(|_| products.has_more))
+}
+
+pub(super) fn show(product: Product) -> String {
+    let Stock { total, available, held, sold, .. } = product.current_stock;
+    let rows = [
+        ("product", product.id),
+        ("name", product.name),
+        ("status", product.status),
+        ("stock", format!("{total} = {available} available + {held} held + {sold} sold")),
+        ("price", product.price.to_string()),
+        ("payment", product.payment),
+        ("per buyer", product.max_per_buyer.to_string()),
+        ("hold", format!("{} s", product.hold_seconds)),
+        ("opens", product.opens_at.unwrap_or_else(|| "immediately".to_owned())),
+        ("closes", product.closes_at.unwrap_or_else(|| "never".to_owned())),
+        ("revision", product.revision.to_string()),
+    ];
+    let optional = [
+        ("per group", product.max_per_buyer_in_group.map(|units| units.to_string())),
+        ("sku", product.sku),
+        ("image", product.image_url),
+        ("description", product.description.as_deref().map(catalog::text::abbreviate)),
+    ];
+    let optional = optional.into_iter().filter_map(|(name, value)| Some((name, value?)));
+    let metadata = product.metadata.iter().map(|(key, value)| ("metadata", format!("{key}={value}")));
+    let rows: Vec<_> = rows.into_iter().chain(optional).chain(metadata).collect();
+    let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+    let lines: Vec<_> =
+        rows.iter().map(|(name, value)| format!("{name:<width$}  {}", escape(value))).collect();
+    lines.join("\n")
+}

@@ -1,0 +1,83 @@
+//! The `--url`, `--ca` and `--json` flags, and the API token.
+
+use std::path::PathBuf;
+
+use super::{Api, Call, Error};
+use crate::config::Secret;
+use crate::output;
+
+/// Connection and output options shared by the admin commands.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Target {
+    /// A node's URL. Repeat the flag, or separate URLs with commas or spaces: if a node does not respond, the
+    /// request is retried on the next with the same idempotency key. The token is read from FLASHSALE_TOKEN.
+    #[arg(
+        long = "url",
+        value_name = "URL",
+        env = "FLASHSALE_URL",
+        default_values_t = ["http://127.0.0.1:8080", "http://127.0.0.1:8081", "http://127.0.0.1:8082"].map(String::from)
+    )]
+    urls: Vec<String>,
+    /// The cluster's CA certificate, trusted for HTTPS instead of the system's roots.
+    #[arg(long, value_name = "FILE", env = "FLASHSALE_CA")]
+    ca: Option<PathBuf>,
+    /// Print the result as JSON.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+impl Target {
+    /// Returns a client for the nodes given by `--url`.
+    pub(crate) fn api(&self) -> Result<Api, Error> {
+        self.api_at(&self.urls)
+    }
+
+    /// Returns a client for `urls`, with the same token and CA.
+    pub(crate) fn api_at(&self, urls: &[String]) -> Result<Api, Error> {
+        Api::new(&split_urls(urls), Target::token()?, self.ca.as_deref())
+    }
+
+    /// Returns each node's URL with a client for that node alone.
+    pub(crate) fn nodes(&self) -> Result<Vec<(String, Api)>, Error> {
+        let node = |url: String| Ok((url.clone(), self.api_at(&[url])?));
+        split_urls(&self.urls).into_iter().map(node).collect()
+    }
+
+    /// Reads the API token from `FLASHSALE_TOKEN`.
+    pub(crate) fn token() -> Result<Option<Secret>, Error> {
+        match std::env::var("FLASHSALE_TOKEN") {
+            Err(_) => Ok(None),
+            Ok(token) => Secret::new(token.trim()).map(Some).map_err(|source| Error::Token { source }),
+        }
+    }
+
+    /// Sends a request and prints the response: raw with `--json`, otherwise formatted by `show`.
+    pub(super) async fn call_and_print<T: serde::de::DeserializeOwned>(
+        &self,
+        call: Call,
+        show: impl FnOnce(T) -> String,
+    ) -> Result<(), Error> {
+        let reply = self.api()?.call(call).await?;
+        output::line(if self.json { reply.text } else { show(reply.json()?) });
+        Ok(())
+    }
+}
+
+/// Splits each argument at commas and whitespace.
+fn split_urls(urls: &[String]) -> Vec<String> {
+    let is_separator = |character: char| character == ',' || character.is_whitespace();
+    let parts = urls.iter().flat_map(|url| url.split(is_separator));
+    parts.filter(|url| !url.is_empty()).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_split_at_commas_and_spaces() {
+        let urls = ["http://a:1,http://b:1".to_owned(), " http://c:1  http://d:1, ".to_owned()];
+        assert_eq!(split_urls(&urls), ["http://a:1", "http://b:1", "http://c:1", "http://d:1"]);
+        assert!(split_urls(&[" ,".to_owned()]).is_empty());
+    }
+}

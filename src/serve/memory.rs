@@ -1,0 +1,175 @@
+//! Keeps a sale from stalling on page faults: prefaults memory at startup (ADR 7), and disables huge pages.
+
+use std::convert::Infallible;
+use std::ffi::OsStr;
+use std::hint::black_box;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+use std::time::Instant;
+use std::{env, fs, io, iter};
+
+use rustix::process::{Resource, getrlimit};
+use tracing::{info, warn};
+
+use crate::config::StorageConfig;
+
+/// The variable that stops mimalloc from returning memory to the OS. mimalloc reads it before `main`;
+/// changing the option later requires unsafe code.
+const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
+const NEVER: &str = "-1";
+/// One block size per mimalloc size class (small, medium, large, huge). Each class allocates from its own
+/// regions and fills the current one first, so prefaulting a single size would leave the first holds in
+/// untouched regions.
+const BLOCK_BYTES: [usize; 4] = [4 << 10, 32 << 10, 256 << 10, 2 << 20];
+/// Headroom subtracted from rlimits, which count reserved address space. The allocator reserves this much at
+/// a time.
+const ADDRESS_HEADROOM: u64 = 1 << 30;
+
+/// Re-executes the process with purging disabled, if `config` enables prefaulting.
+///
+/// Call this before consuming any input that can be read only once, such as a secret in a pipe. Configuration
+/// errors are ignored here and reported by the full load.
+pub(crate) fn prepare_prefault(config: &Path) {
+    let is_enabled =
+        || config.is_file() && StorageConfig::load(config).is_ok_and(|storage| storage.prefault_bytes > 0);
+    if env::var_os(PURGE_DELAY).is_none() && is_enabled() {
+        let Err(error) = reexec();
+        warn!(%error, "cannot re-execute the process");
+    }
+}
+
+/// Calls `exec` with the original path and arguments, which preserves the process name and any explicit
+/// loader.
+fn reexec() -> io::Result<Infallible> {
+    let cmdline = fs::read("/proc/self/cmdline")?;
+    let mut args =
+        cmdline.strip_suffix(&[0]).unwrap_or(&cmdline).split(|&byte| byte == 0).map(OsStr::from_bytes);
+    // A bare name would be resolved through `PATH`.
+    let program = Path::new(".").join(OsStr::from_bytes(rustix::param::linux_execfn().to_bytes()));
+    let name = args.next().unwrap_or_default();
+    Err(Command::new(program).arg0(name).args(args).env(PURGE_DELAY, NEVER).exec())
+}
+
+/// Touches about `requested` bytes, subject to the memory limit, and frees them to the allocator. Gigabytes
+/// take seconds. Cancel safe.
+pub(super) async fn prefault(requested: u64) {
+    if requested == 0 {
+        return;
+    }
+    if env::var_os(PURGE_DELAY).is_none_or(|delay| delay != NEVER) {
+        return warn!(
+            "`storage.prefault_bytes` has no effect because freed memory is returned to the OS; start the \
+             node with {PURGE_DELAY}={NEVER}"
+        );
+    }
+    let (bytes, started_at) = (cap_to_limit(requested, memory_limit()), Instant::now());
+    info!(bytes, "prefaulting memory");
+    let bytes_per_class = usize::try_from(bytes).unwrap_or(usize::MAX) / BLOCK_BYTES.len();
+    let mut blocks = Vec::new();
+    for size in BLOCK_BYTES.into_iter().flat_map(|size| iter::repeat_n(size, bytes_per_class / size)) {
+        let mut block = Vec::new();
+        if block.try_reserve_exact(size).is_err() {
+            drop(blocks);
+            return warn!("not enough memory for `storage.prefault_bytes`; lower it");
+        }
+        block.resize(size, 1_u8);
+        blocks.push(black_box(block));
+        tokio::task::consume_budget().await;
+    }
+    info!(millis = started_at.elapsed().as_millis(), "prefaulted memory");
+}
+
+/// Caps `requested` at three quarters of `limit`. The rest is for sockets, stacks and code, which cannot use
+/// the allocator's memory.
+fn cap_to_limit(requested: u64, limit: u64) -> u64 {
+    let allowed = limit / 4 * 3;
+    if allowed < requested {
+        warn!(
+            "prefaulting only {allowed} bytes, not the {requested} set by `storage.prefault_bytes`; lower it or \
+             give the process more memory"
+        );
+    }
+    requested.min(allowed)
+}
+
+/// Returns how much memory the process can use before it is killed or throttled: the lowest of physical
+/// memory, the cgroup limits and the rlimits. Usage by other processes is ignored.
+fn memory_limit() -> u64 {
+    // Avoid `/proc/meminfo`, which a sandboxed service may not be able to read.
+    let system = rustix::system::sysinfo();
+    let physical = system.totalram.saturating_mul(system.mem_unit.into());
+    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let [address_space, data] = [Resource::As, Resource::Data]
+        .map(|resource| Some(getrlimit(resource).current?.saturating_sub(ADDRESS_HEADROOM)));
+    [cgroup_limit(&groups, Path::new("/sys/fs/cgroup")), address_space, data]
+        .into_iter()
+        .flatten()
+        .fold(physical, u64::min)
+}
+
+/// Returns the lowest memory limit of the cgroups in `groups`, in cgroups(7) format, and of their ancestors.
+fn cgroup_limit(groups: &str, root: &Path) -> Option<u64> {
+    let line_limit = |line: &str| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+        let names: &[&str] = match controllers {
+            "" => &["memory.max", "memory.high"],
+            "memory" => &["memory.limit_in_bytes"],
+            _ => return None,
+        };
+        let directories = Path::new(group).ancestors().map(|group| root.join(controllers).join(group));
+        let files = directories.flat_map(|directory| names.iter().map(move |name| directory.join(name)));
+        // An unlimited cgroup contains "max", which does not parse.
+        files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse::<u64>().ok()).min()
+    };
+    groups.lines().filter_map(line_limit).min()
+}
+
+/// Disables transparent huge pages for future page faults. Prefaulted huge pages are kept.
+///
+/// Faulting in a huge page costs as much as 512 small ones, and can stall a batch for 4.5 ms if the host must
+/// find the memory first. A shard gains little from huge pages, because it waits on cache misses more than on
+/// TLB misses; see `docs/performance.md`.
+pub(super) fn disable_huge_pages() {
+    #[cfg(target_os = "linux")]
+    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
+        tracing::warn!(%error, "cannot disable transparent huge pages; some batches may be slower");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leaves_a_quarter_of_the_limit() {
+        let capped = [100, 750, 751, u64::MAX].map(|requested| cap_to_limit(requested, 1_000));
+        assert_eq!(capped, [100, 750, 750, 750]);
+    }
+
+    fn limit(groups: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let root = tempfile::tempdir().expect("a directory");
+        for (name, text) in files {
+            let file = root.path().join(name);
+            std::fs::create_dir_all(file.parent().expect("the file has a parent")).expect("created");
+            std::fs::write(file, text).expect("written");
+        }
+        cgroup_limit(groups, root.path())
+    }
+
+    #[test]
+    fn lowest_limit_of_cgroup_and_ancestors_wins() {
+        let files = [("a/b/memory.max", "max\n"), ("a/memory.max", "700\n"), ("a/c/memory.high", "500\n")];
+        assert_eq!(limit("0::/a/b\n", &files), Some(700));
+        assert_eq!(limit("0::/a/c\n", &files), Some(500));
+        assert_eq!(limit("0::/d\n", &files), None);
+    }
+
+    #[test]
+    fn container_limit_is_read_from_root() {
+        assert_eq!(limit("0::/\n", &[("memory.max", "900\n")]), Some(900));
+        let cgroup_v1 = "5:cpu,cpuacct:/pod\n4:memory:/pod\n";
+        assert_eq!(limit(cgroup_v1, &[("memory/memory.limit_in_bytes", "800\n")]), Some(800));
+    }
+}

@@ -1,0 +1,68 @@
+//! Unix signals.
+
+use std::io::{self, Read};
+
+use rustix::process::{Signal, getpid, kill_process};
+use tokio::runtime::Builder;
+use tokio::signal::unix::{self, SignalKind, signal};
+
+/// A failure to install a signal handler.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot install signal handlers: {0}")]
+pub(crate) struct Error(#[from] io::Error);
+
+/// Listeners for SIGINT (Ctrl-C) and SIGTERM.
+pub(crate) struct Signals {
+    interrupt: unix::Signal,
+    terminate: unix::Signal,
+}
+
+impl Signals {
+    pub(crate) fn install() -> Result<Signals, Error> {
+        Ok(Signals {
+            interrupt: signal(SignalKind::interrupt())?,
+            terminate: signal(SignalKind::terminate())?,
+        })
+    }
+
+    /// Waits for the next signal.
+    pub(crate) async fn recv(&mut self) {
+        tokio::select! {
+            _ = self.interrupt.recv() => {}
+            _ = self.terminate.recv() => {}
+        }
+    }
+}
+
+/// Installs the handlers immediately, and returns a future that completes on SIGTERM or SIGINT.
+pub(crate) fn shutdown_signal() -> Result<impl Future<Output = ()>, Error> {
+    let mut signals = Signals::install()?;
+    Ok(async move { signals.recv().await })
+}
+
+/// Ignores SIGXFSZ, so that a write past the file size limit (`ulimit -f`) returns an error, as on a full
+/// disk, instead of silently killing the process.
+///
+/// Must not be called from within a runtime.
+pub(crate) fn ignore_sigxfsz() -> Result<(), Error> {
+    // tokio replaces the default signal action for the rest of the process, even after the stream is dropped.
+    let runtime = Builder::new_current_thread().enable_io().build()?;
+    let _context = runtime.enter();
+    Ok(signal(SignalKind::from_raw(Signal::XFSZ.as_raw())).map(drop)?)
+}
+
+/// Spawns a thread that sends SIGTERM to this process when its parent exits.
+///
+/// The parent holds the write end of stdin. A killed parent cannot signal its children, but the kernel still
+/// closes its pipes.
+pub(crate) fn terminate_with_parent() {
+    std::thread::spawn(|| {
+        let mut stdin = io::stdin().lock();
+        let mut ignored = [0; 64];
+        while matches!(stdin.read(&mut ignored), Ok(read) if read > 0) {}
+        tracing::info!("parent process exited; stopping");
+        if let Err(error) = kill_process(getpid(), Signal::TERM) {
+            tracing::error!(%error, "cannot send SIGTERM to this process");
+        }
+    });
+}
