@@ -9,29 +9,22 @@
 //! object, `--against PATH` adds another flashsale build, `--limited` adds this build with all limits
 //! enabled, and `--stages` breaks CPU time down by stage.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    missing_docs,
-    reason = "benchmarks print results and panic on errors"
-)]
+#![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs, reason = "benchmarks print and panic")]
 
 mod baselines;
 
 use baselines::{Baseline, ServeOptions};
 use clap::Parser;
-use harness::{BenchTarget, CompareOptions, ProfileOptions, Server, binary_under_test, response_len};
+use harness::{AnalysisOptions, BenchTarget, REFUSED, Server, binary_under_test, response_len};
 
 #[derive(Parser)]
 struct Options {
     #[command(flatten)]
-    common: harness::HttpOptions,
+    http: harness::HttpOptions,
     #[command(flatten)]
-    disguise: ServeOptions,
+    serve: ServeOptions,
     #[command(flatten)]
-    against: CompareOptions,
-    #[command(flatten)]
-    detail: ProfileOptions,
+    analysis: AnalysisOptions,
     /// Also measure a cluster with all rate and connection limits enabled.
     #[arg(long)]
     limited: bool,
@@ -45,11 +38,10 @@ const LIMITS: [(&str, &str); 5] = [
     ("FLASHSALE__LIMITS__SUSPICIOUS", "1000000/s"),
     ("FLASHSALE__LIMITS__CONNECTIONS_PER_IP", "1000000"),
 ];
-const REFUSED: u16 = 409;
 
 fn main() {
     let options = Options::parse();
-    if options.disguise.serve_if_requested() {
+    if options.serve.serve_if_requested() {
         return;
     }
     let binary = binary_under_test(env!("CARGO_BIN_EXE_flashsale"));
@@ -57,11 +49,12 @@ fn main() {
     if options.limited {
         targets.push(BenchTarget::new("with limits", Server::cluster(&binary, &LIMITS), REFUSED));
     }
-    targets.extend(options.against.start(REFUSED));
+    targets.extend(BenchTarget::against(&options.analysis, REFUSED));
     // The warm-up sells out the sample product.
-    targets.iter().for_each(|target| target.warm_up(&options.common));
-    let bare = Baseline::Bare.start(response_len(targets[0].server.addresses[0]));
-    targets.extend(bare.map(|bare| BenchTarget::new("bare axum", bare, REFUSED)));
-    targets.iter().rev().take(1).for_each(|bare| bare.warm_up(&options.common));
-    harness::run("attempts", targets, &["bare axum", "against"], &[], &options.common, &options.detail);
+    targets.iter().for_each(|target| target.warm_up(&options.http));
+    let bare = Baseline::Bare.start(response_len(targets[0].server.addresses[0])).unwrap();
+    let bare = BenchTarget::new("bare axum", bare, REFUSED);
+    bare.warm_up(&options.http);
+    targets.push(bare);
+    harness::compare("attempts", targets, &["bare axum", "against"], &[], &options.http, &options.analysis);
 }

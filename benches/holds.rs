@@ -10,44 +10,33 @@
 //! object. Redis and PostgreSQL must be installed locally (Debian's `redis-server` and `postgresql`); a
 //! missing one is skipped and reported.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    missing_docs,
-    reason = "benchmarks print results and panic on errors"
-)]
+#![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs, reason = "benchmarks print and panic")]
 
 mod baselines;
 
 use baselines::{Baseline, ServeOptions};
 use clap::Parser;
-use harness::{BenchTarget, CompareOptions, ProfileOptions, Server, binary_under_test, response_len};
+use harness::{AnalysisOptions, BenchTarget, GRANTED, Server, binary_under_test, response_len};
 
 #[derive(Parser)]
 struct Options {
     #[command(flatten)]
-    common: harness::HttpOptions,
+    http: harness::HttpOptions,
     #[command(flatten)]
-    disguise: ServeOptions,
+    serve: ServeOptions,
     #[command(flatten)]
-    against: CompareOptions,
-    #[command(flatten)]
-    detail: ProfileOptions,
+    analysis: AnalysisOptions,
 }
-
-/// More stock than a run can hold, but within the per-product maximum.
-const UNITS: u32 = 999_000_000;
-const GRANTED: u16 = 201;
 
 fn main() {
     let options = Options::parse();
-    if options.disguise.serve_if_requested() {
+    if options.serve.serve_if_requested() {
         return;
     }
     let binary = binary_under_test(env!("CARGO_BIN_EXE_flashsale"));
     let mut targets = vec![BenchTarget::new("flashsale", Server::cluster(&binary, &[]), GRANTED)];
-    targets.extend(options.against.start(GRANTED));
-    targets.iter().for_each(|target| target.server.add_stock(&binary, UNITS));
+    targets.extend(BenchTarget::against(&options.analysis, GRANTED));
+    targets.iter().for_each(|target| target.server.add_stock(&binary));
     let response_bytes = response_len(targets[0].server.addresses[0]);
     let mut missing = Vec::new();
     for (name, baseline) in [("Redis", Baseline::Redis), ("PostgreSQL", Baseline::Postgres)] {
@@ -56,13 +45,7 @@ fn main() {
             None => missing.push(name),
         }
     }
-    targets.iter().for_each(|target| target.warm_up(&options.common));
-    harness::run(
-        "holds",
-        targets,
-        &["Redis", "PostgreSQL", "against"],
-        &missing,
-        &options.common,
-        &options.detail,
-    );
+    targets.iter().for_each(|target| target.warm_up(&options.http));
+    let baselines = ["Redis", "PostgreSQL", "against"];
+    harness::compare("holds", targets, &baselines, &missing, &options.http, &options.analysis);
 }

@@ -11,29 +11,22 @@ use clap::Parser;
 use harness::{RunOptions, Server, binary_under_test, cpu_time, min_median_max};
 use serde_json::json;
 
-/// Benchmark options.
-#[derive(Parser)]
-struct Options {
-    #[command(flatten)]
-    pace: RunOptions,
-}
-
 fn main() {
-    let Options { pace } = Options::parse();
+    let options = RunOptions::parse();
     let cluster = Server::cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
     // Wait for startup work to finish.
-    std::thread::sleep(pace.round_duration());
+    std::thread::sleep(options.round_duration());
     let cpu_nanos = || cluster.pids.iter().map(|&process| cpu_time::total(process)).collect::<Vec<_>>();
     let mut rounds = Vec::new();
-    for _ in 0..pace.rounds() {
+    for _ in 0..options.rounds() {
         let before = cpu_nanos();
-        std::thread::sleep(pace.round_duration());
-        let percent = 100.0 / pace.round_duration().as_nanos() as f64;
+        std::thread::sleep(options.round_duration());
+        let percent = 100.0 / options.round_duration().as_nanos() as f64;
         let deltas = cpu_nanos().into_iter().zip(before).map(|(after, before)| after.saturating_sub(before));
         rounds.push(deltas.map(|nanos| nanos as f64 * percent).collect::<Vec<_>>());
     }
     let nodes = (0..cluster.pids.len()).map(|node| min_median_max(&rounds, |round: &Vec<f64>| round[node]));
-    if pace.json {
+    if options.json {
         return println!("{}", json!({ "idle": nodes.collect::<Vec<_>>() }));
     }
     for (node, [min, median, max]) in (1..).zip(nodes) {

@@ -8,7 +8,6 @@
 
 #![allow(clippy::print_stdout, missing_docs, reason = "benchmarks print results")]
 
-use std::process::Command;
 use std::time::Instant;
 
 use clap::Parser;
@@ -18,28 +17,22 @@ use serde_json::json;
 /// Each phase's name in the import's summary, and its price.
 const PHASES: [(&str, &str); 2] = [("created", "19.99"), ("updated", "17.99")];
 
-#[derive(Parser)]
-struct Options {
-    #[command(flatten)]
-    pace: RunOptions,
-}
-
 fn main() {
-    let Options { pace } = Options::parse();
-    let sizes = if pace.is_quick() { [100, 1_000] } else { [10_000, 100_000] };
-    let rounds: Vec<_> = (0..pace.rounds()).map(|_| sizes.map(measure)).collect();
+    let options = RunOptions::parse();
+    let sizes = if options.quick { [100, 1_000] } else { [10_000, 100_000] };
+    let rounds: Vec<_> = (0..options.rounds()).map(|_| sizes.map(measure)).collect();
     let mut result = json!({"rows": sizes});
     for (phase, (name, _)) in PHASES.into_iter().enumerate() {
         let [small, large] = [0, 1].map(|size| min_median_max(&rounds, |round| round[size][phase])[1]);
         let [min, median, max] = min_median_max(&rounds, |[small, large]| large[phase] / small[phase]);
         result[name] = json!({"seconds": [small, large], "ratio": [min, median, max]});
-        if !pace.json {
+        if !options.json {
             println!(
                 "{name}: {sizes:?} rows in {small:.1} s and {large:.1} s, ratio {median:.1} ({min:.1} to {max:.1})"
             );
         }
     }
-    if pace.json {
+    if options.json {
         println!("{result}");
     }
 }
@@ -59,19 +52,8 @@ fn measure(rows: usize) -> [f64; 2] {
         }
         std::fs::write(&file, csv).expect("failed to write the CSV file");
         let start = Instant::now();
-        let output = Command::new(&binary)
-            .args([
-                "product",
-                "import",
-                "--currency",
-                "eur",
-                "--url",
-                &format!("http://{}", cluster.addresses[0]),
-            ])
-            .arg(file.path())
-            .env("FLASHSALE_TOKEN", cluster.admin_token())
-            .output()
-            .expect("failed to run flashsale");
+        let mut import = cluster.admin_command(&binary, &["product", "import", "--currency", "eur"]);
+        let output = import.arg(file.path()).output().expect("failed to run flashsale");
         assert!(String::from_utf8_lossy(&output.stdout).contains(&format!("{rows} {name}")), "{output:?}");
         start.elapsed().as_secs_f64()
     })

@@ -26,14 +26,14 @@ pub(crate) enum Baseline {
 // benchmark's `--help` text.
 #[derive(Args)]
 pub(crate) struct ServeOptions {
-    #[arg(long, value_name = "RIVAL", hide = true, requires = "answer_bytes")]
+    #[arg(long, value_name = "BASELINE", hide = true, requires = "response_bytes")]
     serve: Option<Baseline>,
     /// Response length, including headers.
-    #[arg(long, value_name = "BYTES", hide = true)]
-    answer_bytes: Option<usize>,
+    #[arg(long = "answer-bytes", value_name = "BYTES", hide = true)]
+    response_bytes: Option<usize>,
     /// Directory of the baseline's database, if it has one.
-    #[arg(long, value_name = "PATH", hide = true)]
-    store: Option<PathBuf>,
+    #[arg(long = "store", value_name = "PATH", hide = true)]
+    database_dir: Option<PathBuf>,
 }
 
 impl Baseline {
@@ -47,9 +47,7 @@ impl Baseline {
         let database_dir = database.as_ref().map(|database| database.dir.path().to_owned());
         let (name, bytes) = (self.to_possible_value().unwrap(), response_bytes.to_string());
         let mut arguments = ["--serve", name.get_name(), "--answer-bytes", &bytes].map(OsStr::new).to_vec();
-        arguments.extend(
-            database_dir.iter().flat_map(|database_dir| [OsStr::new("--store"), database_dir.as_os_str()]),
-        );
+        arguments.extend(database_dir.iter().flat_map(|dir| [OsStr::new("--store"), dir.as_os_str()]));
         Some(Server::spawn_self(&arguments, database))
     }
 }
@@ -57,8 +55,8 @@ impl Baseline {
 impl ServeOptions {
     /// Serves until the process is killed if `--serve` was given. Otherwise returns `false`.
     pub(crate) fn serve_if_requested(&self) -> bool {
-        let (Some(baseline), Some(bytes)) = (self.serve, self.answer_bytes) else { return false };
-        let database_dir = self.store.as_deref().unwrap_or(Path::new(""));
+        let (Some(baseline), Some(bytes)) = (self.serve, self.response_bytes) else { return false };
+        let database_dir = self.database_dir.as_deref().unwrap_or(Path::new(""));
         tokio::runtime::Runtime::new().unwrap().block_on(async {
             let app = match baseline {
                 Baseline::Bare => bare::app(bytes),

@@ -17,7 +17,6 @@ use cluster::{Cluster, Product, Settings};
 use probe::OutageProbe;
 use serde_json::{Value, json};
 
-/// Benchmark options.
 #[derive(Parser)]
 struct Options {
     /// Number of repetitions of each scenario.
@@ -38,27 +37,19 @@ async fn main() {
     cluster.api.put_product(&product).await;
     let (mut killed, mut stopped) = (Vec::new(), Vec::new());
     for _ in 0..options.times {
-        killed.push(measure_outage(&mut cluster, &product, Cluster::kill_node).await);
-        stopped.push(measure_outage(&mut cluster, &product, Cluster::shut_down_node).await);
+        killed.push(measure_outage(&mut cluster, &product, kill).await);
+        stopped.push(measure_outage(&mut cluster, &product, shut_down).await);
     }
     print_results(&[("killed", killed), ("told to stop", stopped)], options.json);
 }
 
-/// Ways to stop a node.
-trait StopNode {
-    async fn kill_node(&mut self, node: u64);
-    async fn shut_down_node(&mut self, node: u64);
+async fn kill(cluster: &mut Cluster, node: u64) {
+    cluster.kill(&[node]);
 }
 
-impl StopNode for Cluster {
-    async fn kill_node(&mut self, node: u64) {
-        self.kill(&[node]);
-    }
-
-    async fn shut_down_node(&mut self, node: u64) {
-        let status = self.stop(node).await;
-        assert!(status.success(), "graceful shutdown failed: {status}");
-    }
+async fn shut_down(cluster: &mut Cluster, node: u64) {
+    let status = cluster.stop(node).await;
+    assert!(status.success(), "graceful shutdown failed: {status}");
 }
 
 /// Stops the product's leader, measures the outage and restarts the node.

@@ -43,17 +43,13 @@ async fn run(
         let buyer = format!("buyer-{:?}-{number}", started_at)
             .replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
         let request = ReserveAttempt { product: product.clone(), buyer, key: "hold".to_owned() }.request();
-        let mut targets = nodes.into_iter().cycle();
-        loop {
-            let node = targets.next().expect("a cycle never ends");
+        for node in nodes.into_iter().cycle() {
             if api.client.send(node, &request).await.is_ok_and(|response| response.is_definite()) {
                 break;
             }
         }
         let now = Instant::now();
-        longest_gap = longest_gap
-            .max(last_response_at.map_or(Duration::ZERO, |last_response_at| now - last_response_at));
-        last_response_at = Some(now);
+        longest_gap = longest_gap.max(now - last_response_at.replace(now).unwrap_or(now));
         // The receiver may have been dropped.
         ready_tx.take().map(|ready_tx| ready_tx.send(()));
         if should_stop {

@@ -9,12 +9,7 @@
 //! JSON object, `--callers` and `--chunks` select the sizes, `--against PATH` adds another build, and
 //! `--stages` breaks the nodes' CPU time down by stage.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    missing_docs,
-    reason = "benchmarks print results and panic on errors"
-)]
+#![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs, reason = "benchmarks print and panic")]
 
 mod table;
 
@@ -23,8 +18,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use harness::{
-    AfterHold, CompareOptions, PeerClient, Profile, ProfileOptions, RunOptions, Server, binary_under_test,
-    cpu_time, read_counters,
+    AfterHold, AnalysisOptions, PeerClient, Profile, RunOptions, Server, binary_under_test, cpu_time,
 };
 use table::{Round, Row};
 
@@ -35,11 +29,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[derive(Parser)]
 struct Options {
     #[command(flatten)]
-    pace: RunOptions,
+    run: RunOptions,
     #[command(flatten)]
-    against: CompareOptions,
-    #[command(flatten)]
-    detail: ProfileOptions,
+    analysis: AnalysisOptions,
     /// Numbers of concurrent callers to measure.
     #[arg(long, value_delimiter = ',', default_value = "1,8,256")]
     callers: Vec<usize>,
@@ -48,8 +40,6 @@ struct Options {
     chunks: Vec<usize>,
 }
 
-/// More stock than a run can hold, but within the per-product maximum.
-const UNITS: u32 = 999_000_000;
 /// Duration of the unmeasured load on a new cluster.
 const WARM_UP: Duration = Duration::from_millis(500);
 /// Metrics for the log's bytes written, syncs and entries.
@@ -73,25 +63,25 @@ fn main() {
         .iter()
         .flat_map(|&callers| options.chunks.iter().map(move |&chunk| Row::new(callers, chunk)));
     let rows: Vec<Row> = rows.map(|row| measure_row(row, &options)).collect();
-    table::print(&rows, sync_micros, options.pace.json);
+    table::print(&rows, sync_micros, options.run.json);
 }
 
 /// Measures a row on new clusters, so that holds from earlier rows do not affect it.
 fn measure_row(mut row: Row, options: &Options) -> Row {
     let build = start(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")));
-    let baseline = options.against.against.as_deref().map(start);
-    let duration = options.pace.round_duration();
-    for _ in 0..options.pace.rounds() {
+    let baseline = options.analysis.against.as_deref().map(start);
+    let duration = options.run.round_duration();
+    for _ in 0..options.run.rounds() {
         row.rounds.push(measure(&build, &row, duration));
         row.baseline_rounds.extend(baseline.as_ref().map(|baseline| measure(baseline, &row, duration)));
     }
-    row.profile = options.detail.sample_duration().map(|duration| record_profile(&build, &row, duration));
+    row.profile = options.analysis.sample_duration().map(|duration| record_profile(&build, &row, duration));
     row
 }
 
 fn start(binary: &Path) -> Build {
     let cluster = Server::cluster(binary, &[]);
-    cluster.add_stock(binary, UNITS);
+    cluster.add_stock(binary);
     let client = PeerClient::connect(&cluster, &["sample"], 3);
     client.run_closed_loop(8, 100, WARM_UP, AfterHold::Keep);
     Build { client, cluster }
@@ -104,20 +94,19 @@ fn record_profile(Build { client, cluster }: &Build, row: &Row, duration: Durati
 
 fn measure(Build { client, cluster }: &Build, row: &Row, duration: Duration) -> Round {
     let cpu_nanos = || [cluster.cpu_nanos(), cpu_time::total(std::process::id().try_into().unwrap())];
-    let (counters_before, before) = (read_counters(cluster, COUNTERS), cpu_nanos());
+    let (counters_before, before) = (cluster.read_counters(COUNTERS), cpu_nanos());
     let result = client.run_closed_loop(row.callers, row.chunk, duration, AfterHold::Keep);
     let after = cpu_nanos();
     let [nodes_cpu, client_cpu] = [0, 1].map(|index| (after[index] as f64 - before[index] as f64) / 1e3);
-    let counters_after = read_counters(cluster, COUNTERS);
+    let counters_after = cluster.read_counters(COUNTERS);
     let [bytes, syncs, entries] = std::array::from_fn(|index| counters_after[index] - counters_before[index]);
-    assert!(result.held > 0, "no hold was granted and {} were rejected", result.rejected);
-    let (held, seconds) = (result.held as f64, result.elapsed.as_secs_f64());
-    let latency_ms = |quantile| result.latency.value_at_quantile(quantile) as f64 / 1e3;
+    assert!(result.expected > 0, "no hold was granted and {} were rejected", result.unexpected);
+    let (held, seconds) = (result.expected as f64, result.elapsed.as_secs_f64());
     Round {
-        rate: held / seconds,
-        rejected_fraction: result.rejected as f64 / (held + result.rejected as f64),
-        p50: latency_ms(0.5),
-        p99: latency_ms(0.99),
+        rate: result.rate(),
+        rejected_fraction: result.unexpected as f64 / (held + result.unexpected as f64),
+        p50: result.latency_ms(0.5),
+        p99: result.latency_ms(0.99),
         cpu: (nodes_cpu + client_cpu) / held,
         client_cpu: client_cpu / held,
         bytes: bytes / held,

@@ -2,11 +2,9 @@
 
 use clap::ValueEnum;
 use harness::{
-    AfterHold, HttpClients, PeerClient, RunOptions, Server, binary_under_test, create_products,
+    AfterHold, HttpClients, LoadResult, PeerClient, REFUSED, RunOptions, Server, binary_under_test,
     product_id_on_shard,
 };
-
-use crate::row::Round;
 
 /// The quantity that is scaled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -28,9 +26,15 @@ const CHUNK: usize = 100;
 const PRELOAD_CHUNK: usize = 8_189;
 /// Shard count when another dimension is scaled.
 const SHARDS: u16 = 3;
-/// More stock per product than a run can hold.
-const UNITS: u32 = 999_000_000;
-const REFUSED: u16 = 409;
+
+/// The results of one round: responses per second, latencies in milliseconds, and node CPU microseconds per
+/// response.
+pub(crate) struct Round {
+    pub(crate) rate: f64,
+    pub(crate) p50: f64,
+    pub(crate) p99: f64,
+    pub(crate) cpu: f64,
+}
 
 impl Dimension {
     /// Returns the sizes to measure, in ascending order.
@@ -48,51 +52,44 @@ impl Dimension {
         let binary = binary_under_test(env!("CARGO_BIN_EXE_flashsale"));
         let shards = if self == Dimension::Shards { u16::try_from(size).unwrap() } else { SHARDS };
         let cluster = Server::cluster(&binary, &[("FLASHSALE__CLUSTER__SHARDS", &shards.to_string())]);
+        let duration = options.round_duration();
         if self == Dimension::Connections {
-            return measure_refusals(&cluster, size, options);
+            let mut clients = HttpClients::connect(&cluster.addresses, size);
+            // Sell out the sample product.
+            clients.run_closed_loop(duration, REFUSED);
+            return measure_rounds(&cluster, options, || clients.run_closed_loop(duration, REFUSED));
         }
         let products: Vec<String> = match self {
             Dimension::Products => (0..size).map(|number| product_id_on_shard(0, shards, number)).collect(),
             Dimension::Shards => (0..shards).map(|shard| product_id_on_shard(shard, shards, 0)).collect(),
             _ => vec![product_id_on_shard(0, shards, 0)],
         };
-        create_products(&cluster, &products, UNITS);
+        cluster.create_products(&products);
         let products: Vec<&str> = products.iter().map(String::as_str).collect();
         let client = PeerClient::connect(&cluster, &products, shards);
         let live = if self == Dimension::Holds { size } else { CHUNK };
         client.hold_all(live, CHUNK.max(PRELOAD_CHUNK.min(live)));
-        (0..options.rounds()).map(|_| measure_holds(&cluster, &client, options)).collect()
+        measure_rounds(&cluster, options, || {
+            client.run_closed_loop(CALLERS, CHUNK, duration, AfterHold::Cancel)
+        })
     }
 }
 
-fn measure_holds(cluster: &Server, client: &PeerClient, options: &RunOptions) -> Round {
-    let before = cluster.cpu_nanos();
-    let result = client.run_closed_loop(CALLERS, CHUNK, options.round_duration(), AfterHold::Cancel);
-    let count = result.held as f64;
-    assert_eq!(result.rejected, 0, "{count} holds were granted, but others were rejected");
-    Round {
-        rate: count / result.elapsed.as_secs_f64(),
-        p50: result.latency.value_at_quantile(0.5) as f64 / 1e3,
-        p99: result.latency.value_at_quantile(0.99) as f64 / 1e3,
-        cpu: (cluster.cpu_nanos() - before) as f64 / 1e3 / count,
-    }
-}
-
-fn measure_refusals(cluster: &Server, connections: usize, options: &RunOptions) -> Vec<Round> {
-    let mut clients = HttpClients::connect(&cluster.addresses, connections);
-    // Sell out the sample product.
-    clients.run_closed_loop(options.round_duration(), REFUSED);
+fn measure_rounds(
+    cluster: &Server,
+    options: &RunOptions,
+    mut run_load: impl FnMut() -> LoadResult,
+) -> Vec<Round> {
     let round = |_| {
         let before = cluster.cpu_nanos();
-        let result = clients.run_closed_loop(options.round_duration(), REFUSED);
-        let count = result.expected as f64;
-        assert_eq!(result.unexpected, 0, "{count} responses had status {REFUSED}, but others did not");
-        Round {
-            rate: count / result.elapsed.as_secs_f64(),
-            p50: result.latency.value_at_quantile(0.5) as f64 / 1e3,
-            p99: result.latency.value_at_quantile(0.99) as f64 / 1e3,
-            cpu: (cluster.cpu_nanos() - before) as f64 / 1e3 / count,
-        }
+        let result = run_load();
+        assert_eq!(
+            result.unexpected, 0,
+            "{} attempts had the expected result, but others did not",
+            result.expected
+        );
+        let cpu = result.micros_per_attempt(cluster.cpu_nanos() - before);
+        Round { rate: result.rate(), p50: result.latency_ms(0.5), p99: result.latency_ms(0.99), cpu }
     };
     (0..options.rounds()).map(round).collect()
 }

@@ -10,25 +10,19 @@
 //! Run with `cargo bench --bench scale`. After `--`, `--quick` runs a smoke test with the smallest sizes,
 //! `--json` prints one JSON object and `--only holds` selects one dimension.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    missing_docs,
-    reason = "benchmarks print results and panic on errors"
-)]
+#![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs, reason = "benchmarks print and panic")]
 
 mod dimension;
-mod row;
 
 use clap::{Parser, ValueEnum};
-use dimension::Dimension;
+use dimension::{Dimension, Round};
 use harness::RunOptions;
-use row::Row;
+use serde_json::{Value, json};
 
 #[derive(Parser)]
 struct Options {
     #[command(flatten)]
-    pace: RunOptions,
+    run: RunOptions,
     /// Measure only this dimension.
     #[arg(long, value_enum)]
     only: Option<Dimension>,
@@ -40,12 +34,64 @@ fn main() {
     let dimensions = Dimension::value_variants().iter().copied();
     for dimension in dimensions.filter(|dimension| options.only.is_none_or(|only| only == *dimension)) {
         let sizes = dimension.sizes();
-        let sizes = if options.pace.is_quick() { &sizes[..1] } else { sizes };
+        let sizes = if options.run.quick { &sizes[..1] } else { sizes };
         rows.extend(sizes.iter().map(|&size| Row {
             dimension,
             size,
-            rounds: dimension.measure(size, &options.pace),
+            rounds: dimension.measure(size, &options.run),
         }));
     }
-    row::print(&rows, options.pace.json);
+    print(&rows, options.run.json);
+}
+
+/// The measurements for one size of one dimension.
+struct Row {
+    dimension: Dimension,
+    size: usize,
+    rounds: Vec<Round>,
+}
+
+impl Row {
+    fn name(&self) -> String {
+        self.dimension.to_possible_value().unwrap().get_name().to_owned()
+    }
+
+    /// Returns the minimum, median and maximum of `metric`.
+    fn min_median_max(&self, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
+        harness::min_median_max(&self.rounds, metric)
+    }
+
+    fn to_json(&self) -> Value {
+        json!({
+            "grows": self.name(),
+            "size": self.size,
+            "answers_per_second": self.min_median_max(|round| round.rate),
+            "p50_ms": self.min_median_max(|round| round.p50),
+            "p99_ms": self.min_median_max(|round| round.p99),
+            "cpu_us": self.min_median_max(|round| round.cpu),
+        })
+    }
+}
+
+fn print(rows: &[Row], as_json: bool) {
+    if as_json {
+        let rows: Vec<Value> = rows.iter().map(Row::to_json).collect();
+        return println!("{}", json!({ "scale": rows }));
+    }
+    println!(
+        "{:<12} {:>10} {:>10} {:>20} {:>8} {:>8} {:>8}",
+        "dimension", "size", "ops/s", "(min to max)", "p50 ms", "p99 ms", "CPU µs"
+    );
+    for row in rows {
+        let [min, rate, max] = row.min_median_max(|round| round.rate);
+        println!(
+            "{:<12} {:>10} {rate:>10.0} {:>20} {:>8.1} {:>8.1} {:>8.2}",
+            row.name(),
+            row.size,
+            format!("{min:.0} to {max:.0}"),
+            row.min_median_max(|round| round.p50)[1],
+            row.min_median_max(|round| round.p99)[1],
+            row.min_median_max(|round| round.cpu)[1],
+        );
+    }
 }

@@ -7,25 +7,12 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use hdrhistogram::Histogram;
-use rustix::time::{ClockId, clock_gettime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::task::{JoinSet, LocalSet};
 
-/// The result of a load run.
-pub struct LoadResult {
-    /// Number of responses with the expected status.
-    pub expected: u64,
-    /// Number of responses with any other status.
-    pub unexpected: u64,
-    pub elapsed: Duration,
-    /// CPU time of the clients, in nanoseconds.
-    pub client_cpu: u64,
-    /// Latency in microseconds.
-    pub latency: Histogram<u64>,
-}
+use crate::measurement::LoadResult;
 
 const REQUEST_TEMPLATE: &str = "POST /v1/products/sample/reservations HTTP/1.1\r\nhost: shop\r\nbuyer-id: b000000000000\r\n\
     idempotency-key: k000000000000\r\ncontent-type: application/json\r\ncontent-length: 14\r\n\r\n{\"quantity\":1}";
@@ -36,8 +23,9 @@ const DIGITS: usize = 12;
 pub const IN_STOCK_PRODUCT: &str = "plenty";
 /// One in this many open-loop attempts is for the in-stock product.
 const IN_STOCK_EVERY: u64 = 1_000;
-const GRANTED: u16 = 201;
-const REFUSED: u16 = 409;
+/// HTTP statuses of an attempt.
+pub const GRANTED: u16 = 201;
+pub const REFUSED: u16 = 409;
 
 /// Sequence number that makes each attempt's buyer and key unique.
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
@@ -50,7 +38,7 @@ struct LoadRun {
     /// Attempts per second in an open-loop run; `None` in a closed-loop run.
     rate: Option<f64>,
     scheduled: Cell<u64>,
-    result: RefCell<LoadResult>,
+    result: Rc<RefCell<LoadResult>>,
 }
 
 /// Connections that stay open across runs, so that connection setup and teardown are not measured.
@@ -83,27 +71,15 @@ impl HttpClients {
     }
 
     fn run_load(&mut self, duration: Duration, expected_status: u16, rate: Option<f64>) -> LoadResult {
-        let (cpu_before, started_at) = (thread_cpu_nanos(), Instant::now());
-        let result = LoadResult {
-            expected: 0,
-            unexpected: 0,
-            elapsed: duration,
-            client_cpu: 0,
-            latency: Histogram::new(3).unwrap(),
-        };
-        let (scheduled, result) = (Cell::new(0), RefCell::new(result));
-        let run = Rc::new(LoadRun { started_at, duration, expected_status, rate, scheduled, result });
-        let (local, mut tasks) = (LocalSet::new(), JoinSet::new());
-        for stream in self.streams.drain(..) {
-            tasks.spawn_local_on(run_client(stream, Rc::clone(&run)), &local);
-        }
-        self.streams = local.block_on(&self.runtime, tasks.join_all());
-        let result = Rc::into_inner(run).unwrap().result.into_inner();
-        LoadResult {
-            elapsed: started_at.elapsed(),
-            client_cpu: self::thread_cpu_nanos() - cpu_before,
-            ..result
-        }
+        LoadResult::measure(|result| {
+            let (started_at, scheduled) = (Instant::now(), Cell::new(0));
+            let run = Rc::new(LoadRun { started_at, duration, expected_status, rate, scheduled, result });
+            let (local, mut tasks) = (LocalSet::new(), JoinSet::new());
+            for stream in self.streams.drain(..) {
+                tasks.spawn_local_on(run_client(stream, Rc::clone(&run)), &local);
+            }
+            self.streams = local.block_on(&self.runtime, tasks.join_all());
+        })
     }
 }
 
@@ -120,16 +96,6 @@ impl LoadRun {
             }
         };
         (due < self.started_at + self.duration).then_some(due)
-    }
-
-    fn record(&self, due: Instant, is_expected: bool) {
-        let mut result = self.result.borrow_mut();
-        match is_expected {
-            true => result.expected += 1,
-            false => result.unexpected += 1,
-        }
-        let latency = u64::try_from(due.elapsed().as_micros()).unwrap();
-        result.latency.record(latency).unwrap();
     }
 }
 
@@ -156,7 +122,8 @@ async fn run_client(mut stream: TcpStream, run: Rc<LoadRun>) -> TcpStream {
         tag(request, next);
         stream.write_all(request).await.unwrap();
         read_response(&mut stream, &mut response).await;
-        run.record(due, response.starts_with(expected.as_bytes()));
+        let is_expected = response.starts_with(expected.as_bytes());
+        run.result.borrow_mut().record(due, is_expected.into(), (!is_expected).into());
     }
     stream
 }
@@ -170,7 +137,7 @@ fn tag(request: &mut [u8], tag: u64) {
     }
 }
 
-/// Formats `number` as zero-padded decimal digits.
+/// Formats `value` as zero-padded decimal digits.
 pub(crate) fn digits(mut value: u64) -> [u8; DIGITS] {
     let mut digits = [b'0'; DIGITS];
     for digit in digits.iter_mut().rev() {
@@ -207,9 +174,4 @@ pub fn response_len(address: SocketAddr) -> usize {
         read_response(&mut stream, &mut response).await;
         response.len()
     })
-}
-
-fn thread_cpu_nanos() -> u64 {
-    let cpu_time = clock_gettime(ClockId::ThreadCPUTime);
-    u64::try_from(cpu_time.tv_sec * 1_000_000_000 + cpu_time.tv_nsec).unwrap()
 }

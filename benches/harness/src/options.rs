@@ -3,17 +3,14 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
-
-use super::server::Server;
-use super::target::BenchTarget;
+use clap::{Args, Parser};
 
 /// Run length and output options. Also accepts `--bench`, which cargo passes.
-#[derive(Args)]
+#[derive(Parser)]
 pub struct RunOptions {
     /// Run one short round as a smoke test.
     #[arg(long)]
-    quick: bool,
+    pub quick: bool,
     /// Number of rounds.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
@@ -29,11 +26,6 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
-    /// Returns whether this run is only a smoke test.
-    pub fn is_quick(&self) -> bool {
-        self.quick
-    }
-
     /// Returns the number of rounds.
     pub fn rounds(&self) -> usize {
         if self.quick { 1 } else { self.rounds.into() }
@@ -51,42 +43,29 @@ fn seconds(text: &str) -> Result<f64, String> {
 }
 
 /// Options for benchmarks of HTTP servers.
-#[derive(Args)]
+#[derive(Parser)]
 pub struct HttpOptions {
     #[command(flatten)]
-    pub pace: RunOptions,
+    pub run: RunOptions,
     /// Number of concurrent clients, each with its own connection.
     #[arg(long, default_value_t = 64)]
     pub connections: usize,
 }
 
-/// CPU profiling options.
+/// Options for comparing with another build and for profiling.
 #[derive(Args)]
-pub struct ProfileOptions {
+pub struct AnalysisOptions {
+    /// Path to another flashsale binary to compare with.
+    #[arg(long, value_name = "PATH")]
+    pub against: Option<PathBuf>,
     /// Run an extra round under `perf` and report CPU time by stage and by function.
     #[arg(long)]
     stages: bool,
 }
 
-impl ProfileOptions {
+impl AnalysisOptions {
     /// Returns how long to sample, or `None` if profiling is off.
     pub fn sample_duration(&self) -> Option<Duration> {
         self.stages.then_some(Duration::from_secs(5))
-    }
-}
-
-/// Options for comparing with another build.
-#[derive(Args)]
-pub struct CompareOptions {
-    /// Path to another flashsale binary to compare with.
-    #[arg(long, value_name = "PATH")]
-    pub against: Option<PathBuf>,
-}
-
-impl CompareOptions {
-    /// Starts a cluster of the other build, if one was given.
-    pub fn start(&self, expected_status: u16) -> Option<BenchTarget> {
-        let binary = self.against.as_ref()?;
-        Some(BenchTarget::new("against", Server::cluster(binary, &[]), expected_status))
     }
 }

@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -11,7 +10,6 @@ use engine::command::{Cancel, Reserve};
 use engine::{
     Command, Fingerprint, IdempotencyScope, LogTime, OrderId, ProductId, ReservationId, ShardId, codec,
 };
-use hdrhistogram::Histogram;
 use node::call;
 use node::route::{ForwardRequest, ForwardResponse};
 use node::shard::leader_info::LeaderInfoResponse;
@@ -21,6 +19,7 @@ use tokio::runtime::Runtime;
 use tokio::task::{JoinSet, LocalSet};
 
 use crate::load::digits;
+use crate::measurement::LoadResult;
 use crate::server::Server;
 
 /// The client's node id, which no real node uses.
@@ -61,68 +60,51 @@ pub enum AfterHold {
     Cancel,
 }
 
-/// The result of a load run.
-pub struct HoldResult {
-    pub held: u64,
-    pub rejected: u64,
-    pub elapsed: Duration,
-    /// Latency per chunk, in microseconds.
-    pub latency: Histogram<u64>,
-}
-
 impl PeerClient {
     /// Connects to the leaders of the shards that own `products`. `shards` is the cluster's shard count.
     pub fn connect(cluster: &Server, products: &[&str], shards: u16) -> PeerClient {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let addresses: Vec<SocketAddr> = cluster.peer_addresses();
         let peers = {
             let _in_runtime = runtime.enter();
-            let addresses = (1..).zip(addresses.iter().map(SocketAddr::to_string));
+            let addresses = (1..).zip(cluster.peer_addresses());
             Peers::new(peer::Options::new(CLUSTER, NODE_ID), addresses)
         };
         let mut by_shard = BTreeMap::<ShardId, Vec<_>>::new();
         for id in products {
-            let product = id.parse::<engine::ProductId>().unwrap();
+            let product = id.parse::<ProductId>().unwrap();
             by_shard.entry(product.shard(shards)).or_default().push((product, scope_template(id).into()));
         }
         let callers = by_shard.into_iter().map(|(shard, products)| {
             let leader_info = Cell::new(runtime.block_on(find_leader(&peers, shard)));
-            Rc::new(ShardCaller {
-                peers: peers.clone(),
-                shard,
-                products,
-                leader_info,
-                next_number: Cell::new(0),
-            })
+            let (peers, next_number) = (peers.clone(), Cell::new(0));
+            Rc::new(ShardCaller { peers, shard, products, leader_info, next_number })
         });
         PeerClient { callers: callers.collect(), runtime }
     }
 
     /// Sends chunks of holds for `duration` from `callers` concurrent tasks, distributed over the shards.
+    /// Granted holds count as expected, and latency is per chunk.
     pub fn run_closed_loop(
         &self,
         callers: usize,
         chunk: usize,
         duration: Duration,
         after_hold: AfterHold,
-    ) -> HoldResult {
+    ) -> LoadResult {
         // Refresh the cached log time. After a pause it is stale, and deadlines derived from it would already
         // have passed.
         for caller in &self.callers {
             caller.leader_info.set(self.runtime.block_on(find_leader(&caller.peers, caller.shard)));
         }
-        let started_at = Instant::now();
-        let result =
-            HoldResult { held: 0, rejected: 0, elapsed: duration, latency: Histogram::new(3).unwrap() };
-        let (result, local) = (Rc::new(RefCell::new(result)), LocalSet::new());
-        let mut tasks = JoinSet::new();
-        for caller in self.callers.iter().cycle().take(callers) {
-            let (caller, result) = (Rc::clone(caller), Rc::clone(&result));
-            tasks
-                .spawn_local_on(async move { caller.run_closed_loop(chunk, started_at + duration, after_hold, &result).await }, &local);
-        }
-        local.block_on(&self.runtime, tasks.join_all());
-        HoldResult { elapsed: started_at.elapsed(), ..Rc::into_inner(result).unwrap().into_inner() }
+        LoadResult::measure(|result| {
+            let (deadline, local, mut tasks) = (Instant::now() + duration, LocalSet::new(), JoinSet::new());
+            for caller in self.callers.iter().cycle().take(callers) {
+                let (caller, result) = (Rc::clone(caller), Rc::clone(&result));
+                let run = async move { caller.run_closed_loop(chunk, deadline, after_hold, &result).await };
+                tasks.spawn_local_on(run, &local);
+            }
+            local.block_on(&self.runtime, tasks.join_all());
+        })
     }
 
     /// Creates at least `count` holds in chunks of `chunk` and keeps them. Replaces holds that are rejected,
@@ -148,19 +130,13 @@ impl ShardCaller {
         chunk: usize,
         deadline: Instant,
         after_hold: AfterHold,
-        result: &RefCell<HoldResult>,
+        result: &RefCell<LoadResult>,
     ) {
         while let sent_at = Instant::now()
             && sent_at < deadline
         {
             let (first, held) = self.hold_chunk(chunk).await;
-            let latency = u64::try_from(sent_at.elapsed().as_micros()).unwrap();
-            {
-                let mut result = result.borrow_mut();
-                result.held += held as u64;
-                result.rejected += (chunk - held) as u64;
-                result.latency.record(latency).unwrap();
-            }
+            result.borrow_mut().record(sent_at, held as u64, (chunk - held) as u64);
             if after_hold == AfterHold::Cancel {
                 self.cancel_chunk(first, chunk).await;
             }

@@ -7,12 +7,25 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::stage;
-
 /// Sampling frequency in Hz. A prime, so that samples do not synchronize with timers.
 const FREQUENCY: &str = "4999";
 /// Number of functions to report.
 const TOP_FUNCTIONS: usize = 20;
+
+/// Stages of the request path, with the path prefixes of their functions. The first match wins.
+const STAGES: [(&str, &[&str]); 11] = [
+    ("HTTP", &["hyper", "http", "axum", "matchit", "tower"]),
+    ("gateway", &["gateway", "flashsale", "serde", "telemetry", "sha2", "uuid", "humantime"]),
+    ("route", &["node::route", "engine::types::idempotency"]),
+    ("peers", &["raft::peer", "node::handler"]),
+    ("disk", &["raft::log", "raft::disk", "raft::snapshot", "engine::snapshot", "crc32c"]),
+    ("actor", &["node", "raft", "actix"]),
+    ("codec", &["bincode", "primitives::codec", "engine::types", "smol_str"]),
+    ("engine", &["engine"]),
+    ("openraft", &["openraft"]),
+    ("runtime", &["tokio", "mio", "futures", "core::future"]),
+    ("memory", &["mi_", "_mi_", "malloc", "_int_", "cfree", "__mem"]),
+];
 
 /// CPU microseconds per attempt, in descending order.
 pub struct Profile {
@@ -50,7 +63,7 @@ impl Profile {
         let rows = report.lines().filter_map(|line| {
             let (samples, rest) = line.split_once('[')?;
             let (mode, function) = rest.trim_end().split_once("] ")?;
-            let stage = if mode == "k" { "kernel" } else { stage::classify(function) };
+            let stage = if mode == "k" { "kernel" } else { classify(function) };
             Some((stage, function, samples.trim().parse::<f64>().ok()?))
         });
         let total: f64 = rows.clone().map(|(_, _, samples)| samples).sum();
@@ -85,6 +98,17 @@ impl fmt::Display for Profile {
     }
 }
 
+/// Returns the stage of a user-space function, based on the first recognized path in its symbol name.
+///
+/// A generic standard library function is thus attributed to its type argument. Inlined code is attributed to
+/// its caller.
+fn classify(function: &str) -> &'static str {
+    let stage = |path: &str| {
+        STAGES.iter().find(|(_, prefixes)| prefixes.iter().any(|prefix| path.starts_with(prefix)))
+    };
+    function.split(['<', ' ', '&']).find_map(stage).map_or("other", |(name, _)| name)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -97,5 +121,19 @@ mod tests {
             "cpu_us_by_function": [["engine::find", 8.0], ["tcp_ack", 6.0], ["engine::add", 2.0]],
         });
         assert_eq!(Profile::parse(report, 16.0).to_json(), expected);
+    }
+
+    #[test]
+    fn first_recognized_path_decides_stage() {
+        for (function, stage) in [
+            ("<hyper::proto::h1::role::Server as hyper::proto::h1::Http1Transaction>::parse", "HTTP"),
+            ("core::ptr::drop_in_place<bincode::error::DecodeError>", "codec"),
+            ("raft::peer::stream::write::write_frames::{{closure}}", "peers"),
+            ("node::shard::claims::PendingClaims::acquire", "actor"),
+            ("openraft::core::raft_core::RaftCore<C,NF,LS,SM>::handle_notification", "openraft"),
+            ("core::str::converts::from_utf8", "other"),
+        ] {
+            assert_eq!(classify(function), stage, "{function}");
+        }
     }
 }

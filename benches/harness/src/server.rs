@@ -1,4 +1,4 @@
-//! Starts and stops the servers under test as child processes.
+//! Runs the servers under test as child processes, and calls their admin API.
 
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
@@ -6,10 +6,17 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use engine::ProductId;
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
 use tempfile::TempDir;
 
 use super::cpu_time;
+
+/// More stock than a run can hold, but within the per-product maximum.
+const UNITS: u32 = 999_000_000;
+/// Maximum number of threads that create products.
+const CREATE_THREADS: usize = 16;
 
 /// A running server, stopped on drop.
 pub struct Server {
@@ -30,6 +37,17 @@ pub struct Database {
 /// Returns the flashsale binary to measure: `FLASHSALE_BIN` if set, otherwise `default`.
 pub fn binary_under_test(default: &str) -> PathBuf {
     PathBuf::from(std::env::var_os("FLASHSALE_BIN").unwrap_or_else(|| default.into()))
+}
+
+/// Returns a product id that contains `number` and hashes to `shard`.
+pub fn product_id_on_shard(shard: u16, shards: u16, number: usize) -> String {
+    let mut ids = (0_u32..).map(|suffix| format!("product-{number}-{suffix}"));
+    let is_on_shard = |id: &String| ProductId::new(id).unwrap().shard(shards).0 == shard;
+    ids.find(is_on_shard).unwrap()
+}
+
+fn http_client() -> reqwest::blocking::Client {
+    reqwest::blocking::Client::builder().no_proxy().build().unwrap()
 }
 
 impl Server {
@@ -79,8 +97,8 @@ impl Server {
     }
 
     /// Returns the nodes' peer addresses. `up` sets each peer port to the HTTP port plus 1000.
-    pub fn peer_addresses(&self) -> Vec<SocketAddr> {
-        self.addresses.iter().map(|address| SocketAddr::new(address.ip(), address.port() + 1_000)).collect()
+    pub(crate) fn peer_addresses(&self) -> impl Iterator<Item = String> {
+        self.addresses.iter().map(|address| SocketAddr::new(address.ip(), address.port() + 1_000).to_string())
     }
 
     /// Returns the total CPU time of the server's processes, in nanoseconds.
@@ -88,21 +106,65 @@ impl Server {
         self.pids.iter().map(|&pid| cpu_time::total(pid)).sum()
     }
 
-    /// Returns the cluster's admin token.
-    pub fn admin_token(&self) -> String {
+    fn admin_token(&self) -> String {
         let token = std::fs::read_to_string(self.dir.path().join("cluster/admin.token")).unwrap();
         token.trim().to_owned()
     }
 
-    /// Adds `units` to the stock of the sample product.
-    pub fn add_stock(&self, binary: &Path, units: u32) {
-        let status = Command::new(binary)
-            .args(["product", "adjust", "sample", "--reason", "a bench", "--delta", &units.to_string()])
-            .args(["--url", &format!("http://{}", self.addresses[0])])
-            .env("FLASHSALE_TOKEN", self.admin_token())
-            .stdout(Stdio::null())
-            .status();
+    /// Returns a command that runs `binary` with `arguments` against this cluster, as its admin.
+    pub fn admin_command(&self, binary: &Path, arguments: &[&str]) -> Command {
+        let mut command = Command::new(binary);
+        command.args(arguments).args(["--url", &format!("http://{}", self.addresses[0])]);
+        command.env("FLASHSALE_TOKEN", self.admin_token());
+        command
+    }
+
+    /// Adds more stock to the sample product than a run can hold.
+    pub fn add_stock(&self, binary: &Path) {
+        let arguments = ["product", "adjust", "sample", "--reason", "a bench", "--delta", &UNITS.to_string()];
+        let status = self.admin_command(binary, &arguments).stdout(Stdio::null()).status();
         assert!(status.unwrap().success(), "failed to adjust the stock");
+    }
+
+    /// Creates products, each with more stock than a run can hold.
+    pub fn create_products(&self, ids: &[String]) {
+        let client = http_client();
+        let put = |id: &String| {
+            let product =
+                json!({ "name": id, "price": { "amount": 1_999, "currency": "usd" }, "stock": UNITS });
+            let request = client.put(format!("http://{}/v1/products/{id}", self.addresses[0]));
+            request
+                .bearer_auth(self.admin_token())
+                .json(&product)
+                .send()
+                .unwrap()
+                .error_for_status()
+                .unwrap();
+        };
+        std::thread::scope(|scope| {
+            for chunk in ids.chunks(ids.len().div_ceil(CREATE_THREADS)) {
+                scope.spawn(|| chunk.iter().for_each(put));
+            }
+        });
+    }
+
+    /// Returns the value of each named counter in `/metrics`, summed over all labels and nodes.
+    pub fn read_counters<const COUNT: usize>(&self, names: [&str; COUNT]) -> [f64; COUNT] {
+        let client = http_client();
+        let mut sums = [0.0; COUNT];
+        for address in &self.addresses {
+            let response =
+                client.get(format!("http://{address}/metrics")).bearer_auth(self.admin_token()).send();
+            let text = response.unwrap().error_for_status().unwrap().text().unwrap();
+            for (sum, name) in sums.iter_mut().zip(names) {
+                let values = text.lines().filter_map(|line| {
+                    let (labels, value) = line.strip_prefix(name)?.rsplit_once(' ')?;
+                    (labels.is_empty() || labels.starts_with('{')).then(|| value.parse::<f64>().unwrap())
+                });
+                *sum += values.sum::<f64>();
+            }
+        }
+        sums
     }
 }
 

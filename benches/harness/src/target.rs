@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use super::cpu_time;
 use super::load::HttpClients;
-use super::options::HttpOptions;
+use super::measurement::{min_median_max, ratio};
+use super::options::{AnalysisOptions, HttpOptions};
 use super::profile::Profile;
 use super::server::Server;
 
@@ -43,9 +44,14 @@ impl BenchTarget {
         BenchTarget { name, server, expected_status, rounds: Vec::new(), profile: None }
     }
 
+    /// Starts a cluster of the `--against` build, if one was given.
+    pub fn against(options: &AnalysisOptions, expected_status: u16) -> Option<BenchTarget> {
+        Some(BenchTarget::new("against", Server::cluster(options.against.as_ref()?, &[]), expected_status))
+    }
+
     /// Applies unmeasured load, ignoring response statuses, for long enough to sell out the sample product.
     pub fn warm_up(&self, options: &HttpOptions) {
-        let duration = options.pace.round_duration().max(Duration::from_secs(1));
+        let duration = options.run.round_duration().max(Duration::from_secs(1));
         self.clients(options).run_closed_loop(duration, self.expected_status);
     }
 
@@ -59,13 +65,10 @@ impl BenchTarget {
             || self.server.pids.iter().map(|&pid| cpu_time::by_thread_group(pid)).collect::<Vec<_>>();
         let mut clients = self.clients(options);
         let before = cpu_times();
-        let result = clients.run_closed_loop(options.pace.round_duration(), self.expected_status);
+        let result = clients.run_closed_loop(options.run.round_duration(), self.expected_status);
         let after = cpu_times();
-        assert_eq!(
-            result.unexpected, 0,
-            "{}: some responses had a status other than {}",
-            self.name, self.expected_status
-        );
+        let (name, status) = (self.name, self.expected_status);
+        assert_eq!(result.unexpected, 0, "{name}: some responses had a status other than {status}");
         let attempts = result.expected as f64;
         let (mut process_cpu, mut thread_group_cpu) = (Vec::new(), BTreeMap::new());
         for (before, after) in before.iter().zip(after) {
@@ -82,10 +85,10 @@ impl BenchTarget {
         }
         let latency = |quantile| result.latency.value_at_quantile(quantile) as f64;
         self.rounds.push(Round {
-            rate: attempts / result.elapsed.as_secs_f64(),
+            rate: result.rate(),
             p50: latency(0.5),
             p99: latency(0.99),
-            client_cpu: result.client_cpu as f64 / 1e3 / attempts,
+            client_cpu: result.micros_per_attempt(result.client_cpu),
             process_cpu,
             thread_group_cpu,
         });
@@ -100,7 +103,7 @@ impl BenchTarget {
 
     /// Returns the minimum, median and maximum of `metric`.
     pub fn min_median_max(&self, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
-        crate::min_median_max(&self.rounds, metric)
+        min_median_max(&self.rounds, metric)
     }
 
     pub fn median(&self, metric: impl Fn(&Round) -> f64) -> f64 {
@@ -109,7 +112,7 @@ impl BenchTarget {
 
     /// Returns the minimum, median and maximum of the per-round ratios of `metric` to that of `other`.
     pub fn ratio_to(&self, other: &BenchTarget, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
-        crate::ratio(&self.rounds, &other.rounds, metric)
+        ratio(&self.rounds, &other.rounds, metric)
     }
 
     /// Returns the median CPU time of each process.
@@ -119,11 +122,8 @@ impl BenchTarget {
 
     /// Returns the median CPU time of each thread group, summed over all processes.
     pub fn cpu_by_thread_group(&self) -> BTreeMap<&'static str, f64> {
-        self.rounds[0]
-            .thread_group_cpu
-            .keys()
-            .map(|&group| (group, self.median(|round| round.thread_group_cpu[group])))
-            .collect()
+        let groups = self.rounds[0].thread_group_cpu.keys();
+        groups.map(|&group| (group, self.median(|round| round.thread_group_cpu[group]))).collect()
     }
 
     /// Returns all measurements as JSON, with ratios to each of `baselines`.

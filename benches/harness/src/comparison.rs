@@ -1,25 +1,41 @@
-//! Prints benchmark results as medians and ranges over the rounds.
+//! Measures servers under the same load, and prints medians and ranges over the rounds.
 
 use serde_json::{Value, json};
 
+use super::measurement::sync_micros;
+use super::options::{AnalysisOptions, HttpOptions};
 use super::target::{BenchTarget, Round};
 
-/// Prints the results of all targets, with ratios to those named in `baselines`.
-pub(crate) fn print(
+/// Measures all targets in alternating rounds and prints the results, with ratios to the targets named in
+/// `baselines`. `missing` names the targets that could not be started.
+pub fn compare(
     bench: &str,
-    targets: &[BenchTarget],
+    mut targets: Vec<BenchTarget>,
     baselines: &[&str],
     missing: &[&str],
-    sync_micros: f64,
-    as_json: bool,
+    options: &HttpOptions,
+    analysis: &AnalysisOptions,
 ) {
+    let sync_micros = sync_micros();
+    for _ in 0..options.run.rounds() {
+        targets.iter_mut().for_each(|target| target.measure(options));
+        // Alternate the order, so that one target's leftover work does not always slow down the same other
+        // target.
+        targets.reverse();
+    }
+    if options.run.rounds() % 2 == 1 {
+        targets.reverse();
+    }
+    if let Some(duration) = analysis.sample_duration() {
+        targets.iter_mut().for_each(|target| target.record_profile(options, duration));
+    }
     let baselines: Vec<&BenchTarget> =
         targets.iter().filter(|target| baselines.contains(&target.name)).collect();
-    if as_json {
+    if options.run.json {
         let results: Vec<Value> = targets.iter().map(|target| target.to_json(&baselines)).collect();
         return println!("{}", json!({ bench: results, "missing": missing, "fdatasync_us": sync_micros }));
     }
-    print_table(targets, &baselines);
+    print_table(&targets, &baselines);
     missing.iter().for_each(|name| println!("{name:<12} skipped: not installed or failed to start"));
     if let Some(target) = targets.first() {
         baselines.iter().for_each(|baseline| print_ratio_range(target, baseline));

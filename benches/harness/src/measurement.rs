@@ -1,0 +1,97 @@
+//! Results of a load run, statistics over rounds, and the disk's sync latency.
+
+use std::cell::RefCell;
+use std::os::unix::fs::FileExt;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use hdrhistogram::Histogram;
+use rustix::time::{ClockId, clock_gettime};
+
+const PAGE: usize = 4_096;
+const PAGES: usize = 256;
+
+/// The result of a load run.
+pub struct LoadResult {
+    /// Number of attempts with the expected result.
+    pub expected: u64,
+    /// Number of attempts with any other result.
+    pub unexpected: u64,
+    pub elapsed: Duration,
+    /// CPU time of the clients' thread, in nanoseconds.
+    pub client_cpu: u64,
+    /// Latency per request, in microseconds.
+    pub latency: Histogram<u64>,
+}
+
+impl LoadResult {
+    /// Measures `run`, which records its requests in the result that it is given.
+    pub(crate) fn measure(run: impl FnOnce(Rc<RefCell<LoadResult>>)) -> LoadResult {
+        let (cpu_before, started_at) = (thread_cpu_nanos(), Instant::now());
+        let (elapsed, latency) = (Duration::ZERO, Histogram::new(3).unwrap());
+        let result = LoadResult { expected: 0, unexpected: 0, elapsed, client_cpu: 0, latency };
+        let shared = Rc::new(RefCell::new(result));
+        run(Rc::clone(&shared));
+        let result = Rc::into_inner(shared).unwrap().into_inner();
+        LoadResult { elapsed: started_at.elapsed(), client_cpu: thread_cpu_nanos() - cpu_before, ..result }
+    }
+
+    /// Records a request that has just completed, and the results of its attempts.
+    pub(crate) fn record(&mut self, sent_at: Instant, expected: u64, unexpected: u64) {
+        self.expected += expected;
+        self.unexpected += unexpected;
+        self.latency.record(u64::try_from(sent_at.elapsed().as_micros()).unwrap()).unwrap();
+    }
+
+    /// Returns the number of expected results per second.
+    pub fn rate(&self) -> f64 {
+        self.expected as f64 / self.elapsed.as_secs_f64()
+    }
+
+    pub fn latency_ms(&self, quantile: f64) -> f64 {
+        self.latency.value_at_quantile(quantile) as f64 / 1e3
+    }
+
+    /// Converts a CPU time to microseconds per expected result.
+    pub fn micros_per_attempt(&self, nanos: u64) -> f64 {
+        nanos as f64 / 1e3 / self.expected as f64
+    }
+}
+
+fn thread_cpu_nanos() -> u64 {
+    let cpu_time = clock_gettime(ClockId::ThreadCPUTime);
+    u64::try_from(cpu_time.tv_sec * 1_000_000_000 + cpu_time.tv_nsec).unwrap()
+}
+
+/// Returns the minimum, median and maximum of `metric` over all rounds.
+pub fn min_median_max<R>(rounds: &[R], metric: impl Fn(&R) -> f64) -> [f64; 3] {
+    let mut values: Vec<f64> = rounds.iter().map(metric).collect();
+    values.sort_by(f64::total_cmp);
+    [values[0], values[values.len() / 2], values[values.len() - 1]]
+}
+
+/// Returns the minimum, median and maximum ratio of `metric` to its value in `baseline`.
+///
+/// Ratios are taken round by round because the machine's speed drifts.
+pub fn ratio<R>(rounds: &[R], baseline: &[R], metric: impl Fn(&R) -> f64) -> [f64; 3] {
+    let pairs: Vec<_> = rounds.iter().zip(baseline).collect();
+    min_median_max(&pairs, |(round, baseline)| metric(round) / metric(baseline))
+}
+
+/// Returns the median time in microseconds to overwrite one page of a file and `fdatasync` it, which is
+/// needed to interpret hold throughput.
+pub fn sync_micros() -> f64 {
+    let file = tempfile::tempfile().unwrap();
+    let write_all = |byte| {
+        let timed = |page| {
+            let started_at = Instant::now();
+            file.write_all_at(&[byte; PAGE], (page * PAGE) as u64).unwrap();
+            file.sync_data().unwrap();
+            started_at.elapsed()
+        };
+        (0..PAGES).map(timed).collect::<Vec<_>>()
+    };
+    // Allocate the file's blocks before measuring, as the log does for its segments.
+    write_all(0);
+    min_median_max(&write_all(1), |elapsed| elapsed.as_secs_f64() * 1e6)[1]
+}
