@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use engine::ProductId;
-use serde::{Serialize, Serializer};
-use serde_json::json;
 use tokio::sync::OnceCell;
 
+use super::client_challenge::ClientChallenge;
 use super::proof_of_work::ProofOfWork;
 use super::scope::ChallengeScope;
 use super::verified_tokens::VerifiedTokens;
@@ -68,7 +67,7 @@ impl Challenger {
         }
         let difficulty = suspicion_level.checked_ilog2().unwrap_or(0);
         let proof_of_work =
-            self.proof_of_work.get_or_try_init(async || sale.secret().await.map(ProofOfWork::new).ok_or(()));
+            self.proof_of_work.get_or_try_init(async || sale.secret().await.map(ProofOfWork).ok_or(()));
         let proof_of_work = proof_of_work.await.map_err(|()| SubmitError::Unavailable)?;
         let detail = match solution.map(|solution| proof_of_work.verify(solution, scope, difficulty)) {
             Some(Ok(())) => {
@@ -81,10 +80,8 @@ impl Challenger {
                 format!("{error}; {SOLVE_HINT}")
             }
         };
-        Err(self.challenge_required(
-            detail,
-            ClientChallenge::ProofOfWork(Box::new(proof_of_work.challenge(scope, difficulty))),
-        ))
+        let challenge = Box::new(proof_of_work.challenge(scope, difficulty));
+        Err(self.challenge_required(detail, ClientChallenge::ProofOfWork(challenge)))
     }
 
     /// Verifies a CAPTCHA token and caches success. Tokens are single-use at the CAPTCHA service, but the
@@ -128,26 +125,6 @@ impl Challenger {
     }
 }
 
-/// Challenge that the client must complete before retrying.
-#[derive(Clone, Debug)]
-pub(crate) enum ClientChallenge {
-    /// An ALTCHA challenge to solve.
-    ProofOfWork(Box<altcha::Challenge>),
-    /// A token to obtain from the external CAPTCHA service.
-    Captcha(Arc<dyn CaptchaVerifier>),
-}
-
-impl Serialize for ClientChallenge {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self {
-            ClientChallenge::ProofOfWork(challenge) => challenge.serialize(serializer),
-            ClientChallenge::Captcha(verifier) => {
-                json!({ "site_key": verifier.site_key() }).serialize(serializer)
-            }
-        }
-    }
-}
-
 /// Rules for which attempts require a solved challenge.
 #[derive(Clone, Debug, Default)]
 pub struct ChallengeConfig {
@@ -161,7 +138,7 @@ pub struct ChallengeConfig {
 
 impl ChallengeConfig {
     /// Returns whether every attempt at `product` requires a challenge.
-    pub(crate) fn is_always_required(&self, product: &ProductId) -> bool {
+    fn is_always_required(&self, product: &ProductId) -> bool {
         self.always.iter().any(|name| **name == **product || name == product.group())
     }
 }

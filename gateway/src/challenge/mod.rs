@@ -5,13 +5,15 @@
 //! time. Any node can therefore verify another node's challenge, and replaying a solution yields only the one
 //! reservation or purchase it was issued for.
 //!
-//! An external CAPTCHA service ([`crate::port::Verifier`]) can replace the proof of work.
+//! An external CAPTCHA service ([`crate::port::CaptchaVerifier`]) can replace the proof of work.
 
 mod challenger;
+mod client_challenge;
 mod proof_of_work;
 mod scope;
 mod verified_tokens;
 
 pub use challenger::ChallengeConfig;
-pub(crate) use challenger::{Challenger, ClientChallenge};
+pub(crate) use challenger::Challenger;
+pub(crate) use client_challenge::ClientChallenge;
 pub(crate) use scope::ChallengeScope;

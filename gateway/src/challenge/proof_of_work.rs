@@ -1,7 +1,6 @@
 //! Creation and verification of proof-of-work challenges.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use altcha::{
     Challenge, CreateChallengeOptions, Payload, VerifySolutionOptions, create_challenge, verify_solution,
@@ -24,9 +23,9 @@ const BASE_COST: u32 = 200;
 /// A challenge with its solution is about 700 bytes in base64.
 const SOLUTION_BYTES_MAX: usize = 2_048;
 
-/// Creates challenges and verifies solutions with the cluster secret.
-#[derive(Clone)]
-pub(crate) struct ProofOfWork(String);
+/// Creates challenges and verifies solutions with the hex-encoded secret that all nodes share. Not `Debug`,
+/// so that the secret cannot be logged.
+pub(crate) struct ProofOfWork(pub(super) String);
 
 /// Reason for rejecting a solution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,11 +44,6 @@ pub(crate) enum SolutionError {
 }
 
 impl ProofOfWork {
-    /// Creates an instance from the hex-encoded secret that all nodes share.
-    pub(crate) fn new(secret: String) -> ProofOfWork {
-        ProofOfWork(secret)
-    }
-
     /// Creates a challenge. Each `difficulty` step doubles the work.
     pub(crate) fn challenge(&self, scope: ChallengeScope<'_>, difficulty: u32) -> Challenge {
         let challenge = create_challenge(CreateChallengeOptions {
@@ -91,12 +85,6 @@ impl ProofOfWork {
             Ok(result) if result.expired => Err(SolutionError::Expired),
             _ => Err(SolutionError::Wrong),
         }
-    }
-}
-
-impl fmt::Debug for ProofOfWork {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ProofOfWork(_)")
     }
 }
 
@@ -142,7 +130,7 @@ mod tests {
 
     #[test]
     fn solution_is_bound_to_its_scope() {
-        let pow = ProofOfWork::new("secret".to_owned());
+        let pow = ProofOfWork("secret".to_owned());
         let attempt = Attempt::new("b-1", "phone", "k-1");
         let solution = solved(pow.challenge(attempt.scope(), 1));
         let verify = |attempt: &Attempt, difficulty| pow.verify(&solution, attempt.scope(), difficulty);
@@ -158,13 +146,13 @@ mod tests {
         }
         let other_route = ChallengeScope { route: "purchases", ..attempt.scope() };
         assert_eq!(pow.verify(&solution, other_route, 1), Err(SolutionError::Mismatch));
-        let other_cluster = ProofOfWork::new("another".to_owned());
+        let other_cluster = ProofOfWork("another".to_owned());
         assert_eq!(other_cluster.verify(&solution, attempt.scope(), 1), Err(SolutionError::Wrong));
     }
 
     #[test]
     fn invalid_solution_is_rejected() {
-        let pow = ProofOfWork::new("secret".to_owned());
+        let pow = ProofOfWork("secret".to_owned());
         let attempt = Attempt::new("b-1", "phone", "k-1");
         let scope = attempt.scope();
         for malformed in [&b""[..], b"?", b"e30=", &[b'A'; 4_096]] {

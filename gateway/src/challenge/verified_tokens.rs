@@ -1,11 +1,9 @@
 //! Cache of verified CAPTCHA tokens. The service accepts a token only once, but the client may retry the
 //! request.
 
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use governor::nanos::Nanos;
-use governor::state::StateStore;
 use uuid::Uuid;
 
 use crate::limits::{KeyHasher, RateTable};
@@ -46,11 +44,7 @@ impl VerifiedTokens {
     }
 
     fn insert_at(&self, now: Duration, id: Uuid) {
-        let expiry = Nanos::from(now + TTL);
-        let result = self
-            .expiries
-            .measure_and_replace(&self.hasher.hash_key(&id), |_| Ok::<_, Infallible>(((), expiry)));
-        result.unwrap_or_else(|never| match never {});
+        self.expiries.update(self.hasher.hash_key(&id), |_| ((), Nanos::from(now + TTL)));
     }
 }
 

@@ -6,8 +6,7 @@ use axum::http::{HeaderMap, HeaderName, header};
 use engine::BuyerId;
 
 use super::jwt::JwtVerifier;
-use super::role::Role;
-use super::token::Tokens;
+use super::token::{Role, Tokens, bearer};
 use crate::config::BuyerAuth;
 use crate::header::single;
 use crate::problem::{Code, Problem};
@@ -181,12 +180,6 @@ fn buyer_id(headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
     let Some(value) = single(headers, &BUYER_ID, BuyerId::EXPECTED)? else { return Ok(None) };
     let text = value.to_str().ok().and_then(|text| BuyerId::new(text).ok());
     text.map(Some).ok_or_else(|| Problem::invalid_field("Buyer-Id", BuyerId::EXPECTED))
-}
-
-/// Extracts the bearer token from an `Authorization` header value.
-pub(crate) fn bearer(authorization: &[u8]) -> Option<&[u8]> {
-    let (scheme, token) = authorization.split_at_checked(7)?;
-    scheme.eq_ignore_ascii_case(b"bearer ").then(|| token.trim_ascii())
 }
 
 fn unauthenticated(detail: impl Into<Cow<'static, str>>) -> Problem {

@@ -2,9 +2,7 @@
 
 mod caller;
 pub mod jwt;
-mod role;
 mod token;
 
 pub(crate) use caller::{Authenticator, Operator, Reader};
-pub use role::Role;
-pub use token::{TokenError, Tokens};
+pub use token::{Role, TokenError, Tokens};

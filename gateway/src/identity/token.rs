@@ -1,24 +1,52 @@
-//! API tokens, compared in constant time.
+//! API tokens and their roles. Tokens are compared in constant time.
 
 use std::fmt;
-use std::hash::Hasher;
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
-use siphasher::sip128::{Hasher128, SipHasher24};
-use subtle::{Choice, ConstantTimeEq};
-
-use super::caller::bearer;
-use super::role::Role;
+use siphasher::sip128::SipHasher24;
+use subtle::ConstantTimeEq;
 
 /// Maximum token length.
 const BYTES_MAX: usize = 256;
 
+/// Permission level of an API token. Each role includes the permissions of the previous one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Role {
+    /// Read access, including metrics.
+    Viewer,
+    /// Acts on behalf of buyers and confirms external payments.
+    Service,
+    /// Full access.
+    Admin,
+}
+
+impl Role {
+    /// Returns the role's name in the configuration.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Role::Viewer => "viewer",
+            Role::Service => "service",
+            Role::Admin => "admin",
+        }
+    }
+
+    /// Returns the principal that scopes this role's idempotency keys. It contains a space, so it cannot
+    /// collide with a buyer id.
+    pub(crate) fn principal(self) -> &'static str {
+        match self {
+            Role::Viewer => "role viewer",
+            Role::Service => "role service",
+            Role::Admin => "role admin",
+        }
+    }
+}
+
 /// Configured API tokens and their roles. A role can have several tokens, to allow rotation.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone)]
 pub struct Tokens {
-    entries: Vec<(Role, TokenHash)>,
-    hash_key: TokenHashKey,
+    entries: Vec<(Role, [u8; 16])>,
+    hash_key: [u8; 16],
 }
 
 /// Reason for rejecting a configured token. Never contains the token.
@@ -45,7 +73,7 @@ impl Tokens {
         if self.role_of(token.as_bytes()).is_some() {
             return Err(TokenError::Duplicate);
         }
-        self.entries.push((role, self.hash_key.token(token.as_bytes())));
+        self.entries.push((role, self.hash(token.as_bytes())));
         Ok(())
     }
 
@@ -60,56 +88,41 @@ impl Tokens {
         if self.entries.is_empty() || presented.len() > BYTES_MAX {
             return None;
         }
-        let presented = self.hash_key.token(presented);
-        self.entries.iter().fold(
-            None,
-            |found, (role, token)| {
-                if bool::from(token.equals(&presented)) { Some(*role) } else { found }
-            },
-        )
+        let presented = self.hash(presented);
+        let mut found = None;
+        for (role, token) in &self.entries {
+            if bool::from(token.ct_eq(&presented)) {
+                found = Some(*role);
+            }
+        }
+        found
+    }
+
+    /// Hashes a token under a random per-process key. An attacker cannot construct a collision, and the time
+    /// to compare hashes reveals nothing about the tokens. This runs on every request, and comparing the
+    /// tokens themselves, padded to hide their length, takes several times as long.
+    fn hash(&self, token: &[u8]) -> [u8; 16] {
+        SipHasher24::new_with_key(&self.hash_key).hash(token).as_bytes()
     }
 }
 
-/// Hash of a token under a random per-process key. An attacker cannot construct a collision, and the time to
-/// compare hashes reveals nothing about the tokens. This runs on every request, and comparing the tokens
-/// themselves, padded to hide their length, takes several times as long.
-#[derive(Clone)]
-struct TokenHash([u8; 16]);
-
-/// Random key for token hashes.
-#[derive(Clone)]
-struct TokenHashKey([u8; 16]);
-
-impl Default for TokenHashKey {
-    fn default() -> TokenHashKey {
-        TokenHashKey(rand::random())
+impl Default for Tokens {
+    fn default() -> Tokens {
+        Tokens { entries: Vec::new(), hash_key: rand::random() }
     }
 }
 
-impl TokenHashKey {
-    fn token(&self, token: &[u8]) -> TokenHash {
-        let mut hasher = SipHasher24::new_with_key(&self.0);
-        hasher.write(token);
-        TokenHash(hasher.finish128().as_bytes())
-    }
-}
-
-impl fmt::Debug for TokenHashKey {
+/// Shows only the roles.
+impl fmt::Debug for Tokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("_")
+        f.debug_list().entries(self.entries.iter().map(|(role, _)| role)).finish()
     }
 }
 
-impl TokenHash {
-    fn equals(&self, other: &TokenHash) -> Choice {
-        self.0.ct_eq(&other.0)
-    }
-}
-
-impl fmt::Debug for TokenHash {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("_")
-    }
+/// Extracts the bearer token from an `Authorization` header value.
+pub(super) fn bearer(authorization: &[u8]) -> Option<&[u8]> {
+    let (scheme, token) = authorization.split_at_checked(7)?;
+    scheme.eq_ignore_ascii_case(b"bearer ").then(|| token.trim_ascii())
 }
 
 #[cfg(test)]

@@ -46,26 +46,21 @@ impl TokenBuckets {
         detail: &'static str,
         refused: Counter,
     ) -> TokenBuckets {
-        TokenBuckets::with_clock(
-            Uptime(Instant::now()),
-            RateLimitPolicy::new(name, rate),
-            rate,
-            detail,
-            refused,
-        )
+        TokenBuckets::with_clock(Uptime(Instant::now()), name, rate, detail, refused)
     }
 }
 
 impl<C: Clock<Instant = Nanos>> TokenBuckets<C> {
     fn with_clock(
         clock: C,
-        policy: RateLimitPolicy,
+        name: &'static str,
         rate: Rate,
         detail: &'static str,
         refused: Counter,
     ) -> TokenBuckets<C> {
         let limiter = RateLimiter::new(rate.quota(), RateTable::default(), clock);
-        TokenBuckets { limiter, hasher: KeyHasher::default(), policy: Arc::new(policy), detail, refused }
+        let policy = Arc::new(RateLimitPolicy::new(name, rate));
+        TokenBuckets { limiter, hasher: KeyHasher::default(), policy, detail, refused }
     }
 
     /// Takes a token from the bucket of `key`.
@@ -111,16 +106,7 @@ mod tests {
         let clock = FakeRelativeClock::default();
         clock.advance(Duration::from_secs(5));
         let rate = rate.parse().expect("a rate");
-        (
-            TokenBuckets::with_clock(
-                clock.clone(),
-                RateLimitPolicy::new("ip", rate),
-                rate,
-                "too many",
-                Counter::default(),
-            ),
-            clock,
-        )
+        (TokenBuckets::with_clock(clock.clone(), "ip", rate, "too many", Counter::default()), clock)
     }
 
     #[test]

@@ -83,10 +83,7 @@ fn nanos_per_check(limiter: &Limiter, clients: u32, headers: &HeaderMap) -> f64 
 }
 
 fn cpu_time_of(work: impl FnOnce()) -> Duration {
-    let now = || {
-        let time = clock_gettime(ClockId::ThreadCPUTime);
-        Duration::new(u64::try_from(time.tv_sec).unwrap_or(0), u32::try_from(time.tv_nsec).unwrap_or(0))
-    };
+    let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).expect("CPU time is positive");
     let started_at = now();
     work();
     now() - started_at

@@ -29,7 +29,9 @@ impl ForwardedHeader {
         };
         // Repeated header lines form one list (RFC 9110, section 5.3).
         let lines = headers.get_all(name).iter().rev();
-        lines.flat_map(move |line| Elements(Some(line.as_bytes())).map(move |element| self.address(element)))
+        lines.flat_map(move |line| {
+            rsplit_unquoted(line.as_bytes(), b',').map(move |element| self.address(element))
+        })
     }
 
     fn address(self, element: &[u8]) -> Option<IpAddr> {
@@ -41,18 +43,15 @@ impl ForwardedHeader {
     }
 }
 
-/// Right-to-left iterator over a comma-separated list.
-struct Elements<'h>(Option<&'h [u8]>);
-
-impl<'h> Iterator for Elements<'h> {
-    type Item = &'h [u8];
-
-    fn next(&mut self) -> Option<&'h [u8]> {
-        let rest = self.0?;
-        let comma = last_outside_quotes(rest, b',');
-        self.0 = comma.map(|comma| &rest[..comma]);
-        Some(rest[comma.map_or(0, |comma| comma + 1)..].trim_ascii())
-    }
+/// Splits `text` at each `separator` outside a quoted string. Returns the trimmed parts from right to left.
+fn rsplit_unquoted(text: &[u8], separator: u8) -> impl Iterator<Item = &[u8]> {
+    let mut rest = Some(text);
+    std::iter::from_fn(move || {
+        let text = rest?;
+        let index = last_outside_quotes(text, separator);
+        rest = index.map(|index| &text[..index]);
+        Some(text[index.map_or(0, |index| index + 1)..].trim_ascii())
+    })
 }
 
 /// Returns the index of the last `separator` outside a quoted string, scanning from the right.
@@ -75,19 +74,12 @@ fn is_escaped(text: &[u8], index: usize) -> bool {
 
 /// Returns the unquoted value of an element's `for` parameter.
 fn for_parameter(element: &[u8]) -> Option<&[u8]> {
-    let mut rest = Some(element);
-    while let Some(parameters) = rest {
-        let semicolon = last_outside_quotes(parameters, b';');
-        let parameter = parameters[semicolon.map_or(0, |semicolon| semicolon + 1)..].trim_ascii();
-        if let Some((name, node)) = parameter.split_at_checked(4)
-            && name.eq_ignore_ascii_case(b"for=")
-        {
-            let unquoted = node.strip_prefix(b"\"").and_then(|node| node.strip_suffix(b"\""));
-            return Some(unquoted.unwrap_or(node));
-        }
-        rest = semicolon.map(|semicolon| &parameters[..semicolon]);
-    }
-    None
+    let node = rsplit_unquoted(element, b';').find_map(|parameter| {
+        let (name, node) = parameter.split_at_checked(4)?;
+        name.eq_ignore_ascii_case(b"for=").then_some(node)
+    })?;
+    let unquoted = node.strip_prefix(b"\"").and_then(|node| node.strip_suffix(b"\""));
+    Some(unquoted.unwrap_or(node))
 }
 
 /// Parses an IP address with an optional port. An IPv6 address may be in brackets.
@@ -102,33 +94,27 @@ fn parse_address(text: &str) -> Option<IpAddr> {
 mod tests {
     use super::*;
 
-    fn read(header: ForwardedHeader, lines: &[&str]) -> Vec<Option<String>> {
+    /// Returns the forwarded addresses, with an empty string for a hidden or malformed entry.
+    fn read(header: ForwardedHeader, lines: &[&str]) -> Vec<String> {
         let name = if header == ForwardedHeader::Forwarded { "forwarded" } else { "x-forwarded-for" };
         let mut headers = HeaderMap::new();
         for line in lines {
             headers.append(name, line.parse().expect("a header value"));
         }
-        header.addresses(&headers).map(|address| address.map(|address| address.to_string())).collect()
-    }
-
-    fn some(addresses: &[&str]) -> Vec<Option<String>> {
-        addresses
-            .iter()
-            .map(|&address| Some(address.to_owned()).filter(|address| !address.is_empty()))
-            .collect()
+        header.addresses(&headers).map(|address| address.map_or(String::new(), |ip| ip.to_string())).collect()
     }
 
     #[test]
     fn lists_are_read_from_the_right() {
         let plain = |lines: &[&str]| read(ForwardedHeader::XForwardedFor, lines);
-        assert_eq!(plain(&["1.1.1.1, 2.2.2.2,3.3.3.3"]), some(&["3.3.3.3", "2.2.2.2", "1.1.1.1"]));
+        assert_eq!(plain(&["1.1.1.1, 2.2.2.2,3.3.3.3"]), ["3.3.3.3", "2.2.2.2", "1.1.1.1"]);
         assert_eq!(
             plain(&["1.1.1.1", "2001:db8::1, [2001:db8::2]:80"]),
-            some(&["2001:db8::2", "2001:db8::1", "1.1.1.1"])
+            ["2001:db8::2", "2001:db8::1", "1.1.1.1"]
         );
-        assert_eq!(plain(&["unknown, 1.1.1.1:8080, [::1]"]), some(&["::1", "1.1.1.1", ""]));
-        assert_eq!(plain(&[""]), some(&[""]));
-        assert_eq!(plain(&[]), some(&[]));
+        assert_eq!(plain(&["unknown, 1.1.1.1:8080, [::1]"]), ["::1", "1.1.1.1", ""]);
+        assert_eq!(plain(&[""]), [""]);
+        assert!(plain(&[]).is_empty());
     }
 
     #[test]
@@ -136,10 +122,10 @@ mod tests {
         let standard = |line| read(ForwardedHeader::Forwarded, &[line]);
         assert_eq!(
             standard("for=192.0.2.43;proto=https, For=\"[2001:db8:cafe::17]:4711\";by=203.0.113.43"),
-            some(&["2001:db8:cafe::17", "192.0.2.43"])
+            ["2001:db8:cafe::17", "192.0.2.43"]
         );
-        assert_eq!(standard("for=_hidden, for=unknown"), some(&["", ""]));
-        assert_eq!(standard("proto=http;host=\"a,for=9.9.9.9;b\"; for=1.1.1.1"), some(&["1.1.1.1"]));
-        assert_eq!(standard("for=1.1.1.1;host=\"a\\\",for=9.9.9.9;b\""), some(&["1.1.1.1"]));
+        assert_eq!(standard("for=_hidden, for=unknown"), ["", ""]);
+        assert_eq!(standard("proto=http;host=\"a,for=9.9.9.9;b\"; for=1.1.1.1"), ["1.1.1.1"]);
+        assert_eq!(standard("for=1.1.1.1;host=\"a\\\",for=9.9.9.9;b\""), ["1.1.1.1"]);
     }
 }

@@ -5,17 +5,16 @@ use std::time::Duration;
 
 use axum::http::HeaderMap;
 use engine::{BuyerId, ShardId};
+use ipnet::IpNet;
 use prometheus_client::metrics::counter::Counter;
 
-use super::address::network;
 use super::backoff::AdaptiveBackoff;
 use super::buckets::{RemainingQuota, TokenBuckets};
 use super::headers::ceil_secs;
 use super::load_shedder::{LoadShedder, ShardPermit};
-use super::per_client::{ClientPermit, PerClientLimit};
-use super::proxies::any_contains;
+use super::per_client::{ClientPermit, PerClientLimit, network};
+use super::proxies::{TrustedProxies, any_contains};
 use super::rate::Rate;
-use super::settings::Limits;
 use super::suspicion::SuspicionTracker;
 use crate::identity::{Role, Tokens};
 use crate::metrics::Metrics;
@@ -28,6 +27,40 @@ const CONNECTIONS: &str = "connections";
 /// Maximum concurrent inbound webhooks per client. The payment provider sends from about a dozen addresses,
 /// completes each request within milliseconds and retries rejected ones.
 const WEBHOOKS_PER_CLIENT: usize = 64;
+
+/// Rate and connection limits. `Default` disables them; the node's defaults come from its configuration
+/// schema.
+#[derive(Clone, Debug)]
+pub struct Limits {
+    /// Request rate per IPv4 address or IPv6 /64.
+    pub per_ip: Option<Rate>,
+    /// Attempt rate per buyer.
+    pub per_buyer: Option<Rate>,
+    /// Total request rate of this node.
+    pub global: Option<Rate>,
+    /// Maximum open connections per client address.
+    pub connections_per_ip: usize,
+    /// Networks that are exempt from the per-address limits.
+    pub unlimited: Vec<IpNet>,
+    /// Proxies trusted to report the client address.
+    pub proxies: TrustedProxies,
+    /// Shard queue delay above which new attempts are shed.
+    pub queue_delay: Duration,
+}
+
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits {
+            per_ip: None,
+            per_buyer: None,
+            global: None,
+            connections_per_ip: usize::MAX,
+            unlimited: Vec::new(),
+            proxies: TrustedProxies::default(),
+            queue_delay: Duration::from_millis(500),
+        }
+    }
+}
 
 /// Rate limiters, concurrency limits and load shedder of a node.
 pub(crate) struct Limiter {

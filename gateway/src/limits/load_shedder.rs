@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use engine::ShardId;
 
-use super::backoff::AdaptiveBackoff;
-use super::periodic::PeriodicTimer;
+use super::backoff::{AdaptiveBackoff, PeriodicTimer};
 
 /// Minimum concurrency limit, which admits enough attempts to detect recovery.
 const LIMIT_MIN: usize = 64;

@@ -8,7 +8,6 @@
 //! 4. Attempt rate per buyer.
 //! 5. Queue delay at the target shard ([`load_shedder`]).
 
-mod address;
 mod backoff;
 mod buckets;
 #[cfg(test)]
@@ -18,10 +17,8 @@ mod headers;
 mod limiter;
 mod load_shedder;
 mod per_client;
-mod periodic;
 mod proxies;
 mod rate;
-mod settings;
 mod suspicion;
 mod table;
 
@@ -29,9 +26,9 @@ pub(crate) use backoff::AdaptiveBackoff;
 pub(crate) use buckets::RemainingQuota;
 pub use forwarded::ForwardedHeader;
 pub(crate) use headers::RateLimitPolicy;
+pub use limiter::Limits;
 pub(crate) use limiter::{Admitted, ClientAddr, Limiter};
 pub(crate) use per_client::ClientPermit;
 pub use proxies::TrustedProxies;
 pub use rate::{ParseRateError, Rate};
-pub use settings::Limits;
 pub(crate) use table::{KeyHasher, RateTable};

@@ -1,15 +1,24 @@
 //! Per-client concurrency limit for connections, streams or inbound webhooks.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::address::network;
+/// Mask of an IPv6 /64 prefix.
+const IPV6_PREFIX_MASK: u128 = !(u64::MAX as u128);
+
+/// Returns the address under which a client is limited: its IPv4 address or its IPv6 /64, the smallest
+/// network assigned to a subscriber.
+pub(super) fn network(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & IPV6_PREFIX_MASK).into(),
+        v4 => v4,
+    }
+}
 
 /// Counts of the permits that each client holds. Clients without permits have no entry, so the map is bounded
 /// by the number of permits.
-#[derive(Clone, Debug)]
-pub(crate) struct PerClientLimit {
+pub(super) struct PerClientLimit {
     max: usize,
     counts: Counts,
 }
@@ -57,6 +66,16 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn ipv6_prefix_is_one_client() {
+        let network = |text: &str| network(text.parse().expect("an address")).to_string();
+        assert_eq!(network("203.0.113.7"), "203.0.113.7");
+        assert_eq!(network("::ffff:203.0.113.7"), "203.0.113.7");
+        assert_eq!(network("2001:db8:1:2:3:4:5:6"), "2001:db8:1:2::");
+        assert_eq!(network("2001:db8:1:2:ffff::"), "2001:db8:1:2::");
+        assert_eq!(network("2001:db8:1:3::6"), "2001:db8:1:3::");
+    }
 
     #[test]
     fn permits_are_per_client_and_released_on_drop() {

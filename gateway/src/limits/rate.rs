@@ -35,13 +35,8 @@ impl Rate {
     const COUNT_MAX: u32 = 1_000_000;
 
     /// Returns the burst size.
-    pub fn burst(self) -> u32 {
+    pub(super) fn burst(self) -> u32 {
         self.burst.get()
-    }
-
-    /// Returns the sustained rate as a count per duration.
-    pub fn sustained(self) -> (u32, Duration) {
-        (self.count.get(), self.unit.duration())
     }
 
     /// Returns the time to refill one token.

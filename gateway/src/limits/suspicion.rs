@@ -1,11 +1,9 @@
 //! Tracks how far a buyer or client exceeds a normal rate.
 
-use std::convert::Infallible;
 use std::hash::Hash;
 use std::time::{Duration, Instant};
 
 use governor::nanos::Nanos;
-use governor::state::StateStore;
 
 use super::rate::Rate;
 use super::table::{KeyHasher, RateTable};
@@ -48,12 +46,16 @@ impl SuspicionTracker {
     /// Records an attempt and returns the suspicion level: 0 within the normal rate, plus one for each
     /// started burst beyond it.
     pub(super) fn record(&self, key: &impl Hash) -> u32 {
-        self.record_at(u64::try_from(self.started_at.elapsed().as_nanos()).unwrap_or(u64::MAX), key)
+        self.record_at(self.now(), key)
     }
 
     /// Returns the time until `key` is back within the normal rate, or `None` if it already is.
     pub(super) fn wait(&self, key: &impl Hash) -> Option<Duration> {
-        self.wait_at(u64::try_from(self.started_at.elapsed().as_nanos()).unwrap_or(u64::MAX), key)
+        self.wait_at(self.now(), key)
+    }
+
+    fn now(&self) -> u64 {
+        Nanos::from(self.started_at.elapsed()).into()
     }
 
     fn wait_at(&self, now: u64, key: &impl Hash) -> Option<Duration> {
@@ -64,13 +66,12 @@ impl SuspicionTracker {
 
     fn record_at(&self, now: u64, key: &impl Hash) -> u32 {
         let cap = now + self.bursts_max * self.window;
-        let update = |drained_at: Option<Nanos>| {
+        let level = self.drain_times.update(self.hasher.hash_key(key), |drained_at| {
             let drained_at = drained_at.map_or(now, u64::from).max(now) + self.period;
             let drained_at = drained_at.min(cap);
-            Ok::<_, Infallible>(((drained_at - now - 1) / self.window, Nanos::from(drained_at)))
-        };
-        let level = self.drain_times.measure_and_replace(&self.hasher.hash_key(key), update);
-        level.map_or_else(|never| match never {}, |level| u32::try_from(level).unwrap_or(u32::MAX))
+            ((drained_at - now - 1) / self.window, Nanos::from(drained_at))
+        });
+        u32::try_from(level).unwrap_or(u32::MAX)
     }
 }
 

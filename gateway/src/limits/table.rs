@@ -1,5 +1,6 @@
 //! Fixed-capacity table of per-key rate limiter state. It never rehashes or moves entries.
 
+use std::convert::Infallible;
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
@@ -59,6 +60,12 @@ impl RateTable {
         self.measure_and_replace(&key, Err::<((), Nanos), _>).err().flatten()
     }
 
+    /// Replaces the time of `key`. `change` maps the stored time to a result and the new time.
+    pub(crate) fn update<T>(&self, key: HashedKey, change: impl Fn(Option<Nanos>) -> (T, Nanos)) -> T {
+        let Ok(result) = self.measure_and_replace(&key, |time| Ok::<_, Infallible>(change(time)));
+        result
+    }
+
     /// Returns the row and tag of `key`, which come from disjoint bits of the hash.
     #[expect(clippy::cast_possible_truncation, reason = "truncating a hash is intended")]
     fn row(&self, key: HashedKey) -> (&Row, u32) {
@@ -100,15 +107,11 @@ impl Slots {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
-
     use super::*;
 
     /// Stores `time` for `key` and returns the previous value.
     fn swap(table: &RateTable, key: HashedKey, time: u64) -> Option<u64> {
-        let previous =
-            table.measure_and_replace(&key, |previous| Ok::<_, Infallible>((previous, time.into())));
-        previous.map_or_else(|never| match never {}, |previous| previous.map(u64::from))
+        table.update(key, |previous| (previous.map(u64::from), time.into()))
     }
 
     #[test]

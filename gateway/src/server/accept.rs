@@ -1,6 +1,5 @@
 //! Accept loop and graceful shutdown.
 
-use std::future::Future;
 use std::io;
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
@@ -13,7 +12,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::connection::{self, AdmittedPeer, Http1Settings};
+use super::{connection, http1};
 use crate::app::App;
 use crate::limits::{AdaptiveBackoff, ClientPermit};
 use crate::port::SubmitError;
@@ -83,7 +82,7 @@ async fn supervise_publisher(app: App) {
 }
 
 async fn accept(listener: &TcpListener, app: &App, stop: &CancellationToken, connections: &mut JoinSet<()>) {
-    let settings = Http1Settings::new(app.connection_config());
+    let builder = http1::builder(app.connection_config());
     let mut workers = app.connection_config().workers.iter().cycle();
     let backoff = AdaptiveBackoff::new();
     loop {
@@ -96,9 +95,8 @@ async fn accept(listener: &TcpListener, app: &App, stop: &CancellationToken, con
         match accepted {
             Ok((stream, peer)) => match admit(app, connections.len(), &backoff, peer.ip()) {
                 Ok(permit) => {
-                    let client = AdmittedPeer { peer: peer.ip(), _permit: permit };
-                    let (settings, app, stop) = (settings.clone(), app.clone(), stop.clone());
-                    let run = move |stream| connection::run(stream, client, settings, app, stop);
+                    let (builder, app, stop) = (builder.clone(), app.clone(), stop.clone());
+                    let run = move |stream| connection::run(stream, peer.ip(), permit, builder, app, stop);
                     if let Err(error) = spawn_connection(connections, workers.next(), stream, run) {
                         tracing::warn!(%error, "failed to move a connection to a worker thread");
                     }
@@ -171,10 +169,10 @@ async fn back_off(error: io::Error) {
 async fn drain(app: &App, mut connections: JoinSet<()>) -> DrainReport {
     let finished = async { while connections.join_next().await.is_some() {} };
     let in_time = tokio::time::timeout(app.connection_config().drain_deadline, finished).await.is_ok();
-    let cut = if in_time { 0 } else { connections.len() };
-    if cut > 0 {
-        tracing::warn!(cut, "connections were still busy at the drain deadline");
+    let aborted = if in_time { 0 } else { connections.len() };
+    if aborted > 0 {
+        tracing::warn!(cut = aborted, "connections were still busy at the drain deadline");
         connections.shutdown().await;
     }
-    DrainReport { aborted: cut }
+    DrainReport { aborted }
 }

@@ -17,9 +17,9 @@ use futures_util::FutureExt;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::rt::{Read, Write};
-use hyper::server::conn::http1;
+use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use hyper_util::server::graceful::GracefulConnection;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::net::TcpStream;
@@ -32,9 +32,8 @@ use super::http2::{self, RequestExecutor};
 use super::split_body::SplitBody;
 use super::tls::{HttpsAcceptor, is_http2};
 use super::unread::UnreadResponses;
-use super::{head, socket};
+use super::{http1, socket};
 use crate::app::App;
-use crate::config::ConnectionConfig;
 use crate::limits::ClientPermit;
 use crate::streams::is_stream;
 use crate::wake_filter;
@@ -45,33 +44,13 @@ const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
 
 const CLOSE: HeaderValue = HeaderValue::from_static("close");
 
-/// HTTP/1 connection settings.
-#[derive(Clone)]
-pub(crate) struct Http1Settings(http1::Builder);
-
-impl Http1Settings {
-    pub(crate) fn new(serving: &ConnectionConfig) -> Http1Settings {
-        let mut builder = http1::Builder::new();
-        // A client may half-close after its request and still read the response.
-        builder.timer(TokioTimer::new()).half_close(true);
-        builder.header_read_timeout(serving.header_read_timeout).max_buf_size(serving.header_bytes_max);
-        // Copying a short body after the head is cheaper than a vectored write (docs/performance.md).
-        builder.writev(false);
-        Http1Settings(builder)
-    }
-}
-
-/// Peer address and the permit that counts the connection toward its limit.
-pub(crate) struct AdmittedPeer {
-    pub(crate) peer: IpAddr,
-    pub(crate) _permit: ClientPermit,
-}
-
-/// Serves a connection until it closes or, after `stop`, until in-flight requests complete.
-pub(crate) async fn run(
+/// Serves a connection until it closes or, after `stop`, until in-flight requests complete. Holds the
+/// client's permit until then.
+pub(super) async fn run(
     stream: TcpStream,
-    client: AdmittedPeer,
-    settings: Http1Settings,
+    peer: IpAddr,
+    _permit: ClientPermit,
+    builder: Builder,
     app: App,
     stop: CancellationToken,
 ) {
@@ -80,8 +59,7 @@ pub(crate) async fn run(
         tracing::debug!(%error, "failed to configure an accepted socket");
         return;
     }
-    let connection =
-        Connection { peer: client.peer, settings, app, stop, has_request: AtomicBool::new(false) };
+    let connection = Connection { peer, builder, app, stop, has_request: AtomicBool::new(false) };
     match connection.app.connection_config().tls.clone() {
         None => {
             let streaming = StreamingFlag::default();
@@ -99,7 +77,7 @@ pub(crate) async fn run(
 /// State of one connection.
 struct Connection {
     peer: IpAddr,
-    settings: Http1Settings,
+    builder: Builder,
     app: App,
     stop: CancellationToken,
     /// Whether any request has arrived.
@@ -128,7 +106,7 @@ impl Connection {
         let service = service_fn(|request: Request<Incoming>| {
             self.has_request.store(true, Ordering::Relaxed);
             streaming.set(false);
-            let head = head::check(&request);
+            let head = http1::check_head(&request);
             let is_valid = head.is_ok();
             let response_future = self.app.clone().respond_checked(head, Some(self.peer), request);
             // Boxed, because hyper reserves space for this future for the lifetime of the connection, and
@@ -141,7 +119,7 @@ impl Connection {
                 Ok::<_, Infallible>(response.map(SplitBody::new))
             }))
         });
-        let connection = self.settings.0.serve_connection(io, service);
+        let connection = self.builder.serve_connection(io, service);
         wake_filter::wrap(self.drive(connection, pending())).await;
     }
 
@@ -165,12 +143,12 @@ impl Connection {
                 Ok::<_, Infallible>(unread.track(response))
             }
         });
-        let serving = self.app.connection_config();
+        let config = self.app.connection_config();
         let (requests, _cancel_guard) = RequestExecutor::new();
-        let connection = http2::builder(serving, requests).serve_connection(TokioIo::new(stream), service);
+        let connection = http2::builder(config, requests).serve_connection(TokioIo::new(stream), service);
         let idle = async {
             while has_recent_request.swap(false, Ordering::Relaxed) {
-                tokio::time::sleep(serving.header_read_timeout).await;
+                tokio::time::sleep(config.header_read_timeout).await;
             }
             self.record_request_timeout();
         };
@@ -182,7 +160,7 @@ impl Connection {
         };
         tokio::select! {
             () = self.drive(connection, should_close) => {}
-            () = unread.wait_for_stall(serving.response_read_timeout) => {
+            () = unread.wait_for_stall(config.response_read_timeout) => {
                 self.app.metrics().slow_client("answer");
                 tracing::debug!("client did not read its responses in time");
             }
@@ -271,7 +249,7 @@ impl Drop for OpenConnectionGuard {
 
 /// Waits until `stop` is cancelled. Unlike `stop.cancelled()`, a repeated poll with the same waker only
 /// checks the flag and does not touch the token's waiter list.
-pub(super) async fn wait_cancelled(stop: &CancellationToken) {
+async fn wait_cancelled(stop: &CancellationToken) {
     let mut cancelled = pin!(stop.cancelled());
     let mut registered_waker = None;
     poll_fn(|context| {

@@ -3,7 +3,7 @@
 mod accept;
 mod connection;
 mod disconnect;
-mod head;
+mod http1;
 mod http2;
 mod socket;
 mod split_body;

@@ -114,13 +114,14 @@ pub(super) enum TlsAcceptError {
 impl TlsAcceptError {
     /// Returns the `reason` metric label.
     pub(super) fn reason(&self) -> &'static str {
-        let TlsAcceptError::Failed(error) = self else {
-            return if matches!(self, TlsAcceptError::Timeout(_)) { "slow" } else { "plain" };
-        };
-        match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
-            None => "closed",
-            Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => "plain",
-            Some(_) => "failed",
+        match self {
+            TlsAcceptError::Timeout(_) => "slow",
+            TlsAcceptError::PlainHttp => "plain",
+            TlsAcceptError::Failed(error) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+                None => "closed",
+                Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => "plain",
+                Some(_) => "failed",
+            },
         }
     }
 }

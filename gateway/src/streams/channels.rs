@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
-/// Map of watch channels, each holding the latest `V` for a `K`. Cheap to clone.
+/// Map of watch channels, each holding the latest `V` for a `K`.
 pub(super) struct WatchMap<K, V>(Arc<Mutex<Option<Senders<K, V>>>>);
 
 type Senders<K, V> = HashMap<K, watch::Sender<V>>;
@@ -18,12 +18,6 @@ pub(crate) struct Closed;
 impl<K, V> Default for WatchMap<K, V> {
     fn default() -> WatchMap<K, V> {
         WatchMap(Arc::new(Mutex::new(Some(HashMap::new()))))
-    }
-}
-
-impl<K, V> Clone for WatchMap<K, V> {
-    fn clone(&self) -> WatchMap<K, V> {
-        WatchMap(Arc::clone(&self.0))
     }
 }
 
@@ -50,7 +44,7 @@ impl<K: Clone + Eq + Hash, V> WatchMap<K, V> {
         let channels = guard.as_mut().ok_or(Closed)?;
         let sender = channels.entry(key.clone()).or_insert_with(|| watch::Sender::new(initial()));
         let receiver = sender.subscribe();
-        Ok(Subscription { channels: self.clone(), key, receiver })
+        Ok(Subscription { channels: WatchMap(Arc::clone(&self.0)), key, receiver })
     }
 
     /// Publishes the value that `update` returns for each channel, if any. Sends after releasing the lock,

@@ -1,34 +1,24 @@
-//! Stream slots, channels and the task that publishes changes.
-
-use std::time::Duration;
+//! The slots and channels of all streams.
 
 use engine::{ProductId, ReservationId, Stock};
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use tokio::sync::Mutex;
-use tokio::time::Instant;
 
-use super::channels::{Closed, Subscription, WatchMap};
+use super::channels::{Closed, WatchMap};
 use super::metrics::{StreamKind, StreamMetrics};
 use super::slot::{StreamSlot, StreamSlots};
 use super::stock::{EncodedStock, StockSource};
-use crate::backend::Ports;
-use crate::context::Context;
 use crate::limits::{AdaptiveBackoff, ClientPermit};
-use crate::port::{Sale, StateChanges, SubmitError};
+use crate::port::SubmitError;
 use crate::problem::{Code, Problem};
-
-/// Minimum time between publishes, which limits a stream to ten updates per second.
-const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Shared state of all streams of a gateway.
 pub(crate) struct StreamHub {
-    stocks: WatchMap<ProductId, EncodedStock>,
-    reservations: WatchMap<ReservationId, ()>,
-    slots: StreamSlots,
+    pub(super) stocks: WatchMap<ProductId, EncodedStock>,
+    pub(super) reservations: WatchMap<ReservationId, ()>,
+    pub(super) slots: StreamSlots,
     backoff: AdaptiveBackoff,
     /// Held by the active publisher. Each listener starts one, but only one needs to run.
-    publisher_lock: Mutex<()>,
+    pub(super) publisher_lock: Mutex<()>,
 }
 
 impl StreamHub {
@@ -62,68 +52,11 @@ impl StreamHub {
     ) -> Result<StockSource, Problem> {
         Ok(StockSource(self.stocks.subscribe(product, || EncodedStock::new(current()))?))
     }
-
-    /// Subscribes to change notifications for a reservation.
-    pub(super) fn subscribe_reservation(
-        &self,
-        id: ReservationId,
-    ) -> Result<Subscription<ReservationId, ()>, Problem> {
-        Ok(self.reservations.subscribe(id, || ())?)
-    }
 }
 
 impl From<Closed> for Problem {
     fn from(Closed: Closed) -> Problem {
         Problem::new(Code::Unavailable, "this node is shutting down; reopen the stream on another node")
             .retry_after(1)
-    }
-}
-
-/// Stream operations that the server drives.
-pub(crate) trait StreamPublisher: Send + Sync {
-    /// Returns a future that publishes changes until it is dropped.
-    fn run(&self) -> BoxFuture<'static, ()>;
-
-    /// Closes all streams permanently.
-    fn close(&self);
-}
-
-impl<P: Ports> StreamPublisher for Context<P> {
-    fn run(&self) -> BoxFuture<'static, ()> {
-        let context = self.clone();
-        async move {
-            let _guard = context.streams.publisher_lock.lock().await;
-            loop {
-                context.streams.slots.wait_until_in_use().await;
-                let changed = context.ports.sale().next_changes().await;
-                let next = Instant::now() + PUBLISH_INTERVAL;
-                publish(&context, &changed);
-                tokio::time::sleep_until(next).await;
-            }
-        }
-        .boxed()
-    }
-
-    fn close(&self) {
-        self.streams.stocks.close();
-        self.streams.reservations.close();
-    }
-}
-
-fn publish<P: Ports>(context: &Context<P>, changed: &StateChanges) {
-    let StreamHub { stocks, reservations, .. } = &context.streams;
-    let products = match changed {
-        StateChanges::Unknown => {
-            reservations.publish(|_, ()| Some(()));
-            true
-        }
-        StateChanges::Known { products, reservations: changed } => {
-            reservations.publish_to(changed, || ());
-            *products
-        }
-    };
-    if products {
-        let sale = context.ports.sale();
-        stocks.publish(|id, previous| previous.encode_if_newer(sale.product(id)?.stock));
     }
 }

@@ -23,6 +23,10 @@ impl StreamKind {
             StreamKind::Reservation => "reservation",
         }
     }
+
+    fn label(self) -> StreamLabel {
+        StreamLabel { stream: self.as_str() }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -42,9 +46,7 @@ impl StreamMetrics {
     /// Creates and registers the metrics.
     pub(crate) fn register(registry: &mut Registry) -> StreamMetrics {
         let metrics = StreamMetrics::default();
-        for stream in
-            [StreamKind::Stock, StreamKind::Reservation].map(|kind| StreamLabel { stream: kind.as_str() })
-        {
+        for stream in [StreamKind::Stock, StreamKind::Reservation].map(StreamKind::label) {
             metrics.open.get_or_create_owned(&stream);
             metrics.refused.get_or_create_owned(&stream);
             metrics.events.get_or_create_owned(&stream);
@@ -62,16 +64,16 @@ impl StreamMetrics {
 
     /// Returns the gauge of open streams.
     pub(super) fn open(&self, kind: StreamKind) -> Gauge {
-        self.open.get_or_create_owned(&StreamLabel { stream: kind.as_str() })
+        self.open.get_or_create_owned(&kind.label())
     }
 
     /// Returns the counter of sent events.
     pub(super) fn events(&self, kind: StreamKind) -> Counter {
-        self.events.get_or_create_owned(&StreamLabel { stream: kind.as_str() })
+        self.events.get_or_create_owned(&kind.label())
     }
 
     /// Counts a stream refused for lack of a free slot.
     pub(super) fn refused(&self, kind: StreamKind) {
-        self.refused.get_or_create(&StreamLabel { stream: kind.as_str() }).inc();
+        self.refused.get_or_create(&kind.label()).inc();
     }
 }

@@ -5,19 +5,19 @@
 //! states, delays no other subscriber and still receives the final state.
 
 mod channels;
-mod event;
 mod hub;
 mod metrics;
+mod publisher;
 mod reservation;
 mod slot;
 mod stock;
 mod subscriber;
 mod ticket;
 
-pub(crate) use event::FINAL_EVENT_ID;
-pub(crate) use hub::{StreamHub, StreamPublisher};
+pub(crate) use hub::StreamHub;
 pub(crate) use metrics::{StreamKind, StreamMetrics};
+pub(crate) use publisher::StreamPublisher;
 pub(crate) use reservation::ReservationSource;
 pub(crate) use slot::StreamSlot;
-pub(crate) use subscriber::{Subscriber, is_stream};
+pub(crate) use subscriber::{FINAL_EVENT_ID, Subscriber, is_stream};
 pub(crate) use ticket::{TicketKeys, TicketSubject, UrlSigner};

@@ -7,9 +7,8 @@ use engine::view::ReservationView;
 use engine::{Query, ReservationId};
 
 use super::channels::Subscription;
-use super::event::{event, final_event};
 use super::metrics::StreamKind;
-use super::subscriber::StreamSource;
+use super::subscriber::{StreamSource, event, final_event};
 use crate::backend::Ports;
 use crate::context::Context;
 use crate::identity::Reader;
@@ -40,7 +39,7 @@ impl<P: Ports> ReservationSource<P> {
         deadline: Instant,
     ) -> Result<ReservationSource<P>, Problem> {
         // Subscribe before reading, so that a change during the read is not missed.
-        let hints = context.streams.subscribe_reservation(id)?;
+        let hints = context.streams.reservations.subscribe(id, || ())?;
         let current = read(context, id, &reader, deadline).await?;
         Ok(ReservationSource { context: context.clone(), hints, reader, current, is_stale: false })
     }

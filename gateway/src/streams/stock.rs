@@ -4,9 +4,8 @@ use bytes::Bytes;
 use engine::{ProductId, Stock};
 
 use super::channels::Subscription;
-use super::event::event;
 use super::metrics::StreamKind;
-use super::subscriber::StreamSource;
+use super::subscriber::{StreamSource, event};
 use crate::view::StockJson;
 
 /// An encoded stock event and its version.

@@ -1,7 +1,6 @@
-//! A single SSE response: events interleaved with heartbeats.
+//! A single SSE response: encoded events interleaved with heartbeats.
 
 use std::convert::Infallible;
-use std::future::Future;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -9,11 +8,16 @@ use axum::http::{HeaderName, HeaderValue, header};
 use axum::response::Response;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use serde::Serialize;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-use super::event::{HEARTBEAT, opening};
 use super::slot::StreamSlot;
 
+/// Id of a stream's final event. A reconnecting browser sends it as `Last-Event-ID`, and the response stops
+/// further reconnects.
+pub(crate) const FINAL_EVENT_ID: &str = "end";
+/// SSE comment that keeps proxies and clients from timing out an idle stream.
+const HEARTBEAT: Bytes = Bytes::from_static(b":\n\n");
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 /// Range of the browser's reconnect delay. It is randomized because all clients of a stopping node reconnect
 /// together.
@@ -78,4 +82,28 @@ impl<S: StreamSource> Subscriber<S> {
         self.slot.record_event();
         Some((event, self))
     }
+}
+
+/// Encodes an event with a JSON payload. Compact JSON has no line breaks, so one `data` line is enough.
+pub(super) fn event(name: &str, object: &impl Serialize) -> Bytes {
+    let mut event = Vec::with_capacity(512);
+    event.extend_from_slice(b"event: ");
+    event.extend_from_slice(name.as_bytes());
+    event.extend_from_slice(b"\ndata: ");
+    let written = serde_json::to_writer(&mut event, object);
+    debug_assert!(written.is_ok(), "event payloads always serialize to JSON");
+    event.extend_from_slice(b"\n\n");
+    event.into()
+}
+
+/// Marks `event` as the final event of its stream.
+pub(super) fn final_event(event: &Bytes) -> Bytes {
+    [b"id: ", FINAL_EVENT_ID.as_bytes(), b"\n", event].concat().into()
+}
+
+/// Encodes the start of a stream: the reconnect delay, the resume ticket and the first event.
+fn opening(retry_ms: u64, ticket: Option<&str>, first: &Bytes) -> Bytes {
+    let ticket = ticket.map(|ticket| format!("id: {ticket}\n")).unwrap_or_default();
+    let head = format!("retry: {retry_ms}\n{ticket}");
+    [head.as_bytes(), first].concat().into()
 }

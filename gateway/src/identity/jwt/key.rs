@@ -37,12 +37,12 @@ pub enum KeyError {
     #[error("no signature key for HS256, RS256, ES256 or EdDSA found")]
     None,
     /// A limit on the number of keys is exceeded.
-    #[error("more than {max} {what}")]
+    #[error("more than {max} {kind}")]
     TooMany {
         /// The limit.
         max: usize,
         /// The kind of keys that the limit applies to.
-        what: &'static str,
+        kind: &'static str,
     },
 }
 
@@ -85,25 +85,19 @@ impl VerificationKey {
 
     /// Validates the key size and normalizes the key to the form that ring expects.
     fn validated(self) -> Option<VerificationKey> {
-        let decoding = match (self.algorithm, self.decoding.kind()) {
-            (Algorithm::HS256, DecodingKeyKind::SecretOrDer(secret)) if secret.len() >= SECRET_BYTES_MIN => {
-                None
-            }
-            (Algorithm::ES256, DecodingKeyKind::SecretOrDer(point)) if point.len() == P256_POINT_BYTES => {
-                None
-            }
-            (Algorithm::EdDSA, DecodingKeyKind::SecretOrDer(key)) if key.len() == ED25519_KEY_BYTES => None,
-            (Algorithm::RS256, DecodingKeyKind::RsaModulusExponent { n, e }) => {
+        use DecodingKeyKind::{RsaModulusExponent, SecretOrDer};
+        match (self.algorithm, self.decoding.kind()) {
+            (Algorithm::HS256, SecretOrDer(secret)) if secret.len() >= SECRET_BYTES_MIN => Some(self),
+            (Algorithm::ES256, SecretOrDer(point)) if point.len() == P256_POINT_BYTES => Some(self),
+            (Algorithm::EdDSA, SecretOrDer(key)) if key.len() == ED25519_KEY_BYTES => Some(self),
+            (Algorithm::RS256, RsaModulusExponent { n, e }) => {
                 let (n, e) = (strip_leading_zeros(n), strip_leading_zeros(e));
                 let fits = RSA_MODULUS_BYTES.contains(&n.len()) && !e.is_empty();
-                Some(fits.then(|| DecodingKey::from_rsa_raw_components(n, e))?)
+                let decoding = fits.then(|| DecodingKey::from_rsa_raw_components(n, e))?;
+                Some(VerificationKey { decoding, ..self })
             }
-            _ => return None,
-        };
-        Some(match decoding {
-            Some(decoding) => VerificationKey { decoding, ..self },
-            None => self,
-        })
+            _ => None,
+        }
     }
 }
 

@@ -1,13 +1,13 @@
 //! Key file that is reloaded when its content changes.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use super::key::KeyError;
 use super::keys::KeySet;
 
-/// Maximum number of bytes read from the file.
+/// Maximum size of the file.
 const BYTES_MAX: u64 = 1 << 20;
 
 /// A JWKS or PEM file and a fingerprint of its last content.
@@ -21,13 +21,13 @@ pub struct KeyFile {
 /// Error loading a key file.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
-    /// The file cannot be read.
+    /// The file cannot be read or is too large.
     #[error("{path}: cannot be read: {source}", path = .path.display())]
     Unreadable {
         /// Path of the file.
         path: PathBuf,
         /// Underlying error.
-        source: std::io::Error,
+        source: io::Error,
     },
     /// The content is not a valid key set.
     #[error("{path}: {source}", path = .path.display())]
@@ -43,7 +43,7 @@ impl KeyFile {
     /// Reads the file at `path`.
     ///
     /// # Errors
-    /// Returns [`KeyFileError`] if the file is unreadable or has no valid key set.
+    /// Returns [`KeyFileError`] if the file is unreadable, exceeds 1 MiB or has no valid key set.
     pub fn open(path: &Path) -> Result<(KeyFile, KeySet), KeyFileError> {
         let text = read(path);
         let file = KeyFile { path: path.to_owned(), fingerprint: hash(&text) };
@@ -73,21 +73,25 @@ impl KeyFile {
         text.replace('\u{feff}', "").into_bytes()
     }
 
-    fn parse(&self, text: std::io::Result<Vec<u8>>) -> Result<KeySet, KeyFileError> {
+    fn parse(&self, text: io::Result<Vec<u8>>) -> Result<KeySet, KeyFileError> {
         let path = || self.path.clone();
         let text = text.map_err(|source| KeyFileError::Unreadable { path: path(), source })?;
         KeySet::parse(&text).map_err(|source| KeyFileError::Invalid { path: path(), source })
     }
 }
 
-fn read(path: &Path) -> std::io::Result<Vec<u8>> {
+fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
-    std::fs::File::open(path)?.take(BYTES_MAX).read_to_end(&mut text)?;
+    std::fs::File::open(path)?.take(BYTES_MAX + 1).read_to_end(&mut text)?;
+    if text.len() as u64 > BYTES_MAX {
+        let message = format!("the file exceeds the limit of {} MiB", BYTES_MAX >> 20);
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
+    }
     Ok(KeyFile::decode(&text))
 }
 
-fn hash(text: &std::io::Result<Vec<u8>>) -> u64 {
+fn hash(text: &io::Result<Vec<u8>>) -> u64 {
     let mut hasher = DefaultHasher::new();
-    text.as_ref().map_err(std::io::Error::kind).hash(&mut hasher);
+    text.as_ref().map_err(io::Error::kind).hash(&mut hasher);
     hasher.finish()
 }

@@ -76,7 +76,7 @@ impl KeySet {
 
     fn check_limits(&self) -> Result<(), KeyError> {
         if self.0.len() > KEYS_MAX {
-            return Err(KeyError::TooMany { max: KEYS_MAX, what: "keys" });
+            return Err(KeyError::TooMany { max: KEYS_MAX, kind: "keys" });
         }
         let has_too_many_unnamed = |algorithm| {
             self.0.iter().filter(|key| key.id.is_none() && key.algorithm == algorithm).count()
@@ -86,7 +86,7 @@ impl KeySet {
         if all.into_iter().any(has_too_many_unnamed) {
             return Err(KeyError::TooMany {
                 max: UNNAMED_KEYS_MAX,
-                what: "keys of one algorithm without a `kid`",
+                kind: "keys of one algorithm without a `kid`",
             });
         }
         Ok(())

@@ -1,7 +1,8 @@
 //! Buyer authentication with JSON Web Tokens from the shop's identity provider.
 //!
 //! [`keys`] holds the verification keys, loaded from the configuration and a [`key_file`]. [`verifier`]
-//! checks a token against the keys and the [`policy`], and stores verified tokens in a [`cache`].
+//! checks a token against the keys and its [`claims`] against a policy, and stores verified tokens
+//! in a [`cache`].
 
 mod cache;
 mod claims;
@@ -10,15 +11,14 @@ mod error;
 mod key;
 mod key_file;
 mod keys;
-mod policy;
 mod spki;
 #[cfg(test)]
 mod tests;
 mod verifier;
 
+pub use claims::ClaimsPolicy;
 pub use error::JwtError;
 pub use key::KeyError;
 pub use key_file::{KeyFile, KeyFileError};
 pub use keys::KeySet;
-pub use policy::ClaimsPolicy;
 pub use verifier::JwtVerifier;

@@ -7,11 +7,10 @@ use engine::{BuyerId, LogTime};
 use jsonwebtoken::{decode, decode_header};
 
 use super::cache::TokenCache;
-use super::claims::{Claims, VerifiedClaims};
+use super::claims::{Claims, ClaimsPolicy, VerifiedClaims};
 use super::crypto;
 use super::error::JwtError;
 use super::keys::KeySet;
-use super::policy::ClaimsPolicy;
 
 /// Verifier of buyer JWTs. Clones are cheap and share their keys and cache.
 #[derive(Clone)]

@@ -1,5 +1,7 @@
 //! Algorithm confusion: a key is used only with its own algorithm, regardless of the token's header.
 
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde_json::json;
 
 use super::provider::{ED25519_PEM, JWKS, P256_PEM, RSA_PEM, SECRET, alice, hs256, sign, signed, token};
@@ -10,7 +12,7 @@ fn public_key_encodings() -> Vec<Vec<u8>> {
     let mut encodings = Vec::new();
     for pem in [RSA_PEM, P256_PEM, ED25519_PEM] {
         let body: String = pem.lines().filter(|line| !line.starts_with('-')).collect();
-        let der = base64::Engine::decode(&base64::engine::general_purpose::STANDARD, &body).expect("base 64");
+        let der = STANDARD.decode(&body).expect("base 64");
         // The raw key, without the SPKI prefix.
         let raw = [32, 64, 65].map(|length| der[der.len().saturating_sub(length)..].to_vec());
         encodings.extend([
@@ -25,7 +27,7 @@ fn public_key_encodings() -> Vec<Vec<u8>> {
     for member in ["n", "x", "y"] {
         let values = set["keys"].as_array().expect("keys").iter().filter_map(|key| key[member].as_str());
         for value in values {
-            let raw = base64::Engine::decode(&base64::engine::general_purpose::URL_SAFE_NO_PAD, value);
+            let raw = URL_SAFE_NO_PAD.decode(value);
             encodings.extend([value.as_bytes().to_vec(), raw.expect("base 64")]);
         }
     }
@@ -101,7 +103,7 @@ fn embedded_jwk_is_ignored() {
 fn kid_selects_key() {
     // Two secrets, selected by `kid`.
     let oct = |kid: &str, secret: &str| {
-        let secret = base64::Engine::encode(&base64::engine::general_purpose::URL_SAFE_NO_PAD, secret);
+        let secret = URL_SAFE_NO_PAD.encode(secret);
         json!({ "kty": "oct", "kid": kid, "k": secret })
     };
     let other = "another-secret-of-more-than-32-characters";

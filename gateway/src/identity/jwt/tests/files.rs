@@ -91,3 +91,21 @@ fn reload_reports_only_changes() {
     write(JWKS);
     assert!(matches!(file.reload(), Some(Ok(_))));
 }
+
+#[test]
+fn file_over_size_limit_is_rejected() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("keys");
+    // The keys come first, so a truncated read would succeed.
+    let write_padded = |bytes: usize| {
+        std::fs::write(&path, JWKS.to_owned() + &" ".repeat(bytes - JWKS.len())).expect("written");
+    };
+    write_padded(1 << 20);
+    let (mut file, _) = KeyFile::open(&path).expect("a file at the limit is accepted");
+    write_padded((1 << 20) + 1);
+    for result in [KeyFile::open(&path).map(|(_, keys)| keys), file.reload().expect("file changed")] {
+        let error = result.expect_err("the file is too large").to_string();
+        assert!(error.contains("exceeds the limit of 1 MiB"), "{error}");
+    }
+    assert!(file.reload().is_none(), "an error is reported once");
+}

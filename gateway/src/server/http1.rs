@@ -1,15 +1,29 @@
-//! Request head checks that RFC 9112 (sections 3.2 and 6.1) requires and hyper does not perform.
+//! HTTP/1 settings and request head checks.
 
 use axum::http::{HeaderMap, HeaderValue, Request, StatusCode, Version, header};
+use hyper::server::conn::http1::Builder;
+use hyper_util::rt::TokioTimer;
 
+use crate::config::ConnectionConfig;
 use crate::problem::Problem;
 
-/// Validates the head of an HTTP/1 request.
+/// Returns a connection builder with the limits of `config`.
+pub(super) fn builder(config: &ConnectionConfig) -> Builder {
+    let mut builder = Builder::new();
+    // A client may half-close after its request and still read the response.
+    builder.timer(TokioTimer::new()).half_close(true);
+    builder.header_read_timeout(config.header_read_timeout).max_buf_size(config.header_bytes_max);
+    // Copying a short body after the head is cheaper than a vectored write (docs/performance.md).
+    builder.writev(false);
+    builder
+}
+
+/// Applies the checks that RFC 9112 (sections 3.2 and 6.1) requires and hyper does not perform.
 ///
 /// # Errors
 /// Returns a problem if an HTTP/1.1 request lacks exactly one `Host` header, or if the body has a transfer
 /// coding that hyper would not decode and that would therefore be misread.
-pub(super) fn check<B>(request: &Request<B>) -> Result<(), Problem> {
+pub(super) fn check_head<B>(request: &Request<B>) -> Result<(), Problem> {
     let headers = request.headers();
     if request.version() == Version::HTTP_11 && headers.get_all(header::HOST).iter().count() != 1 {
         return Err(Problem::invalid("an HTTP/1.1 request requires exactly one `Host` header"));

@@ -1,0 +1,64 @@
+//! The task that publishes changes to the channels.
+
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::time::Instant;
+
+use super::hub::StreamHub;
+use crate::backend::Ports;
+use crate::context::Context;
+use crate::port::{Sale, StateChanges};
+
+/// Minimum time between publishes, which limits a stream to ten updates per second.
+const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Stream operations that the server drives.
+pub(crate) trait StreamPublisher: Send + Sync {
+    /// Returns a future that publishes changes until it is dropped.
+    fn run(&self) -> BoxFuture<'static, ()>;
+
+    /// Closes all streams permanently.
+    fn close(&self);
+}
+
+impl<P: Ports> StreamPublisher for Context<P> {
+    fn run(&self) -> BoxFuture<'static, ()> {
+        let context = self.clone();
+        async move {
+            let _guard = context.streams.publisher_lock.lock().await;
+            loop {
+                context.streams.slots.wait_until_in_use().await;
+                let changed = context.ports.sale().next_changes().await;
+                let next = Instant::now() + PUBLISH_INTERVAL;
+                publish(&context, &changed);
+                tokio::time::sleep_until(next).await;
+            }
+        }
+        .boxed()
+    }
+
+    fn close(&self) {
+        self.streams.stocks.close();
+        self.streams.reservations.close();
+    }
+}
+
+fn publish<P: Ports>(context: &Context<P>, changed: &StateChanges) {
+    let StreamHub { stocks, reservations, .. } = &context.streams;
+    let products = match changed {
+        StateChanges::Unknown => {
+            reservations.publish(|_, ()| Some(()));
+            true
+        }
+        StateChanges::Known { products, reservations: changed } => {
+            reservations.publish_to(changed, || ());
+            *products
+        }
+    };
+    if products {
+        let sale = context.ports.sale();
+        stocks.publish(|id, previous| previous.encode_if_newer(sale.product(id)?.stock));
+    }
+}
