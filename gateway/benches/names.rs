@@ -7,6 +7,7 @@
 
 use std::future::ready;
 use std::hint::black_box;
+use std::time::Duration;
 
 use axum::http::HeaderMap;
 use futures_util::FutureExt;
@@ -16,10 +17,7 @@ use rustix::time::{ClockId, clock_gettime};
 const REQUESTS: u32 = 1_000_000;
 
 fn main() {
-    let now = || {
-        let now = clock_gettime(ClockId::ThreadCPUTime);
-        now.tv_sec as f64 * 1e9 + now.tv_nsec as f64
-    };
+    let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
     let (request_headers, mut response_headers) = (HeaderMap::new(), HeaderMap::with_capacity(8));
     let started_at = now();
     for _ in 0..REQUESTS {
@@ -27,5 +25,5 @@ fn main() {
         id.scope(ready(())).now_or_never().unwrap();
         id.set_header(&mut response_headers);
     }
-    println!("{:.0} ns", (now() - started_at) / f64::from(REQUESTS));
+    println!("{:.0} ns", (now() - started_at).as_secs_f64() * 1e9 / f64::from(REQUESTS));
 }

@@ -15,15 +15,14 @@ mod subscribers;
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::{Method, Request};
-use gateway::{App, BuyerAuth, Config, ConnectionConfig, Gateway, Role, Tokens, serve};
-use prometheus_client::registry::Registry;
+use gateway::{App, BuyerAuth, Config, ConnectionConfig, Role, Tokens, serve};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use rustix::time::{ClockId, clock_gettime};
+use rustix::time::ClockId;
+use subscribers::{clock_ms, now_ms};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tower::ServiceExt;
@@ -42,7 +41,7 @@ fn main() {
     rustix::thread::disable_transparent_huge_pages(true).unwrap();
     let files_max = raise_open_file_limit();
     let arguments: Vec<String> = std::env::args().collect();
-    if let Some(flag_index) = arguments.iter().position(|argument| argument == "--viewers") {
+    if let Some(flag_index) = arguments.iter().position(|argument| argument == "--subscribers") {
         return subscribers::run(&arguments[flag_index + 1], arguments[flag_index + 2].parse().unwrap());
     }
     let requested = arguments.iter().filter_map(|argument| argument.parse().ok()).next().unwrap_or(20_000);
@@ -67,7 +66,7 @@ async fn run(count: u64) {
     let server = tokio::spawn(serve(listener, app.clone(), async { stopped.await.unwrap() }));
     let kib_before = resident_kib();
     let mut subscribers = Command::new(std::env::current_exe().unwrap())
-        .args(["--viewers", &address, &count.to_string()])
+        .args(["--subscribers", &address, &count.to_string()])
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
@@ -106,13 +105,6 @@ const PRODUCT: &str =
 const ATTEMPT: &str = r#"{"quantity":1}"#;
 
 fn app() -> App {
-    let fake = backend::FakeBackend::new();
-    let backend = gateway::Backend {
-        sale: fake.clone(),
-        lists: fake.clone(),
-        operations: fake.clone(),
-        payments: fake,
-    };
     let mut tokens = Tokens::default();
     tokens.add(Role::Admin, "admin").unwrap();
     let connection_config = ConnectionConfig { connections_max: 1 << 20, ..ConnectionConfig::default() };
@@ -123,7 +115,7 @@ fn app() -> App {
         streams_max: 1 << 20,
         ..Config::default()
     };
-    Gateway::new(config, backend, Arc::new(Mutex::new(Registry::default()))).app()
+    backend::FakeBackend::new().gateway(config).app()
 }
 
 async fn send(app: &App, method: Method, path: &str, buyer: &str, body: &'static str) {
@@ -134,15 +126,8 @@ async fn send(app: &App, method: Method, path: &str, buyer: &str, body: &'static
     assert_eq!(response.status(), 201);
 }
 
-/// Returns the monotonic clock in milliseconds, which is comparable across processes.
-fn now_ms() -> f64 {
-    let now = clock_gettime(ClockId::Monotonic);
-    now.tv_sec as f64 * 1e3 + now.tv_nsec as f64 / 1e6
-}
-
 fn cpu_ms() -> f64 {
-    let used = clock_gettime(ClockId::ProcessCPUTime);
-    used.tv_sec as f64 * 1e3 + used.tv_nsec as f64 / 1e6
+    clock_ms(ClockId::ProcessCPUTime)
 }
 
 fn resident_kib() -> u64 {

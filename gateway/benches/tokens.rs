@@ -8,6 +8,8 @@
 #[path = "../src/identity/jwt/tests/provider.rs"]
 mod provider;
 
+use std::time::Duration;
+
 use engine::LogTime;
 use gateway::jwt::{ClaimsPolicy, JwtVerifier, KeySet};
 use rustix::time::{ClockId, clock_gettime};
@@ -34,11 +36,8 @@ fn main() {
 }
 
 fn cpu_micros(work: impl Fn()) -> f64 {
-    let now = || {
-        let now = clock_gettime(ClockId::ThreadCPUTime);
-        now.tv_sec as f64 * 1e6 + now.tv_nsec as f64 / 1e3
-    };
+    let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
     let started_at = now();
     work();
-    (now() - started_at) / f64::from(TOKENS)
+    (now() - started_at).as_secs_f64() * 1e6 / f64::from(TOKENS)
 }

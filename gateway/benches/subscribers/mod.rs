@@ -4,11 +4,10 @@ use std::cell::Cell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
+use rustix::time::{ClockId, clock_gettime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::LocalSet;
-
-use super::now_ms;
 
 /// Number of connections opened concurrently.
 const CONNECT_CONCURRENCY: usize = 256;
@@ -82,4 +81,14 @@ async fn read(stream: &mut TcpStream) -> Option<String> {
     let mut buffer = [0; 1_024];
     let length = stream.read(&mut buffer).await.ok().filter(|length| *length > 0)?;
     Some(String::from_utf8_lossy(&buffer[..length]).into_owned())
+}
+
+/// Returns the monotonic clock in milliseconds, which is comparable across processes.
+pub(super) fn now_ms() -> f64 {
+    clock_ms(ClockId::Monotonic)
+}
+
+pub(super) fn clock_ms(clock: ClockId) -> f64 {
+    let time = clock_gettime(clock);
+    time.tv_sec as f64 * 1e3 + time.tv_nsec as f64 / 1e6
 }

@@ -1,4 +1,4 @@
-//! `docs/api.md` documents exactly the routes that exist.
+//! `docs/api.md` documents exactly the routes that exist, and every error code has a page under `/problems`.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ const REFERENCE: &str = include_str!("../../../docs/api.md");
 
 /// Returns the routes listed on the home page.
 pub(crate) async fn routes() -> BTreeSet<String> {
-    let page = open_mode().get("/").send().await;
+    let page = open_mode().get("/").await;
     let rows = page.text().split("<tr>").skip(1).map(|row| {
         let method = between(row, "<td>", "</td>");
         format!("{method} {}", between(row, "<code>", "</code>"))
@@ -64,5 +64,50 @@ fn every_route_has_an_example() {
 fn every_code_is_documented() {
     for code in Code::ALL {
         assert!(REFERENCE.contains(&format!("`{}`", code.as_str())), "{code:?}");
+    }
+}
+
+#[tokio::test]
+async fn every_code_has_a_page() {
+    let shop = open_mode();
+    for code in Code::ALL {
+        assert_eq!(code.page(), format!("/problems/{}", code.as_str()));
+        assert_eq!(code.as_str().parse(), Ok(code));
+        let page = shop.get(code.page()).await;
+        assert_eq!(page.status, 200);
+        assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
+        let explanation = code.explanation();
+        for fragment in [code.as_str(), explanation.title, explanation.cause, explanation.remedy] {
+            assert!(page.text().contains(fragment), "{fragment}");
+        }
+        for status in [&[code.status()], code.other_statuses()].concat() {
+            assert!(page.text().contains(status.as_str()), "{status}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn explanations_are_unique() {
+    let mut causes: Vec<_> = Code::ALL.iter().map(|code| code.explanation().cause).collect();
+    causes.sort_unstable();
+    causes.dedup();
+    assert_eq!(causes.len(), Code::ALL.len());
+}
+
+#[tokio::test]
+async fn index_links_codes_in_precedence_order() {
+    let shop = open_mode();
+    let index = shop.get("/problems").await;
+    let positions: Vec<_> = Code::ALL.iter().map(|code| index.text().find(code.page())).collect();
+    assert!(positions.iter().all(Option::is_some) && positions.is_sorted(), "{positions:?}");
+}
+
+#[tokio::test]
+async fn unknown_code_returns_404() {
+    let shop = open_mode();
+    for path in ["/problems/nothing", "/problems/%FF", "/problems/<script>"] {
+        if let Ok(uri) = path.parse::<axum::http::Uri>() {
+            shop.get(&uri.to_string()).await.assert_problem(404, "not_found");
+        }
     }
 }

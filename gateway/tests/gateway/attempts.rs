@@ -7,13 +7,12 @@ use crate::fixture::{ADMIN, SERVICE, VIEWER, open_mode, service_mode};
 #[tokio::test]
 async fn reservation_is_created_read_and_cancelled() {
     let shop = open_mode();
-    shop.put_product("phone", json!({ "max_per_buyer": 2 })).await.assert_status(201);
+    shop.create_product("phone", json!({ "max_per_buyer": 2 })).await;
     let response = shop
         .post("/v1/products/phone/reservations")
         .buyer("b-1")
         .key("k-1")
         .json(&json!({ "quantity": 2, "reference": "cart-77" }))
-        .send()
         .await;
     let id = response.string_field("id");
     assert_eq!(response.header("location"), Some(format!("/v1/reservations/{id}").as_str()));
@@ -30,14 +29,14 @@ async fn reservation_is_created_read_and_cancelled() {
     assert_eq!(shop.stock("phone").await, [10, 8, 2, 0]);
 
     let path = format!("/v1/reservations/{id}");
-    assert_eq!(shop.get(&path).buyer("b-1").send().await.assert_status(200), expected);
-    shop.get(&path).buyer("b-2").send().await.assert_problem(404, "not_found");
-    let as_viewer = shop.get(&path).token(VIEWER).send().await.assert_status(200);
+    assert_eq!(shop.get(&path).buyer("b-1").await.assert_status(200), expected);
+    shop.get(&path).buyer("b-2").await.assert_problem(404, "not_found");
+    let as_viewer = shop.get(&path).token(VIEWER).await.assert_status(200);
     assert_eq!((&as_viewer["id"], &as_viewer["buyer_id"]), (&expected["id"], &expected["buyer_id"]));
 
-    shop.delete(&path).buyer("b-2").send().await.assert_problem(404, "not_found");
+    shop.delete(&path).buyer("b-2").await.assert_problem(404, "not_found");
     for _ in 0..2 {
-        let cancelled = shop.delete(&path).buyer("b-1").send().await.assert_status(200);
+        let cancelled = shop.delete(&path).buyer("b-1").await.assert_status(200);
         assert_eq!(cancelled["status"], "cancelled");
     }
     assert_eq!(shop.stock("phone").await, [10, 10, 0, 0]);
@@ -46,24 +45,23 @@ async fn reservation_is_created_read_and_cancelled() {
 #[tokio::test]
 async fn hold_expires() {
     let shop = open_mode();
-    shop.put_product("phone", json!({ "hold_seconds": 60 })).await.assert_status(201);
+    shop.create_product("phone", json!({ "hold_seconds": 60 })).await;
     let id = shop.reserve("phone", "b-1").await;
     shop.backend.advance_secs(60);
     let path = format!("/v1/reservations/{id}");
-    assert_eq!(shop.get(&path).buyer("b-1").send().await.assert_status(200)["status"], "expired");
-    shop.delete(&path).buyer("b-1").send().await.assert_problem(410, "reservation_expired");
+    assert_eq!(shop.get(&path).buyer("b-1").await.assert_status(200)["status"], "expired");
+    shop.delete(&path).buyer("b-1").await.assert_problem(410, "reservation_expired");
 }
 
 #[tokio::test]
 async fn free_product_is_paid_immediately() {
     let shop = open_mode();
-    shop.put_product("slot", json!({ "payment": "none", "max_per_buyer": 2 })).await.assert_status(201);
+    shop.create_product("slot", json!({ "payment": "none", "max_per_buyer": 2 })).await;
     let bought = shop
         .post("/v1/products/slot/purchases")
         .buyer("b-1")
         .key("k")
         .json(&json!({ "quantity": 1, "payment_method": null }))
-        .send()
         .await;
     let json = bought.assert_status(201);
     assert_eq!((&json["status"], &json["payment"]), (&json!("paid"), &Value::Null));
@@ -71,23 +69,21 @@ async fn free_product_is_paid_immediately() {
     let order = shop
         .get(&format!("/v1/orders/{}", bought.string_field("order_id")))
         .buyer("b-1")
-        .send()
         .await
         .assert_status(200);
     assert_eq!((&order["capture"], &order["payment_id"]), (&json!("external"), &Value::Null));
-    let reserved = shop.attempt("slot", "b-1", "k-2", 1).send().await.assert_status(201);
+    let reserved = shop.attempt("slot", "b-1", "k-2", 1).await.assert_status(201);
     assert_eq!(reserved["status"], "paid");
     assert_eq!(shop.stock("slot").await, [10, 8, 0, 2]);
 }
 
 #[tokio::test]
 async fn externally_paid_product_refuses_purchase() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     let body = json!({ "quantity": 1, "payment_method": "pm_card_visa" });
     for is_configured in [true, false] {
         shop.backend.with_provider(|provider| provider.is_configured = is_configured);
-        let response = shop.post("/v1/products/phone/purchases").buyer("b").key("k").json(&body).send().await;
+        let response = shop.post("/v1/products/phone/purchases").buyer("b").key("k").json(&body).await;
         let problem = response.assert_problem(409, "conflict");
         assert_eq!(problem["current_status"], "open");
         assert!(problem["detail"].as_str().is_some_and(|detail| detail.contains("`external`")), "{problem}");
@@ -97,25 +93,25 @@ async fn externally_paid_product_refuses_purchase() {
 #[tokio::test]
 async fn refusals_include_limit_and_availability() {
     let shop = open_mode();
-    shop.put_product("phone", json!({ "stock": 2 })).await.assert_status(201);
+    shop.create_product("phone", json!({ "stock": 2 })).await;
     let held = shop.reserve("phone", "b-1").await;
-    let limit = shop.attempt("phone", "b-1", "again", 1).send().await.assert_problem(403, "limit_reached");
+    let limit = shop.attempt("phone", "b-1", "again", 1).await.assert_problem(403, "limit_reached");
     assert_eq!((&limit["limit"], &limit["reservations"]), (&json!(1), &json!([held])));
 
     shop.put_product("phone", json!({ "stock": 2, "max_per_buyer": 5 })).await.assert_status(200);
-    let sold_out = shop.attempt("phone", "b-2", "k", 2).send().await.assert_problem(409, "sold_out");
+    let sold_out = shop.attempt("phone", "b-2", "k", 2).await.assert_problem(409, "sold_out");
     assert_eq!((&sold_out["available"], &sold_out["may_return"]), (&json!(1), &json!(true)));
     // Same `detail` as the previous response, but a different `available` or `may_return`.
-    shop.put_product("three", json!({ "stock": 3, "max_per_buyer": 5 })).await.assert_status(201);
-    shop.put_product("two", json!({ "stock": 2, "max_per_buyer": 5 })).await.assert_status(201);
+    shop.create_product("three", json!({ "stock": 3, "max_per_buyer": 5 })).await;
+    shop.create_product("two", json!({ "stock": 2, "max_per_buyer": 5 })).await;
     shop.reserve("three", "b-1").await;
     for (product, may_return) in [("three", true), ("two", false)] {
-        let sold_out = shop.attempt(product, "b-2", "k", 3).send().await.assert_problem(409, "sold_out");
+        let sold_out = shop.attempt(product, "b-2", "k", 3).await.assert_problem(409, "sold_out");
         assert_eq!((&sold_out["available"], &sold_out["may_return"]), (&json!(2), &json!(may_return)));
     }
 
-    shop.put_product("empty", json!({ "stock": 0 })).await.assert_status(201);
-    let sold_out = shop.attempt("empty", "b-2", "k", 1).send().await.assert_problem(409, "sold_out");
+    shop.create_product("empty", json!({ "stock": 0 })).await;
+    let sold_out = shop.attempt("empty", "b-2", "k", 1).await.assert_problem(409, "sold_out");
     assert_eq!((&sold_out["available"], &sold_out["may_return"]), (&json!(0), &json!(false)));
 }
 
@@ -123,48 +119,38 @@ async fn refusals_include_limit_and_availability() {
 async fn group_limit_refusal_sets_in_group() {
     let shop = open_mode();
     for id in ["shoe.42", "shoe.43"] {
-        shop.put_product(id, json!({ "max_per_buyer_in_group": 1 })).await.assert_status(201);
+        shop.create_product(id, json!({ "max_per_buyer_in_group": 1 })).await;
     }
     let held = shop.reserve("shoe.42", "b-1").await;
-    let limit = shop.attempt("shoe.43", "b-1", "k", 1).send().await.assert_problem(403, "limit_reached");
+    let limit = shop.attempt("shoe.43", "b-1", "k", 1).await.assert_problem(403, "limit_reached");
     assert_eq!((&limit["in_group"], &limit["reservations"]), (&json!(true), &json!([held])));
 }
 
 #[tokio::test]
 async fn unknown_ids_return_404() {
     let shop = open_mode();
-    shop.attempt("nothing", "b-1", "k", 1).send().await.assert_problem(404, "not_found");
+    shop.attempt("nothing", "b-1", "k", 1).await.assert_problem(404, "not_found");
     // The second id encodes a shard that the cluster does not have.
     for id in ["0193a0c0-7001-7000-8000-3f0c5a1d2e4f", "0193a0c0-7001-7fff-8000-3f0c5a1d2e4f"] {
-        shop.get(&format!("/v1/reservations/{id}")).buyer("b").send().await.assert_problem(404, "not_found");
-        shop.delete(&format!("/v1/reservations/{id}"))
-            .buyer("b")
-            .send()
-            .await
-            .assert_problem(404, "not_found");
-        shop.get(&format!("/v1/orders/{id}")).buyer("b").send().await.assert_problem(404, "not_found");
-        shop.get(&format!("/v1/refunds/{id}")).token(VIEWER).send().await.assert_problem(404, "not_found");
-        let release = shop.post(&format!("/v1/reservations/{id}/release")).token(SERVICE).send().await;
+        shop.get(&format!("/v1/reservations/{id}")).buyer("b").await.assert_problem(404, "not_found");
+        shop.delete(&format!("/v1/reservations/{id}")).buyer("b").await.assert_problem(404, "not_found");
+        shop.get(&format!("/v1/orders/{id}")).buyer("b").await.assert_problem(404, "not_found");
+        shop.get(&format!("/v1/refunds/{id}")).token(VIEWER).await.assert_problem(404, "not_found");
+        let release = shop.post(&format!("/v1/reservations/{id}/release")).token(SERVICE).await;
         release.assert_problem(404, "not_found");
         let refund = shop.post(&format!("/v1/orders/{id}/refunds")).token(ADMIN).key("k").json(&json!({}));
-        refund.send().await.assert_problem(404, "not_found");
+        refund.await.assert_problem(404, "not_found");
     }
 }
 
 #[tokio::test]
 async fn service_token_cancels_any_hold() {
     let shop = service_mode();
-    shop.put_product("phone", json!({ "max_per_buyer": 2 })).await.assert_status(201);
+    shop.create_product("phone", json!({ "max_per_buyer": 2 })).await;
     let first = shop.reserve("phone", "b-1").await;
     let second = shop.reserve("phone", "b-2").await;
-    shop.delete(&format!("/v1/reservations/{first}")).token(SERVICE).send().await.assert_status(200);
-    let as_other_buyer =
-        shop.delete(&format!("/v1/reservations/{second}")).token(SERVICE).buyer("b-1").send().await;
+    shop.delete(&format!("/v1/reservations/{first}")).token(SERVICE).await.assert_status(200);
+    let as_other_buyer = shop.delete(&format!("/v1/reservations/{second}")).token(SERVICE).buyer("b-1").await;
     as_other_buyer.assert_problem(404, "not_found");
-    shop.delete(&format!("/v1/reservations/{second}"))
-        .token(ADMIN)
-        .buyer("b-2")
-        .send()
-        .await
-        .assert_status(200);
+    shop.delete(&format!("/v1/reservations/{second}")).token(ADMIN).buyer("b-2").await.assert_status(200);
 }

@@ -10,7 +10,7 @@ use crate::fixture::{ADMIN, Fixture, VIEWER, open_mode};
 async fn purchase(shop: &Fixture, buyer: &str, intent: &str, results: &[ProviderResult]) -> String {
     let path = "/v1/products/phone/purchases";
     let body = json!({ "quantity": 1, "payment_method": "pm_card_visa" });
-    let response = shop.post(path).buyer(buyer).key(buyer).json(&body).send().await;
+    let response = shop.post(path).buyer(buyer).key(buyer).json(&body).await;
     let id = response.assert_status(202)["id"].as_str().expect("valid id").to_owned();
     shop.backend.report_payment(&id, ProviderResult::Started);
     shop.backend.report_payment(&id, ProviderResult::Created(intent.parse().expect("valid intent id")));
@@ -22,25 +22,25 @@ async fn purchase(shop: &Fixture, buyer: &str, intent: &str, results: &[Provider
 async fn audit_covers_all_products_or_one() {
     let shop = open_mode();
     for id in ["phone", "pad"] {
-        shop.put_product(id, json!({})).await.assert_status(201);
+        shop.create_product(id, json!({})).await;
     }
     shop.buy("phone", "b-1").await;
-    let all = shop.get("/v1/audit").token(VIEWER).send().await.assert_status(200);
+    let all = shop.get("/v1/audit").token(VIEWER).await.assert_status(200);
     assert_eq!((&all["ok"], all["products"].as_array().map(Vec::len)), (&json!(true), Some(2)));
-    let one = shop.get("/v1/audit?product_id=phone").token(VIEWER).send().await.assert_status(200);
+    let one = shop.get("/v1/audit?product_id=phone").token(VIEWER).await.assert_status(200);
     assert_eq!(
         (&one["products"][0]["product_id"], &one["products"][0]["sold"]),
         (&json!("phone"), &json!(1))
     );
     assert_eq!(one["products"].as_array().map(Vec::len), Some(1));
-    shop.get("/v1/audit?product_id=nothing").token(VIEWER).send().await.assert_problem(404, "not_found");
+    shop.get("/v1/audit?product_id=nothing").token(VIEWER).await.assert_problem(404, "not_found");
 }
 
 #[tokio::test]
 async fn audit_counts_payments_and_lists_alarms() {
     let shop = open_mode();
     for (id, payment) in [("phone", "provider"), ("pad", "external")] {
-        shop.put_product(id, json!({ "payment": payment })).await.assert_status(201);
+        shop.create_product(id, json!({ "payment": payment })).await;
     }
     shop.buy("pad", "b-1").await;
     let authorized = ProviderResult::Authorized { capture_before: None };
@@ -50,7 +50,7 @@ async fn audit_counts_payments_and_lists_alarms() {
     purchase(&shop, "b-3", "pi_3", &[]).await;
     let alarming = purchase(&shop, "b-4", "pi_4", &[authorized, failed]).await;
 
-    let audit = shop.get("/v1/audit").token(VIEWER).send().await.assert_status(200);
+    let audit = shop.get("/v1/audit").token(VIEWER).await.assert_status(200);
     assert_eq!(audit["ok"], true, "an open alarm is not a violation");
     let counts = json!({
         "orders": { "pending": 1, "captured": 1, "failed": 1 },
@@ -77,7 +77,7 @@ async fn audit_counts_payments_and_lists_alarms() {
     let mut payments = counts;
     payments["open_alarms"] = json!([alarm("unsettled"), alarm("capture_failed")]);
     assert_eq!(audit["payments"], payments);
-    let one = shop.get("/v1/audit?product_id=pad").token(VIEWER).send().await.assert_status(200);
+    let one = shop.get("/v1/audit?product_id=pad").token(VIEWER).await.assert_status(200);
     assert_eq!(
         (&one["payments"]["open_alarms"], &one["payments"]["takings"]),
         (&json!([]), &Value::Array(vec![]))
@@ -87,7 +87,7 @@ async fn audit_counts_payments_and_lists_alarms() {
 #[tokio::test]
 async fn cluster_status_is_returned() {
     let shop = open_mode();
-    let cluster = shop.get("/v1/cluster").token(VIEWER).send().await.assert_status(200);
+    let cluster = shop.get("/v1/cluster").token(VIEWER).await.assert_status(200);
     assert_eq!((&cluster["name"], &cluster["nodes"][0]["id"]), (&json!("test"), &json!(1)));
 }
 
@@ -96,37 +96,36 @@ async fn replacement_reports_progress_per_shard() {
     let shop = open_mode();
     let path = "/v1/cluster/nodes/2/replacement";
     let body = json!({ "new": 4, "peer": "node-4.example.net:9080" });
-    let status = shop.put(path).token(ADMIN).json(&body).send().await.assert_status(200);
+    let status = shop.put(path).token(ADMIN).json(&body).await.assert_status(200);
     let shards = json!([{ "id": 0, "stage": "done" }, { "id": 1, "stage": "catching_up", "behind": 7 }]);
     assert_eq!(status, json!({ "old": 2, "new": 4, "done": false, "shards": shards, "waiting": null }));
     let same = json!({ "new": 2, "peer": "node-2.example.net:9080" });
-    let refused = shop.put(path).token(ADMIN).json(&same).send().await.assert_problem(409, "conflict");
+    let refused = shop.put(path).token(ADMIN).json(&same).await.assert_problem(409, "conflict");
     assert_eq!(refused["detail"], "node 2 cannot replace itself");
     let own_path = "/v1/cluster/nodes/1/replacement";
-    let redirected =
-        shop.put(own_path).token(ADMIN).json(&body).send().await.assert_problem(503, "unavailable");
+    let redirected = shop.put(own_path).token(ADMIN).json(&body).await.assert_problem(503, "unavailable");
     assert_eq!(
         redirected["detail"],
         "this node is being added or removed; send the request to another member"
     );
-    shop.put(path).token(VIEWER).json(&body).send().await.assert_problem(403, "forbidden");
+    shop.put(path).token(VIEWER).json(&body).await.assert_problem(403, "forbidden");
     for invalid in [json!({ "new": 0, "peer": "a:1" }), json!({ "new": 4, "peer": "a" }), json!({ "new": 4 })]
     {
-        shop.put(path).token(ADMIN).json(&invalid).send().await.assert_problem(400, "invalid_request");
+        shop.put(path).token(ADMIN).json(&invalid).await.assert_problem(400, "invalid_request");
     }
     let invalid_path = "/v1/cluster/nodes/two/replacement";
-    shop.put(invalid_path).token(ADMIN).json(&body).send().await.assert_problem(400, "invalid_request");
+    shop.put(invalid_path).token(ADMIN).json(&body).await.assert_problem(400, "invalid_request");
 }
 
 #[tokio::test]
 async fn snapshot_download_includes_log_index() {
     let shop = open_mode();
     let path = |shard: &str| format!("/v1/cluster/shards/{shard}/snapshot");
-    let response = shop.get(&path("0")).token(ADMIN).send().await;
+    let response = shop.get(&path("0")).token(ADMIN).await;
     assert_eq!((response.text(), response.header("log-index")), ("a snapshot", Some("7")));
     assert_eq!(response.header("content-length"), Some("10"));
-    shop.get(&path("0")).token(VIEWER).send().await.assert_problem(403, "forbidden");
-    shop.get(&path("1")).token(ADMIN).send().await.assert_problem(503, "unavailable");
-    shop.get(&path("2")).token(ADMIN).send().await.assert_problem(404, "not_found");
-    shop.get(&path("one")).token(ADMIN).send().await.assert_problem(400, "invalid_request");
+    shop.get(&path("0")).token(VIEWER).await.assert_problem(403, "forbidden");
+    shop.get(&path("1")).token(ADMIN).await.assert_problem(503, "unavailable");
+    shop.get(&path("2")).token(ADMIN).await.assert_problem(404, "not_found");
+    shop.get(&path("one")).token(ADMIN).await.assert_problem(400, "invalid_request");
 }

@@ -7,7 +7,7 @@ use crate::backend::Fault;
 use crate::fixture::{ADMIN, Fixture, VIEWER, open_mode, product_body};
 
 async fn list_field(shop: &Fixture, path: &str, field: &str) -> Value {
-    let page = shop.get(path).token(VIEWER).send().await.assert_status(200);
+    let page = shop.get(path).token(VIEWER).await.assert_status(200);
     page["data"].as_array().expect("JSON array").iter().map(|item| item[field].clone()).collect()
 }
 
@@ -19,7 +19,7 @@ async fn any_sku_is_stored_searchable_and_on_the_order() {
         ("bell.2", "Größe-M"),
         ("bells", "gid://shopify/ProductVariant/7"),
     ] {
-        assert_eq!(shop.put_product(id, json!({ "sku": sku })).await.assert_status(201)["sku"], sku);
+        assert_eq!(shop.create_product(id, json!({ "sku": sku })).await["sku"], sku);
         let encoded: String = form_urlencoded::byte_serialize(sku.as_bytes()).collect();
         assert_eq!(list_field(&shop, &format!("/v1/products?sku={encoded}"), "id").await, json!([id]));
         shop.buy(id, "alice").await;
@@ -31,27 +31,26 @@ async fn any_sku_is_stored_searchable_and_on_the_order() {
 
 #[tokio::test]
 async fn metadata_and_long_ids_pass_to_the_order_and_its_event() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     shop.buy("phone", "bob").await;
     let (buyer, reference) = ("b".repeat(255), "r".repeat(255));
     let metadata = json!({ "address": "Straße 1\n50667 Köln", "line2": "" });
     let body = json!({ "quantity": 1, "reference": reference, "metadata": metadata });
-    let held = shop.post("/v1/products/phone/reservations").buyer(&buyer).key("k").json(&body).send().await;
+    let held = shop.post("/v1/products/phone/reservations").buyer(&buyer).key("k").json(&body).await;
     assert_eq!(held.assert_status(201)["metadata"], metadata);
-    shop.confirm(&held.string_field("id"), 99_900, "USD").send().await.assert_status(200);
+    shop.confirm(&held.string_field("id"), 99_900, "USD").await.assert_status(200);
     for list in ["orders", "reservations", "products/phone/orders", "products/phone/reservations"] {
         assert_eq!(
             list_field(&shop, &format!("/v1/{list}?reference={reference}"), "metadata").await,
             json!([metadata])
         );
     }
-    let events = shop.get("/v1/events").token(ADMIN).send().await.assert_status(200);
+    let events = shop.get("/v1/events").token(ADMIN).await.assert_status(200);
     let last = events["data"].as_array().and_then(|events| events.last()).expect("at least one event");
     assert_eq!((&last["type"], &last["data"]["metadata"]), (&json!("order"), &metadata));
 
-    shop.put_product("free", json!({ "payment": "none" })).await.assert_status(201);
-    let bought = shop.post("/v1/products/free/purchases").buyer(&buyer).key("k").json(&body).send().await;
+    shop.create_product("free", json!({ "payment": "none" })).await;
+    let bought = shop.post("/v1/products/free/purchases").buyer(&buyer).key("k").json(&body).await;
     assert_eq!(bought.assert_status(201)["metadata"], metadata);
 }
 
@@ -63,10 +62,10 @@ async fn offsets_upper_case_currencies_boms_and_trailing_slashes_are_accepted() 
     );
     let put =
         shop.put("/v1/products/phone/").token(ADMIN).text("application/json", &format!("\u{feff}{body}"));
-    let created = put.send().await.assert_status(201);
+    let created = put.await.assert_status(201);
     assert_eq!(created["opens_at"], "2030-01-01T09:00:00.000Z");
     assert_eq!(created["price"]["currency"], "eur");
-    assert_eq!(shop.get("/docs/").send().await.status, 200);
+    assert_eq!(shop.get("/docs/").await.status, 200);
     assert_eq!(list_field(&shop, "/v1/products/?group=other", "id").await, json!([]));
 }
 
@@ -74,7 +73,7 @@ async fn offsets_upper_case_currencies_boms_and_trailing_slashes_are_accepted() 
 async fn details_are_accepted_up_to_their_limits() {
     let shop = open_mode();
     let largest = json!({ "sku": "ß".repeat(255), "description": "語".repeat(20_000), "image_url": "https://shop.example/Größe M.png" });
-    shop.put_product("phone", largest).await.assert_status(201);
+    shop.create_product("phone", largest).await;
     for (name, value) in [
         ("sku", json!("x".repeat(256))),
         ("sku", json!("a\u{1b}b")),
@@ -87,40 +86,37 @@ async fn details_are_accepted_up_to_their_limits() {
         ("revision", json!(7)),
     ] {
         let fields = json!({ name: value });
-        shop.patch_product("phone", &fields).send().await.assert_detail(400, "invalid_request", &[name]);
-        shop.put_product("phone", fields).await.assert_detail(400, "invalid_request", &[name]);
+        shop.patch_product("phone", &fields).await.assert_invalid(&[name]);
+        shop.put_product("phone", fields).await.assert_invalid(&[name]);
     }
 }
 
 #[tokio::test]
 async fn refunds_of_an_order_are_paged() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     let path = format!("/v1/orders/{}/refunds", shop.buy("phone", "alice").await);
     for amount in 1..=3 {
         shop.post(&path)
             .token(ADMIN)
             .key(&amount.to_string())
             .json(&json!({ "amount": amount }))
-            .send()
             .await
             .assert_status(202);
     }
     assert_eq!(list_field(&shop, &path, "amount").await, json!([3, 2, 1]));
-    let cursor = shop.get(&format!("{path}?limit=2")).token(VIEWER).send().await.string_field("next_cursor");
+    let cursor = shop.get(&format!("{path}?limit=2")).token(VIEWER).await.string_field("next_cursor");
     assert_eq!(list_field(&shop, &format!("{path}?after={cursor}"), "amount").await, json!([1]));
-    shop.get(&path).buyer("bob").send().await.assert_problem(401, "unauthenticated");
+    shop.get(&path).buyer("bob").await.assert_problem(401, "unauthenticated");
 }
 
 #[tokio::test]
 async fn consistent_list_requires_role_and_leader() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     for list in ["products", "orders", "reservations", "products/phone/orders"] {
         let path = format!("/v1/{list}?consistent=true");
-        shop.get(&path).buyer("alice").send().await.assert_problem(401, "unauthenticated");
+        shop.get(&path).buyer("alice").await.assert_problem(401, "unauthenticated");
         shop.backend.inject(Fault::Error(SubmitError::Unavailable));
-        shop.get(&path).token(VIEWER).send().await.assert_problem(503, "unavailable");
-        shop.get(&path).token(VIEWER).send().await.assert_status(200);
+        shop.get(&path).token(VIEWER).await.assert_problem(503, "unavailable");
+        shop.get(&path).token(VIEWER).await.assert_status(200);
     }
 }

@@ -11,10 +11,10 @@ use gateway::{BuyerAuth, ChallengeConfig, Config};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::fixture::{Fixture, VIEWER, config};
+use crate::fixture::{Fixture, config};
 
-fn shop(challenges: ChallengeConfig) -> Fixture {
-    Fixture::new(Config { challenges, ..config(BuyerAuth::Open) })
+async fn shop(challenges: ChallengeConfig) -> Fixture {
+    Fixture::new(Config { challenges, ..config(BuyerAuth::Open) }).with_phone().await
 }
 
 /// Solves the challenge in `problem` as a browser would, and returns the `Challenge-Solution` header value.
@@ -27,18 +27,17 @@ fn solve(problem: &Value) -> String {
 
 #[tokio::test]
 async fn product_can_always_require_challenge() {
-    let shop = shop(ChallengeConfig { always: vec!["sneaker".to_owned()], ..ChallengeConfig::default() });
-    for product in ["sneaker.42", "sneaker.43", "phone"] {
-        shop.put_product(product, json!({})).await.assert_status(201);
+    let shop =
+        shop(ChallengeConfig { always: vec!["sneaker".to_owned()], ..ChallengeConfig::default() }).await;
+    for product in ["sneaker.42", "sneaker.43"] {
+        shop.create_product(product, json!({})).await;
     }
-    shop.attempt("phone", "b-1", "k", 1).send().await.assert_status(201);
-    shop.attempt("sneaker.44", "b-1", "k", 1).send().await.assert_problem(404, "not_found");
-    let problem =
-        shop.attempt("sneaker.42", "b-1", "k", 1).send().await.assert_problem(403, "challenge_required");
+    shop.attempt("phone", "b-1", "k", 1).await.assert_status(201);
+    shop.attempt("sneaker.44", "b-1", "k", 1).await.assert_problem(404, "not_found");
+    let problem = shop.attempt("sneaker.42", "b-1", "k", 1).await.assert_problem(403, "challenge_required");
     let solution = solve(&problem);
-    let attempt = |product, buyer, key| {
-        shop.attempt(product, buyer, key, 1).header("Challenge-Solution", &solution).send()
-    };
+    let attempt =
+        |product, buyer, key| shop.attempt(product, buyer, key, 1).header("Challenge-Solution", &solution);
     for (product, buyer, key) in
         [("sneaker.43", "b-1", "k"), ("sneaker.42", "b-2", "k"), ("sneaker.42", "b-1", "k-2")]
     {
@@ -49,8 +48,8 @@ async fn product_can_always_require_challenge() {
     attempt("sneaker.42", "b-1", "k").await.assert_status(201);
     assert_eq!(shop.stock("sneaker.42").await, [10, 9, 1, 0]);
     let duplicate = shop.attempt("sneaker.42", "b-1", "k", 1).header("Challenge-Solution", &solution);
-    let duplicate = duplicate.header("Challenge-Solution", &solution).send().await;
-    duplicate.assert_detail(400, "invalid_request", &["twice"]);
+    let duplicate = duplicate.header("Challenge-Solution", &solution).await;
+    duplicate.assert_invalid(&["twice"]);
 }
 
 /// CAPTCHA service that accepts each token starting with `good` once, and fails to verify `lost`.
@@ -70,16 +69,10 @@ impl CaptchaVerifier for FakeCaptcha {
 
 #[tokio::test]
 async fn captcha_token_is_verified_externally() {
-    let always = vec!["phone".to_owned()];
-    let shop = shop(ChallengeConfig {
-        always,
-        verifier: Some(Arc::<FakeCaptcha>::default()),
-        ..ChallengeConfig::default()
-    });
-    shop.put_product("phone", json!({})).await.assert_status(201);
-    let attempt =
-        |key, token: &str| shop.attempt("phone", "b-1", key, 1).header("Challenge-Solution", token).send();
-    let problem = shop.attempt("phone", "b-1", "k", 1).send().await.assert_problem(403, "challenge_required");
+    let (always, captcha) = (vec!["phone".to_owned()], Arc::<FakeCaptcha>::default());
+    let shop = shop(ChallengeConfig { always, verifier: Some(captcha), ..ChallengeConfig::default() }).await;
+    let attempt = |key, token: &str| shop.attempt("phone", "b-1", key, 1).header("Challenge-Solution", token);
+    let problem = shop.attempt("phone", "b-1", "k", 1).await.assert_problem(403, "challenge_required");
     assert_eq!(problem["challenge"], json!({ "site_key": "our-shop" }));
     attempt("k", "bad").await.assert_problem(403, "challenge_required");
     attempt("k", "lost").await.assert_problem(503, "unavailable");
@@ -91,10 +84,8 @@ async fn captcha_token_is_verified_externally() {
         "a retry of the same request succeeds"
     );
     attempt("k-2", "good").await.assert_problem(403, "challenge_required");
-    let metrics = shop.get("/metrics").token(VIEWER).send().await;
-    for line in ["given\"} 3", "solved\"} 2", "wrong\"} 2", "unjudged\"} 1"] {
-        let line = format!("flashsale_challenges_total{{outcome=\"{line}");
-        assert!(metrics.text().lines().any(|other| other == line), "missing metric: {line}");
+    for (outcome, count) in [("given", 3), ("solved", 2), ("wrong", 2), ("unjudged", 1)] {
+        shop.assert_metric(&format!("flashsale_challenges_total{{outcome=\"{outcome}\"}} {count}")).await;
     }
     assert_eq!(
         attempt("k-2", "good too").await.assert_problem(403, "limit_reached")["limit"],
@@ -105,30 +96,28 @@ async fn captcha_token_is_verified_externally() {
 
 #[tokio::test]
 async fn frequent_attempts_are_challenged_by_buyer_and_address() {
-    let shop = shop(ChallengeConfig { suspicious: "3/h".parse().ok(), ..ChallengeConfig::default() });
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = shop(ChallengeConfig { suspicious: "3/h".parse().ok(), ..ChallengeConfig::default() }).await;
     let attempt = |buyer: &str, from: &str| shop.attempt("phone", buyer, "k", 1).client_ip(from);
     for from in ["203.0.113.1", "203.0.113.2", "203.0.113.3"] {
-        attempt("b-1", from).send().await.assert_status(201);
+        attempt("b-1", from).await.assert_status(201);
     }
-    let problem = attempt("b-1", "203.0.113.4").send().await.assert_problem(403, "challenge_required");
+    let problem = attempt("b-1", "203.0.113.4").await.assert_problem(403, "challenge_required");
     let solution = solve(&problem);
-    attempt("b-1", "203.0.113.4").header("Challenge-Solution", &solution).send().await.assert_status(201);
+    attempt("b-1", "203.0.113.4").header("Challenge-Solution", &solution).await.assert_status(201);
 
     for buyer in ["b-2", "b-3", "b-4"] {
-        attempt(buyer, "2001:db8::1").send().await.assert_status(201);
+        attempt(buyer, "2001:db8::1").await.assert_status(201);
     }
-    attempt("b-5", "2001:db8::2").send().await.assert_problem(403, "challenge_required");
-    attempt("b-5", "203.0.113.5").send().await.assert_status(201);
+    attempt("b-5", "2001:db8::2").await.assert_problem(403, "challenge_required");
+    attempt("b-5", "203.0.113.5").await.assert_status(201);
 }
 
 #[tokio::test]
 async fn difficulty_grows_with_attempts() {
-    let shop = shop(ChallengeConfig { suspicious: "1/h".parse().ok(), ..ChallengeConfig::default() });
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = shop(ChallengeConfig { suspicious: "1/h".parse().ok(), ..ChallengeConfig::default() }).await;
     let mut costs = Vec::new();
     for _ in 0..6 {
-        let response = shop.attempt("phone", "b-1", "k", 1).send().await;
+        let response = shop.attempt("phone", "b-1", "k", 1).await;
         costs.extend(response.json()["challenge"]["parameters"]["cost"].as_u64());
     }
     assert_eq!(costs, [200, 400, 400, 800, 800], "the cost doubles when the number of attempts doubles");

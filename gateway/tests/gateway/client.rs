@@ -1,16 +1,21 @@
 //! In-process HTTP client that calls an app without a network.
 
+use std::convert::Infallible;
+use std::future::pending;
 use std::net::{IpAddr, SocketAddr};
 
 use axum::body::{Body, Bytes};
 use axum::extract::ConnectInfo;
 use axum::http::{HeaderMap, Method, Request};
+use futures_util::future::BoxFuture;
 use gateway::App;
 use http_body_util::BodyExt;
 use serde_json::Value;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 use tower::ServiceExt;
 
-/// Request builder.
+/// Request builder. Awaiting it sends the request.
 pub(crate) struct TestRequest {
     app: App,
     method: Method,
@@ -69,6 +74,18 @@ impl TestRequest {
         self
     }
 
+    /// Sends the request from a task in `tasks` with a body that never arrives, and waits until the gateway
+    /// polls that body.
+    pub(crate) async fn stall(self, tasks: &mut JoinSet<TestResponse>) {
+        let (polled, was_polled) = oneshot::channel();
+        let body = futures_util::stream::once(async move {
+            polled.send(()).expect("receiver is alive");
+            pending::<Result<Bytes, Infallible>>().await
+        });
+        tasks.spawn(self.body(Body::from_stream(body)).send());
+        was_polled.await.expect("the gateway polls the body");
+    }
+
     pub(crate) async fn send(self) -> TestResponse {
         let mut request = Request::builder().method(self.method).uri(self.path);
         for (name, value) in self.headers {
@@ -82,6 +99,15 @@ impl TestRequest {
         let (head, body) = response.into_parts();
         let body = body.collect().await.expect("body is readable").to_bytes();
         TestResponse { status: head.status.as_u16(), headers: head.headers, body }
+    }
+}
+
+impl IntoFuture for TestRequest {
+    type Output = TestResponse;
+    type IntoFuture = BoxFuture<'static, TestResponse>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.send())
     }
 }
 
@@ -141,5 +167,11 @@ impl TestResponse {
         for fragment in fragments {
             assert!(detail.contains(fragment), "{fragment} not found in: {detail}");
         }
+    }
+
+    /// Asserts a 400 `invalid_request` problem whose `detail` contains all `fragments`.
+    #[track_caller]
+    pub(crate) fn assert_invalid(&self, fragments: &[&str]) {
+        self.assert_detail(400, "invalid_request", fragments);
     }
 }

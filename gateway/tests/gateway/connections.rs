@@ -3,42 +3,28 @@
 use std::time::Duration;
 
 use gateway::{BuyerAuth, Config, ConnectionConfig};
-use serde_json::json;
 
 use crate::backend::{Fault, Gate, LARGE_SNAPSHOT};
-use crate::fixture::{ADMIN, Fixture, VIEWER, config};
-use crate::raw_http::{RawConnection, TestServer, raw_attempt, raw_attempt_head};
-
-async fn start_server(connection_config: ConnectionConfig, deadline: Duration) -> (Fixture, TestServer) {
-    let shop =
-        Fixture::new(Config { connection_config, request_deadline: deadline, ..config(BuyerAuth::Open) });
-    shop.put_product("phone", json!({})).await.assert_status(201);
-    let server = TestServer::start(shop.app.clone()).await;
-    (shop, server)
-}
-
-async fn default_server() -> (Fixture, TestServer) {
-    start_server(ConnectionConfig::default(), Duration::from_secs(20)).await
-}
+use crate::fixture::{ADMIN, Fixture, config};
+use crate::raw_http::{HEALTHZ, TestServer, default_server, raw_attempt, raw_attempt_head, start_server};
 
 #[tokio::test]
 async fn connection_is_kept_alive() {
     let (_shop, server) = default_server().await;
-    let mut conn = RawConnection::connect(server.address).await;
+    let mut conn = server.connect().await;
     for n in 0..3 {
-        conn.send(&raw_attempt(&format!("b-{n}"))).await;
-        assert_eq!(conn.response().await.0, 201);
+        assert_eq!(conn.request(&raw_attempt(&format!("b-{n}"))).await, 201);
     }
     conn.send("GET /healthz HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n").await;
     assert_eq!(conn.response().await, (200, "ok".to_owned()));
     assert!(conn.is_closed().await);
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn pipelined_requests_are_answered_in_order() {
     let (shop, server) = default_server().await;
-    let mut conn = RawConnection::connect(server.address).await;
+    let mut conn = server.connect().await;
     let pipelined: String = (0..12).map(|n| raw_attempt(&format!("b-{n}"))).collect();
     conn.send(&pipelined).await;
     for n in 0..12 {
@@ -46,7 +32,7 @@ async fn pipelined_requests_are_answered_in_order() {
         assert_eq!(status, if n < 10 { 201 } else { 409 }, "{body}");
     }
     assert_eq!(shop.stock("phone").await, [10, 0, 10, 0]);
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
@@ -54,98 +40,97 @@ async fn half_closed_client_gets_response() {
     let (shop, server) = default_server().await;
     let gate = Gate::new();
     shop.backend.inject(Fault::Blocked(gate.clone()));
-    let mut conn = RawConnection::connect(server.address).await;
+    let mut conn = server.connect().await;
     conn.send(&raw_attempt("b-1")).await;
     conn.shutdown_write().await;
     gate.wait_for_arrival().await;
     gate.release_one();
     assert_eq!(conn.response().await.0, 201);
     assert!(conn.is_closed().await);
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn disconnect_during_body_has_no_effect() {
     let (shop, server) = default_server().await;
-    let mut conn = RawConnection::connect(server.address).await;
+    let mut conn = server.connect().await;
     conn.send(&format!("{}Content-Length: 14\r\n\r\n{{\"quan", raw_attempt_head("b-1"))).await;
     drop(conn);
-    let mut conn = RawConnection::connect(server.address).await;
-    conn.send(&raw_attempt("b-2")).await;
-    assert_eq!(conn.response().await.0, 201);
+    let mut conn = server.connect().await;
+    assert_eq!(conn.request(&raw_attempt("b-2")).await, 201);
     assert_eq!(shop.stock("phone").await, [10, 9, 1, 0]);
-    assert_eq!(server.stop().finished().await.aborted, 0);
+    assert_eq!(server.stop().await.aborted, 0);
 }
 
 #[tokio::test]
 async fn incomplete_body_times_out() {
-    let (shop, server) = start_server(ConnectionConfig::default(), Duration::from_millis(100)).await;
-    let mut conn = RawConnection::connect(server.address).await;
+    let config = Config { request_deadline: Duration::from_millis(100), ..config(BuyerAuth::Open) };
+    let shop = Fixture::new(config).with_phone().await;
+    let server = TestServer::start(&shop).await;
+    let mut conn = server.connect().await;
     conn.send(&format!("{}Content-Length: 14\r\n\r\n{{\"quan", raw_attempt_head("b-1"))).await;
     let (status, body) = conn.response().await;
     assert_eq!(status, 408);
     assert!(body.contains("invalid_request"), "{body}");
     assert!(conn.is_closed().await);
     assert_eq!(shop.stock("phone").await, [10, 10, 0, 0]);
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn header_timeout_closes_connection() {
     let short_timeout =
         ConnectionConfig { header_read_timeout: Duration::from_millis(50), ..ConnectionConfig::default() };
-    let (shop, server) = start_server(short_timeout, Duration::from_secs(20)).await;
-    let mut silent = RawConnection::connect(server.address).await;
-    let mut slow = RawConnection::connect(server.address).await;
+    let (shop, server) = start_server(short_timeout).await;
+    let mut silent = server.connect().await;
+    let mut slow = server.connect().await;
     slow.send("GET /healthz HTTP/1.1\r\nHost: sh").await;
-    let mut idle = RawConnection::connect(server.address).await;
-    idle.send("GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
-    assert_eq!(idle.response().await.0, 200);
+    let mut idle = server.connect().await;
+    assert_eq!(idle.request(HEALTHZ).await, 200);
     assert!(silent.is_closed().await && slow.is_closed().await && idle.is_closed().await);
-    let metrics = shop.get("/metrics").token(VIEWER).send().await;
     for (phase, count) in [("first_request", 2), ("next_request", 1), ("answer", 0)] {
-        let line = format!("flashsale_http_connections_slow_total{{with=\"{phase}\"}} {count}\n");
-        assert!(metrics.text().contains(&line), "{}", metrics.text());
+        let line = format!("flashsale_http_connections_slow_total{{with=\"{phase}\"}} {count}");
+        shop.assert_metric(&line).await;
     }
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn oversized_headers_are_rejected() {
     let (_shop, server) = default_server().await;
-    let mut conn = RawConnection::connect(server.address).await;
+    let mut conn = server.connect().await;
     let long = format!("GET /healthz HTTP/1.1\r\nHost: shop\r\nX: {}\r\n\r\n", "x".repeat(32 * 1024));
     conn.try_send(&long).await;
     assert_eq!(conn.response().await.0, 431);
     assert!(conn.is_closed().await);
-    let mut conn = RawConnection::connect(server.address).await;
-    conn.send(&format!("GET /healthz HTTP/1.1\r\nHost: shop\r\nX: {}\r\n\r\n", "x".repeat(8 * 1024))).await;
-    assert_eq!(conn.response().await.0, 200);
-    server.stop().finished().await;
+    let mut conn = server.connect().await;
+    let request = format!("GET /healthz HTTP/1.1\r\nHost: shop\r\nX: {}\r\n\r\n", "x".repeat(8 * 1024));
+    assert_eq!(conn.request(&request).await, 200);
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn non_http_input_is_rejected() {
     let (_shop, server) = default_server().await;
     for text in ["hello\r\n\r\n", "GET / HTTP/9.9\r\n\r\n", "\x16\x03\x01\x02\r\n\r\n"] {
-        let mut conn = RawConnection::connect(server.address).await;
+        let mut conn = server.connect().await;
         conn.try_send(text).await;
         assert_eq!(conn.response().await.0, 400, "{text}");
         assert!(conn.is_closed().await);
     }
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn oversized_body_is_rejected_early() {
     let (_shop, server) = default_server().await;
-    let mut conn = RawConnection::connect(server.address).await;
+    let mut conn = server.connect().await;
     // With `Expect: 100-continue`, the client gets the error before it sends the body.
-    conn.send(&format!("{}Expect: 100-continue\r\nContent-Length: 1000000\r\n\r\n", raw_attempt_head("b-1")))
-        .await;
-    assert_eq!(conn.response().await.0, 413);
+    let request =
+        format!("{}Expect: 100-continue\r\nContent-Length: 1000000\r\n\r\n", raw_attempt_head("b-1"));
+    assert_eq!(conn.request(&request).await, 413);
 
-    let mut conn = RawConnection::connect(server.address).await;
+    let mut conn = server.connect().await;
     conn.send(&format!("{}Transfer-Encoding: chunked\r\n\r\n", raw_attempt_head("b-1"))).await;
     for _ in 0..17 {
         if !conn.try_send(&format!("400\r\n{}\r\n", " ".repeat(1024))).await {
@@ -153,90 +138,77 @@ async fn oversized_body_is_rejected_early() {
         }
     }
     assert_eq!(conn.response().await.0, 413);
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn expect_continue_is_supported() {
     let (_shop, server) = default_server().await;
-    let mut conn = RawConnection::connect(server.address).await;
-    conn.send(&format!("{}Expect: 100-continue\r\nContent-Length: 14\r\n\r\n", raw_attempt_head("b-1")))
-        .await;
-    assert_eq!(conn.response().await.0, 100);
+    let mut conn = server.connect().await;
+    let request = format!("{}Expect: 100-continue\r\nContent-Length: 14\r\n\r\n", raw_attempt_head("b-1"));
+    assert_eq!(conn.request(&request).await, 100);
     conn.send("{\"quant").await;
-    conn.send("ity\":1}").await;
-    assert_eq!(conn.response().await.0, 201);
-    server.stop().finished().await;
+    assert_eq!(conn.request("ity\":1}").await, 201);
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn chunked_body_is_accepted() {
     let (_shop, server) = default_server().await;
-    let mut conn = RawConnection::connect(server.address).await;
+    let mut conn = server.connect().await;
     conn.send(&format!("{}Transfer-Encoding: chunked\r\n\r\n7\r\n{{\"quant\r\n", raw_attempt_head("b-1")))
         .await;
-    conn.send("7\r\nity\":1}\r\n0\r\n\r\n").await;
-    assert_eq!(conn.response().await.0, 201);
-    server.stop().finished().await;
+    assert_eq!(conn.request("7\r\nity\":1}\r\n0\r\n\r\n").await, 201);
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn keep_alive_is_disabled_near_connection_limit() {
-    let (_shop, server) = start_server(
-        ConnectionConfig { connections_max: 4, ..ConnectionConfig::default() },
-        Duration::from_secs(20),
-    )
-    .await;
+    let (_shop, server) =
+        start_server(ConnectionConfig { connections_max: 4, ..ConnectionConfig::default() }).await;
     let mut open = Vec::new();
     for _ in 0..3 {
-        let mut conn = RawConnection::connect(server.address).await;
+        let mut conn = server.connect().await;
         for _ in 0..2 {
-            conn.send("GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
-            assert_eq!(conn.response().await.0, 200);
+            assert_eq!(conn.request(HEALTHZ).await, 200);
         }
         open.push(conn);
     }
-    let mut last = RawConnection::connect(server.address).await;
-    last.send("GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
-    assert_eq!(last.response().await.0, 200);
+    let mut last = server.connect().await;
+    assert_eq!(last.request(HEALTHZ).await, 200);
     assert!(last.is_closed().await);
     drop(open);
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn connection_over_limit_gets_503() {
-    let (_shop, server) = start_server(
-        ConnectionConfig { connections_max: 1, ..ConnectionConfig::default() },
-        Duration::from_secs(20),
-    )
-    .await;
-    let mut first = RawConnection::connect(server.address).await;
-    first.send("GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
-    assert_eq!(first.response().await.0, 200);
-    let mut second = RawConnection::connect(server.address).await;
+    let (_shop, server) =
+        start_server(ConnectionConfig { connections_max: 1, ..ConnectionConfig::default() }).await;
+    let mut first = server.connect().await;
+    assert_eq!(first.request(HEALTHZ).await, 200);
+    let mut second = server.connect().await;
     let (status, body) = second.response().await;
     assert_eq!(status, 503);
     assert!(body.contains("overloaded"), "{body}");
     assert!(second.is_closed().await);
-    first.send("GET /healthz HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n").await;
-    assert_eq!(first.response().await.0, 200);
+    assert_eq!(first.request("GET /healthz HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n").await, 200);
     assert!(first.is_closed().await);
     // The client sees the close shortly before the server releases the connection's slot.
     let mut status = 503;
     while status == 503 {
-        let mut next = RawConnection::connect(server.address).await;
-        next.try_send("GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
+        let mut next = server.connect().await;
+        next.try_send(HEALTHZ).await;
         status = next.response().await.0;
     }
     assert_eq!(status, 200);
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn large_response_respects_backpressure() {
     let (_shop, server) = default_server().await;
-    let mut conn = RawConnection::connect(server.address).await;
+    let mut conn = server.connect().await;
     let path = "/v1/cluster/shards/9/snapshot";
     conn.send(&format!("GET {path} HTTP/1.1\r\nHost: shop\r\nAuthorization: Bearer {ADMIN}\r\n\r\n")).await;
     assert!(conn.read_bytes(4_096).await.starts_with(b"HTTP/1.1 200"));
@@ -245,5 +217,5 @@ async fn large_response_respects_backpressure() {
         "the connection dropped the shared buffer, so it copied the whole response"
     );
     drop(conn);
-    server.stop().finished().await;
+    server.stop().await;
 }

@@ -2,7 +2,6 @@
 
 use axum::http::Method;
 use gateway::{BuyerAuth, Config, Cors};
-use serde_json::json;
 
 use crate::client::{TestRequest, TestResponse};
 use crate::fixture::{Fixture, config, open_mode};
@@ -23,7 +22,7 @@ fn shop_with(cors: Cors, in_flight_max: usize) -> Fixture {
 async fn preflight(shop: &Fixture, origin: &str) -> TestResponse {
     let request = TestRequest::new(&shop.app, Method::OPTIONS, "/v1/products/phone/reservations");
     let request = request.header("Origin", origin).header("Access-Control-Request-Method", "POST");
-    request.header("Access-Control-Request-Headers", "authorization,idempotency-key").send().await
+    request.header("Access-Control-Request-Headers", "authorization,idempotency-key").await
 }
 
 fn header_lists(response: &TestResponse, header: &str, item: &str) -> bool {
@@ -48,14 +47,13 @@ async fn preflight_needs_no_token() {
 
 #[tokio::test]
 async fn successes_and_errors_have_cors_headers() {
-    let shop = shop_with(cors(&[SHOP]), 100);
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = shop_with(cors(&[SHOP]), 100).with_phone().await;
     let created = shop.attempt("phone", "b-1", "k", 1).token(crate::fixture::SERVICE);
-    let created = created.header("Origin", SHOP).send().await;
+    let created = created.header("Origin", SHOP).await;
     created.assert_status(201);
-    let refused = shop.get("/v1/products").header("Origin", SHOP).send().await;
+    let refused = shop.get("/v1/products").header("Origin", SHOP).await;
     refused.assert_problem(401, "unauthenticated");
-    let shed = shop_with(cors(&[SHOP]), 0).get("/v1/products").header("Origin", SHOP).send().await;
+    let shed = shop_with(cors(&[SHOP]), 0).get("/v1/products").header("Origin", SHOP).await;
     shed.assert_problem(503, "overloaded");
     for response in [created, refused, shed] {
         assert_eq!(response.header("access-control-allow-origin"), Some(SHOP));
@@ -71,7 +69,7 @@ async fn other_origins_are_not_allowed() {
     let shop = shop_with(cors(&[SHOP]), 100);
     for origin in ["https://shop.example.evil.example", "http://shop.example", "null"] {
         let (preflight_response, get_response) =
-            (preflight(&shop, origin).await, shop.get("/healthz").header("Origin", origin).send().await);
+            (preflight(&shop, origin).await, shop.get("/healthz").header("Origin", origin).await);
         assert_eq!((preflight_response.status, get_response.status), (405, 200));
         for response in [preflight_response, get_response] {
             assert_eq!(response.header("access-control-allow-origin"), None, "{origin}");
@@ -99,8 +97,7 @@ async fn cors_is_off_by_default_and_on_admin_listener() {
     let response = preflight(&shop, SHOP).await;
     response.assert_problem(405, "invalid_request");
     let admin = shop_with(cors(&["*"]), 100).gateway.admin_app();
-    let admin_response =
-        TestRequest::new(&admin, Method::GET, "/healthz").header("Origin", SHOP).send().await;
+    let admin_response = TestRequest::new(&admin, Method::GET, "/healthz").header("Origin", SHOP).await;
     for response in [response, admin_response] {
         assert!(
             !response

@@ -2,24 +2,17 @@
 
 use std::time::Duration;
 
-use gateway::{BuyerAuth, Config, ConnectionConfig};
-use serde_json::json;
+use gateway::ConnectionConfig;
 use tokio::net::TcpStream;
 
 use crate::backend::{Fault, Gate};
-use crate::fixture::{Fixture, config};
-use crate::raw_http::{RawConnection, TestServer, raw_attempt};
+use crate::raw_http::{HEALTHZ, RawConnection, default_server, raw_attempt, start_server};
 
-async fn start_server(connection_config: ConnectionConfig) -> (Fixture, TestServer) {
-    let shop = Fixture::new(Config { connection_config, ..config(BuyerAuth::Open) });
-    shop.put_product("phone", json!({})).await.assert_status(201);
-    let server = TestServer::start(shop.app.clone()).await;
-    (shop, server)
-}
+const READYZ: &str = "GET /readyz HTTP/1.1\r\nHost: shop\r\n\r\n";
 
 #[tokio::test]
 async fn drain_finishes_in_flight_requests_and_refuses_new_ones() {
-    let (shop, server) = start_server(ConnectionConfig::default()).await;
+    let (shop, server) = default_server().await;
     let address = server.address;
     let gate = Gate::new();
     shop.backend.inject(Fault::Blocked(gate.clone()));
@@ -27,8 +20,7 @@ async fn drain_finishes_in_flight_requests_and_refuses_new_ones() {
     busy.send(&raw_attempt("b-1")).await;
     gate.wait_for_arrival().await;
     let mut idle = RawConnection::connect(address).await;
-    idle.send("GET /readyz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
-    assert_eq!(idle.response().await.0, 200);
+    assert_eq!(idle.request(READYZ).await, 200);
 
     let stopping = server.stop();
     assert!(idle.is_closed().await);
@@ -37,60 +29,48 @@ async fn drain_finishes_in_flight_requests_and_refuses_new_ones() {
     gate.release_one();
     assert_eq!(busy.response().await.0, 201);
     assert!(busy.is_closed().await);
-    assert_eq!(stopping.finished().await.aborted, 0);
+    assert_eq!(stopping.await.aborted, 0);
     assert_eq!(shop.stock("phone").await, [10, 9, 1, 0]);
 }
 
 #[tokio::test]
 async fn readiness_fails_during_drain_notice() {
-    let (shop, server) = start_server(ConnectionConfig {
-        drain_notice: Duration::from_secs(3600),
-        ..ConnectionConfig::default()
-    })
-    .await;
+    let config = ConnectionConfig { drain_notice: Duration::from_secs(3600), ..ConnectionConfig::default() };
+    let (shop, server) = start_server(config).await;
     let address = server.address;
     let mut conn = RawConnection::connect(address).await;
-    conn.send("GET /readyz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
-    assert_eq!(conn.response().await.0, 200);
+    assert_eq!(conn.request(READYZ).await, 200);
     let _stopping = server.stop();
     while !shop.gateway.drain().is_draining() {
         tokio::task::yield_now().await;
     }
-    conn.send("GET /readyz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
-    assert_eq!(conn.response().await.0, 503);
+    assert_eq!(conn.request(READYZ).await, 503);
     let mut new_conn = RawConnection::connect(address).await;
-    new_conn.send(&raw_attempt("b-1")).await;
-    assert_eq!(new_conn.response().await.0, 201);
+    assert_eq!(new_conn.request(&raw_attempt("b-1")).await, 201);
 }
 
 #[tokio::test]
 async fn unfinished_requests_are_aborted_at_deadline() {
-    let (shop, server) = start_server(ConnectionConfig {
-        drain_deadline: Duration::from_millis(50),
-        ..ConnectionConfig::default()
-    })
-    .await;
+    let config =
+        ConnectionConfig { drain_deadline: Duration::from_millis(50), ..ConnectionConfig::default() };
+    let (shop, server) = start_server(config).await;
     shop.backend.inject(Fault::Hang);
-    let mut busy = RawConnection::connect(server.address).await;
+    let mut busy = server.connect().await;
     busy.send(&raw_attempt("b-1")).await;
-    let mut idle = RawConnection::connect(server.address).await;
-    idle.send("GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
-    assert_eq!(idle.response().await.0, 200);
-    assert_eq!(server.stop().finished().await.aborted, 1);
+    let mut idle = server.connect().await;
+    assert_eq!(idle.request(HEALTHZ).await, 200);
+    assert_eq!(server.stop().await.aborted, 1);
     assert!(busy.is_closed().await);
 }
 
 #[tokio::test]
 async fn unused_connection_does_not_delay_shutdown() {
-    let (_shop, server) = start_server(ConnectionConfig {
-        drain_deadline: Duration::from_secs(3600),
-        ..ConnectionConfig::default()
-    })
-    .await;
-    let mut silent = RawConnection::connect(server.address).await;
-    let mut other = RawConnection::connect(server.address).await;
-    other.send("GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
-    assert_eq!(other.response().await.0, 200);
-    assert_eq!(server.stop().finished().await.aborted, 0);
+    let config =
+        ConnectionConfig { drain_deadline: Duration::from_secs(3600), ..ConnectionConfig::default() };
+    let (_shop, server) = start_server(config).await;
+    let mut silent = server.connect().await;
+    let mut other = server.connect().await;
+    assert_eq!(other.request(HEALTHZ).await, 200);
+    assert_eq!(server.stop().await.aborted, 0);
     assert!(silent.is_closed().await);
 }

@@ -6,11 +6,12 @@ use engine::{Command, Proposal, ShardId};
 use gateway::{BuyerAuth, Config, EventType};
 use serde_json::{Value, json};
 
+use crate::backend::SHARDS;
 use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, config, open_mode};
 
 /// Fetches a page and returns its events, `next_cursor` and `has_more`.
 async fn page(shop: &Fixture, query: &str) -> (Vec<Value>, String, bool) {
-    let page = shop.get(&format!("/v1/events{query}")).token(SERVICE).send().await.assert_status(200);
+    let page = shop.get(&format!("/v1/events{query}")).token(SERVICE).await.assert_status(200);
     let events = page["data"].as_array().expect("JSON array").clone();
     let cursor = page["next_cursor"].as_str().expect("`next_cursor` is always set").to_owned();
     (events, cursor, page["has_more"] == true)
@@ -27,16 +28,15 @@ fn summaries(events: &[Value]) -> Vec<String> {
 
 #[tokio::test]
 async fn all_event_types_are_listed_in_order() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     let order = shop.buy("phone", "alice").await;
     let refund = json!({ "amount": null, "restock": true });
     let refund = shop.post(&format!("/v1/orders/{order}/refunds")).token(ADMIN).key("r").json(&refund);
-    refund.send().await.assert_status(202);
+    refund.await.assert_status(202);
     let adjustment = json!({ "delta": 5, "reason": "a box" });
     let adjustment =
         shop.post("/v1/products/phone/stock-adjustments").token(ADMIN).key("a").json(&adjustment);
-    adjustment.send().await.assert_status(201);
+    adjustment.await.assert_status(201);
 
     let (events, cursor, has_more) = page(&shop, "").await;
     let all = [
@@ -75,11 +75,11 @@ async fn pages_across_shards_have_no_gap_or_overlap() {
     let shop = open_mode();
     let products = ["phone", "pad", "pod", "pen", "pin"];
     for product in products {
-        shop.put_product(product, json!({})).await.assert_status(201);
+        shop.create_product(product, json!({})).await;
     }
     for buyer in ["a", "b", "c"] {
         for product in products {
-            shop.attempt(product, buyer, &format!("{product}-{buyer}"), 1).send().await.assert_status(201);
+            shop.attempt(product, buyer, &format!("{product}-{buyer}"), 1).await.assert_status(201);
             shop.backend.advance_secs(1);
         }
     }
@@ -106,8 +106,7 @@ async fn pages_across_shards_have_no_gap_or_overlap() {
 
 #[tokio::test]
 async fn after_now_returns_only_later_events() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     let (empty, cursor, _) = page(&shop, "?after=now").await;
     assert_eq!(empty, Vec::<Value>::new());
     shop.reserve("phone", "alice").await;
@@ -116,10 +115,9 @@ async fn after_now_returns_only_later_events() {
 
 #[tokio::test]
 async fn missed_events_return_410() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     let (_, cursor, _) = page(&shop, "?limit=1").await;
-    for shard in 0..crate::backend::SHARDS {
+    for shard in 0..SHARDS {
         // Unsubscribing the only consumer discards the retained events.
         let name = || "events".parse().expect("valid name");
         let commands = [Command::Unsubscribe(name()), Command::Subscribe(name())];
@@ -132,11 +130,11 @@ async fn missed_events_return_410() {
     );
     let (_, before, _) = page(&shop, "").await;
     shop.reserve("phone", "alice").await;
-    for shard in 0..crate::backend::SHARDS {
+    for shard in 0..SHARDS {
         let unsubscribe = Command::Unsubscribe("events".parse().expect("valid name"));
         shop.backend.apply(ShardId(shard), vec![Proposal::new(unsubscribe)]);
     }
-    let missed = shop.get(&format!("/v1/events?after={before}")).token(SERVICE).send().await;
+    let missed = shop.get(&format!("/v1/events?after={before}")).token(SERVICE).await;
     missed.assert_problem(410, "events_missed");
 
     let renamed = Config { cluster: "restored".to_owned(), ..config(BuyerAuth::Open) };
@@ -144,7 +142,6 @@ async fn missed_events_return_410() {
     restored
         .get(&format!("/v1/events?after={cursor}"))
         .token(SERVICE)
-        .send()
         .await
         .assert_problem(410, "events_missed");
 }
@@ -152,14 +149,14 @@ async fn missed_events_return_410() {
 #[tokio::test]
 async fn events_require_service_role_and_own_cursor() {
     let shop = open_mode();
-    shop.get("/v1/events").buyer("alice").send().await.assert_problem(401, "unauthenticated");
-    shop.get("/v1/events").token(VIEWER).send().await.assert_problem(403, "forbidden");
-    shop.get("/v1/events").token(ADMIN).send().await.assert_status(200);
-    let after = async |after| shop.get(&format!("/v1/events?after={after}")).token(SERVICE).send().await;
+    shop.get("/v1/events").buyer("alice").await.assert_problem(401, "unauthenticated");
+    shop.get("/v1/events").token(VIEWER).await.assert_problem(403, "forbidden");
+    shop.get("/v1/events").token(ADMIN).await.assert_status(200);
+    let after = async |after| shop.get(&format!("/v1/events?after={after}")).token(SERVICE).await;
     for foreign in ["then", "NOW", "AQAA", "AQAB____________"] {
         after(foreign).await.assert_problem(410, "events_missed");
     }
     for invalid in ["", "%00", "now.", "2026-12-01T00:00:00Z"] {
-        after(invalid).await.assert_detail(400, "invalid_request", &["`after`", "next_cursor"]);
+        after(invalid).await.assert_invalid(&["`after`", "next_cursor"]);
     }
 }

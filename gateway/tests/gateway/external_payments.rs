@@ -2,17 +2,18 @@
 
 use serde_json::{Value, json};
 
+use crate::client::TestResponse;
 use crate::fixture::{ADMIN, Fixture, SERVICE, open_mode};
 
 async fn shop_with_hold() -> (Fixture, String) {
     let shop = open_mode();
-    shop.put_product("phone", json!({ "hold_seconds": 600 })).await.assert_status(201);
+    shop.create_product("phone", json!({ "hold_seconds": 600 })).await;
     let id = shop.reserve("phone", "b-1").await;
     (shop, id)
 }
 
-async fn step(shop: &Fixture, id: &str, verb: &str) -> crate::client::TestResponse {
-    shop.post(&format!("/v1/reservations/{id}/{verb}")).token(SERVICE).send().await
+async fn step(shop: &Fixture, id: &str, verb: &str) -> TestResponse {
+    shop.post(&format!("/v1/reservations/{id}/{verb}")).token(SERVICE).await
 }
 
 #[tokio::test]
@@ -27,9 +28,9 @@ async fn checkout_then_confirm_creates_order() {
     let conflict = step(&shop, &id, "checkout").await.assert_problem(409, "conflict");
     assert_eq!(conflict["current_status"], "paying");
 
-    let paid = shop.confirm(&id, 99_900, "usd").send().await;
+    let paid = shop.confirm(&id, 99_900, "usd").await;
     assert_eq!(paid.assert_status(200)["status"], "paid");
-    let order = shop.get(&format!("/v1/orders/{}", paid.string_field("order_id"))).buyer("b-1").send().await;
+    let order = shop.get(&format!("/v1/orders/{}", paid.string_field("order_id"))).buyer("b-1").await;
     let created_at = order.string_field("created_at");
     let expected = json!({
         "id": paid.string_field("order_id"), "reservation_id": id, "product_id": "phone", "buyer_id": "b-1", "quantity": 1,
@@ -39,7 +40,7 @@ async fn checkout_then_confirm_creates_order() {
     assert_eq!(order.assert_status(200), expected);
     assert_eq!(shop.stock("phone").await, [10, 9, 0, 1]);
 
-    let conflict = shop.delete(&format!("/v1/reservations/{id}")).buyer("b-1").send().await;
+    let conflict = shop.delete(&format!("/v1/reservations/{id}")).buyer("b-1").await;
     assert_eq!(conflict.assert_problem(409, "conflict")["current_status"], "paid");
 }
 
@@ -58,16 +59,16 @@ async fn release_restores_hold_or_expires_it() {
 async fn late_confirmation_is_refused() {
     let (shop, id) = shop_with_hold().await;
     shop.backend.advance_secs(600);
-    shop.confirm(&id, 99_900, "usd").send().await.assert_problem(410, "reservation_expired");
+    shop.confirm(&id, 99_900, "usd").await.assert_problem(410, "reservation_expired");
     step(&shop, &id, "checkout").await.assert_problem(410, "reservation_expired");
 }
 
 #[tokio::test]
 async fn confirmed_amount_must_match_reservation() {
     let (shop, id) = shop_with_hold().await;
-    let wrong = shop.confirm(&id, 1, "usd").send().await;
-    wrong.assert_detail(400, "invalid_request", &["`amount`", "99900"]);
-    shop.confirm(&id, 99_900, "eur").send().await.assert_detail(400, "invalid_request", &["`currency`"]);
+    let wrong = shop.confirm(&id, 1, "usd").await;
+    wrong.assert_invalid(&["`amount`", "99900"]);
+    shop.confirm(&id, 99_900, "eur").await.assert_invalid(&["`currency`"]);
     assert_eq!(shop.stock("phone").await, [10, 9, 1, 0]);
 }
 
@@ -75,22 +76,22 @@ async fn confirmed_amount_must_match_reservation() {
 async fn steps_require_service_token_and_matching_buyer() {
     let (shop, id) = shop_with_hold().await;
     let path = format!("/v1/reservations/{id}/checkout");
-    shop.post(&path).buyer("b-1").send().await.assert_problem(401, "unauthenticated");
-    shop.post(&path).token(SERVICE).buyer("b-2").send().await.assert_problem(404, "not_found");
-    shop.post(&path).token(ADMIN).buyer("b-1").json(&json!({})).send().await.assert_status(200);
+    shop.post(&path).buyer("b-1").await.assert_problem(401, "unauthenticated");
+    shop.post(&path).token(SERVICE).buyer("b-2").await.assert_problem(404, "not_found");
+    shop.post(&path).token(ADMIN).buyer("b-1").json(&json!({})).await.assert_status(200);
 }
 
 #[tokio::test]
 async fn step_with_key_is_replayed_per_role() {
     let (shop, id) = shop_with_hold().await;
     let path = format!("/v1/reservations/{id}/checkout");
-    let first = shop.post(&path).token(SERVICE).key("k").send().await;
-    let retry = shop.post(&path).token(SERVICE).key("\"k\"").send().await;
+    let first = shop.post(&path).token(SERVICE).key("k").await;
+    let retry = shop.post(&path).token(SERVICE).key("\"k\"").await;
     assert_eq!(first.assert_status(200), retry.assert_status(200));
     assert_eq!(
         (first.header("idempotent-replayed"), retry.header("idempotent-replayed")),
         (None, Some("true"))
     );
-    let as_admin = shop.post(&path).token(ADMIN).key("k").send().await;
+    let as_admin = shop.post(&path).token(ADMIN).key("k").await;
     as_admin.assert_problem(409, "conflict");
 }

@@ -1,24 +1,26 @@
 //! Test fixture: a gateway over the fake backend, with shortcuts for common requests.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::Method;
-use gateway::{App, BuyerAuth, Config, Gateway, Role, Tokens};
-use prometheus_client::registry::Registry;
+use gateway::{App, BuyerAuth, Config, Role, Tokens};
 use serde_json::{Value, json};
 
-use crate::backend::FakeBackend;
+use crate::backend::{FakeBackend, FakeGateway};
 use crate::client::{TestRequest, TestResponse};
 
 pub(crate) const VIEWER: &str = "viewer-token";
 pub(crate) const SERVICE: &str = "service-token";
 pub(crate) const ADMIN: &str = "admin-token";
 
+/// Timeout that is reached only if a test hangs.
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// A gateway, its backend and the app for its public listener.
 pub(crate) struct Fixture {
     pub(crate) backend: Arc<FakeBackend>,
-    pub(crate) gateway: Gateway<FakeBackend, FakeBackend, FakeBackend, FakeBackend>,
+    pub(crate) gateway: FakeGateway,
     pub(crate) app: App,
 }
 
@@ -50,15 +52,14 @@ pub(crate) fn service_mode() -> Fixture {
 impl Fixture {
     pub(crate) fn new(config: Config) -> Fixture {
         let backend = FakeBackend::new();
-        let registry = Arc::new(Mutex::new(Registry::default()));
-        let parts = gateway::Backend {
-            sale: backend.clone(),
-            lists: backend.clone(),
-            operations: backend.clone(),
-            payments: backend.clone(),
-        };
-        let gateway = Gateway::new(config, parts, registry);
+        let gateway = backend.clone().gateway(config);
         Fixture { app: gateway.app(), backend, gateway }
+    }
+
+    /// Adds the product `phone` with the default fields.
+    pub(crate) async fn with_phone(self) -> Fixture {
+        self.create_product("phone", json!({})).await;
+        self
     }
 
     pub(crate) fn get(&self, path: &str) -> TestRequest {
@@ -84,12 +85,17 @@ impl Fixture {
     /// Puts a product with `fields` merged over the defaults.
     pub(crate) async fn put_product(&self, id: &str, fields: Value) -> TestResponse {
         let path = format!("/v1/products/{id}");
-        self.put(&path).token(ADMIN).json(&product_body(fields)).send().await
+        self.put(&path).token(ADMIN).json(&product_body(fields)).await
+    }
+
+    /// Creates a product with `fields` merged over the defaults and returns it.
+    pub(crate) async fn create_product(&self, id: &str, fields: Value) -> Value {
+        self.put_product(id, fields).await.assert_status(201)
     }
 
     /// Sends a POST request without a body as the admin.
     pub(crate) async fn admin_post(&self, path: &str, key: &str) -> TestResponse {
-        self.post(path).token(ADMIN).key(key).send().await
+        self.post(path).token(ADMIN).key(key).await
     }
 
     /// Builds a reservation request without a token.
@@ -102,7 +108,7 @@ impl Fixture {
 
     /// Reserves one unit and returns the reservation id.
     pub(crate) async fn reserve(&self, product: &str, buyer: &str) -> String {
-        let response = self.attempt(product, buyer, &format!("of-{buyer}"), 1).token(SERVICE).send().await;
+        let response = self.attempt(product, buyer, &format!("of-{buyer}"), 1).token(SERVICE).await;
         response.assert_status(201);
         response.string_field("id")
     }
@@ -110,7 +116,7 @@ impl Fixture {
     /// Reserves and confirms one unit, and returns the order id.
     pub(crate) async fn buy(&self, product: &str, buyer: &str) -> String {
         let reservation = self.reserve(product, buyer).await;
-        let response = self.confirm(&reservation, 99_900, "usd").send().await;
+        let response = self.confirm(&reservation, 99_900, "usd").await;
         response.assert_status(200);
         response.string_field("order_id")
     }
@@ -121,9 +127,26 @@ impl Fixture {
         self.post(&format!("/v1/reservations/{reservation}/confirm")).token(SERVICE).json(&body)
     }
 
+    /// Asserts that `/metrics` has exactly this line.
+    pub(crate) async fn assert_metric(&self, line: &str) {
+        let metrics = self.get("/metrics").token(VIEWER).await;
+        assert!(metrics.text().lines().any(|other| other == line), "{line} is missing: {}", metrics.text());
+    }
+
+    /// Waits until `/metrics` has exactly this line.
+    pub(crate) async fn wait_for_metric(&self, line: &str) {
+        let found = async {
+            while !self.get("/metrics").token(VIEWER).await.text().lines().any(|other| other == line) {
+                tokio::task::yield_now().await;
+            }
+        };
+        let result = tokio::time::timeout(TEST_TIMEOUT, found).await;
+        result.unwrap_or_else(|_| panic!("missing metric: {line}"));
+    }
+
     /// Returns a product's stock as `[total, available, held, sold]`.
     pub(crate) async fn stock(&self, product: &str) -> [u64; 4] {
-        let response = self.get(&format!("/v1/products/{product}/stock")).token(VIEWER).send().await;
+        let response = self.get(&format!("/v1/products/{product}/stock")).token(VIEWER).await;
         let json = response.assert_status(200);
         ["total", "available", "held", "sold"].map(|name| json[name].as_u64().expect("valid integer"))
     }

@@ -8,25 +8,15 @@ use std::time::{Duration, Instant};
 
 use gateway::{BuyerAuth, Config, ConnectionConfig, Limits};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use serde_json::json;
 use tokio::task::JoinSet;
 
 use crate::fixture::{Fixture, config};
-use crate::raw_http::{RawConnection, TestServer, raw_attempt, raw_attempt_head};
+use crate::raw_http::{
+    HEALTHZ, RawConnection, TestServer, default_server, raw_attempt, raw_attempt_head, start_server,
+};
 
 /// Maximum p99 latency that an abusive client may add for other clients.
 const ADDED_LATENCY_MAX: Duration = Duration::from_millis(50);
-
-async fn start_server(connection_config: ConnectionConfig) -> (Fixture, TestServer) {
-    let shop = Fixture::new(Config { connection_config, ..config(BuyerAuth::Open) });
-    shop.put_product("phone", json!({ "stock": 1_000 })).await.assert_status(201);
-    let server = TestServer::start(shop.app.clone()).await;
-    (shop, server)
-}
-
-async fn default_server() -> (Fixture, TestServer) {
-    start_server(ConnectionConfig::default()).await
-}
 
 /// Asserts that a normal client gets timely responses from `address`. The machine may be busy, so the
 /// baseline is measured at the same time on a separate thread, against an undisturbed server.
@@ -39,7 +29,7 @@ async fn assert_responsive(address: SocketAddr) {
             runtime.expect("runtime builds").block_on(async {
                 let (_shop, server) = default_server().await;
                 let latency = p99_latency(server.address, || !stop.load(Relaxed)).await;
-                server.stop().finished().await;
+                server.stop().await;
                 latency
             })
         }
@@ -60,8 +50,7 @@ async fn p99_latency(address: SocketAddr, mut should_continue: impl FnMut() -> b
     let (mut conn, mut latencies) = (RawConnection::connect(address).await, Vec::new());
     while should_continue() {
         let sent_at = Instant::now();
-        conn.send("GET /v1/products/phone/stock HTTP/1.1\r\nHost: shop\r\n\r\n").await;
-        assert_eq!(conn.response().await.0, 200);
+        assert_eq!(conn.request("GET /v1/products/phone/stock HTTP/1.1\r\nHost: shop\r\n\r\n").await, 200);
         latencies.push(sent_at.elapsed());
     }
     latencies.sort_unstable();
@@ -98,7 +87,7 @@ async fn slowloris_clients_are_disconnected() {
     for open_for in slow.join_all().await {
         assert!(open_for < timeout * 5, "a slow client stayed connected for {open_for:?}");
     }
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -111,29 +100,26 @@ async fn idle_connections_do_not_slow_other_clients() {
     let (_shop, server) = default_server().await;
     let mut conns = Vec::with_capacity(idle);
     for _ in 0..idle {
-        conns.push(RawConnection::connect(server.address).await);
+        conns.push(server.connect().await);
     }
     assert_responsive(server.address).await;
     let mut last = conns.pop().expect("at least one connection");
-    last.send(&raw_attempt("b-1")).await;
-    assert_eq!(last.response().await.0, 201, "idle connections remain usable");
+    assert_eq!(last.request(&raw_attempt("b-1")).await, 201, "idle connections remain usable");
     drop(conns);
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn connections_per_ip_are_limited() {
     let limits = Limits { connections_per_ip: 2, ..Limits::default() };
     let shop = Fixture::new(Config { limits, ..config(BuyerAuth::Open) });
-    let server = TestServer::start(shop.app.clone()).await;
-    let request = "GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n";
-    let mut first = RawConnection::connect(server.address).await;
-    let mut second = RawConnection::connect(server.address).await;
+    let server = TestServer::start(&shop).await;
+    let mut first = server.connect().await;
+    let mut second = server.connect().await;
     for conn in [&mut first, &mut second] {
-        conn.send(request).await;
-        assert_eq!(conn.response().await.0, 200);
+        assert_eq!(conn.request(HEALTHZ).await, 200);
     }
-    let mut third = RawConnection::connect(server.address).await;
+    let mut third = server.connect().await;
     let (status, body) = third.response().await;
     assert!(status == 429 && body.contains(r#""policy":"connections""#), "{status} {body}");
     assert!(third.is_closed().await);
@@ -141,22 +127,22 @@ async fn connections_per_ip_are_limited() {
     // The server notices the closed connection after a short delay.
     let mut status = 429;
     while status == 429 {
-        let mut next = RawConnection::connect(server.address).await;
-        next.try_send(request).await;
+        let mut next = server.connect().await;
+        next.try_send(HEALTHZ).await;
         status = next.response().await.0;
     }
     assert_eq!(status, 200);
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn unparsable_connections_are_rate_limited() {
     let limits = Limits { per_ip: "5/h".parse().ok(), ..Limits::default() };
     let shop = Fixture::new(Config { limits, ..config(BuyerAuth::Open) });
-    let server = TestServer::start(shop.app.clone()).await;
+    let server = TestServer::start(&shop).await;
     let mut served = 0;
     loop {
-        let mut conn = RawConnection::connect(server.address).await;
+        let mut conn = server.connect().await;
         conn.try_send("what?\r\n\r\n").await;
         match conn.response().await {
             (400, _) => served += 1,
@@ -166,7 +152,7 @@ async fn unparsable_connections_are_rate_limited() {
         assert!(served < 100, "the rate limit never applied");
     }
     assert!(served > 5, "{served}");
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -184,7 +170,7 @@ async fn header_flood_is_rejected() {
     });
     assert_responsive(address).await;
     flood.await.expect("every request is refused");
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -197,15 +183,14 @@ async fn invalid_json_flood_is_rejected() {
         let numbers = format!("{{\"quantity\":{}}}", "9".repeat(16_000));
         let mut conn = RawConnection::connect(address).await;
         for body in [&nested, &wide, &numbers].into_iter().cycle().take(600) {
-            conn.send(&format!("{}Content-Length: {}\r\n\r\n{body}", raw_attempt_head("b-1"), body.len()))
-                .await;
-            assert_eq!(conn.response().await.0, 400);
+            let request = format!("{}Content-Length: {}\r\n\r\n{body}", raw_attempt_head("b-1"), body.len());
+            assert_eq!(conn.request(&request).await, 400);
         }
     });
     assert_responsive(address).await;
     flood.await.expect("every request is refused");
-    assert_eq!(shop.stock("phone").await, [1_000, 1_000, 0, 0]);
-    server.stop().finished().await;
+    assert_eq!(shop.stock("phone").await, [10, 10, 0, 0]);
+    server.stop().await;
 }
 
 /// Builds an attempt followed by a second one, which is executed only if the server misjudges the framing.
@@ -247,20 +232,17 @@ async fn request_smuggling_is_prevented() {
         ("a NUL", smuggled("X: y\0\r\n", chunked), 400),
         ("invalid chunk size", smuggled("Transfer-Encoding: chunked\r\n", "0x0\r\n\r\n"), 400),
     ] {
-        let mut conn = RawConnection::connect(server.address).await;
+        let mut conn = server.connect().await;
         conn.try_send(&request).await;
         assert_eq!(conn.response().await.0, status, "{name}");
         assert!(conn.is_closed().await, "{name}: the connection must close before the smuggled request");
         if status == 201 {
-            shop.delete(&format!("/v1/reservations/{}", newest_reservation(&shop, "b-1").await))
-                .buyer("b-1")
-                .send()
-                .await
-                .assert_status(200);
+            let id = newest_reservation(&shop, "b-1").await;
+            shop.delete(&format!("/v1/reservations/{id}")).buyer("b-1").await.assert_status(200);
         }
-        assert_eq!(shop.stock("phone").await, [1_000, 1_000, 0, 0], "{name}");
+        assert_eq!(shop.stock("phone").await, [10, 10, 0, 0], "{name}");
     }
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
@@ -276,19 +258,19 @@ async fn host_and_transfer_encoding_are_validated() {
         ),
         ("GET /healthz HTTP/1.0\r\n", 200),
     ] {
-        let mut conn = RawConnection::connect(server.address).await;
+        let mut conn = server.connect().await;
         let body = if status == 501 { "0\r\n\r\n" } else { "" };
         conn.send(&format!("{head}\r\n{body}")).await;
         let (actual, text) = conn.response().await;
         assert_eq!(actual, status, "{head}: {text}");
         assert!(conn.is_closed().await, "{head}");
     }
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 /// Returns the id of a buyer's newest reservation.
 async fn newest_reservation(shop: &Fixture, buyer: &str) -> String {
-    let list = shop.get("/v1/reservations?limit=1").buyer(buyer).send().await.assert_status(200);
+    let list = shop.get("/v1/reservations?limit=1").buyer(buyer).await.assert_status(200);
     list["data"][0]["id"].as_str().expect("valid id").to_owned()
 }
 
@@ -312,14 +294,14 @@ async fn path_traversal_and_odd_targets_reach_no_other_route() {
         ("v1/products", 400),
         ("/v1/ products", 400),
     ] {
-        let mut conn = RawConnection::connect(server.address).await;
+        let mut conn = server.connect().await;
         conn.try_send(format!("GET {target} HTTP/1.1\r\nHost: shop\r\n\r\n")).await;
         assert_eq!(conn.response().await.0, status, "{target}");
     }
-    let mut conn = RawConnection::connect(server.address).await;
+    let mut conn = server.connect().await;
     conn.try_send(format!("GET /{} HTTP/1.1\r\nHost: shop\r\n\r\n", "a".repeat(70_000))).await;
     assert!([414, 431].contains(&conn.response().await.0));
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
@@ -332,7 +314,7 @@ async fn duplicate_or_non_ascii_headers_are_rejected() {
         "Content-Type: text/plain",
         "Authorization: Bearer a\r\nAuthorization: Bearer b",
     ] {
-        let mut conn = RawConnection::connect(server.address).await;
+        let mut conn = server.connect().await;
         conn.send(&format!("{}{header}\r\n{body}", raw_attempt_head("b-1"))).await;
         let (status, problem) = conn.response().await;
         assert!(
@@ -341,13 +323,13 @@ async fn duplicate_or_non_ascii_headers_are_rejected() {
         );
     }
     for header in [&b"Buyer-Id: \xff\xfe"[..], b"Idempotency-Key: \xc3\x28"] {
-        let mut conn = RawConnection::connect(server.address).await;
+        let mut conn = server.connect().await;
         let head = b"POST /v1/products/phone/reservations HTTP/1.1\r\nHost: shop\r\nContent-Type: application/json\r\n";
         conn.try_send([head, header, b"\r\n", body.as_bytes()].concat()).await;
         assert_eq!(conn.response().await.0, 400);
     }
-    assert_eq!(shop.stock("phone").await, [1_000, 1_000, 0, 0]);
-    server.stop().finished().await;
+    assert_eq!(shop.stock("phone").await, [10, 10, 0, 0]);
+    server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -367,7 +349,7 @@ async fn client_that_never_reads_is_disconnected() {
     assert_responsive(address).await;
     let open_for = writer.await.expect("task does not panic");
     assert!(open_for < Duration::from_secs(15), "{open_for:?}");
-    assert_eq!(server.stop().finished().await.aborted, 0);
+    assert_eq!(server.stop().await.aborted, 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -387,6 +369,6 @@ async fn partial_requests_have_no_effect() {
     });
     assert_responsive(address).await;
     clients.await.expect("task does not panic");
-    assert_eq!(shop.stock("phone").await, [1_000, 1_000, 0, 0]);
-    assert_eq!(server.stop().finished().await.aborted, 0);
+    assert_eq!(shop.stock("phone").await, [10, 10, 0, 0]);
+    assert_eq!(server.stop().await.aborted, 0);
 }

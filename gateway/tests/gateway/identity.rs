@@ -30,60 +30,54 @@ struct AccessRule {
 }
 
 fn rule(
-    method: Method,
+    method: &str,
     path: &'static str,
     body: Option<Value>,
     open: &'static str,
     service: &'static str,
 ) -> AccessRule {
-    AccessRule { method, path, body, open, service }
+    AccessRule { method: method.parse().expect("valid method"), path, body, open, service }
 }
 
 const ID: &str = "0193a0c0-7001-7000-8000-3f0c5a1d2e4f";
 
 fn rules() -> Vec<AccessRule> {
-    let (get, post) = (Method::GET, Method::POST);
     let attempt = Some(json!({ "quantity": 1 }));
     let card = Some(json!({ "payment_method": "pm_card_visa" }));
     let confirmation = Some(json!({ "payment_reference": "p", "amount": 1, "currency": "usd" }));
+    let adjustment = Some(json!({ "delta": 1, "reason": "r" }));
     vec![
-        rule(get.clone(), "/v1/products", None, "++++++++", "11++++++"),
-        rule(get.clone(), "/v1/products/phone", None, "++++++++", "11++++++"),
-        rule(get.clone(), "/v1/products/phone/stock", None, "++++++++", "11++++++"),
-        rule(post.clone(), "/v1/products/phone/reservations", attempt.clone(), "1+0+0+0+", "11330+0+"),
-        rule(post.clone(), "/v1/products/phone/purchases", attempt, "1+0+0+0+", "11330+0+"),
-        rule(get.clone(), "/v1/payment-config", None, "1+0+0+0+", "11330+0+"),
-        rule(post.clone(), "/v1/reservations/{id}/payment", card, "1+0+0+0+", "11330+0+"),
-        rule(get.clone(), "/v1/reservations", None, "1+++++++", "11++++++"),
-        rule(get.clone(), "/v1/reservations/{id}", None, "1+++++++", "11++++++"),
-        rule(Method::DELETE, "/v1/reservations/{id}", None, "1+3+++++", "1133++++"),
-        rule(get.clone(), "/v1/orders", None, "1+++++++", "11++++++"),
-        rule(get.clone(), "/v1/orders/{id}", None, "1+++++++", "11++++++"),
-        rule(post.clone(), "/v1/reservations/{id}/checkout", None, "1133++++", "1133++++"),
-        rule(post.clone(), "/v1/reservations/{id}/confirm", confirmation, "1133++++", "1133++++"),
-        rule(post.clone(), "/v1/reservations/{id}/release", None, "1133++++", "1133++++"),
-        rule(Method::PUT, "/v1/products/phone", Some(product_body(json!({}))), "113333++", "113333++"),
-        rule(post.clone(), "/v1/products/phone/pause", None, "113333++", "113333++"),
-        rule(post.clone(), "/v1/products/phone/resume", None, "113333++", "113333++"),
-        rule(
-            post.clone(),
-            "/v1/products/phone/stock-adjustments",
-            Some(json!({ "delta": 1, "reason": "r" })),
-            "113333++",
-            "113333++",
-        ),
-        rule(get.clone(), "/v1/products/phone/reservations", None, "11++++++", "11++++++"),
-        rule(get.clone(), "/v1/products/phone/orders", None, "11++++++", "11++++++"),
-        rule(post.clone(), "/v1/orders/{id}/refunds", Some(json!({})), "113333++", "113333++"),
-        rule(get.clone(), "/v1/refunds/{id}", None, "11++++++", "11++++++"),
-        rule(get.clone(), "/v1/audit", None, "11++++++", "11++++++"),
-        rule(get.clone(), "/v1/cluster", None, "11++++++", "11++++++"),
-        rule(get.clone(), "/metrics", None, "11++++++", "11++++++"),
-        rule(get.clone(), "/healthz", None, "++++++++", "++++++++"),
-        rule(get.clone(), "/readyz", None, "++++++++", "++++++++"),
-        rule(get.clone(), "/problems", None, "++++++++", "++++++++"),
-        rule(get, "/", None, "++++++++", "++++++++"),
-        rule(post, "/v1/products/phone/archive", None, "113333++", "113333++"),
+        rule("GET", "/v1/products", None, "++++++++", "11++++++"),
+        rule("GET", "/v1/products/phone", None, "++++++++", "11++++++"),
+        rule("GET", "/v1/products/phone/stock", None, "++++++++", "11++++++"),
+        rule("POST", "/v1/products/phone/reservations", attempt.clone(), "1+0+0+0+", "11330+0+"),
+        rule("POST", "/v1/products/phone/purchases", attempt, "1+0+0+0+", "11330+0+"),
+        rule("GET", "/v1/payment-config", None, "1+0+0+0+", "11330+0+"),
+        rule("POST", "/v1/reservations/{id}/payment", card, "1+0+0+0+", "11330+0+"),
+        rule("GET", "/v1/reservations", None, "1+++++++", "11++++++"),
+        rule("GET", "/v1/reservations/{id}", None, "1+++++++", "11++++++"),
+        rule("DELETE", "/v1/reservations/{id}", None, "1+3+++++", "1133++++"),
+        rule("GET", "/v1/orders", None, "1+++++++", "11++++++"),
+        rule("GET", "/v1/orders/{id}", None, "1+++++++", "11++++++"),
+        rule("POST", "/v1/reservations/{id}/checkout", None, "1133++++", "1133++++"),
+        rule("POST", "/v1/reservations/{id}/confirm", confirmation, "1133++++", "1133++++"),
+        rule("POST", "/v1/reservations/{id}/release", None, "1133++++", "1133++++"),
+        rule("PUT", "/v1/products/phone", Some(product_body(json!({}))), "113333++", "113333++"),
+        rule("POST", "/v1/products/phone/pause", None, "113333++", "113333++"),
+        rule("POST", "/v1/products/phone/resume", None, "113333++", "113333++"),
+        rule("POST", "/v1/products/phone/stock-adjustments", adjustment, "113333++", "113333++"),
+        rule("GET", "/v1/products/phone/reservations", None, "11++++++", "11++++++"),
+        rule("GET", "/v1/products/phone/orders", None, "11++++++", "11++++++"),
+        rule("POST", "/v1/orders/{id}/refunds", Some(json!({})), "113333++", "113333++"),
+        rule("GET", "/v1/refunds/{id}", None, "11++++++", "11++++++"),
+        rule("GET", "/v1/audit", None, "11++++++", "11++++++"),
+        rule("GET", "/v1/cluster", None, "11++++++", "11++++++"),
+        rule("GET", "/metrics", None, "11++++++", "11++++++"),
+        rule("GET", "/healthz", None, "++++++++", "++++++++"),
+        rule("GET", "/readyz", None, "++++++++", "++++++++"),
+        rule("GET", "/problems", None, "++++++++", "++++++++"),
+        rule("GET", "/", None, "++++++++", "++++++++"),
+        rule("POST", "/v1/products/phone/archive", None, "113333++", "113333++"),
     ]
 }
 
@@ -106,11 +100,11 @@ fn request(shop: &Fixture, rule: &AccessRule, caller: usize) -> TestRequest {
 }
 
 async fn assert_access(shop: &Fixture, expected: impl Fn(&AccessRule) -> &'static str) {
-    shop.put_product("phone", json!({ "max_per_buyer": 100 })).await.assert_status(201);
+    shop.create_product("phone", json!({ "max_per_buyer": 100 })).await;
     for rule in rules() {
         let mut actual = String::new();
         for caller in 0..CALLERS.len() {
-            let response = request(shop, &rule, caller).send().await;
+            let response = request(shop, &rule, caller).await;
             actual.push(match response.status {
                 400 => '0',
                 401 => '1',
@@ -142,10 +136,10 @@ async fn access_in_jwt_mode() {
 #[tokio::test]
 async fn access_with_buyer_jwt() {
     let shop = jwt::shop();
-    shop.put_product("phone", json!({ "max_per_buyer": 100 })).await.assert_status(201);
+    shop.create_product("phone", json!({ "max_per_buyer": 100 })).await;
     let alice = jwt::token("alice");
     for rule in rules() {
-        let response = request(&shop, &rule, 0).token(&alice).send().await;
+        let response = request(&shop, &rule, 0).token(&alice).await;
         if rule.path == "/metrics" {
             // This route is not rate limited, so it does not verify JWTs.
             response.assert_problem(401, "unauthenticated");
@@ -160,27 +154,24 @@ async fn access_with_buyer_jwt() {
 
 #[tokio::test]
 async fn bad_credentials_are_not_treated_as_anonymous() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     for authorization in
         ["Bearer nobody", "Bearer ", "Basic YTpi", "viewer-token", "Bearer viewer-token-2", ""]
     {
-        let response = shop.get("/v1/products").header("Authorization", authorization).send().await;
+        let response = shop.get("/v1/products").header("Authorization", authorization).await;
         response.assert_problem(401, "unauthenticated");
         assert_eq!(response.header("www-authenticate"), Some("Bearer"));
-        let attempt =
-            shop.attempt("phone", "b-1", "k", 1).header("Authorization", authorization).send().await;
+        let attempt = shop.attempt("phone", "b-1", "k", 1).header("Authorization", authorization).await;
         attempt.assert_problem(401, "unauthenticated");
     }
     for authorization in ["bearer viewer-token", "BEARER  second-viewer-token "] {
-        shop.get("/v1/audit").header("Authorization", authorization).send().await.assert_status(200);
+        shop.get("/v1/audit").header("Authorization", authorization).await.assert_status(200);
     }
 }
 
 #[tokio::test]
 async fn buyers_see_own_objects_and_roles_see_all() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     shop.reserve("phone", "b-1").await;
     let order = shop.buy("phone", "b-2").await;
     let count = async |path: &str, token: Option<&str>, buyer: Option<&str>| {
@@ -191,7 +182,7 @@ async fn buyers_see_own_objects_and_roles_see_all() {
         if let Some(buyer) = buyer {
             request = request.buyer(buyer);
         }
-        request.send().await.assert_status(200)["data"].as_array().map(Vec::len)
+        request.await.assert_status(200)["data"].as_array().map(Vec::len)
     };
     assert_eq!(count("/v1/reservations", None, Some("b-1")).await, Some(1));
     assert_eq!(count("/v1/reservations", None, Some("b-3")).await, Some(0));
@@ -200,5 +191,5 @@ async fn buyers_see_own_objects_and_roles_see_all() {
     assert_eq!(count("/v1/orders", None, Some("b-1")).await, Some(0));
     assert_eq!(count("/v1/orders", None, Some("b-2")).await, Some(1));
     assert_eq!(count("/v1/orders", Some(SERVICE), None).await, Some(1));
-    shop.get(&format!("/v1/orders/{order}")).buyer("b-1").send().await.assert_problem(404, "not_found");
+    shop.get(&format!("/v1/orders/{order}")).buyer("b-1").await.assert_problem(404, "not_found");
 }

@@ -32,41 +32,36 @@ fn sign(claims: &Value) -> String {
 
 #[tokio::test]
 async fn jwt_subject_is_the_buyer() {
-    let shop = shop();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = shop().with_phone().await;
     let attempt = shop.post("/v1/products/phone/reservations").key("k").json(&json!({ "quantity": 1 }));
-    let created = attempt.token(&token("alice")).send().await;
+    let created = attempt.token(&token("alice")).await;
     assert_eq!(created.assert_status(201)["buyer_id"], "alice");
     let path = format!("/v1/reservations/{}", created.string_field("id"));
-    shop.get(&path).token(&token("alice")).send().await.assert_status(200);
-    shop.get(&path).token(&token("bob")).send().await.assert_problem(404, "not_found");
-    shop.delete(&path).token(&token("bob")).send().await.assert_problem(404, "not_found");
-    assert_eq!(shop.get(&path).token(VIEWER).send().await.assert_status(200)["buyer_id"], "alice");
-    shop.delete(&path).token(&token("alice")).send().await.assert_status(200);
+    shop.get(&path).token(&token("alice")).await.assert_status(200);
+    shop.get(&path).token(&token("bob")).await.assert_problem(404, "not_found");
+    shop.delete(&path).token(&token("bob")).await.assert_problem(404, "not_found");
+    assert_eq!(shop.get(&path).token(VIEWER).await.assert_status(200)["buyer_id"], "alice");
+    shop.delete(&path).token(&token("alice")).await.assert_status(200);
 }
 
 #[tokio::test]
 async fn jwt_cannot_act_for_another_buyer() {
     let shop = shop();
-    shop.put_product("phone", json!({ "max_per_buyer": 2 })).await.assert_status(201);
+    shop.create_product("phone", json!({ "max_per_buyer": 2 })).await;
     let attempt = |buyer: &str, key: &str| shop.attempt("phone", buyer, key, 1);
-    attempt("alice", "k-1").token(&token("alice")).send().await.assert_status(201);
-    attempt("bob", "k-2").token(&token("alice")).send().await.assert_detail(
-        403,
-        "forbidden",
-        &["sub", "Buyer-Id"],
-    );
+    attempt("alice", "k-1").token(&token("alice")).await.assert_status(201);
+    attempt("bob", "k-2").token(&token("alice")).await.assert_detail(403, "forbidden", &["sub", "Buyer-Id"]);
     // Service and admin tokens can still act for any buyer.
-    attempt("bob", "k-3").token(SERVICE).send().await.assert_status(201);
-    attempt("carol", "k-4").token(ADMIN).send().await.assert_status(201);
-    attempt("bob", "k-5").send().await.assert_detail(401, "unauthenticated", &["JWT"]);
+    attempt("bob", "k-3").token(SERVICE).await.assert_status(201);
+    attempt("carol", "k-4").token(ADMIN).await.assert_status(201);
+    attempt("bob", "k-5").await.assert_detail(401, "unauthenticated", &["JWT"]);
 }
 
 #[tokio::test]
 async fn invalid_jwt_error_names_the_cause() {
     let shop = shop();
     let assert_rejected = async |token: &str, fragments: &[&str]| {
-        let response = shop.get("/v1/reservations").token(token).send().await;
+        let response = shop.get("/v1/reservations").token(token).await;
         response.assert_detail(401, "unauthenticated", fragments);
         assert_eq!(response.header("www-authenticate"), Some("Bearer"));
     };

@@ -1,15 +1,16 @@
-//! Rate limits and load shedding.
+//! Rate limits, the in-flight limit and load shedding.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::Method;
 use gateway::{BuyerAuth, Config, ForwardedHeader, Limits, OperatorRoutes, TrustedProxies};
 use serde_json::json;
+use tokio::task::{JoinHandle, JoinSet};
 
 use crate::backend::{Fault, Gate};
 use crate::client::{TestRequest, TestResponse};
 use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, config};
-use crate::stalled::StalledRequests;
 
 /// A burst of two requests, then one per hour.
 const BURST_OF_TWO: &str = "1/h burst 2";
@@ -23,7 +24,7 @@ fn ip_limits() -> Limits {
 }
 
 async fn list_products(shop: &Fixture, client_ip: &str) -> TestResponse {
-    shop.get("/v1/products").client_ip(client_ip).send().await
+    shop.get("/v1/products").client_ip(client_ip).await
 }
 
 #[tokio::test]
@@ -40,7 +41,7 @@ async fn ip_limit_returns_429_with_retry_after() {
     assert_eq!(refused.header("ratelimit"), Some("\"ip\";a=0;w=3600"));
     assert_eq!(refused.header("ratelimit-policy"), Some("\"ip\";q=2;w=7200"));
     assert_eq!(list_products(&shop, "203.0.113.8").await.status, 200);
-    let metrics = shop.get("/metrics").client_ip("203.0.113.7").token(VIEWER).send().await;
+    let metrics = shop.get("/metrics").client_ip("203.0.113.7").token(VIEWER).await;
     assert!(metrics.text().contains("flashsale_http_limited_total{limit=\"ip\"} 1"), "{}", metrics.text());
 }
 
@@ -60,26 +61,26 @@ async fn ip_limit_precedes_other_checks() {
         list_products(&shop, "203.0.113.7").await.assert_problem(401, "unauthenticated");
     }
     let attempt = shop.post("/v1/products/phone/reservations").client_ip("203.0.113.7").token("nobody");
-    attempt.text("text/plain", "?").send().await.assert_problem(429, "rate_limited");
-    shop.get("/nothing").client_ip("203.0.113.7").send().await.assert_problem(429, "rate_limited");
+    attempt.text("text/plain", "?").await.assert_problem(429, "rate_limited");
+    shop.get("/nothing").client_ip("203.0.113.7").await.assert_problem(429, "rate_limited");
 }
 
 #[tokio::test]
 async fn service_tokens_probes_and_webhooks_skip_ip_limit() {
     let shop = shop_with_limits(BuyerAuth::Service, ip_limits());
-    let send = |request: TestRequest| request.client_ip("203.0.113.7").send();
+    let from_client = |request: TestRequest| request.client_ip("203.0.113.7");
     for _ in 0..5 {
         for token in [SERVICE, ADMIN] {
-            let response = send(shop.get("/v1/products").token(token)).await;
+            let response = from_client(shop.get("/v1/products").token(token)).await;
             assert_eq!((response.status, response.header("ratelimit")), (200, None));
         }
-        assert_eq!(send(shop.get("/healthz")).await.status, 200);
-        assert_eq!(send(shop.get("/readyz")).await.status, 200);
-        assert_eq!(send(shop.get("/metrics").token(VIEWER)).await.status, 200);
-        send(shop.post("/v1/webhooks/stripe")).await.assert_problem(400, "invalid_request");
+        assert_eq!(from_client(shop.get("/healthz")).await.status, 200);
+        assert_eq!(from_client(shop.get("/readyz")).await.status, 200);
+        assert_eq!(from_client(shop.get("/metrics").token(VIEWER)).await.status, 200);
+        from_client(shop.post("/v1/webhooks/stripe")).await.assert_problem(400, "invalid_request");
     }
     for status in [200, 200, 429] {
-        assert_eq!(send(shop.get("/v1/products").token(VIEWER)).await.status, status);
+        assert_eq!(from_client(shop.get("/v1/products").token(VIEWER)).await.status, status);
     }
 }
 
@@ -104,7 +105,7 @@ async fn client_address_comes_from_trusted_proxy() {
         let proxies = TrustedProxies { trusted: trusted.clone(), header };
         let shop = shop_with_limits(BuyerAuth::Open, Limits { proxies, ..ip_limits() });
         let via_proxy =
-            |proxy: &str, client: &str| shop.get("/v1/products").client_ip(proxy).header(name, client).send();
+            |proxy: &str, client: &str| shop.get("/v1/products").client_ip(proxy).header(name, client);
         // The limit follows the client across proxies and ignores forged leading entries.
         assert_eq!(via_proxy("10.0.0.1", forwarded).await.status, 200);
         assert_eq!(via_proxy("10.0.0.2", forwarded).await.status, 200);
@@ -119,52 +120,42 @@ async fn client_address_comes_from_trusted_proxy() {
 
 #[tokio::test]
 async fn attempts_are_limited_per_buyer() {
-    let shop = shop_with_limits(
-        BuyerAuth::Service,
-        Limits { per_buyer: BURST_OF_TWO.parse().ok(), ..Limits::default() },
-    );
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let limits = Limits { per_buyer: BURST_OF_TWO.parse().ok(), ..Limits::default() };
+    let shop = shop_with_limits(BuyerAuth::Service, limits).with_phone().await;
     // Unauthenticated requests do not consume the buyer's quota.
     for _ in 0..3 {
-        shop.attempt("phone", "b-1", "k", 1).send().await.assert_problem(401, "unauthenticated");
+        shop.attempt("phone", "b-1", "k", 1).await.assert_problem(401, "unauthenticated");
     }
-    let created = shop.attempt("phone", "b-1", "k", 1).token(SERVICE).send().await;
+    let created = shop.attempt("phone", "b-1", "k", 1).token(SERVICE).await;
     created.assert_status(201);
     assert_eq!(created.header("ratelimit"), Some("\"buyer\";a=1;w=3600"));
     let malformed = shop.post("/v1/products/phone/purchases").buyer("b-1").token(SERVICE);
-    malformed.text("text/plain", "?").send().await.assert_problem(415, "invalid_request");
+    malformed.text("text/plain", "?").await.assert_problem(415, "invalid_request");
     let refused = shop.post("/v1/products/phone/purchases").buyer("b-1").token(SERVICE);
-    let refused = refused.text("text/plain", "?").send().await;
+    let refused = refused.text("text/plain", "?").await;
     assert_eq!(refused.assert_problem(429, "rate_limited")["policy"], "buyer");
     assert_eq!(refused.header("ratelimit"), Some("\"buyer\";a=0;w=3600"));
-    shop.attempt("phone", "b-2", "k", 1).token(SERVICE).send().await.assert_status(201);
-    let metrics = shop.get("/metrics").token(VIEWER).send().await;
-    for line in [
-        "flashsale_http_limited_total{limit=\"buyer\"} 1",
-        "flashsale_attempts_total{outcome=\"rate_limited\"} 1",
-    ] {
-        assert!(metrics.text().contains(line), "{line}: {}", metrics.text());
-    }
+    shop.attempt("phone", "b-2", "k", 1).token(SERVICE).await.assert_status(201);
+    shop.assert_metric("flashsale_http_limited_total{limit=\"buyer\"} 1").await;
+    shop.assert_metric("flashsale_attempts_total{outcome=\"rate_limited\"} 1").await;
 }
 
 #[tokio::test]
 async fn global_limit_spans_all_clients() {
-    let shop = shop_with_limits(
-        BuyerAuth::Service,
-        Limits { global: BURST_OF_TWO.parse().ok(), ..Limits::default() },
-    );
+    let limits = Limits { global: BURST_OF_TWO.parse().ok(), ..Limits::default() };
+    let shop = shop_with_limits(BuyerAuth::Service, limits);
     for client in ["203.0.113.7", "203.0.113.8"] {
-        let response = shop.get("/v1/products").token(SERVICE).client_ip(client).send().await;
+        let response = shop.get("/v1/products").token(SERVICE).client_ip(client).await;
         assert_eq!(
             (response.status, response.header("ratelimit")),
             (200, None),
             "the global limit is not reported as a client quota"
         );
     }
-    let refused = shop.get("/v1/products").token(SERVICE).client_ip("203.0.113.9").send().await;
+    let refused = shop.get("/v1/products").token(SERVICE).client_ip("203.0.113.9").await;
     assert_eq!(refused.assert_problem(429, "rate_limited")["policy"], "global");
     assert_eq!(refused.header("retry-after"), Some("3600"));
-    assert_eq!(shop.get("/v1/products").token(ADMIN).send().await.status, 200, "admin requests are exempt");
+    assert_eq!(shop.get("/v1/products").token(ADMIN).await.status, 200, "admin requests are exempt");
 }
 
 #[tokio::test]
@@ -177,35 +168,33 @@ async fn admin_listener_is_not_rate_limited() {
     });
     let admin = shop.gateway.admin_app();
     for _ in 0..5 {
-        let response =
-            TestRequest::new(&admin, Method::GET, "/v1/products").client_ip("203.0.113.7").send().await;
+        let response = TestRequest::new(&admin, Method::GET, "/v1/products").client_ip("203.0.113.7").await;
         assert_eq!(response.status, 200);
     }
 }
 
+/// Returns a gateway whose shards report ten times the target queue delay.
+async fn shop_with_slow_shards() -> Fixture {
+    let limits = Limits { queue_delay: Duration::from_millis(100), ..Limits::default() };
+    let shop = shop_with_limits(BuyerAuth::Open, limits);
+    shop.create_product("phone", json!({ "stock": 100 })).await;
+    shop.backend.set_queue_delay(Duration::from_secs(1));
+    shop
+}
+
 #[tokio::test]
 async fn stalled_bodies_hold_no_shard_permits() {
-    let shop = shop_with_limits(
-        BuyerAuth::Open,
-        Limits { queue_delay: Duration::from_millis(100), ..Limits::default() },
-    );
-    shop.put_product("phone", json!({ "stock": 100 })).await.assert_status(201);
-    shop.backend.set_queue_delay(Duration::from_secs(1));
-    let mut stalled = StalledRequests::new();
+    let shop = shop_with_slow_shards().await;
+    let mut stalled = JoinSet::new();
     for buyer in 0..64 {
-        stalled.send(shop.attempt("phone", &format!("b-{buyer}"), "k", 1)).await;
+        shop.attempt("phone", &format!("b-{buyer}"), "k", 1).stall(&mut stalled).await;
     }
-    shop.attempt("phone", "b-64", "k", 1).send().await.assert_status(201);
+    shop.attempt("phone", "b-64", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
 async fn attempts_are_shed_when_queue_delay_is_high() {
-    let shop = shop_with_limits(
-        BuyerAuth::Open,
-        Limits { queue_delay: Duration::from_millis(100), ..Limits::default() },
-    );
-    shop.put_product("phone", json!({ "stock": 100 })).await.assert_status(201);
-    shop.backend.set_queue_delay(Duration::from_secs(1));
+    let shop = shop_with_slow_shards().await;
     let gate = Gate::new();
     let waiting: Vec<_> = (0..64)
         .map(|buyer| {
@@ -216,16 +205,52 @@ async fn attempts_are_shed_when_queue_delay_is_high() {
     for _ in &waiting {
         gate.wait_for_arrival().await;
     }
-    let shed =
-        shop.post("/v1/products/phone/reservations").buyer("b-64").text("text/plain", "?").send().await;
+    let shed = shop.post("/v1/products/phone/reservations").buyer("b-64").text("text/plain", "?").await;
     shed.assert_problem(503, "overloaded");
     assert_eq!(shed.header("retry-after"), Some("1"));
-    assert_eq!(shop.get("/v1/products/phone/stock").send().await.status, 200, "reads are not shed");
-    let metrics = shop.get("/metrics").token(VIEWER).send().await;
-    assert!(metrics.text().contains("flashsale_http_limited_total{limit=\"queue\"} 1"), "{}", metrics.text());
+    assert_eq!(shop.get("/v1/products/phone/stock").await.status, 200, "reads are not shed");
+    shop.assert_metric("flashsale_http_limited_total{limit=\"queue\"} 1").await;
     waiting.iter().for_each(|_| gate.release_one());
     for attempt in waiting {
         attempt.await.expect("task does not panic").assert_status(201);
     }
-    shop.attempt("phone", "b-64", "k", 1).send().await.assert_status(201);
+    shop.attempt("phone", "b-64", "k", 1).await.assert_status(201);
+}
+
+/// Returns a gateway whose only in-flight slot is held by an attempt that waits at the gate.
+async fn shop_at_in_flight_limit() -> (Fixture, Arc<Gate>, JoinHandle<TestResponse>) {
+    let shop = Fixture::new(Config { in_flight_max: 1, ..config(BuyerAuth::Open) }).with_phone().await;
+    let gate = Gate::new();
+    shop.backend.inject(Fault::Blocked(gate.clone()));
+    let held = tokio::spawn(shop.attempt("phone", "b-1", "k", 1).send());
+    gate.wait_for_arrival().await;
+    (shop, gate, held)
+}
+
+#[tokio::test]
+async fn request_over_in_flight_limit_is_shed() {
+    let (shop, gate, held) = shop_at_in_flight_limit().await;
+
+    // The request is shed before its malformed body is validated.
+    let path = "/v1/products/phone/reservations";
+    let shed = shop.post(path).text("text/plain", "?").await;
+    shed.assert_problem(503, "overloaded");
+    assert_eq!(shed.header("retry-after"), Some("1"));
+    for path in ["/healthz", "/readyz"] {
+        assert_eq!(shop.get(path).await.status, 200, "{path}");
+    }
+    shop.assert_metric("flashsale_http_requests_shed_total 1").await;
+    shop.assert_metric("flashsale_http_requests_in_flight{listener=\"public\"} 2").await;
+
+    gate.release_one();
+    held.await.expect("task does not panic").assert_status(201);
+    shop.attempt("phone", "b-2", "k", 1).await.assert_status(201);
+}
+
+#[tokio::test]
+async fn cancelled_request_releases_its_slot() {
+    let (shop, _gate, held) = shop_at_in_flight_limit().await;
+    held.abort();
+    assert!(held.await.is_err_and(|error| error.is_cancelled()));
+    shop.attempt("phone", "b-2", "k", 1).await.assert_status(201);
 }

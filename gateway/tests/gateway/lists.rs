@@ -7,7 +7,7 @@ use crate::fixture::{Fixture, SERVICE, VIEWER, open_mode};
 async fn shop_with_sales() -> Fixture {
     let shop = open_mode();
     for product in ["phone", "pad"] {
-        shop.put_product(product, json!({})).await.assert_status(201);
+        shop.create_product(product, json!({})).await;
     }
     for buyer in ["b-1", "b-2", "b-3"] {
         shop.reserve("phone", buyer).await;
@@ -18,7 +18,7 @@ async fn shop_with_sales() -> Fixture {
 }
 
 async fn buyer_ids(shop: &Fixture, path: &str) -> Vec<String> {
-    let page = shop.get(path).token(VIEWER).send().await.assert_status(200);
+    let page = shop.get(path).token(VIEWER).await.assert_status(200);
     let data = page["data"].as_array().expect("JSON array");
     data.iter().map(|item| item["buyer_id"].as_str().expect("`buyer_id` is a string").to_owned()).collect()
 }
@@ -30,7 +30,7 @@ async fn pages_have_no_gap_or_overlap() {
     let mut ids = Vec::new();
     let mut pages = 0;
     loop {
-        let page = shop.get(&path).token(VIEWER).send().await.assert_status(200);
+        let page = shop.get(&path).token(VIEWER).await.assert_status(200);
         pages += 1;
         ids.extend(page["data"].as_array().expect("JSON array").iter().map(|item| item["id"].to_string()));
         let Value::String(cursor) = &page["next_cursor"] else {
@@ -61,17 +61,17 @@ async fn product_lists_filter_by_status_and_buyer() {
     assert_eq!(buyers_in("orders?buyer_id=b-1").await, [""; 0]);
     for list in ["reservations", "orders"] {
         let path = format!("/v1/products/nothing/{list}");
-        shop.get(&path).token(VIEWER).send().await.assert_problem(404, "not_found");
+        shop.get(&path).token(VIEWER).await.assert_problem(404, "not_found");
     }
 }
 
 #[tokio::test]
 async fn buyer_lists_filter_by_status() {
     let shop = shop_with_sales().await;
-    let page = shop.get("/v1/reservations?status=paid").buyer("b-1").send().await.assert_status(200);
+    let page = shop.get("/v1/reservations?status=paid").buyer("b-1").await.assert_status(200);
     assert_eq!(page["data"].as_array().map(Vec::len), Some(1));
     assert_eq!(page["data"][0]["product_id"], "pad");
-    let orders = shop.get("/v1/orders?status=confirmed").buyer("b-1").send().await.assert_status(200);
+    let orders = shop.get("/v1/orders?status=confirmed").buyer("b-1").await.assert_status(200);
     assert_eq!(orders["data"][0]["product_id"], "pad");
     assert_eq!((&orders["has_more"], &orders["next_cursor"]), (&json!(false), &Value::Null));
 }
@@ -98,7 +98,7 @@ async fn invalid_query_parameters_are_rejected() {
         ("/v1/audit?product=phone", ["`product`", "`product_id`"]),
         ("/v1/audit?product_id=a/b", ["`product_id`", "1 to 64"]),
     ] {
-        shop.get(path).token(VIEWER).send().await.assert_detail(400, "invalid_request", &fragments);
+        shop.get(path).token(VIEWER).await.assert_invalid(&fragments);
     }
 }
 
@@ -107,7 +107,7 @@ async fn list_failure_returns_503_without_internal_details() {
     let shop = shop_with_sales().await;
     shop.backend.fail_lists();
     for path in ["/v1/reservations", "/v1/orders", "/v1/products/phone/reservations"] {
-        let response = shop.get(path).token(SERVICE).send().await;
+        let response = shop.get(path).token(SERVICE).await;
         response.assert_problem(503, "unavailable");
         assert_eq!(response.header("retry-after"), Some("1"));
         assert!(!response.text().contains("injected list failure"));

@@ -10,7 +10,7 @@ use crate::client::TestRequest;
 use crate::fixture::{Fixture, config, open_mode};
 
 async fn document(shop: &Fixture) -> Value {
-    let response = shop.get("/openapi.json").send().await;
+    let response = shop.get("/openapi.json").await;
     assert_eq!(response.header("content-type"), Some("application/json"));
     response.assert_status(200)
 }
@@ -49,8 +49,7 @@ async fn document_matches_router() {
 async fn references_and_links_resolve() {
     let split =
         Fixture::new(Config { operator_routes: OperatorRoutes::AdminListener, ..config(BuyerAuth::Service) });
-    let admin =
-        TestRequest::new(&split.gateway.admin_app(), axum::http::Method::GET, "/openapi.json").send().await;
+    let admin = TestRequest::new(&split.gateway.admin_app(), axum::http::Method::GET, "/openapi.json").await;
     for document in [document(&open_mode()).await, document(&split).await, admin.assert_status(200)] {
         let (mut references, mut ids, mut link_maps) = (Vec::new(), Vec::new(), Vec::new());
         collect_fields(&document, "$ref", &mut references);
@@ -116,7 +115,7 @@ async fn document_lists_error_codes_from_api_reference() {
 #[tokio::test]
 async fn docs_page_is_complete_and_self_contained() {
     let shop = open_mode();
-    let page = shop.get("/docs").send().await;
+    let page = shop.get("/docs").await;
     assert_eq!((page.status, page.header("content-type")), (200, Some("text/html; charset=utf-8")));
     let document = document(&shop).await;
     for (route, operation) in operations(&document) {

@@ -9,21 +9,21 @@ use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, open_mode, service_mode};
 
 async fn shop_with_product() -> Fixture {
     let shop = open_mode();
-    shop.put_product("phone", json!({ "payment": "provider", "hold_seconds": 600 })).await.assert_status(201);
+    shop.create_product("phone", json!({ "payment": "provider", "hold_seconds": 600 })).await;
     shop
 }
 
 async fn pay(shop: &Fixture, id: &str, key: &str, card: &str) -> TestResponse {
     let body = json!({ "payment_method": card, "return_url": "https://shop.example/back" });
-    shop.post(&format!("/v1/reservations/{id}/payment")).buyer("b-1").key(key).json(&body).send().await
+    shop.post(&format!("/v1/reservations/{id}/payment")).buyer("b-1").key(key).json(&body).await
 }
 
 async fn purchase(shop: &Fixture, product: &str, body: Value) -> TestResponse {
-    shop.post(&format!("/v1/products/{product}/purchases")).buyer("b-1").key("p").json(&body).send().await
+    shop.post(&format!("/v1/products/{product}/purchases")).buyer("b-1").key("p").json(&body).await
 }
 
 async fn get_reservation(shop: &Fixture, id: &str) -> Value {
-    shop.get(&format!("/v1/reservations/{id}")).buyer("b-1").send().await.assert_status(200)
+    shop.get(&format!("/v1/reservations/{id}")).buyer("b-1").await.assert_status(200)
 }
 
 fn intent_created() -> ProviderResult {
@@ -48,7 +48,7 @@ async fn payment_mode_defaults_to_provider() {
     let shop = open_mode();
     let mut body = crate::fixture::product_body(json!({}));
     body.as_object_mut().expect("JSON object").remove("payment");
-    let put = shop.put("/v1/products/phone").token(ADMIN).json(&body).send().await;
+    let put = shop.put("/v1/products/phone").token(ADMIN).json(&body).await;
     assert_eq!(put.assert_status(201)["payment"], "provider");
 }
 
@@ -72,11 +72,11 @@ async fn payment_is_authorized_then_captured() {
     let paid = get_reservation(&shop, &id).await;
     assert_eq!((&paid["status"], &paid["payment"]["status"]), (&json!("paid"), &json!("authorized")));
     let path = format!("/v1/orders/{}", paid["order_id"].as_str().expect("`order_id` is set"));
-    let order = shop.get(&path).buyer("b-1").send().await.assert_status(200);
+    let order = shop.get(&path).buyer("b-1").await.assert_status(200);
     assert_eq!((&order["status"], &order["capture"]), (&json!("confirmed"), &json!("pending")));
     assert_eq!(order["payment_id"], "pi_1");
     shop.backend.report_payment(&id, ProviderResult::Captured);
-    assert_eq!(shop.get(&path).buyer("b-1").send().await.assert_status(200)["capture"], "captured");
+    assert_eq!(shop.get(&path).buyer("b-1").await.assert_status(200)["capture"], "captured");
     assert_eq!(shop.stock("phone").await, [10, 9, 0, 1]);
 
     let retry = pay(&shop, &id, "pay-1", "pm_card_visa").await;
@@ -92,7 +92,7 @@ async fn payment_can_be_retried_after_decline() {
     let shop = shop_with_product().await;
     let id = start_payment(&shop).await;
     pay(&shop, &id, "pay-2", "pm_card_visa").await.assert_problem(409, "conflict");
-    shop.delete(&format!("/v1/reservations/{id}")).buyer("b-1").send().await.assert_problem(409, "conflict");
+    shop.delete(&format!("/v1/reservations/{id}")).buyer("b-1").await.assert_problem(409, "conflict");
     shop.backend.report_payment(&id, ProviderResult::Declined(decline("insufficient_funds")));
     let declined = get_reservation(&shop, &id).await;
     assert_eq!((&declined["status"], &declined["payment"]["status"]), (&json!("held"), &json!("declined")));
@@ -122,7 +122,7 @@ async fn next_action_is_passed_through_unchanged() {
     let id = require_action(&shop).await;
     let payment = &get_reservation(&shop, &id).await["payment"];
     assert_eq!((&payment["status"], &payment["next_action"]), (&json!("requires_action"), &next_action()));
-    let own = shop.get("/v1/reservations").buyer("b-1").send().await.assert_status(200);
+    let own = shop.get("/v1/reservations").buyer("b-1").await.assert_status(200);
     assert_eq!(own["data"][0]["payment"]["next_action"], next_action());
 }
 
@@ -132,30 +132,29 @@ async fn only_buyer_sees_next_action_details() {
     let id = require_action(&shop).await;
     let redacted = json!({ "type": "use_stripe_sdk" });
     for token in [VIEWER, SERVICE, ADMIN] {
-        let reservation =
-            shop.get(&format!("/v1/reservations/{id}")).token(token).send().await.assert_status(200);
+        let reservation = shop.get(&format!("/v1/reservations/{id}")).token(token).await.assert_status(200);
         assert_eq!(reservation["payment"]["next_action"], redacted, "{token}");
         for list in [
             "/v1/reservations",
             "/v1/products/phone/reservations",
             "/v1/products/phone/reservations?buyer_id=b-1",
         ] {
-            let list = shop.get(list).token(token).send().await.assert_status(200);
+            let list = shop.get(list).token(token).await.assert_status(200);
             assert_eq!(list["data"][0]["payment"]["next_action"], redacted, "{token}");
         }
     }
-    shop.get(&format!("/v1/reservations/{id}")).buyer("b-2").send().await.assert_problem(404, "not_found");
+    shop.get(&format!("/v1/reservations/{id}")).buyer("b-2").await.assert_problem(404, "not_found");
 }
 
 #[tokio::test]
 async fn service_acting_for_buyer_sees_next_action_details() {
     let shop = service_mode();
-    shop.put_product("phone", json!({ "payment": "provider" })).await.assert_status(201);
+    shop.create_product("phone", json!({ "payment": "provider" })).await;
     let id = shop.reserve("phone", "b-1").await;
     let path = format!("/v1/reservations/{id}");
     let body = json!({ "payment_method": "pm_card_visa" });
     let pay = shop.post(&format!("{path}/payment")).token(SERVICE).buyer("b-1").key("pay-1").json(&body);
-    pay.send().await.assert_status(202);
+    pay.await.assert_status(202);
     for result in [ProviderResult::Started, intent_created()] {
         shop.backend.report_payment(&id, result);
     }
@@ -166,7 +165,7 @@ async fn service_acting_for_buyer_sees_next_action_details() {
         [(SERVICE, next_action()), (ADMIN, next_action()), (VIEWER, json!({ "type": "use_stripe_sdk" }))]
     {
         for path in [path.as_str(), "/v1/reservations"] {
-            let json = shop.get(path).token(token).buyer("b-1").send().await.assert_status(200);
+            let json = shop.get(path).token(token).buyer("b-1").await.assert_status(200);
             let reservation = json.get("data").map_or(&json, |data| &data[0]);
             assert_eq!(reservation["payment"]["next_action"], expected, "{token} {path}");
         }
@@ -179,7 +178,7 @@ async fn failed_capture_cancels_order_and_restocks() {
     let id = start_payment(&shop).await;
     shop.backend.report_payment(&id, ProviderResult::Authorized { capture_before: None });
     shop.backend.report_payment(&id, ProviderResult::CaptureFailed(decline("expired")));
-    let orders = shop.get("/v1/orders?status=cancelled").buyer("b-1").send().await.assert_status(200);
+    let orders = shop.get("/v1/orders?status=cancelled").buyer("b-1").await.assert_status(200);
     assert_eq!(
         (&orders["data"][0]["status"], &orders["data"][0]["capture"]),
         (&json!("cancelled"), &json!("failed"))
@@ -206,8 +205,8 @@ async fn purchase_reserves_and_pays() {
 async fn purchase_requires_payment_method_unless_free() {
     let shop = shop_with_product().await;
     let response = purchase(&shop, "phone", json!({ "quantity": 1 })).await;
-    response.assert_detail(400, "invalid_request", &["`payment_method`"]);
-    shop.put_product("slot", json!({ "payment": "none" })).await.assert_status(201);
+    response.assert_invalid(&["`payment_method`"]);
+    shop.create_product("slot", json!({ "payment": "none" })).await;
     let response = purchase(&shop, "slot", json!({ "quantity": 1, "payment_method": "pm_card_visa" })).await;
     assert_eq!(response.assert_status(201)["status"], "paid");
     assert_eq!(shop.stock("phone").await, [10, 10, 0, 0]);
@@ -219,22 +218,15 @@ async fn payment_requires_own_unexpired_reservation() {
     let id = shop.reserve("phone", "b-1").await;
     let path = format!("/v1/reservations/{id}/payment");
     let body = json!({ "payment_method": "pm_card_visa" });
-    shop.post(&path).buyer("b-2").key("k").json(&body).send().await.assert_problem(404, "not_found");
-    shop.post(&path).buyer("b-1").json(&body).send().await.assert_problem(400, "idempotency_key_missing");
+    shop.post(&path).buyer("b-2").key("k").json(&body).await.assert_problem(404, "not_found");
+    shop.post(&path).buyer("b-1").json(&body).await.assert_problem(400, "idempotency_key_missing");
     shop.backend.advance_secs(600);
-    shop.post(&path)
-        .buyer("b-1")
-        .key("k")
-        .json(&body)
-        .send()
-        .await
-        .assert_problem(410, "reservation_expired");
+    shop.post(&path).buyer("b-1").key("k").json(&body).await.assert_problem(410, "reservation_expired");
 }
 
 #[tokio::test]
 async fn externally_paid_product_refuses_provider_payment() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     let id = shop.reserve("phone", "b-1").await;
     pay(&shop, &id, "k", "pm_card_visa").await.assert_problem(409, "conflict");
 }
@@ -247,28 +239,27 @@ async fn provider_refund_is_pending_until_reported() {
     shop.backend.report_payment(&id, ProviderResult::Captured);
     let order = get_reservation(&shop, &id).await["order_id"].as_str().expect("`order_id` is set").to_owned();
     let body = json!({ "amount": 900 });
-    let created =
-        shop.post(&format!("/v1/orders/{order}/refunds")).token(ADMIN).key("r").json(&body).send().await;
+    let created = shop.post(&format!("/v1/orders/{order}/refunds")).token(ADMIN).key("r").json(&body).await;
     assert_eq!(created.assert_status(202)["status"], "pending");
     let refund = created.string_field("id").parse().expect("valid id");
     shop.backend
         .report_payment(&id, ProviderResult::RefundFailed(refund, decline("expired_or_canceled_card")));
     let path = created.header("location").expect("Location header is set").to_owned();
-    let failed = shop.get(&path).token(VIEWER).send().await.assert_status(200);
+    let failed = shop.get(&path).token(VIEWER).await.assert_status(200);
     assert_eq!(
         (&failed["status"], &failed["failure_reason"]),
         (&json!("failed"), &json!("expired_or_canceled_card"))
     );
-    let updated = shop.get(&format!("/v1/orders/{order}")).buyer("b-1").send().await.assert_status(200);
+    let updated = shop.get(&format!("/v1/orders/{order}")).buyer("b-1").await.assert_status(200);
     assert_eq!((&updated["status"], &updated["refunded_amount"]), (&json!("confirmed"), &json!(0)));
 }
 
 #[tokio::test]
 async fn payment_config_returns_buyers_account() {
     let shop = open_mode();
-    let config = shop.get("/v1/payment-config").buyer("b-1").send().await.assert_status(200);
+    let config = shop.get("/v1/payment-config").buyer("b-1").await.assert_status(200);
     assert_eq!(config, json!({ "account": "odd", "publishable_key": "pk_test_odd" }));
-    let config = shop.get("/v1/payment-config").token(SERVICE).buyer("b-10").send().await.assert_status(200);
+    let config = shop.get("/v1/payment-config").token(SERVICE).buyer("b-10").await.assert_status(200);
     assert_eq!(config["account"], "even");
 }
 
@@ -278,7 +269,7 @@ async fn provider_products_require_configured_provider() {
     shop.backend.with_provider(|provider| provider.is_configured = false);
     for payment in [json!("provider"), Value::Null] {
         let put = shop.put_product("phone", json!({ "payment": payment })).await;
-        put.assert_detail(400, "invalid_request", &["`payment`", "no payment provider configured"]);
+        put.assert_invalid(&["`payment`", "no payment provider configured"]);
     }
-    shop.get("/v1/payment-config").buyer("b-1").send().await.assert_problem(404, "not_found");
+    shop.get("/v1/payment-config").buyer("b-1").await.assert_problem(404, "not_found");
 }

@@ -22,7 +22,7 @@ async fn product_is_created_with_defaults() {
                            "version": json["current_stock"]["version"] },
     });
     assert_eq!(json, expected);
-    let read = shop.get("/v1/products/phone").send().await;
+    let read = shop.get("/v1/products/phone").await;
     assert_eq!(read.assert_status(200), expected);
     assert_eq!(read.header("etag"), Some("\"1\""));
 }
@@ -30,7 +30,7 @@ async fn product_is_created_with_defaults() {
 #[tokio::test]
 async fn repeated_put_changes_nothing() {
     let shop = open_mode();
-    let first = shop.put_product("phone", json!({})).await.assert_status(201);
+    let first = shop.create_product("phone", json!({})).await;
     shop.backend.advance_secs(5);
     let repeated = shop.put_product("phone", json!({})).await;
     assert_eq!(repeated.header("etag"), Some("\"1\""));
@@ -44,24 +44,23 @@ async fn read_then_put_changes_nothing() {
     let variants =
         [json!({}), json!({ "opens_at": "2026-01-01T00:00:00Z", "closes_at": "2099-01-01T00:00:00Z" })];
     for (id, fields) in ["phone", "pad"].into_iter().zip(variants) {
-        shop.put_product(id, fields).await.assert_status(201);
+        shop.create_product(id, fields).await;
         shop.backend.advance_secs(5);
         let path = format!("/v1/products/{id}");
-        let mut read = shop.get(&path).send().await.assert_status(200);
+        let mut read = shop.get(&path).await.assert_status(200);
         let body = read.as_object_mut().expect("JSON object");
         for read_only in ["id", "status", "current_stock", "stream_url", "revision", "created_at"] {
             body.remove(read_only).expect("read-only field is present");
         }
-        let put = shop.put(&path).token(ADMIN).json(&read).send().await;
+        let put = shop.put(&path).token(ADMIN).json(&read).await;
         assert_eq!(put.header("etag"), Some("\"1\""), "{id}");
-        assert_eq!(put.assert_status(200), shop.get(&path).send().await.assert_status(200), "{id}");
+        assert_eq!(put.assert_status(200), shop.get(&path).await.assert_status(200), "{id}");
     }
 }
 
 #[tokio::test]
 async fn put_updates_fields_except_initial_stock() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     let fields = json!({
         "name": "Phone 2", "price": { "amount": 5, "currency": "eur" }, "max_per_buyer": 3,
         "max_per_buyer_in_group": 4, "hold_seconds": 86_400, "opens_at": "2026-01-01T00:00:00Z",
@@ -87,12 +86,12 @@ async fn put_updates_fields_except_initial_stock() {
 async fn products_are_paginated() {
     let shop = open_mode();
     for n in 0..5 {
-        shop.put_product(&format!("p-{n}"), json!({})).await.assert_status(201);
+        shop.create_product(&format!("p-{n}"), json!({})).await;
     }
     let mut path = "/v1/products?limit=2".to_owned();
     let mut ids = Vec::new();
     loop {
-        let page = shop.get(&path).send().await.assert_status(200);
+        let page = shop.get(&path).await.assert_status(200);
         let data = page["data"].as_array().expect("JSON array").clone();
         ids.extend(data.iter().map(|product| product["id"].as_str().expect("valid id").to_owned()));
         let Value::String(cursor) = &page["next_cursor"] else {
@@ -103,7 +102,7 @@ async fn products_are_paginated() {
         path = format!("/v1/products?limit=2&after={cursor}");
     }
     assert_eq!(ids, ["p-0", "p-1", "p-2", "p-3", "p-4"]);
-    let all = shop.get("/v1/products").send().await.assert_status(200);
+    let all = shop.get("/v1/products").await.assert_status(200);
     assert_eq!(all["data"][0]["current_stock"]["available"], 10);
 }
 
@@ -113,20 +112,19 @@ async fn put_requires_admin_and_reads_require_token_in_service_mode() {
     for (token, status, code) in
         [(VIEWER, 403, "forbidden"), (SERVICE, 403, "forbidden"), ("x", 401, "unauthenticated")]
     {
-        let response =
-            shop.put("/v1/products/phone").token(token).json(&product_body(json!({}))).send().await;
+        let response = shop.put("/v1/products/phone").token(token).json(&product_body(json!({}))).await;
         response.assert_problem(status, code);
     }
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    shop.create_product("phone", json!({})).await;
     for path in ["/v1/products", "/v1/products/phone", "/v1/products/phone/stock"] {
-        shop.get(path).send().await.assert_problem(401, "unauthenticated");
-        shop.get(path).buyer("b-1").send().await.assert_problem(401, "unauthenticated");
+        shop.get(path).await.assert_problem(401, "unauthenticated");
+        shop.get(path).buyer("b-1").await.assert_problem(401, "unauthenticated");
         for token in [VIEWER, SERVICE, ADMIN] {
-            shop.get(path).token(token).send().await.assert_status(200);
+            shop.get(path).token(token).await.assert_status(200);
         }
     }
-    shop.get("/v1/products/nothing").token(VIEWER).send().await.assert_problem(404, "not_found");
-    shop.get("/v1/products/nothing/stock").token(VIEWER).send().await.assert_problem(404, "not_found");
+    shop.get("/v1/products/nothing").token(VIEWER).await.assert_problem(404, "not_found");
+    shop.get("/v1/products/nothing/stock").token(VIEWER).await.assert_problem(404, "not_found");
 }
 
 #[tokio::test]
@@ -145,13 +143,13 @@ async fn price_outside_provider_limits_is_rejected() {
     ] {
         let (per_buyer, per_group) = limits;
         let fields = json!({ "price": price, "payment": "provider", "max_per_buyer": per_buyer, "max_per_buyer_in_group": per_group });
-        shop.put_product("phone", fields.clone()).await.assert_detail(400, "invalid_request", &fragments);
+        shop.put_product("phone", fields.clone()).await.assert_invalid(&fragments);
         let mut external = fields;
         external["payment"] = json!("external");
         shop.put_product("cap", external).await;
     }
-    shop.get("/v1/products/phone").send().await.assert_problem(404, "not_found");
-    shop.get("/v1/products/cap").send().await.assert_status(200);
+    shop.get("/v1/products/phone").await.assert_problem(404, "not_found");
+    shop.get("/v1/products/cap").await.assert_status(200);
     for (price, limits) in [
         (price(50, "usd"), (1, None)),
         (price(99_999_999, "eur"), (1, None)),

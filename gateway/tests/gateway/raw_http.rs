@@ -1,16 +1,29 @@
 //! A server on an ephemeral port, and a client that sends raw bytes.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use gateway::{App, DrainReport, serve};
+use gateway::{BuyerAuth, Config, ConnectionConfig, DrainReport, serve};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-/// Timeout that is reached only if a test hangs.
-const TEST_TIMEOUT: Duration = Duration::from_secs(20);
+use crate::fixture::{Fixture, TEST_TIMEOUT, config};
+
+/// A complete request that keeps the connection open.
+pub(crate) const HEALTHZ: &str = "GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n";
+
+/// Starts a server in open mode with the product `phone`.
+pub(crate) async fn start_server(connection_config: ConnectionConfig) -> (Fixture, TestServer) {
+    let shop = Fixture::new(Config { connection_config, ..config(BuyerAuth::Open) }).with_phone().await;
+    let server = TestServer::start(&shop).await;
+    (shop, server)
+}
+
+/// Like [`start_server`], with the default connection settings.
+pub(crate) async fn default_server() -> (Fixture, TestServer) {
+    start_server(ConnectionConfig::default()).await
+}
 
 /// A running server.
 pub(crate) struct TestServer {
@@ -20,32 +33,27 @@ pub(crate) struct TestServer {
 }
 
 impl TestServer {
-    pub(crate) async fn start(app: App) -> TestServer {
+    pub(crate) async fn start(shop: &Fixture) -> TestServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("free port is available");
         let address = listener.local_addr().expect("valid address");
         let (stop, stopped) = oneshot::channel();
-        let task = tokio::spawn(serve(listener, app, async {
+        let task = tokio::spawn(serve(listener, shop.app.clone(), async {
             stopped.await.expect("the test calls `stop`");
         }));
         TestServer { address, stop, task }
     }
 
-    /// Sends the shutdown signal.
-    pub(crate) fn stop(self) -> StoppingServer {
-        self.stop.send(()).expect("the server is running");
-        StoppingServer { task: self.task }
+    pub(crate) async fn connect(&self) -> RawConnection {
+        RawConnection::connect(self.address).await
     }
-}
 
-/// A server that is draining.
-pub(crate) struct StoppingServer {
-    task: JoinHandle<DrainReport>,
-}
-
-impl StoppingServer {
-    pub(crate) async fn finished(self) -> DrainReport {
-        let report = tokio::time::timeout(TEST_TIMEOUT, self.task).await.expect("the server stops");
-        report.expect("the server does not panic")
+    /// Sends the shutdown signal immediately. The returned future waits for the drain to finish.
+    pub(crate) fn stop(self) -> impl Future<Output = DrainReport> {
+        self.stop.send(()).expect("the server is running");
+        async {
+            let report = tokio::time::timeout(TEST_TIMEOUT, self.task).await.expect("the server stops");
+            report.expect("the server does not panic")
+        }
     }
 }
 
@@ -65,6 +73,12 @@ impl RawConnection {
 
     pub(crate) async fn send(&mut self, text: &str) {
         self.stream.write_all(text.as_bytes()).await.expect("write succeeds");
+    }
+
+    /// Sends `text` and returns the status of the next response.
+    pub(crate) async fn request(&mut self, text: &str) -> u16 {
+        self.send(text).await;
+        self.response().await.0
     }
 
     /// Writes `text` and returns whether the write succeeded.

@@ -6,35 +6,33 @@ use crate::fixture::{ADMIN, SERVICE, VIEWER, open_mode};
 
 #[tokio::test]
 async fn product_is_paused_resumed_and_archived() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     let paused = shop.admin_post("/v1/products/phone/pause", "k-1").await;
     assert_eq!(paused.assert_status(200)["status"], "paused");
     assert!(paused.header("etag").is_some());
-    shop.attempt("phone", "b-1", "k", 1).send().await.assert_problem(403, "sale_paused");
+    shop.attempt("phone", "b-1", "k", 1).await.assert_problem(403, "sale_paused");
     assert_eq!(
         shop.admin_post("/v1/products/phone/resume", "k-2").await.assert_status(200)["status"],
         "open"
     );
-    shop.attempt("phone", "b-1", "k", 1).send().await.assert_status(201);
+    shop.attempt("phone", "b-1", "k", 1).await.assert_status(201);
     assert_eq!(
         shop.admin_post("/v1/products/phone/archive", "k-3").await.assert_status(200)["status"],
         "archived"
     );
-    shop.attempt("phone", "b-2", "k", 1).send().await.assert_problem(410, "sale_ended");
+    shop.attempt("phone", "b-2", "k", 1).await.assert_problem(410, "sale_ended");
     shop.put_product("phone", json!({})).await.assert_problem(409, "conflict");
 }
 
 #[tokio::test]
 async fn replayed_pause_has_no_effect() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     shop.admin_post("/v1/products/phone/pause", "k").await.assert_status(200);
     shop.admin_post("/v1/products/phone/resume", "k").await.assert_status(200);
     let replayed = shop.admin_post("/v1/products/phone/pause", "k").await;
     assert_eq!(replayed.header("idempotent-replayed"), Some("true"));
     assert_eq!(replayed.assert_status(200)["status"], "paused");
-    assert_eq!(shop.get("/v1/products/phone").send().await.assert_status(200)["status"], "open");
+    assert_eq!(shop.get("/v1/products/phone").await.assert_status(200)["status"], "open");
 }
 
 #[tokio::test]
@@ -46,33 +44,30 @@ async fn sale_window_follows_log_time() {
         humantime::format_rfc3339_millis(time).to_string()
     };
     let (opens_at, closes_at) = (in_secs(3_600), in_secs(7_200));
-    shop.put_product("phone", json!({ "opens_at": opens_at, "closes_at": closes_at }))
-        .await
-        .assert_status(201);
-    let early = shop.attempt("phone", "b-1", "k", 1).send().await;
+    shop.create_product("phone", json!({ "opens_at": opens_at, "closes_at": closes_at })).await;
+    let early = shop.attempt("phone", "b-1", "k", 1).await;
     assert_eq!(early.assert_problem(403, "sale_not_started")["opens_at"], opens_at);
     let seconds: u64 = early.header("retry-after").expect("header is set").parse().expect("valid integer");
     assert!((3_590..=3_600).contains(&seconds), "{seconds}");
-    assert_eq!(shop.get("/v1/products/phone").send().await.assert_status(200)["status"], "scheduled");
+    assert_eq!(shop.get("/v1/products/phone").await.assert_status(200)["status"], "scheduled");
     shop.backend.advance_secs(3_600);
-    shop.attempt("phone", "b-1", "k", 1).send().await.assert_status(201);
+    shop.attempt("phone", "b-1", "k", 1).await.assert_status(201);
     shop.backend.advance_secs(3_600);
-    shop.attempt("phone", "b-2", "k", 1).send().await.assert_problem(410, "sale_ended");
-    assert_eq!(shop.get("/v1/products/phone").send().await.assert_status(200)["status"], "closed");
+    shop.attempt("phone", "b-2", "k", 1).await.assert_problem(410, "sale_ended");
+    assert_eq!(shop.get("/v1/products/phone").await.assert_status(200)["status"], "closed");
 }
 
 #[tokio::test]
 async fn status_changes_require_admin_and_existing_product() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     for verb in ["pause", "resume", "archive"] {
         let path = format!("/v1/products/phone/{verb}");
-        shop.post(&path).key("k").send().await.assert_problem(401, "unauthenticated");
-        shop.post(&path).key("k").buyer("b-1").send().await.assert_problem(401, "unauthenticated");
+        shop.post(&path).key("k").await.assert_problem(401, "unauthenticated");
+        shop.post(&path).key("k").buyer("b-1").await.assert_problem(401, "unauthenticated");
         for token in [VIEWER, SERVICE] {
-            shop.post(&path).key("k").token(token).send().await.assert_problem(403, "forbidden");
+            shop.post(&path).key("k").token(token).await.assert_problem(403, "forbidden");
         }
-        shop.post(&path).token(ADMIN).send().await.assert_problem(400, "idempotency_key_missing");
+        shop.post(&path).token(ADMIN).await.assert_problem(400, "idempotency_key_missing");
         let missing = shop.admin_post(&format!("/v1/products/nothing/{verb}"), "k").await;
         missing.assert_problem(404, "not_found");
     }

@@ -1,14 +1,12 @@
 //! Minimal server-sent events client.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Timeout that is reached only if a test hangs.
-const TEST_TIMEOUT: Duration = Duration::from_secs(20);
+use crate::fixture::TEST_TIMEOUT;
 
 /// An open event stream, or the error response that refused it.
 pub(crate) struct SseClient {

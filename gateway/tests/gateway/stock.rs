@@ -7,19 +7,18 @@ use crate::fixture::{ADMIN, Fixture, SERVICE, open_mode};
 
 async fn adjust(shop: &Fixture, key: &str, delta: i64) -> TestResponse {
     let body = json!({ "delta": delta, "reason": "a delivery" });
-    shop.post("/v1/products/phone/stock-adjustments").token(ADMIN).key(key).json(&body).send().await
+    shop.post("/v1/products/phone/stock-adjustments").token(ADMIN).key(key).json(&body).await
 }
 
 #[tokio::test]
 async fn adjustments_add_and_remove_units() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
-    let before = shop.get("/v1/products/phone/stock").send().await.assert_status(200)["version"].as_u64();
+    let shop = open_mode().with_phone().await;
+    let before = shop.get("/v1/products/phone/stock").await.assert_status(200)["version"].as_u64();
     let added = adjust(&shop, "k-1", 50).await.assert_status(201);
     assert_eq!((&added["product_id"], &added["delta"]), (&json!("phone"), &json!(50)));
     assert_eq!((&added["reason"], &added["stock"]["total"]), (&json!("a delivery"), &json!(60)));
     adjust(&shop, "k-2", -55).await.assert_status(201);
-    let stock = shop.get("/v1/products/phone/stock").send().await;
+    let stock = shop.get("/v1/products/phone/stock").await;
     let json = stock.assert_status(200);
     assert!(json["version"].as_u64() > before);
     assert_eq!(json.as_object().expect("JSON object").len(), 5);
@@ -28,8 +27,7 @@ async fn adjustments_add_and_remove_units() {
 
 #[tokio::test]
 async fn adjustment_is_replayed() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     let first = adjust(&shop, "k", 5).await.assert_status(201);
     adjust(&shop, "k-2", 5).await.assert_status(201);
     let retry = adjust(&shop, "k", 5).await;
@@ -41,8 +39,7 @@ async fn adjustment_is_replayed() {
 
 #[tokio::test]
 async fn held_and_sold_units_cannot_be_removed() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     shop.reserve("phone", "b-1").await;
     shop.buy("phone", "b-2").await;
     let refused = adjust(&shop, "k", -9).await.assert_problem(409, "stock_committed");
@@ -53,12 +50,11 @@ async fn held_and_sold_units_cannot_be_removed() {
 
 #[tokio::test]
 async fn adjustment_requires_admin() {
-    let shop = open_mode();
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = open_mode().with_phone().await;
     let body = json!({ "delta": 1, "reason": "r" });
     let path = "/v1/products/phone/stock-adjustments";
-    shop.post(path).key("k").token(SERVICE).json(&body).send().await.assert_problem(403, "forbidden");
-    shop.post(path).key("k").json(&body).send().await.assert_problem(401, "unauthenticated");
+    shop.post(path).key("k").token(SERVICE).json(&body).await.assert_problem(403, "forbidden");
+    shop.post(path).key("k").json(&body).await.assert_problem(401, "unauthenticated");
     let missing = shop.post("/v1/products/nothing/stock-adjustments").key("k").token(ADMIN).json(&body);
-    missing.send().await.assert_problem(404, "not_found");
+    missing.await.assert_problem(404, "not_found");
 }

@@ -1,10 +1,11 @@
 //! Server-sent event streams for stock and reservations.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use axum::body::Body;
 use axum::extract::ConnectInfo;
-use axum::http::{Method, Request};
+use axum::http::Request;
 use engine::saga::ProviderResult;
 use gateway::{BuyerAuth, Config, Limits};
 use http_body_util::BodyExt;
@@ -19,8 +20,8 @@ const STOCK: &str = "/v1/products/phone/stock/stream";
 
 async fn start_server(config: Config) -> (Fixture, TestServer) {
     let shop = Fixture::new(config);
-    shop.put_product("phone", json!({ "stock": 1_000 })).await.assert_status(201);
-    let server = TestServer::start(shop.app.clone()).await;
+    shop.create_product("phone", json!({ "stock": 1_000 })).await;
+    let server = TestServer::start(&shop).await;
     (shop, server)
 }
 
@@ -30,22 +31,6 @@ fn held(units: u64) -> impl Fn(&Value) -> bool {
 
 fn has_status(status: &'static str) -> impl Fn(&Value) -> bool {
     move |reservation| reservation["status"] == status
-}
-
-async fn has_metric(shop: &Fixture, line: &str) -> bool {
-    shop.get("/metrics").token(VIEWER).send().await.text().lines().any(|other| other == line)
-}
-
-/// Waits until `/metrics` contains `line`.
-async fn wait_for_metric(shop: &Fixture, line: &str) {
-    let found = async {
-        while !has_metric(shop, line).await {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(20), found)
-        .await
-        .unwrap_or_else(|_| panic!("missing metric: {line}"));
 }
 
 #[tokio::test]
@@ -60,7 +45,7 @@ async fn stock_updates_are_streamed_and_coalesced() {
         assert!(stream.head.contains("content-type: text/event-stream"), "{}", stream.head);
         let first = stream.next().await.expect("at least one event");
         assert_eq!((first.name.as_str(), first.id), ("stock", None));
-        assert_eq!(first.data, shop.get("/v1/products/phone/stock").send().await.assert_status(200));
+        assert_eq!(first.data, shop.get("/v1/products/phone/stock").await.assert_status(200));
     }
     let started_at = Instant::now();
     for buyer in 1..=300 {
@@ -73,7 +58,7 @@ async fn stock_updates_are_streamed_and_coalesced() {
         let versions: Vec<u64> = events.iter().filter_map(|event| event.data["version"].as_u64()).collect();
         assert!(versions.is_sorted_by(|before, after| before < after), "{versions:?}");
     }
-    assert_eq!(server.stop().finished().await.aborted, 0);
+    assert_eq!(server.stop().await.aborted, 0);
 }
 
 #[tokio::test]
@@ -84,9 +69,9 @@ async fn reservation_stream_ends_at_final_status() {
     let mut stream = SseClient::open(server.address, &path, "Buyer-Id: b-1\r\n").await;
     let first = stream.next().await.expect("at least one event");
     assert_eq!((first.name.as_str(), &first.data["status"]), ("reservation", &json!("held")));
-    shop.post(&format!("/v1/reservations/{id}/checkout")).token(SERVICE).send().await.assert_status(200);
+    shop.post(&format!("/v1/reservations/{id}/checkout")).token(SERVICE).await.assert_status(200);
     stream.read_until(has_status("paying")).await;
-    shop.confirm(&id, 99_900, "usd").send().await.assert_status(200);
+    shop.confirm(&id, 99_900, "usd").await.assert_status(200);
     let last = stream.read_until(has_status("paid")).await.pop().expect("at least one event");
     assert_eq!(last.id.as_deref(), Some("end"));
     assert!(last.data["order_id"].is_string(), "{}", last.data);
@@ -99,13 +84,13 @@ async fn reservation_stream_ends_at_final_status() {
     assert_eq!(stream.next().await, None);
     let reconnect = SseClient::open(server.address, &path, "Buyer-Id: b-1\r\nLast-Event-ID: end\r\n").await;
     assert_eq!(reconnect.status, 204);
-    assert_eq!(server.stop().finished().await.aborted, 0);
+    assert_eq!(server.stop().await.aborted, 0);
 }
 
 #[tokio::test]
 async fn streams_require_read_access() {
     let (shop, server) = start_server(config(BuyerAuth::Service)).await;
-    let response = shop.attempt("phone", "b-1", "k", 1).token(SERVICE).send().await;
+    let response = shop.attempt("phone", "b-1", "k", 1).token(SERVICE).await;
     let path = format!("/v1/reservations/{}/stream", response.string_field("id"));
     let missing = "/v1/reservations/0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f/stream";
     for (path, headers, status) in [
@@ -122,15 +107,15 @@ async fn streams_require_read_access() {
     ] {
         assert_eq!(SseClient::open(server.address, path, headers).await.status, status, "{path} {headers}");
     }
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn stream_url_authorizes_without_headers() {
     let (shop, server) = start_server(config(BuyerAuth::Service)).await;
-    let response = shop.attempt("phone", "b-1", "k", 1).token(SERVICE).send().await;
+    let response = shop.attempt("phone", "b-1", "k", 1).token(SERVICE).await;
     let url = response.string_field("stream_url");
-    let retry = shop.attempt("phone", "b-1", "k", 1).token(SERVICE).send().await;
+    let retry = shop.attempt("phone", "b-1", "k", 1).token(SERVICE).await;
     assert_eq!(retry.json(), response.json(), "a replayed response is identical");
     let mut stream = SseClient::open(server.address, &url, "").await;
     let first = stream.next().await.expect("at least one event");
@@ -144,31 +129,31 @@ async fn stream_url_authorizes_without_headers() {
     assert_eq!(SseClient::open(server.address, &invalid_url, "").await.status, 401);
     assert_eq!(SseClient::open(server.address, &invalid_url, &fresh_header).await.status, 200);
 
-    let product = shop.get("/v1/products/phone").token(VIEWER).send().await;
+    let product = shop.get("/v1/products/phone").token(VIEWER).await;
     let stock = product.string_field("stream_url");
     let (_, stock_ticket) = stock.split_once('=').expect("ticket is present");
     assert_eq!(SseClient::open(server.address, &stock, "").await.status, 200);
     assert_eq!(SseClient::open(server.address, &format!("{path}={stock_ticket}"), "").await.status, 401);
-    let listed = shop.get("/v1/products").token(VIEWER).send().await.json();
+    let listed = shop.get("/v1/products").token(VIEWER).await.json();
     assert_eq!(listed["data"][0]["stream_url"], stock);
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn only_buyer_stream_has_next_action_details() {
     let (shop, server) = start_server(config(BuyerAuth::Open)).await;
-    shop.put_product("seat", json!({ "payment": "provider" })).await.assert_status(201);
+    shop.create_product("seat", json!({ "payment": "provider" })).await;
     let id = shop.reserve("seat", "b-1").await;
     let path = format!("/v1/reservations/{id}");
     let url = |response: crate::client::TestResponse| response.string_field("stream_url");
-    let buyer_url = url(shop.get(&path).buyer("b-1").send().await);
-    let viewer_url = url(shop.get(&path).token(VIEWER).send().await);
+    let buyer_url = url(shop.get(&path).buyer("b-1").await);
+    let viewer_url = url(shop.get(&path).token(VIEWER).await);
     let mut streams = [
         SseClient::open(server.address, &buyer_url, "").await,
         SseClient::open(server.address, &viewer_url, "").await,
     ];
     let body = json!({ "payment_method": "pm_card_visa" });
-    shop.post(&format!("{path}/payment")).buyer("b-1").key("k").json(&body).send().await.assert_status(202);
+    shop.post(&format!("{path}/payment")).buyer("b-1").key("k").json(&body).await.assert_status(202);
     let action = r#"{"type":"use_stripe_sdk","client_secret":"pi_1_secret_2"}"#;
     shop.backend.report_payment(&id, ProviderResult::Started);
     shop.backend.report_payment(&id, ProviderResult::Created("pi_1".parse().expect("valid id")));
@@ -182,7 +167,7 @@ async fn only_buyer_stream_has_next_action_details() {
         actions,
         [serde_json::from_str(action).expect("valid JSON"), json!({ "type": "use_stripe_sdk" })]
     );
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
@@ -194,25 +179,24 @@ async fn stream_over_limit_is_refused_until_one_closes() {
     let refused = SseClient::open(server.address, STOCK, "").await;
     assert_eq!(refused.status, 503);
     assert!(refused.head.contains("retry-after: 1"), "{}", refused.head);
-    assert!(has_metric(&shop, "flashsale_streams_refused_total{stream=\"stock\"} 1").await);
-    assert!(has_metric(&shop, "flashsale_streams_open{stream=\"stock\"} 1").await);
+    shop.assert_metric("flashsale_streams_refused_total{stream=\"stock\"} 1").await;
+    shop.assert_metric("flashsale_streams_open{stream=\"stock\"} 1").await;
     // An open stream does not count toward the in-flight limit of one request.
     shop.reserve("phone", "b-1").await;
     // The disconnect is detected immediately, without waiting for the next event or heartbeat.
     drop(stream);
-    wait_for_metric(&shop, "flashsale_streams_open{stream=\"stock\"} 0").await;
+    shop.wait_for_metric("flashsale_streams_open{stream=\"stock\"} 0").await;
     assert_eq!(SseClient::open(server.address, STOCK, "").await.status, 200);
-    server.stop().finished().await;
+    server.stop().await;
 }
 
 #[tokio::test]
 async fn streams_are_limited_per_ip() {
     let limits = Limits { connections_per_ip: 1, ..Limits::default() };
-    let shop = Fixture::new(Config { limits, ..config(BuyerAuth::Open) });
-    shop.put_product("phone", json!({})).await.assert_status(201);
+    let shop = Fixture::new(Config { limits, ..config(BuyerAuth::Open) }).with_phone().await;
     let open = |client: &str| {
         let peer = ConnectInfo(SocketAddr::new(client.parse().expect("valid address"), 50_000));
-        let request = Request::get(STOCK).extension(peer).body(axum::body::Body::empty());
+        let request = Request::get(STOCK).extension(peer).body(Body::empty());
         shop.app.clone().oneshot(request.expect("valid request"))
     };
     let first = open("203.0.113.7").await.expect("the server responds");
@@ -241,15 +225,14 @@ async fn streams_end_cleanly_on_shutdown() {
     for stream in &mut streams {
         assert_eq!(stream.next().await, None);
     }
-    assert_eq!(stopping.finished().await.aborted, 0);
-    shop.get(STOCK).send().await.assert_problem(503, "unavailable");
+    assert_eq!(stopping.await.aborted, 0);
+    shop.get(STOCK).await.assert_problem(503, "unavailable");
 }
 
 #[tokio::test(start_paused = true)]
 async fn idle_stream_sends_heartbeat_every_15_seconds() {
-    let shop = Fixture::new(config(BuyerAuth::Open));
-    shop.put_product("phone", json!({})).await.assert_status(201);
-    let request = Request::builder().method(Method::GET).uri(STOCK).body(axum::body::Body::empty());
+    let shop = Fixture::new(config(BuyerAuth::Open)).with_phone().await;
+    let request = Request::get(STOCK).body(Body::empty());
     let response =
         shop.app.clone().oneshot(request.expect("valid request")).await.expect("the server responds");
     let mut body = response.into_body();
@@ -268,8 +251,8 @@ async fn archiving_product_sends_event() {
     let (shop, server) = start_server(config(BuyerAuth::Open)).await;
     let mut stream = SseClient::open(server.address, STOCK, "").await;
     let first = stream.next().await.expect("at least one event").data["version"].as_u64();
-    shop.post("/v1/products/phone/archive").token(ADMIN).key("k").send().await.assert_status(200);
+    shop.post("/v1/products/phone/archive").token(ADMIN).key("k").await.assert_status(200);
     let next = stream.next().await.expect("at least one event").data["version"].as_u64();
     assert!(next > first, "{next:?}");
-    server.stop().finished().await;
+    server.stop().await;
 }

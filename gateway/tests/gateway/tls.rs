@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{Request, Version};
-use gateway::{BuyerAuth, Config, ConnectionConfig, HttpsAcceptor};
+use gateway::{ConnectionConfig, HttpsAcceptor};
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -13,15 +13,17 @@ use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, RootCertStore};
-use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::fixture::{Fixture, VIEWER, config};
-use crate::raw_http::{RawConnection, TestServer, raw_attempt};
+use crate::fixture::Fixture;
+use crate::raw_http::{HEALTHZ, TestServer, raw_attempt, start_server};
+
+type Http2Client = http2::SendRequest<Empty<&'static [u8]>>;
 
 /// Generates a self-signed certificate.
 fn self_signed() -> (Arc<CertifiedKey>, CertificateDer<'static>) {
@@ -45,11 +47,8 @@ impl HttpsShop {
     async fn start(connection_config: ConnectionConfig) -> HttpsShop {
         let (certified, trusted) = self_signed();
         let served_key = watch::Sender::new(certified);
-        let connection_config =
-            ConnectionConfig { tls: Some(HttpsAcceptor::new(served_key.subscribe())), ..connection_config };
-        let fixture = Fixture::new(Config { connection_config, ..config(BuyerAuth::Open) });
-        fixture.put_product("phone", json!({})).await.assert_status(201);
-        let server = TestServer::start(fixture.app.clone()).await;
+        let tls = Some(HttpsAcceptor::new(served_key.subscribe()));
+        let (fixture, server) = start_server(ConnectionConfig { tls, ..connection_config }).await;
         HttpsShop { fixture, server, served_key, trusted }
     }
 
@@ -58,12 +57,12 @@ impl HttpsShop {
         connect(self.server.address, &self.trusted, protocols).await
     }
 
-    /// Returns whether exactly one handshake has failed for `reason`.
-    async fn has_one_failure(&self, reason: &str) -> bool {
-        let metrics = self.fixture.get("/metrics").token(VIEWER).send().await;
-        metrics
-            .text()
-            .contains(&format!("flashsale_http_tls_handshakes_failed_total{{reason=\"{reason}\"}} 1"))
+    /// Connects over HTTP/2 and returns the client and the task that drives the connection.
+    async fn connect_http2(&self, protocols: &[&str]) -> (Http2Client, JoinHandle<hyper::Result<()>>) {
+        let stream = self.connect(protocols).await.expect("connection succeeds");
+        let handshake = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await;
+        let (client, connection) = handshake.expect("HTTP/2 handshake succeeds");
+        (client, tokio::spawn(connection))
     }
 }
 
@@ -96,17 +95,13 @@ async fn http1_is_used_unless_client_offers_h2() {
         stream.read_to_string(&mut response).await.expect("connection closes cleanly");
         assert!(response.starts_with("HTTP/1.1 201 "), "{response}");
     }
-    shop.server.stop().finished().await;
+    shop.server.stop().await;
 }
 
 #[tokio::test]
 async fn http2_multiplexes_requests() {
     let shop = HttpsShop::start(ConnectionConfig::default()).await;
-    let stream = shop.connect(&["h2", "http/1.1"]).await.expect("connection succeeds");
-    let (client, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
-        .await
-        .expect("HTTP/2 handshake succeeds");
-    let connection = tokio::spawn(connection);
+    let (client, connection) = shop.connect_http2(&["h2", "http/1.1"]).await;
     let requests = (0..50).map(|_| {
         let mut client = client.clone();
         async move {
@@ -121,7 +116,7 @@ async fn http2_multiplexes_requests() {
         assert!(body.starts_with(b"{"), "{body:?}");
     }
     // Shutdown closes the connection even though the client keeps it open.
-    assert_eq!(shop.server.stop().finished().await.aborted, 0);
+    assert_eq!(shop.server.stop().await.aborted, 0);
     connection.await.expect("task does not panic").expect("connection closes cleanly");
 }
 
@@ -130,20 +125,11 @@ async fn idle_http2_connection_is_closed() {
     let short_timeout =
         ConnectionConfig { header_read_timeout: Duration::from_millis(300), ..ConnectionConfig::default() };
     let shop = HttpsShop::start(short_timeout).await;
-    let stream = shop.connect(&["h2"]).await.expect("connection succeeds");
-    let (client, connection) =
-        http2::handshake::<_, _, Empty<&[u8]>>(TokioExecutor::new(), TokioIo::new(stream))
-            .await
-            .expect("HTTP/2 handshake succeeds");
-    connection.await.expect("the server closes the connection cleanly");
+    let (client, connection) = shop.connect_http2(&["h2"]).await;
+    connection.await.expect("task does not panic").expect("the server closes the connection cleanly");
     drop(client);
-    let metrics = shop.fixture.get("/metrics").token(VIEWER).send().await;
-    assert!(
-        metrics.text().contains("connections_slow_total{with=\"first_request\"} 1\n"),
-        "{}",
-        metrics.text()
-    );
-    shop.server.stop().finished().await;
+    shop.fixture.assert_metric("flashsale_http_connections_slow_total{with=\"first_request\"} 1").await;
+    shop.server.stop().await;
 }
 
 #[tokio::test]
@@ -164,7 +150,7 @@ async fn http2_client_that_never_reads_is_disconnected() {
     let ended = tokio::time::timeout(Duration::from_secs(20), connection).await;
     // The server aborts the connection, so any result is acceptable.
     let _result = ended.expect("the server closes the connection").expect("task does not panic");
-    assert_eq!(shop.server.stop().finished().await.aborted, 0);
+    assert_eq!(shop.server.stop().await.aborted, 0);
 }
 
 #[tokio::test]
@@ -174,17 +160,13 @@ async fn http2_connection_is_closed_near_connection_limit() {
     for _ in 0..3 {
         others.push(shop.connect(&["h2"]).await.expect("connection succeeds"));
     }
-    let stream = shop.connect(&["h2"]).await.expect("connection succeeds");
-    let (mut client, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
-        .await
-        .expect("HTTP/2 handshake succeeds");
-    let connection = tokio::spawn(connection);
+    let (mut client, connection) = shop.connect_http2(&["h2"]).await;
     let request = Request::get("https://shop/healthz").body(Empty::<&[u8]>::new());
     let response = client.send_request(request.expect("valid request")).await.expect("the server responds");
     assert_eq!(response.status(), 200);
     connection.await.expect("task does not panic").expect("the server closes the connection cleanly");
     drop(others);
-    shop.server.stop().finished().await;
+    shop.server.stop().await;
 }
 
 #[tokio::test]
@@ -196,15 +178,12 @@ async fn new_certificate_applies_to_new_connections() {
     let refused = shop.connect(&[]).await.expect_err("the old certificate is no longer served");
     assert!(refused.to_string().contains("certificate"), "{refused}");
     connect(shop.server.address, &trusted, &[]).await.expect("the new certificate is served");
-    existing
-        .write_all(b"GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n")
-        .await
-        .expect("the existing connection stays open");
+    existing.write_all(HEALTHZ.as_bytes()).await.expect("the existing connection stays open");
     let mut status = [0; 15];
     existing.read_exact(&mut status).await.expect("the server responds");
     assert_eq!(&status, b"HTTP/1.1 200 OK");
     drop(existing);
-    shop.server.stop().finished().await;
+    shop.server.stop().await;
 }
 
 #[tokio::test]
@@ -213,24 +192,23 @@ async fn failed_handshakes_are_counted_by_reason() {
         ConnectionConfig { header_read_timeout: Duration::from_millis(300), ..ConnectionConfig::default() };
     let shop = HttpsShop::start(short_timeout).await;
 
-    let mut plain = RawConnection::connect(shop.server.address).await;
-    plain.send("GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
+    let mut plain = shop.server.connect().await;
+    plain.send(HEALTHZ).await;
     let (status, body) = plain.response().await;
     assert!(status == 400 && body.contains("https://"), "{body}");
     plain.shutdown_write().await;
 
-    let mut silent = RawConnection::connect(shop.server.address).await;
+    let mut silent = shop.server.connect().await;
     assert!(silent.is_closed().await);
 
     let (_, other) = self_signed();
     connect(shop.server.address, &other, &[]).await.expect_err("the certificate is untrusted");
 
     for reason in ["plain", "slow", "failed"] {
-        while !shop.has_one_failure(reason).await {
-            tokio::task::yield_now().await;
-        }
+        let line = format!("flashsale_http_tls_handshakes_failed_total{{reason=\"{reason}\"}} 1");
+        shop.fixture.wait_for_metric(&line).await;
     }
-    shop.server.stop().finished().await;
+    shop.server.stop().await;
 }
 
 #[tokio::test]
@@ -238,10 +216,10 @@ async fn pending_handshake_does_not_delay_shutdown() {
     let long_deadline =
         ConnectionConfig { drain_deadline: Duration::from_secs(3600), ..ConnectionConfig::default() };
     let shop = HttpsShop::start(long_deadline).await;
-    let mut partial = RawConnection::connect(shop.server.address).await;
+    let mut partial = shop.server.connect().await;
     partial.send("\u{16}\u{3}\u{1}").await;
     let other = shop.connect(&[]).await.expect("other clients can connect");
     drop(other);
-    assert_eq!(shop.server.stop().finished().await.aborted, 0);
+    assert_eq!(shop.server.stop().await.aborted, 0);
     assert!(partial.is_closed().await);
 }

@@ -27,7 +27,7 @@ async fn refused_request_body_is_drained() {
     let path = "/v1/products/phone/reservations";
     let limits = Limits { per_ip: "1/h burst 1".parse().ok(), ..Limits::default() };
     let limited = Fixture::new(Config { limits, ..config(BuyerAuth::Open) });
-    limited.get("/v1/products").client_ip("203.0.113.7").send().await.assert_status(200);
+    limited.get("/v1/products").client_ip("203.0.113.7").await.assert_status(200);
     let full = Fixture::new(Config { in_flight_max: 0, ..config(BuyerAuth::Open) });
     for (status, request) in [
         (429, limited.post(path).client_ip("203.0.113.7")),
@@ -36,7 +36,7 @@ async fn refused_request_body_is_drained() {
         (404, open_mode().post("/v1/nothing")),
     ] {
         let (request, was_read) = with_tracked_body(request);
-        assert_eq!(request.send().await.status, status);
+        assert_eq!(request.await.status, status);
         assert!(was_read.load(Ordering::Relaxed), "{status}");
     }
 }

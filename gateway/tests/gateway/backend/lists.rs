@@ -1,10 +1,12 @@
 //! Reservation and order lists, served from the recorded events.
 
+use std::sync::MutexGuard;
+
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{OrderId, ReservationId};
+use engine::{BuyerId, OrderId, ProductId, Reference, ReservationId};
 use gateway::port::{Filter, Lists, ListsUnavailable, Page};
 
-use super::FakeBackend;
+use super::{FakeBackend, State};
 
 impl Lists for FakeBackend {
     async fn reservations(
@@ -13,15 +15,10 @@ impl Lists for FakeBackend {
         after: Option<ReservationId>,
         limit: usize,
     ) -> Result<Page<ReservationView>, ListsUnavailable> {
-        self.check_available()?;
-        let views = self.views.lock().expect("lock is not poisoned");
-        let matching = views.reservations.values().rev().filter(|view| {
+        let state = self.list_state()?;
+        let matching = state.reservations.values().rev().filter(|view| {
             after.is_none_or(|after| view.id < after)
-                && filter.product.as_ref().is_none_or(|product| view.product == *product)
-                && filter.buyer.as_ref().is_none_or(|buyer| view.buyer == *buyer)
-                && filter.group.as_deref().is_none_or(|group| view.product.group() == group)
-                && (filter.reference.is_none() || filter.reference == view.reference)
-                && filter.status.is_none_or(|status| view.status == status)
+                && matches(&filter, &view.product, &view.buyer, view.reference.as_ref(), view.status)
         });
         Ok(page(matching.cloned().collect(), limit))
     }
@@ -32,27 +29,34 @@ impl Lists for FakeBackend {
         after: Option<OrderId>,
         limit: usize,
     ) -> Result<Page<OrderView>, ListsUnavailable> {
-        self.check_available()?;
-        let views = self.views.lock().expect("lock is not poisoned");
-        let matching = views.orders.values().rev().filter(|view| {
+        let state = self.list_state()?;
+        let matching = state.orders.values().rev().filter(|view| {
             after.is_none_or(|after| view.id < after)
-                && filter.product.as_ref().is_none_or(|product| view.product == *product)
-                && filter.buyer.as_ref().is_none_or(|buyer| view.buyer == *buyer)
-                && filter.group.as_deref().is_none_or(|group| view.product.group() == group)
-                && (filter.reference.is_none() || filter.reference == view.reference)
-                && filter.status.is_none_or(|status| view.status == status)
+                && matches(&filter, &view.product, &view.buyer, view.reference.as_ref(), view.status)
         });
         Ok(page(matching.cloned().collect(), limit))
     }
 }
 
 impl FakeBackend {
-    fn check_available(&self) -> Result<(), ListsUnavailable> {
-        match *self.lists_fail.lock().expect("lock is not poisoned") {
-            true => Err(ListsUnavailable { reason: "injected list failure".to_owned() }),
-            false => Ok(()),
-        }
+    fn list_state(&self) -> Result<MutexGuard<'_, State>, ListsUnavailable> {
+        let state = Some(self.state()).filter(|state| !state.lists_fail);
+        state.ok_or_else(|| ListsUnavailable { reason: "injected list failure".to_owned() })
     }
+}
+
+fn matches<S: Copy + PartialEq>(
+    filter: &Filter<S>,
+    product: &ProductId,
+    buyer: &BuyerId,
+    reference: Option<&Reference>,
+    status: S,
+) -> bool {
+    filter.product.as_ref().is_none_or(|wanted| wanted == product)
+        && filter.buyer.as_ref().is_none_or(|wanted| wanted == buyer)
+        && filter.group.as_deref().is_none_or(|wanted| wanted == product.group())
+        && filter.reference.as_ref().is_none_or(|wanted| Some(wanted) == reference)
+        && filter.status.is_none_or(|wanted| wanted == status)
 }
 
 fn page<T>(mut items: Vec<T>, limit: usize) -> Page<T> {

@@ -7,17 +7,16 @@ mod payments;
 mod sale;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use engine::command::{ActivateRules, InitShard};
 use engine::view::{OrderView, ReservationView};
 use engine::{
-    Batch, Command, Event, EventPayload, LogTime, OrderId, Outcome, Proposal, RULES, ReservationId, Shard,
-    ShardId,
+    Batch, Command, EventPayload, LogTime, OrderId, Outcome, Proposal, RULES, ReservationId, Shard, ShardId,
 };
 pub(crate) use fault::{Fault, Gate};
+use gateway::{Backend, Config, Gateway};
 pub(crate) use operations::LARGE_SNAPSHOT;
 pub(crate) use payments::FakeProvider;
 use tokio::sync::Notify;
@@ -28,44 +27,41 @@ pub(crate) const SHARDS: u16 = 3;
 /// Secret that every shard is initialized with.
 const SECRET: [u8; 16] = [7; 16];
 
-/// Engine shards and the state needed to implement all backend traits.
+/// A gateway with a [`FakeBackend`] behind every port.
+pub(crate) type FakeGateway = Gateway<FakeBackend, FakeBackend, FakeBackend, FakeBackend>;
+
+/// Implementation of all backend traits.
 pub(crate) struct FakeBackend {
-    shards: Mutex<Vec<Shard>>,
-    views: Mutex<ListViews>,
-    now: AtomicU64,
-    faults: Mutex<VecDeque<Fault>>,
-    /// Reservations that changed since the gateway last polled for changes.
-    changed: Mutex<Vec<ReservationId>>,
+    state: Mutex<State>,
     change_notify: Notify,
-    ready: Mutex<Result<(), String>>,
-    lists_fail: Mutex<bool>,
-    queue_delay: Mutex<Duration>,
-    provider: Mutex<FakeProvider>,
 }
 
-/// The latest view of each reservation and order, built from events.
 #[derive(Default)]
-struct ListViews {
+struct State {
+    shards: Vec<Shard>,
+    /// The latest view of each reservation and order, built from events.
     reservations: BTreeMap<ReservationId, ReservationView>,
     orders: BTreeMap<OrderId, OrderView>,
+    now_ms: u64,
+    faults: VecDeque<Fault>,
+    /// Reservations that changed since the gateway last polled for changes.
+    changed: Vec<ReservationId>,
+    not_ready_reason: Option<String>,
+    lists_fail: bool,
+    queue_delay: Duration,
+    provider: FakeProvider,
 }
 
 impl FakeBackend {
     /// Returns a backend with initialized, empty shards.
     pub(crate) fn new() -> Arc<FakeBackend> {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after 1970");
-        let backend = FakeBackend {
-            shards: Mutex::new((0..SHARDS).map(|id| Shard::new(ShardId(id))).collect()),
-            views: Mutex::default(),
-            now: AtomicU64::new(u64::try_from(wall.as_millis()).expect("milliseconds fit in u64")),
-            faults: Mutex::default(),
-            changed: Mutex::default(),
-            change_notify: Notify::new(),
-            ready: Mutex::new(Ok(())),
-            lists_fail: Mutex::new(false),
-            queue_delay: Mutex::default(),
-            provider: Mutex::default(),
+        let state = State {
+            shards: (0..SHARDS).map(|id| Shard::new(ShardId(id))).collect(),
+            now_ms: u64::try_from(wall.as_millis()).expect("milliseconds fit in u64"),
+            ..State::default()
         };
+        let backend = FakeBackend { state: Mutex::new(state), change_notify: Notify::new() };
         for shard in 0..SHARDS {
             let subscribe = Command::Subscribe("events".parse().expect("valid name"));
             let init = [
@@ -78,14 +74,25 @@ impl FakeBackend {
         Arc::new(backend)
     }
 
+    /// Returns a gateway in front of this backend.
+    pub(crate) fn gateway(self: Arc<Self>, config: Config) -> FakeGateway {
+        let backend =
+            Backend { sale: self.clone(), lists: self.clone(), operations: self.clone(), payments: self };
+        Gateway::new(config, backend, Arc::default())
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("lock is not poisoned")
+    }
+
     /// Returns the current log time.
     pub(crate) fn now(&self) -> LogTime {
-        LogTime(self.now.load(Ordering::Relaxed))
+        LogTime(self.state().now_ms)
     }
 
     /// Advances log time on all shards.
     pub(crate) fn advance_secs(&self, seconds: u64) {
-        self.now.fetch_add(seconds * 1_000, Ordering::Relaxed);
+        self.state().now_ms += seconds * 1_000;
         for shard in 0..SHARDS {
             self.apply(ShardId(shard), Vec::new());
         }
@@ -93,49 +100,45 @@ impl FakeBackend {
 
     /// Queues a fault for the next command or query.
     pub(crate) fn inject(&self, fault: Fault) {
-        self.faults.lock().expect("lock is not poisoned").push_back(fault);
+        self.state().faults.push_back(fault);
     }
 
     /// Sets the result of the readiness check.
     pub(crate) fn set_ready(&self, ready: Result<(), &str>) {
-        *self.ready.lock().expect("lock is not poisoned") = ready.map_err(str::to_owned);
+        self.state().not_ready_reason = ready.err().map(str::to_owned);
     }
 
     /// Makes all later list reads fail.
     pub(crate) fn fail_lists(&self) {
-        *self.lists_fail.lock().expect("lock is not poisoned") = true;
+        self.state().lists_fail = true;
     }
 
     /// Sets the queue delay that every shard reports.
     pub(crate) fn set_queue_delay(&self, delay: Duration) {
-        *self.queue_delay.lock().expect("lock is not poisoned") = delay;
+        self.state().queue_delay = delay;
     }
 
     fn next_fault(&self) -> Option<Fault> {
-        self.faults.lock().expect("lock is not poisoned").pop_front()
+        self.state().faults.pop_front()
     }
 
     pub(crate) fn apply(&self, shard: ShardId, proposals: Vec<Proposal>) -> Vec<Outcome> {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-        let mut shards = self.shards.lock().expect("lock is not poisoned");
-        let batch = Batch { now: self.now(), rules: shards[usize::from(shard.0)].rules(), proposals };
-        shards[usize::from(shard.0)].apply(&batch, &mut outcomes, &mut events);
-        self.record_events(events);
-        self.change_notify.notify_one();
-        outcomes
-    }
-
-    fn record_events(&self, events: Vec<Event>) {
-        let mut views = self.views.lock().expect("lock is not poisoned");
+        let mut state = self.state();
+        let now = LogTime(state.now_ms);
+        let shard = &mut state.shards[usize::from(shard.0)];
+        shard.apply(&Batch { now, rules: shard.rules(), proposals }, &mut outcomes, &mut events);
         for event in events {
             match event.payload {
                 EventPayload::Reservation(view) => {
-                    self.changed.lock().expect("lock is not poisoned").push(view.id);
-                    views.reservations.insert(view.id, *view);
+                    state.changed.push(view.id);
+                    state.reservations.insert(view.id, *view);
                 }
-                EventPayload::Order(view) => drop(views.orders.insert(view.id, *view)),
+                EventPayload::Order(view) => drop(state.orders.insert(view.id, *view)),
                 EventPayload::Product(_) | EventPayload::Adjustment(_) | EventPayload::Refund(_) => {}
             }
         }
+        self.change_notify.notify_one();
+        outcomes
     }
 }

@@ -66,8 +66,7 @@ impl Operations for FakeBackend {
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {
-        let shards = self.shards.lock().expect("lock is not poisoned");
-        let snapshots: Vec<_> = shards.iter().map(engine::Shard::snapshot).collect();
+        let snapshots: Vec<_> = self.state().shards.iter().map(engine::Shard::snapshot).collect();
         let (mut payments, mut alarms) = (PaymentStats::default(), OpenAlarms::default());
         for snapshot in &snapshots {
             alarms.append(snapshot.audit_payments(product.as_ref()).alarms);
@@ -86,7 +85,7 @@ impl Operations for FakeBackend {
     }
 
     fn ready(&self) -> Result<(), String> {
-        self.ready.lock().expect("lock is not poisoned").clone()
+        self.state().not_ready_reason.clone().map_or(Ok(()), Err)
     }
 }
 

@@ -72,7 +72,7 @@ impl Payments for FakeBackend {
 impl FakeBackend {
     /// Runs `f` on the provider state.
     pub(crate) fn with_provider<T>(&self, f: impl FnOnce(&mut FakeProvider) -> T) -> T {
-        f(&mut self.provider.lock().expect("lock is not poisoned"))
+        f(&mut self.state().provider)
     }
 
     /// Reports a provider result for the reservation's first payment attempt.

@@ -20,16 +20,11 @@ impl Sale for FakeBackend {
     }
 
     async fn submit(&self, submission: Submission) -> Result<CommandResult, SubmitError> {
-        match self.next_fault() {
-            None => {}
-            Some(Fault::Error(error)) => return Err(error),
-            Some(Fault::Refused(refusal)) => return Ok(CommandResult::Refused(refusal)),
-            Some(Fault::Response(response)) => return Ok(CommandResult::Done { response, replayed: false }),
-            Some(Fault::Panic) => panic!("injected panic"),
-            Some(Fault::Hang) => pending().await,
-            Some(Fault::Blocked(gate)) => gate.pass().await,
-        }
-        Ok(self.execute(submission))
+        Ok(match self.run_next_fault().await? {
+            None => self.execute(submission),
+            Some(Ok(response)) => CommandResult::Done { response, replayed: false },
+            Some(Err(refusal)) => CommandResult::Refused(refusal),
+        })
     }
 
     async fn query(
@@ -38,16 +33,8 @@ impl Sale for FakeBackend {
         query: Query,
         _deadline: Instant,
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
-        match self.next_fault() {
-            None => {}
-            Some(Fault::Error(error)) => return Err(error),
-            Some(Fault::Refused(refusal)) => return Ok(Err(refusal)),
-            Some(Fault::Response(response)) => return Ok(Ok(response)),
-            Some(Fault::Panic) => panic!("injected panic"),
-            Some(Fault::Hang) => pending().await,
-            Some(Fault::Blocked(gate)) => gate.pass().await,
-        }
-        Ok(self.shards.lock().expect("lock is not poisoned")[usize::from(shard.0)].query(&query))
+        let injected = self.run_next_fault().await?;
+        Ok(injected.unwrap_or_else(|| self.state().shards[usize::from(shard.0)].query(&query)))
     }
 
     async fn secret(&self) -> Option<String> {
@@ -55,13 +42,12 @@ impl Sale for FakeBackend {
     }
 
     fn queue_delay(&self, _: ShardId) -> Duration {
-        *self.queue_delay.lock().expect("lock is not poisoned")
+        self.state().queue_delay
     }
 
     fn product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
         let shard = product.shard(SHARDS);
-        let shards = self.shards.lock().expect("lock is not poisoned");
-        shards[usize::from(shard.0)].product(product).map(Arc::new)
+        self.state().shards[usize::from(shard.0)].product(product).map(Arc::new)
     }
 
     async fn catch_up(&self, _: ShardId, _: u64) -> Option<()> {
@@ -74,8 +60,8 @@ impl Sale for FakeBackend {
         after: Option<&ProductId>,
         limit: usize,
     ) -> Vec<Arc<ProductView>> {
-        let shards = self.shards.lock().expect("lock is not poisoned");
-        let mut all: Vec<ProductView> = shards.iter().flat_map(engine::Shard::products).collect();
+        let mut all: Vec<ProductView> =
+            self.state().shards.iter().flat_map(engine::Shard::products).collect();
         all.retain(|product| filter.matches(&product.id, &product.details));
         all.sort_by(|a, b| a.id.cmp(&b.id));
         let remaining = all.into_iter().filter(|product| after.is_none_or(|after| product.id > *after));
@@ -84,7 +70,7 @@ impl Sale for FakeBackend {
 
     async fn next_changes(&self) -> StateChanges {
         self.change_notify.notified().await;
-        let reservations = std::mem::take(&mut *self.changed.lock().expect("lock is not poisoned"));
+        let reservations = std::mem::take(&mut self.state().changed);
         StateChanges::Known { products: true, reservations }
     }
 
@@ -94,11 +80,7 @@ impl Sale for FakeBackend {
         position: EventPosition,
         limit: usize,
     ) -> Result<EventPage, ReadEventsError> {
-        EventPage::read(
-            &self.shards.lock().expect("lock is not poisoned")[usize::from(shard.0)],
-            position,
-            limit,
-        )
+        EventPage::read(&self.state().shards[usize::from(shard.0)], position, limit)
     }
 
     async fn ticket_key(&self, shard: ShardId) -> Option<[u8; 32]> {
@@ -113,6 +95,20 @@ impl FakeBackend {
         self.product(&id).map(|product| (*product).clone()).expect("the product exists")
     }
 
+    /// Runs the next queued fault. Returns `None` if the call is to proceed normally.
+    async fn run_next_fault(&self) -> Result<Option<Result<ShardResponse, Refusal>>, SubmitError> {
+        match self.next_fault() {
+            None => {}
+            Some(Fault::Error(error)) => return Err(error),
+            Some(Fault::Refused(refusal)) => return Ok(Some(Err(refusal))),
+            Some(Fault::Response(response)) => return Ok(Some(Ok(response))),
+            Some(Fault::Panic) => panic!("injected panic"),
+            Some(Fault::Hang) => pending().await,
+            Some(Fault::Blocked(gate)) => gate.pass().await,
+        }
+        Ok(None)
+    }
+
     fn execute(&self, submission: Submission) -> CommandResult {
         let Submission { shard, command, scope, .. } = submission;
         let key = scope.map(|scope| Fingerprint::new(&SECRET, &scope, &command));
@@ -123,7 +119,6 @@ impl FakeBackend {
             Outcome::Replayed(done) => (done, true),
             Outcome::Refused(refusal) => return CommandResult::Refused(refusal),
         };
-        let shards = self.shards.lock().expect("lock is not poisoned");
-        CommandResult::Done { response: shards[usize::from(shard.0)].response(&done), replayed }
+        CommandResult::Done { response: self.state().shards[usize::from(shard.0)].response(&done), replayed }
     }
 }
