@@ -3,17 +3,60 @@
 use std::collections::BTreeMap;
 use std::process::{Command, ExitCode};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Sender, channel};
+use std::sync::mpsc::channel;
 use std::time::Instant;
 
+use clap::Args;
+use engine::injected_bugs::Bug;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
-use crate::cli::CampaignArgs;
 use crate::world::RunReport;
 
 /// Number of seeds between progress lines when there is no terminal for a progress bar.
 const PROGRESS_EVERY: u64 = 500;
+
+/// Arguments of the `run` subcommand.
+#[derive(Args)]
+pub(crate) struct CampaignArgs {
+    /// Number of seeds
+    #[arg(long, default_value_t = 200)]
+    seeds: u64,
+    /// First seed
+    #[arg(long, default_value_t = 1)]
+    from: u64,
+    /// Number of parallel runs; defaults to the number of cores
+    #[arg(long)]
+    jobs: Option<usize>,
+    /// Stop after the first run with a violation
+    #[arg(long)]
+    until_found: bool,
+    #[command(flatten)]
+    options: RunOptions,
+}
+
+/// Options of both subcommands. A campaign passes them on to the replay of each seed.
+#[derive(Args)]
+pub(crate) struct RunOptions {
+    /// Number of nodes: 1, 3, 5 or 7
+    #[arg(long, default_value_t = 3, value_parser = parse_nodes)]
+    pub(crate) nodes: u64,
+    /// Inject a bug that the checks should detect
+    #[arg(long, value_parser = parse_bug)]
+    pub(crate) bug: Option<Bug>,
+    /// Print the result as one JSON object
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+fn parse_nodes(text: &str) -> Result<u64, &'static str> {
+    text.parse().ok().filter(|nodes| [1, 3, 5, 7].contains(nodes)).ok_or("expected 1, 3, 5 or 7 nodes")
+}
+
+fn parse_bug(name: &str) -> Result<Bug, String> {
+    let names = Bug::ALL.map(Bug::name).join(", ");
+    Bug::from_name(name).ok_or_else(|| format!("unknown bug; expected one of {names}"))
+}
 
 /// The aggregated results of a campaign.
 #[derive(Debug, Default, Serialize)]
@@ -26,12 +69,6 @@ struct CampaignSummary {
     counts: BTreeMap<String, u64>,
     /// The first violation of each failing seed.
     violations: BTreeMap<u64, String>,
-}
-
-/// A run that did not produce a report.
-struct FailedRun {
-    seed: u64,
-    reason: String,
 }
 
 /// Runs the seeds and prints a summary.
@@ -49,12 +86,23 @@ pub(crate) fn run(args: &CampaignArgs) -> ExitCode {
         let (sender, receiver) = channel();
         for _ in 0..jobs {
             let (sender, next_seed) = (sender.clone(), &next_seed);
-            scope.spawn(move || run_worker(args, next_seed, end_seed, &sender));
+            scope.spawn(move || {
+                loop {
+                    let seed = next_seed.fetch_add(1, Ordering::Relaxed);
+                    if seed >= end_seed || sender.send((seed, run_seed(&args.options, seed))).is_err() {
+                        return;
+                    }
+                }
+            });
         }
         drop(sender);
-        for result in receiver {
+        for (seed, result) in receiver {
             bar.inc(1);
-            record_result(args, &mut summary, result, &bar);
+            if let Some(violation) = summary.record(seed, result) {
+                let replay = replay_arguments(&args.options, seed).join(" ");
+                let command = format!("cargo run --release -p simulation -- {replay} --story");
+                bar.suspend(|| eprintln!("seed {seed}: {violation}\n    reproduce: {command}"));
+            }
             if bar.is_hidden() && summary.seeds.is_multiple_of(PROGRESS_EVERY) {
                 eprintln!("{} of {} seeds", summary.seeds, args.seeds);
             }
@@ -65,65 +113,42 @@ pub(crate) fn run(args: &CampaignArgs) -> ExitCode {
     });
     bar.finish_and_clear();
     summary.seconds = started_at.elapsed().as_secs();
-    print_summary(&summary, args.json);
+    print_summary(&summary, args.options.json);
     ExitCode::from(u8::from(!summary.violations.is_empty()))
 }
 
-fn run_worker(
-    args: &CampaignArgs,
-    next_seed: &AtomicU64,
-    end_seed: u64,
-    sender: &Sender<Result<RunReport, FailedRun>>,
-) {
-    loop {
-        let seed = next_seed.fetch_add(1, Ordering::Relaxed);
-        if seed >= end_seed || sender.send(run_seed(args, seed)).is_err() {
-            return;
-        }
-    }
+fn replay_arguments(options: &RunOptions, seed: u64) -> Vec<String> {
+    let mut arguments = vec!["replay".to_owned(), seed.to_string(), format!("--nodes={}", options.nodes)];
+    arguments.extend(options.bug.map(|bug| format!("--bug={}", bug.name())));
+    arguments
 }
 
-fn run_seed(args: &CampaignArgs, seed: u64) -> Result<RunReport, FailedRun> {
-    let failed = |reason: String| FailedRun { seed, reason };
-    let program = std::env::current_exe().map_err(|error| failed(error.to_string()))?;
-    let bug = args.bug.map(|bug| ["--bug", bug.name()]);
-    let mut command = Command::new(program);
-    command
-        .args(["replay", &seed.to_string(), "--nodes", &args.nodes.to_string(), "--json"])
-        .args(bug.into_iter().flatten());
-    let output = command.output().map_err(|error| failed(error.to_string()))?;
+/// Runs one seed in a child process. The error says why there is no report.
+fn run_seed(options: &RunOptions, seed: u64) -> Result<RunReport, String> {
+    let program = std::env::current_exe().map_err(|error| error.to_string())?;
+    let output = Command::new(program).args(replay_arguments(options, seed)).arg("--json").output();
+    let output = output.map_err(|error| error.to_string())?;
     serde_json::from_slice(&output.stdout).map_err(|_| {
         let stderr = String::from_utf8_lossy(&output.stderr);
-        failed(format!("run ended without a report ({}): {}", output.status, stderr.trim()))
+        format!("run ended without a report ({}): {}", output.status, stderr.trim())
     })
 }
 
-fn record_result(
-    args: &CampaignArgs,
-    summary: &mut CampaignSummary,
-    result: Result<RunReport, FailedRun>,
-    bar: &ProgressBar,
-) {
-    summary.seeds += 1;
-    let (seed, violation) = match result {
-        Ok(report) => {
-            summary.simulated_seconds += report.lasted / 1_000;
-            for (kind, count) in report.counts {
-                *summary.counts.entry(kind).or_default() += count;
+impl CampaignSummary {
+    /// Adds the result of a run and returns its first violation, if any.
+    fn record(&mut self, seed: u64, result: Result<RunReport, String>) -> Option<&str> {
+        self.seeds += 1;
+        let violation = match result {
+            Ok(report) => {
+                self.simulated_seconds += report.lasted / 1_000;
+                for (kind, count) in report.counts {
+                    *self.counts.entry(kind).or_default() += count;
+                }
+                report.violations.into_iter().next()?
             }
-            (report.seed, report.violations.into_iter().next())
-        }
-        Err(FailedRun { seed, reason }) => (seed, Some(reason)),
-    };
-    if let Some(violation) = violation {
-        let bug = args.bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
-        let message = format!(
-            "seed {seed}: {violation}\n    reproduce: cargo run --release -p simulation -- replay {seed} \
-             --nodes {}{bug} --story",
-            args.nodes
-        );
-        bar.suspend(|| eprintln!("{message}"));
-        summary.violations.insert(seed, violation);
+            Err(reason) => reason,
+        };
+        Some(self.violations.entry(seed).or_insert(violation))
     }
 }
 

@@ -3,10 +3,11 @@
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
-use engine::injected_bugs::{self, Bug};
+use engine::injected_bugs;
 
-use crate::world::{RunReport, World};
-use crate::{campaign, entropy, panics};
+use crate::campaign::{self, CampaignArgs, RunOptions};
+use crate::world::{self, RunReport};
+use crate::{entropy, watchdog};
 
 /// Simulates a flashsale cluster under virtual time, with faults derived from a seed. Runs the real engine,
 /// shard actors, Raft, log, snapshots, peer protocol and router on simulated disks and a simulated network.
@@ -15,7 +16,7 @@ use crate::{campaign, entropy, panics};
 #[command(name = "simulation", version)]
 struct Cli {
     #[command(subcommand)]
-    what: CliCommand,
+    command: CliCommand,
 }
 
 #[derive(Subcommand)]
@@ -26,60 +27,18 @@ enum CliCommand {
     Replay(ReplayArgs),
 }
 
-/// Arguments of the `run` subcommand.
-#[derive(Args)]
-pub(crate) struct CampaignArgs {
-    /// Number of seeds
-    #[arg(long, default_value_t = 200)]
-    pub(crate) seeds: u64,
-    /// First seed
-    #[arg(long, default_value_t = 1)]
-    pub(crate) from: u64,
-    /// Number of nodes: 1, 3, 5 or 7
-    #[arg(long, default_value_t = 3, value_parser = size)]
-    pub(crate) nodes: u64,
-    /// Number of parallel runs; defaults to the number of cores
-    #[arg(long)]
-    pub(crate) jobs: Option<usize>,
-    /// Inject a bug that the runs should detect
-    #[arg(long, value_parser = bug)]
-    pub(crate) bug: Option<Bug>,
-    /// Stop after the first run with a violation
-    #[arg(long)]
-    pub(crate) until_found: bool,
-    /// Print the summary as one JSON object
-    #[arg(long)]
-    pub(crate) json: bool,
-}
-
 #[derive(Args)]
 struct ReplayArgs {
     /// Seed to run
     seed: u64,
-    /// Number of nodes: 1, 3, 5 or 7
-    #[arg(long, default_value_t = 3, value_parser = size)]
-    nodes: u64,
-    /// Inject a bug that the run may detect
-    #[arg(long, value_parser = bug)]
-    bug: Option<Bug>,
+    #[command(flatten)]
+    options: RunOptions,
     /// Print the timeline of events to stderr during the run
     #[arg(long)]
     story: bool,
     /// Print node logs to stderr, filtered as with RUST_LOG: for example `info` or `raft=debug,openraft=info`
     #[arg(long)]
     log: Option<String>,
-    /// Print the report as one JSON object
-    #[arg(long)]
-    json: bool,
-}
-
-fn size(text: &str) -> Result<u64, &'static str> {
-    text.parse().ok().filter(|nodes| [1, 3, 5, 7].contains(nodes)).ok_or("expected 1, 3, 5 or 7 nodes")
-}
-
-fn bug(name: &str) -> Result<Bug, String> {
-    let names = Bug::ALL.map(Bug::name).join(", ");
-    Bug::from_name(name).ok_or_else(|| format!("unknown bug; expected one of {names}"))
 }
 
 /// Stack size of the simulation thread, the same as a main thread's.
@@ -87,20 +46,20 @@ const STACK_BYTES: usize = 8 << 20;
 
 /// Parses the command line and runs the subcommand.
 pub(crate) fn run() -> ExitCode {
-    match Cli::parse().what {
+    match Cli::parse().command {
         CliCommand::Run(args) => campaign::run(&args),
         CliCommand::Replay(args) => replay(&args),
     }
 }
 
 fn replay(args: &ReplayArgs) -> ExitCode {
-    panics::install_hook();
-    args.bug.into_iter().for_each(injected_bugs::inject);
+    watchdog::install_panic_hook();
+    args.options.bug.into_iter().for_each(injected_bugs::inject);
     if let Some(filter) = &args.log {
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).without_time().init();
     }
-    let report = simulate(args.seed, args.nodes, args.story);
-    if args.json {
+    let report = simulate(args.seed, args.options.nodes, args.story);
+    if args.options.json {
         println!("{}", serde_json::to_string(&report).expect("the report is serializable"));
     } else {
         print_report(&report, args.story);
@@ -114,7 +73,7 @@ fn replay(args: &ReplayArgs) -> ExitCode {
 /// maps made by argument parsing and log setup from changing the run.
 fn simulate(seed: u64, nodes: u64, is_verbose: bool) -> RunReport {
     entropy::init(seed);
-    let run = move || World::new(seed, nodes, is_verbose).run(seed);
+    let run = move || world::run(seed, nodes, is_verbose);
     let thread = std::thread::Builder::new().name("world".to_owned()).stack_size(STACK_BYTES).spawn(run);
     let report = thread.expect("failed to spawn the simulation thread").join();
     report.expect("the simulation thread panicked outside a task")

@@ -42,12 +42,14 @@ impl FaultStats {
         self.map().values().any(|counts| counts.effective > 0)
     }
 
-    /// Returns the report's counters: `drawn: NAME` for injected faults and `struck: NAME` for effective
-    /// ones.
+    /// Returns the report's counters, two for each fault name.
     pub(crate) fn counts(&self) -> Vec<(String, u64)> {
         let map = self.map();
         let counters = map.iter().flat_map(|(name, counts)| {
-            [(format!("drawn: {name}"), counts.injected), (format!("struck: {name}"), counts.effective)]
+            [
+                (format!("faults injected: {name}"), counts.injected),
+                (format!("faults effective: {name}"), counts.effective),
+            ]
         });
         counters.collect()
     }

@@ -11,7 +11,6 @@ mod entropy;
 mod fault_stats;
 mod machine;
 mod network;
-mod panics;
 mod provider;
 mod rng;
 mod stepped_runtime;

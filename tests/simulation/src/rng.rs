@@ -3,6 +3,9 @@
 use std::cell::Cell;
 use std::ops::RangeInclusive;
 
+/// Step between two splitmix64 states.
+pub(crate) const INCREMENT: u64 = 0x9e37_79b9_7f4a_7c15;
+
 /// A splitmix64 generator.
 #[derive(Debug)]
 pub(crate) struct SimRng(Cell<u64>);
@@ -12,7 +15,8 @@ impl SimRng {
         SimRng(Cell::new(seed))
     }
 
-    /// Derives a generator for `purpose`. Drawing from it does not advance this one.
+    /// Derives a generator for `purpose`. Drawing from it does not advance this one. `purpose` is part of
+    /// the new seed, so renaming it changes every run.
     pub(crate) fn fork(&self, purpose: &str) -> SimRng {
         let seed = purpose
             .bytes()
@@ -21,11 +25,9 @@ impl SimRng {
     }
 
     pub(crate) fn next_u64(&self) -> u64 {
-        let state = self.0.get().wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let state = self.0.get().wrapping_add(INCREMENT);
         self.0.set(state);
-        let mixed = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        mix(state)
     }
 
     /// Returns a number less than `bound`, which must be at least 1.
@@ -55,4 +57,11 @@ impl SimRng {
             items.swap(last, other);
         }
     }
+}
+
+/// Returns the splitmix64 output for `state`.
+pub(crate) fn mix(state: u64) -> u64 {
+    let mixed = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    mixed ^ (mixed >> 31)
 }

@@ -1,6 +1,5 @@
 //! A current-thread tokio runtime whose time advances only when the simulation steps it.
 
-use std::future::Future;
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};

@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt::{Arguments, Write};
+use std::fmt::Arguments;
 
 use crate::clock::SimClock;
 
@@ -33,9 +33,7 @@ impl RunTimeline {
 
     /// Appends a timestamped line and adds it to the hash.
     pub(crate) fn log(&self, line: Arguments<'_>) {
-        let mut text = String::with_capacity(96);
-        write!(text, "{:>7} ", self.clock.now()).expect("writing to a String cannot fail");
-        text.write_fmt(line).expect("writing to a String cannot fail");
+        let text = format!("{:>7} {line}", self.clock.now());
         self.hash_bytes(text.as_bytes());
         if self.is_verbose {
             eprintln!("{text}");
@@ -69,8 +67,8 @@ impl RunTimeline {
         *self.counts.borrow_mut().entry(counter).or_default() += amount;
     }
 
-    pub(crate) fn counts(&self) -> BTreeMap<&'static str, u64> {
-        self.counts.borrow().clone()
+    pub(crate) fn counts(&self) -> BTreeMap<String, u64> {
+        self.counts.borrow().iter().map(|(name, count)| ((*name).to_owned(), *count)).collect()
     }
 
     /// Returns the hash of all events so far.

@@ -1,5 +1,7 @@
-//! Aborts a stalled run. A task that never yields stops virtual time, so no simulated timeout can fire.
+//! Detects the failures that no invariant check sees: panics in spawned tasks, and a task that never yields.
+//! The latter stops virtual time, so no simulated timeout can fire.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -9,7 +11,6 @@ use std::time::Duration;
 const CHECK_INTERVAL: Duration = Duration::from_secs(20);
 
 /// A counter of simulated milliseconds that a background thread monitors.
-#[derive(Clone, Debug, Default)]
 pub(crate) struct Watchdog(Arc<AtomicU64>);
 
 impl Watchdog {
@@ -19,8 +20,9 @@ impl Watchdog {
     }
 
     /// Starts a thread that exits the process with status 3 if there is no progress between two checks.
-    pub(crate) fn start(&self) {
-        let heartbeats = Arc::clone(&self.0);
+    pub(crate) fn start() -> Watchdog {
+        let watchdog = Watchdog(Arc::default());
+        let heartbeats = Arc::clone(&watchdog.0);
         thread::spawn(move || {
             let mut previous = None;
             loop {
@@ -32,5 +34,23 @@ impl Watchdog {
                 }
             }
         });
+        watchdog
     }
+}
+
+thread_local! {
+    static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Installs a panic hook that prints and records each panic.
+pub(crate) fn install_panic_hook() {
+    std::panic::set_hook(Box::new(|panic| {
+        eprintln!("{panic}");
+        PANICS.with_borrow_mut(|panics| panics.push(panic.to_string()));
+    }));
+}
+
+/// Returns the panics recorded on this thread since the last call.
+pub(crate) fn take_panics() -> Vec<String> {
+    PANICS.take()
 }

@@ -24,13 +24,9 @@ fn find_violations(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
     summary.violations.into_values().collect()
 }
 
-/// Asserts that the bug is detected and that every violation starts with one of `prefixes`, ignoring a
-/// leading node id.
-fn assert_detected(bug: &str, seeds: u64, prefixes: &[&str]) {
-    assert_detected_with_nodes(3, bug, seeds, prefixes);
-}
-
-fn assert_detected_with_nodes(nodes: u64, bug: &str, seeds: u64, prefixes: &[&str]) {
+/// Asserts that the bug is detected with `nodes` nodes within `seeds` seeds, and that every violation starts
+/// with one of `prefixes`, ignoring a leading node id.
+fn assert_detected(nodes: u64, bug: &str, seeds: u64, prefixes: &[&str]) {
     let violations = find_violations(nodes, bug, seeds);
     let is_expected =
         |violation: &String| prefixes.iter().any(|prefix| strip_node_prefix(violation).starts_with(prefix));
@@ -46,65 +42,70 @@ fn strip_node_prefix(violation: &str) -> &str {
 
 #[test]
 fn detects_ack_before_sync() {
-    assert_detected("ack-before-sync", 40, &["I3/I8: ", "I3: ", "failed to start: "]);
+    assert_detected(3, "ack-before-sync", 40, &["log conflict", "durability", "failed to start: "]);
 }
 
 #[test]
 fn detects_unpersisted_vote() {
-    assert_detected("vote-forgotten", 40, &["I3/I8: ", "exited unexpectedly: ", "panic: "]);
+    assert_detected(3, "vote-forgotten", 40, &["log conflict", "exited unexpectedly: ", "panic: "]);
 }
 
 #[test]
 fn detects_response_before_first_entry_of_term() {
-    assert_detected("answer-before-blank", 200, &["I9: ", "I7: "]);
+    assert_detected(3, "answer-before-blank", 200, &["linearizability", "idempotency"]);
 }
 
 #[test]
 fn detects_refusal_without_leadership_check() {
-    assert_detected("no-confirmation", 100, &["I9: ", "I7: "]);
+    assert_detected(3, "no-confirmation", 100, &["linearizability", "idempotency"]);
 }
 
 #[test]
 fn detects_proposals_timed_by_wall_clock() {
-    assert_detected("wall-clock", 40, &["I6: "]);
+    assert_detected(3, "wall-clock", 40, &["hold expiry", "final status"]);
 }
 
 #[test]
 fn detects_late_duplicate_after_refusal() {
-    assert_detected("late-twin", 400, &["I7: "]);
+    assert_detected(3, "late-twin", 400, &["idempotency"]);
 }
 
 #[test]
 fn detects_units_released_twice() {
-    assert_detected("units-twice", 20, &["I1/I2: ", "I2: "]);
+    assert_detected(3, "units-twice", 20, &["stock counts", "unit conservation"]);
 }
 
 #[test]
 fn detects_keys_missing_from_snapshots() {
-    assert_detected("keys-not-in-snapshot", 40, &["failed to start: ", "I7: ", "I8: "]);
+    assert_detected(
+        3,
+        "keys-not-in-snapshot",
+        40,
+        &["failed to start: ", "idempotency", "replica agreement"],
+    );
 }
 
 #[test]
 fn detects_newest_first_ordering() {
-    assert_detected("newest-first", 60, &["I11: "]);
+    assert_detected(3, "newest-first", 60, &["fairness"]);
 }
 
 #[test]
 fn detects_fresh_key_per_provider_call() {
-    assert_detected("fresh-keys", 200, &["I5: "]);
+    assert_detected(3, "fresh-keys", 200, &["settlement (I5): "]);
 }
 
 #[test]
 fn detects_duplicate_charge_after_timeout() {
-    assert_detected("charged-at-once", 40, &["I4: "]);
+    assert_detected(3, "charged-at-once", 40, &["single charge"]);
 }
 
 #[test]
 fn detects_ack_before_sync_with_one_node() {
-    assert_detected_with_nodes(1, "ack-before-sync", 40, &["I3/I8: ", "I3: ", "failed to start: "]);
+    assert_detected(1, "ack-before-sync", 40, &["log conflict", "durability", "failed to start: "]);
 }
 
 #[test]
 fn detects_missing_leadership_check_with_five_nodes() {
-    assert_detected_with_nodes(5, "no-confirmation", 100, &["I9: ", "I7: "]);
+    assert_detected(5, "no-confirmation", 100, &["linearizability", "idempotency"]);
 }

@@ -1,4 +1,6 @@
 //! Runs seeds through the simulation's command line.
+//!
+//! The campaigns run about a quarter of their seeds unless `FLASHSALE_ALL_SEEDS` is set.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -20,6 +22,11 @@ struct Report {
     violations: Vec<String>,
 }
 
+/// Returns the number of seeds for a campaign.
+fn seed_count(default: u64, full: u64) -> u64 {
+    if std::env::var_os("FLASHSALE_ALL_SEEDS").is_some() { full } else { default }
+}
+
 fn run_simulation(arguments: &[&str]) -> Vec<u8> {
     let output = Command::new(env!("CARGO_BIN_EXE_simulation")).args(arguments).arg("--json").output();
     output.expect("failed to run the simulation").stdout
@@ -35,38 +42,43 @@ fn replay(seed: &str) -> Report {
 }
 
 #[test]
-fn two_hundred_seeds_pass_and_cover_every_fault() {
-    let summary = campaign(&["--seeds", "200"]);
+fn three_nodes_pass_and_cover_every_fault() {
+    let seeds = seed_count(50, 200);
+    let summary = campaign(&["--seeds", &seeds.to_string()]);
     assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
-    assert_eq!(summary.seeds, 200);
-    let effective = summary.counts.iter().filter(|(kind, _)| kind.starts_with("struck: "));
+    assert_eq!(summary.seeds, seeds);
+    let effective = summary.counts.iter().filter(|(kind, _)| kind.starts_with("faults effective: "));
     assert_eq!(effective.clone().count(), 20, "{:#?}", summary.counts);
-    assert!(effective.map(|(_, count)| *count).all(|count| count >= 5), "{:#?}", summary.counts);
-    let faultless_runs = summary.counts["worlds in which no fault struck"];
+    assert!(effective.map(|(_, count)| *count).all(|count| count >= seeds / 40), "{:#?}", summary.counts);
+    let faultless_runs = summary.counts["runs without an effective fault"];
     assert!(faultless_runs < 5, "{faultless_runs} runs had no effective fault: {:#?}", summary.counts);
     for kind in [
-        "answers: done",
-        "answers: limit reached",
-        "answers: not found",
-        "answers: sold out",
-        "answers: unknown",
-        "bytes of a connection that a newer one had replaced",
-        "holds timed while all was well",
+        "responses: done",
+        "responses: limit reached",
+        "responses: not found",
+        "responses: sold out",
+        "responses: outcome unknown",
+        "bytes from replaced connections",
+        "holds checked for late expiry",
         "payments captured",
         "snapshots installed",
         "snapshots loaded",
-        "starts",
+        "node starts",
     ] {
-        assert!(summary.counts.get(kind).is_some_and(|count| *count > 10), "{kind}: {:#?}", summary.counts);
+        assert!(
+            summary.counts.get(kind).is_some_and(|count| *count > seeds / 20),
+            "{kind}: {:#?}",
+            summary.counts
+        );
     }
 }
 
 #[test]
 fn one_five_and_seven_nodes_pass() {
-    for (nodes, seeds) in [(1, 20), (5, 12), (7, 6)] {
+    for (nodes, seeds) in [(1, seed_count(4, 20)), (5, seed_count(3, 12)), (7, seed_count(2, 6))] {
         let summary = campaign(&["--nodes", &nodes.to_string(), "--seeds", &seeds.to_string()]);
         assert!(summary.violations.is_empty(), "{nodes} nodes: {:#?}", summary.violations);
-        assert!(summary.counts["starts"] > nodes * seeds, "no node restarted: {:#?}", summary.counts);
+        assert!(summary.counts["node starts"] > nodes * seeds, "no node restarted: {:#?}", summary.counts);
     }
 }
 

@@ -1,12 +1,12 @@
-//! Checks I12: no buyer exceeds a product's per-buyer limit. Units are counted from reservation and order
-//! events, independently of the shard's counters.
+//! Checks that no buyer exceeds a product's per-buyer limit (I12). Units are counted from reservation and
+//! order events, independently of the shard's counters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::view::{OrderStatus, OrderView, ProductView, RefundStatus, ReservationStatus, ReservationView};
 use engine::{BuyerId, Event, EventPayload, OrderId, ProductId, ReservationId};
 
-use super::reference::{Versions, push_version};
+use super::versions::Versions;
 
 /// The history of held and purchased units per product and buyer.
 #[derive(Debug, Default)]
@@ -60,11 +60,14 @@ impl BuyerLimitCheck {
         is_increase: bool,
     ) {
         let key = (product.clone(), buyer.clone());
-        let versions = self.units.entry(key.clone()).or_insert_with(|| vec![(0, 0)]);
-        let before = versions.last().map_or(0, |(_, units)| *units);
+        let versions = self.units.entry(key.clone()).or_default();
+        if versions.latest().is_none() {
+            versions.push(0, 0);
+        }
+        let before = versions.latest().copied().unwrap_or(0);
         let quantity = u64::from(quantity);
         let units = if is_increase { before + quantity } else { before.saturating_sub(quantity) };
-        push_version(versions, index, units);
+        versions.push(index, units);
         self.touched.insert(key);
     }
 
@@ -73,9 +76,10 @@ impl BuyerLimitCheck {
         let touched = std::mem::take(&mut self.touched);
         let violations = touched.into_iter().filter_map(|(product, buyer)| {
             let limit = products.iter().find(|view| view.id == product)?.description.max_per_buyer;
-            let units = self.units_of(&product, &buyer)?.last()?.1;
-            (units > u64::from(limit))
-                .then(|| format!("I12: {buyer} has {units} units of {product}, but the limit is {limit}"))
+            let units = *self.units_of(&product, &buyer)?.latest()?;
+            (units > u64::from(limit)).then(|| {
+                format!("buyer limit (I12): {buyer} has {units} units of {product}, but the limit is {limit}")
+            })
         });
         violations.collect()
     }

@@ -13,7 +13,7 @@ use super::expiry::ExpiryCheck;
 use super::fairness::FairnessCheck;
 use super::inventory::InventoryCheck;
 use super::payments::PaymentCheck;
-use super::reference::{LogConflict, ReferenceShard};
+use super::reference::ReferenceShard;
 use crate::clock::{EPOCH, SimClock};
 use crate::timeline::RunTimeline;
 
@@ -55,6 +55,10 @@ impl InvariantChecker {
         if self.violations.len() < VIOLATIONS_MAX {
             self.violations.push(violation);
         }
+    }
+
+    pub(crate) fn report_violations(&mut self, violations: impl IntoIterator<Item = String>) {
+        violations.into_iter().for_each(|violation| self.report_violation(violation));
     }
 
     pub(crate) fn violations(&self) -> &[String] {
@@ -100,15 +104,16 @@ impl InvariantChecker {
             && previous.index + 1 != log_id.index
         {
             self.report_violation(format!(
-                "I8: node {node} applied {log_id} of shard {shard} directly after {previous}"
+                "replica agreement (I8): node {node} applied {log_id} of shard {shard} directly after \
+                 {previous}"
             ));
         }
         let batch = entry.batch.as_ref().map(|numbered| &numbered.batch);
         let reference = self.references.get_mut(&shard).expect("every shard has a reference copy");
         let mut violations = Vec::new();
         match reference.on_applied(now, log_id, batch) {
-            Err(LogConflict(reason)) => {
-                violations.push(format!("I3/I8: node {node}, shard {shard}: {reason}"))
+            Err(reason) => {
+                violations.push(format!("log conflict (I3, I8): node {node}, shard {shard}: {reason}"))
             }
             Ok(None) => {}
             Ok(Some(effects)) => {
@@ -129,10 +134,11 @@ impl InvariantChecker {
         let expected = self.reference(shard).entry(log_id.index).map(|entry| entry.hash);
         violations.extend(expected.filter(|expected| *expected != hash).map(|expected| {
             format!(
-                "I8: node {node}, shard {shard} at {log_id}: state hash is {hash:x}, expected {expected:x}"
+                "replica agreement (I8): node {node}, shard {shard} at {log_id}: state hash is {hash:x}, \
+                 expected {expected:x}"
             )
         }));
-        violations.into_iter().for_each(|violation| self.report_violation(violation));
+        self.report_violations(violations);
     }
 
     pub(crate) fn on_snapshot_installed(&mut self, node: u64, shard: ShardId, applied: LogId, hash: u64) {
@@ -152,8 +158,8 @@ impl InvariantChecker {
         let expected = self.reference(shard).entry(applied.index).map(|entry| (entry.log_id, entry.hash));
         if expected != Some((applied, hash)) {
             self.report_violation(format!(
-                "I8: node {node}, shard {shard}: snapshot up to {applied} has hash {hash:x}, expected \
-                 {expected:x?}"
+                "replica agreement (I8): node {node}, shard {shard}: snapshot up to {applied} has hash \
+                 {hash:x}, expected {expected:x?}"
             ));
         }
     }

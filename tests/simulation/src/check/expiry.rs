@@ -1,5 +1,5 @@
-//! Checks I6: measured in virtual time, no hold expires early by more than 0.1% of its duration, or late by
-//! more than a second while the cluster is healthy.
+//! Checks hold expiry (I6): in virtual time, no hold expires early by more than 0.1% of its duration, or late
+//! by more than a second while the cluster is healthy.
 //!
 //! A new leader gets the time from other nodes and cannot tell how long their messages were delayed. On slow
 //! links, a hold that spans two elections may therefore expire early by up to one round trip. A wrong wall
@@ -72,7 +72,8 @@ impl ExpiryCheck {
         let (id, elapsed) = (view.id, now - requested_at);
         if elapsed + slack + 2 * self.max_delay < duration {
             return Some(format!(
-                "I6: hold {id} of {duration} ms expired early, {elapsed} ms after it was requested"
+                "hold expiry (I6): hold {id} of {duration} ms expired early, {elapsed} ms after it was \
+                 requested"
             ));
         }
         if self.paying.contains(&view.id) {
@@ -86,7 +87,9 @@ impl ExpiryCheck {
         self.checked_count += u64::from(was_healthy);
         let lateness = now.saturating_sub(due);
         (was_healthy && lateness > LATENESS_MAX_MS + slack).then(|| {
-            format!("I6: hold {id} of {duration} ms expired {lateness} ms late in a healthy cluster")
+            format!(
+                "hold expiry (I6): hold {id} of {duration} ms expired {lateness} ms late in a healthy cluster"
+            )
         })
     }
 }

@@ -1,13 +1,13 @@
-//! Checks I11: within a leader term, units of a product are granted in the order in which the leader received
-//! the attempts.
+//! Checks fairness (I11): within a leader term, units of a product are granted in the order in which the
+//! leader received the attempts.
 
 use std::collections::BTreeMap;
 
 use engine::{Outcome, ProductId, ReservationId, ShardId};
 use node::shard::request::{LeaderTerm, Request};
 
-use super::attempt;
 use super::reference::EntryEffects;
+use super::write_id::{attempt_of_command, attempt_of_op};
 
 /// The arrival order of attempts at each leader, and the position of the last attempt granted per product.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ impl FairnessCheck {
         requests: impl Iterator<Item = &'a Request>,
     ) {
         for request in requests.filter(|request| request.leader_term.node == node) {
-            if let Some(reserve) = attempt::from_op(&request.op) {
+            if let Some(reserve) = attempt_of_op(&request.op) {
                 self.arrival_count += 1;
                 let key = (shard, request.leader_term, reserve.reservation);
                 self.arrivals.entry(key).or_default().push(self.arrival_count);
@@ -39,15 +39,14 @@ impl FairnessCheck {
         let leader_term = LeaderTerm::from(effects.leader);
         let mut violations = Vec::new();
         for (proposal, outcome) in effects.batch.proposals.iter().zip(&effects.outcomes) {
-            let (Some(reserve), Outcome::Done(_)) = (attempt::from_command(&proposal.command), outcome)
-            else {
+            let (Some(reserve), Outcome::Done(_)) = (attempt_of_command(&proposal.command), outcome) else {
                 continue;
             };
             let arrivals = self.arrivals.get(&(shard, leader_term, reserve.reservation));
             let Some(arrivals) = arrivals else {
                 let id = reserve.reservation;
                 violations.push(format!(
-                    "I11: {id} was granted in {leader_term:?}, but that leader never received it"
+                    "fairness (I11): {id} was granted in {leader_term:?}, but that leader never received it"
                 ));
                 continue;
             };
@@ -55,7 +54,8 @@ impl FairnessCheck {
             match arrivals.iter().find(|arrival| **arrival > *last) {
                 Some(arrival) => *last = *arrival,
                 None => violations.push(format!(
-                    "I11: {} of {} was granted after an attempt that arrived later, in {leader_term:?}",
+                    "fairness (I11): {} of {} was granted after an attempt that arrived later, in \
+                     {leader_term:?}",
                     reserve.reservation, reserve.product
                 )),
             }

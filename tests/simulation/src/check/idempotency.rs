@@ -1,19 +1,21 @@
-//! Checks I7 for idempotency keys.
+//! Checks idempotency (I7).
 //!
 //! A key has at most one effect and one successful response. A different body under the same key is refused
 //! without effect. Once a request is refused, no earlier request with the same key and body may be granted.
+//!
+//! A request that got a "not executed" error has no effect, so that the buyer can safely buy elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::{Command, Refusal, ShardId};
+use engine::{Command, Refusal, ShardId, SubmitError};
 use node::shard::request::ShardOp;
 
-use super::attempt;
 use super::checker::InvariantChecker;
-use super::history::OpRecord;
-use super::write_id::WriteId;
+use super::op_record::OpRecord;
+use super::write_id::{WriteId, attempt_of_op};
+use crate::machine::ClientResult;
 
-/// Returns the violations among requests that have an idempotency key.
+/// Returns the violations of each idempotency key, and of the requests reported as not executed.
 pub(super) fn violations(records: &[OpRecord], checker: &InvariantChecker) -> Vec<String> {
     let mut by_scope: BTreeMap<(ShardId, String), Vec<&OpRecord>> = BTreeMap::new();
     for record in records {
@@ -24,17 +26,21 @@ pub(super) fn violations(records: &[OpRecord], checker: &InvariantChecker) -> Ve
     }
     let check_key = |((shard, name), records): (&(ShardId, String), &Vec<&OpRecord>)| {
         let key_violations = violations_for_key(records, &checker.reference(*shard).writes);
-        key_violations.into_iter().map(|violation| format!("I7: key {name} {violation}")).collect::<Vec<_>>()
+        key_violations
+            .into_iter()
+            .map(|violation| format!("idempotency (I7): key {name} {violation}"))
+            .collect::<Vec<_>>()
     };
-    by_scope.iter().flat_map(check_key).collect()
+    let is_applied = |shard, write: &WriteId| checker.reference(shard).writes.contains_key(write);
+    by_scope.iter().flat_map(check_key).chain(find_applied_writes(records, is_applied)).collect()
 }
 
 fn violations_for_key(records: &[&OpRecord], writes: &BTreeMap<WriteId, u64>) -> Vec<String> {
     let mut violations = Vec::new();
     let is_granted =
-        |record: &&&OpRecord| intended_write(record).is_some_and(|write| writes.contains_key(&write));
+        |record: &&&OpRecord| record.intended_write().is_some_and(|write| writes.contains_key(&write));
     let granted: Vec<&&OpRecord> = records.iter().filter(is_granted).collect();
-    let applied: BTreeSet<WriteId> = granted.iter().filter_map(|record| intended_write(record)).collect();
+    let applied: BTreeSet<WriteId> = granted.iter().filter_map(|record| record.intended_write()).collect();
     if applied.len() > 1 {
         violations.push(format!("caused several writes: {applied:?}"));
     }
@@ -65,25 +71,13 @@ fn check_against_granted(record: &OpRecord, granted: &OpRecord) -> Option<String
         ));
     }
     let refusal = record.refusal().filter(|refusal| **refusal != Refusal::KeyReused)?;
-    (is_same_body && record.arrived_at() > granted.arrived_at()).then(|| {
+    (is_same_body && record.arrived_at > granted.arrived_at).then(|| {
         format!(
             "was granted for the request that arrived at {:?}, although the later one at {:?} was refused: \
              {refusal:?}",
-            granted.arrived_at(),
-            record.arrived_at()
+            granted.arrived_at, record.arrived_at
         )
     })
-}
-
-/// Returns the write that this request would cause. Its id distinguishes the request from others with the
-/// same key.
-pub(super) fn intended_write(record: &OpRecord) -> Option<WriteId> {
-    match &record.op {
-        ShardOp::Command(Command::AdjustStock(adjust), _) => Some(WriteId::Adjusted(adjust.id)),
-        ShardOp::Command(Command::ChangeStock(change), _) => Some(WriteId::Adjusted(change.id)),
-        ShardOp::Command(Command::Refund(refund), _) => Some(WriteId::Refunded(refund.id)),
-        op => attempt::from_op(op).map(|reserve| WriteId::Reserved(reserve.reservation)),
-    }
 }
 
 /// Describes the request's body, without the ids that differ between retries.
@@ -100,7 +94,56 @@ fn body(record: &OpRecord) -> String {
             let reserve = &purchase.reserve;
             format!("{} of {} by {:?}", reserve.quantity, reserve.product, purchase.params)
         }
-        op => attempt::from_op(op)
+        op => attempt_of_op(op)
             .map_or_else(String::new, |reserve| format!("{} of {}", reserve.quantity, reserve.product)),
+    }
+}
+
+/// Returns the writes that were applied although every request for them was reported as not executed.
+fn find_applied_writes(records: &[OpRecord], is_applied: impl Fn(ShardId, &WriteId) -> bool) -> Vec<String> {
+    let mut by_write: BTreeMap<(ShardId, WriteId), Vec<&OpRecord>> = BTreeMap::new();
+    for record in records {
+        if let Some(write) = record.intended_write() {
+            by_write.entry((record.shard, write)).or_default().push(record);
+        }
+    }
+    let offending = by_write.into_iter().filter(|((shard, write), records)| {
+        records.iter().all(|record| was_reported_not_executed(record)) && is_applied(*shard, write)
+    });
+    offending
+        .map(|((_, write), _)| {
+            format!("idempotency (I7): {write:?} was applied, but was reported to the client as not executed")
+        })
+        .collect()
+}
+
+fn was_reported_not_executed(record: &OpRecord) -> bool {
+    matches!(record.result, Some(ClientResult::Failed(SubmitError::Overloaded | SubmitError::Unavailable)))
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::AdjustmentId;
+    use engine::command::AdjustStock;
+
+    use super::*;
+
+    fn failed_with(error: SubmitError) -> OpRecord {
+        let adjust = AdjustStock {
+            id: AdjustmentId([1; 16]),
+            product: "shoe".parse().expect("valid product id"),
+            delta: 1,
+            reason: "found one".parse().expect("valid reason"),
+        };
+        OpRecord::completed(ShardOp::Command(Command::AdjustStock(adjust), None), ClientResult::Failed(error))
+    }
+
+    #[test]
+    fn detects_applied_write_reported_as_not_executed() {
+        let all_not_executed = [failed_with(SubmitError::Unavailable), failed_with(SubmitError::Overloaded)];
+        assert_eq!(find_applied_writes(&all_not_executed, |_, _| true).len(), 1);
+        assert!(find_applied_writes(&all_not_executed, |_, _| false).is_empty());
+        let one_unknown = [failed_with(SubmitError::Unavailable), failed_with(SubmitError::OutcomeUnknown)];
+        assert!(find_applied_writes(&one_unknown, |_, _| true).is_empty());
     }
 }

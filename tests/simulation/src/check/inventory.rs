@@ -1,5 +1,5 @@
-//! Checks I1 and I2: stock is never oversold, and no unit is created or lost. Units are counted from events,
-//! independently of the shard's counters.
+//! Checks that stock is never oversold (I1) and no unit is created or lost (I2). Units are counted from
+//! events, independently of the shard's counters.
 
 use std::collections::BTreeMap;
 
@@ -55,7 +55,10 @@ impl InventoryCheck {
         }
         let final_status = previous.filter(|previous| !previous.is_live() && *previous != view.status);
         final_status.map(|previous| {
-            format!("I6: reservation {} changed from final status {previous:?} to {:?}", view.id, view.status)
+            format!(
+                "final status (I6): reservation {} changed from final status {previous:?} to {:?}",
+                view.id, view.status
+            )
         })
     }
 
@@ -87,13 +90,16 @@ impl InventoryCheck {
         let counts = self.products.get(&view.id).unwrap_or(&zero);
         let stock = view.stock;
         if view.status == ProductStatus::Frozen {
-            return Some(format!("I2: product {} is frozen: {stock:?}", view.id));
+            return Some(format!("unit conservation (I2): product {} is frozen: {stock:?}", view.id));
         }
         let is_oversold = counts.held + counts.sold > stock.total;
         let adds_up = stock.available + stock.held + stock.sold == stock.total;
         let matches_events = stock.held == counts.held && stock.sold == counts.sold;
         (is_oversold || !adds_up || !matches_events).then(|| {
-            format!("I1/I2: product {} has {stock:?}, but its reservations add up to {counts:?}", view.id)
+            format!(
+                "stock counts (I1, I2): product {} has {stock:?}, but its reservations add up to {counts:?}",
+                view.id
+            )
         })
     }
 

@@ -1,4 +1,4 @@
-//! Checks I9: the history is linearizable, using the log as a witness.
+//! Checks that the history is linearizable (I9), using the log as a witness.
 //!
 //! Every write is in the log, so the log fixes the order of writes. A read (a query, or a refusal that was
 //! not logged) must observe the state at some log index. That index must be at least the index of every
@@ -9,14 +9,17 @@
 //! Given the write order, this check is exact and takes O(n log n). Without it, the problem is NP-complete
 //! (Gibbons and Korach, 1997).
 
+use std::collections::BTreeMap;
+
 use engine::command::Reserve;
 use engine::{Command, ProductId, Query, Refusal, ReservationId, ShardId, ShardResponse};
 use node::shard::request::ShardOp;
 
-use super::attempt;
 use super::checker::InvariantChecker;
-use super::history::OpRecord;
-use super::reference::{ReferenceShard, first_matching_index};
+use super::op_record::OpRecord;
+use super::reference::ReferenceShard;
+use super::versions::Versions;
+use super::write_id::attempt_of_op;
 
 /// The constraint that an operation's result places on its position in the log.
 enum Observation<'a> {
@@ -50,8 +53,7 @@ fn check_shard(shard: ShardId, reference: &ReferenceShard, records: &[OpRecord])
     }
     // Within a millisecond, invocations sort before completions, so tied operations count as concurrent.
     events.sort_by_key(|(time, is_completion, record_id, _)| (*time, *is_completion, *record_id));
-    let (mut max_completed_index, mut lower_bounds, mut violations) =
-        (0, std::collections::BTreeMap::new(), Vec::new());
+    let (mut max_completed_index, mut lower_bounds, mut violations) = (0, BTreeMap::new(), Vec::new());
     for (time, is_completion, record_id, record) in events {
         if !is_completion {
             lower_bounds.insert(record_id, max_completed_index);
@@ -62,8 +64,8 @@ fn check_shard(shard: ShardId, reference: &ReferenceShard, records: &[OpRecord])
             Ok(Some(index)) => max_completed_index = max_completed_index.max(index),
             Ok(None) => {}
             Err(reason) => violations.push(format!(
-                "I9: shard {shard}, invoked at {} and completed at {time}: {reason}, which matches no index from \
-                 {lower_bound} to {}",
+                "linearizability (I9): shard {shard}, invoked at {} and completed at {time}: {reason}, \
+                 which matches no index from {lower_bound} to {}",
                 record.invoked_at,
                 reference.last_index_at(time)
             )),
@@ -84,12 +86,12 @@ fn linearization_index(
         // No lower bound: a replayed response refers to the write of an earlier request with the same key.
         Observation::Write(index) => (index <= to).then_some(index),
         Observation::SoldOut(product, quantity) => reference.stocks.get(product).and_then(|versions| {
-            first_matching_index(versions, from, to, |stock| stock.available < u64::from(quantity))
+            versions.first_match(from, to, |stock| stock.available < u64::from(quantity))
         }),
         Observation::LimitReached(reserve, limit) => {
             let exceeds_limit = |units: &u64| units + u64::from(reserve.quantity) > u64::from(limit);
             match reference.buyer_limits.units_of(&reserve.product, &reserve.buyer) {
-                Some(versions) => first_matching_index(versions, from, to, exceeds_limit),
+                Some(versions) => versions.first_match(from, to, exceeds_limit),
                 None => exceeds_limit(&0).then_some(from),
             }
         }
@@ -99,22 +101,18 @@ fn linearization_index(
         Observation::Stock(product, observed) => reference
             .stocks
             .get(product)
-            .and_then(|versions| first_matching_index(versions, from, to, |stock| *stock == observed)),
+            .and_then(|versions| versions.first_match(from, to, |stock| *stock == observed)),
         Observation::Reservation(id, observed) => reference
             .reservations
             .get(&id)
-            .and_then(|versions| first_matching_index(versions, from, to, |status| *status == observed)),
+            .and_then(|versions| versions.first_match(from, to, |status| *status == observed)),
     };
     // The state machine may also have refused the attempt partway through an entry, in a state that no index
     // shows.
     let refused_at =
         record.refusal().and(record.reservation()).and_then(|id| reference.first_refusal_index(id, from, to));
-    found
-        .into_iter()
-        .chain(refused_at)
-        .min()
-        .map(Some)
-        .ok_or_else(|| format!("{:?} returned {:?}", record.op, record.result))
+    let index = found.into_iter().chain(refused_at).min();
+    index.map(Some).ok_or_else(|| format!("{:?} returned {:?}", record.op, record.result))
 }
 
 fn observation<'a>(reference: &ReferenceShard, record: &'a OpRecord) -> Observation<'a> {
@@ -124,20 +122,17 @@ fn observation<'a>(reference: &ReferenceShard, record: &'a OpRecord) -> Observat
             .get(&write)
             .map_or(Observation::Unchecked, |index| Observation::Write(*index));
     }
-    if let Some(ShardResponse::Reservation(view)) = record.response() {
-        return match &record.op {
-            ShardOp::Query(Query::Reservation(id, _)) => Observation::Reservation(*id, view.status),
-            _ => Observation::Unchecked,
-        };
-    }
-    if let Some(ShardResponse::Product(view, _)) = record.response() {
-        return match &record.op {
-            ShardOp::Query(Query::Product(product)) => Observation::Stock(product, view.stock),
-            _ => Observation::Unchecked,
-        };
+    match (&record.op, record.response()) {
+        (ShardOp::Query(Query::Reservation(id, _)), Some(ShardResponse::Reservation(view))) => {
+            return Observation::Reservation(*id, view.status);
+        }
+        (ShardOp::Query(Query::Product(product)), Some(ShardResponse::Product(view, _))) => {
+            return Observation::Stock(product, view.stock);
+        }
+        _ => {}
     }
     let Some(refusal) = record.refusal() else { return Observation::Unchecked };
-    match (refusal, attempt::from_op(&record.op)) {
+    match (refusal, attempt_of_op(&record.op)) {
         (Refusal::SoldOut { .. }, Some(reserve)) => Observation::SoldOut(&reserve.product, reserve.quantity),
         (Refusal::LimitReached { limit, in_group: false, .. }, Some(reserve)) => {
             Observation::LimitReached(reserve, *limit)
@@ -155,12 +150,10 @@ fn observation<'a>(reference: &ReferenceShard, record: &'a OpRecord) -> Observat
 /// There is no other cause of "not found": clients request only their own objects, and records are retained
 /// for a day.
 fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64>> {
-    let product =
-        |id| reference.stocks.get(id).and_then(|versions| versions.first()).map(|(index, _)| *index);
-    let reservation =
-        |id| reference.reservations.get(id).and_then(|versions| versions.first()).map(|(index, _)| *index);
+    let product = |id| reference.stocks.get(id).and_then(Versions::created_at);
+    let reservation = |id| reference.reservations.get(id).and_then(Versions::created_at);
     let order = |id| reference.orders.get(id).copied();
-    if let Some(reserve) = attempt::from_op(op) {
+    if let Some(reserve) = attempt_of_op(op) {
         return Some(product(&reserve.product));
     }
     match op {

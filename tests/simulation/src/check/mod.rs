@@ -1,8 +1,7 @@
 //! Invariant checks, run after each applied entry and over the full history at the end of a run.
 //!
-//! The invariants I1 to I12 are listed in `docs/reliability.md`.
+//! Each violation names its invariant, with the id under which `docs/reliability.md` lists it.
 
-mod attempt;
 mod buyer_limit;
 mod checker;
 mod expiry;
@@ -11,9 +10,10 @@ mod history;
 mod idempotency;
 mod inventory;
 mod linearizability;
-mod not_executed;
+mod op_record;
 mod payments;
 mod reference;
+mod versions;
 mod write_id;
 
 pub(crate) use checker::InvariantChecker;

@@ -1,4 +1,4 @@
-//! Checks I4 and I5 against the provider's ledger: no reservation is charged twice, and charges match orders.
+//! Checks the provider's ledger: no reservation is charged twice (I4), and charges match orders (I5).
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ impl PaymentCheck {
         let by_payment: BTreeMap<&str, &OrderView> =
             paid.iter().map(|order| (payment_id(order), *order)).collect();
         if by_payment.len() != paid.len() {
-            violations.push("I5: two orders share one charge".to_owned());
+            violations.push("settlement (I5): two orders share one charge".to_owned());
         }
         for account in &ledger.accounts {
             violations
@@ -38,24 +38,25 @@ impl PaymentCheck {
         for intent in intents(ledger) {
             if intent.status == IntentStatus::RequiresCapture {
                 violations.push(format!(
-                    "I5: authorization is still uncaptured after payments settled: {intent:?}"
+                    "settlement (I5): authorization is still uncaptured after payments settled: {intent:?}"
                 ));
             }
             if net_amount(intent) > 0 && !by_payment.contains_key(intent.id.as_str()) {
-                violations.push(format!("I5: charge without an order: {intent:?}"));
+                violations.push(format!("settlement (I5): charge without an order: {intent:?}"));
             }
         }
         for order in paid {
             let intent = intents(ledger).find(|intent| intent.id == payment_id(order));
             if !intent.is_some_and(|intent| order_matches_intent(order, intent)) {
-                violations.push(format!("I5: order does not match its charge: {order:?}, {intent:?}"));
+                violations
+                    .push(format!("settlement (I5): order does not match its charge: {order:?}, {intent:?}"));
             }
         }
         violations
     }
 }
 
-/// Checks I4: a reservation has at most one charge that is captured and not fully refunded, and every such
+/// Checks that a reservation has at most one charge that is captured and not fully refunded, and every such
 /// charge belongs to a reservation.
 pub(crate) fn duplicate_charges(ledger: &Audit) -> Vec<String> {
     let mut charged: BTreeMap<Option<&String>, Vec<&AuditedIntent>> = BTreeMap::new();
@@ -66,7 +67,10 @@ pub(crate) fn duplicate_charges(ledger: &Audit) -> Vec<String> {
         .into_iter()
         .filter(|(reservation, intents)| reservation.is_none() || intents.len() > 1)
         .map(|(reservation, intents)| {
-            format!("I4: duplicate or unattributed charges for reservation {reservation:?}: {intents:?}")
+            format!(
+                "single charge (I4): duplicate or unattributed charges for reservation {reservation:?}: \
+                 {intents:?}"
+            )
         })
         .collect()
 }
@@ -95,12 +99,9 @@ fn payment_id(order: &OrderView) -> &str {
 fn order_matches_intent(order: &OrderView, intent: &AuditedIntent) -> bool {
     let is_same_reservation = intent.metadata.get("reservation") == Some(&order.reservation.to_string());
     let (amount, refunded) = (order.price.amount, order.refunded);
-    let status = match order.status {
-        OrderStatus::Cancelled => {
-            return is_same_reservation && order.capture == CaptureStatus::Failed && net_amount(intent) == 0;
-        }
-        status => status,
-    };
+    if order.status == OrderStatus::Cancelled {
+        return is_same_reservation && order.capture == CaptureStatus::Failed && net_amount(intent) == 0;
+    }
     let expected = match refunded {
         0 => OrderStatus::Confirmed,
         refunded if refunded < amount => OrderStatus::PartiallyRefunded,
@@ -108,7 +109,7 @@ fn order_matches_intent(order: &OrderView, intent: &AuditedIntent) -> bool {
     };
     let is_equal = |order_amount: u64, intent_amount: i64| u64::try_from(intent_amount) == Ok(order_amount);
     is_same_reservation
-        && (order.capture, status) == (CaptureStatus::Captured, expected)
+        && (order.capture, order.status) == (CaptureStatus::Captured, expected)
         && is_equal(amount, intent.captured)
         && is_equal(refunded, intent.refunded)
 }

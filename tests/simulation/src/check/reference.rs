@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use engine::view::ReservationStatus;
+use engine::view::{ProductView, ReservationStatus};
 use engine::{Batch, Event, EventPayload, OrderId, Outcome, ProductId, ReservationId, Shard, ShardId, Stock};
-use raft::types::LogId;
+use raft::types::{LeaderId, LogId};
 
-use super::attempt;
 use super::buyer_limit::BuyerLimitCheck;
-use super::write_id::WriteId;
+use super::versions::Versions;
+use super::write_id::{WriteId, attempt_of_command};
 
 /// A log entry as it was first applied by any replica.
 #[derive(Debug)]
@@ -28,9 +28,6 @@ pub(crate) struct AttemptRecord {
     pub(crate) outcome: Outcome,
 }
 
-/// The successive values of something, each with the log index at which it took effect.
-pub(crate) type Versions<T> = Vec<(u64, T)>;
-
 /// The reference log and state of a shard, indexed for the history checks.
 pub(crate) struct ReferenceShard {
     state: Shard,
@@ -49,17 +46,14 @@ pub(crate) struct ReferenceShard {
 
 /// The effects of a newly applied entry.
 pub(crate) struct EntryEffects<'a> {
-    pub(crate) leader: raft::types::LeaderId,
+    pub(crate) leader: LeaderId,
     pub(crate) batch: &'a Batch,
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) events: Vec<Event>,
-    pub(crate) touched: Vec<engine::view::ProductView>,
+    pub(crate) touched: Vec<ProductView>,
     /// Violations of the per-buyer limit.
     pub(crate) limit_violations: Vec<String>,
 }
-
-/// A description of how an applied entry conflicts with the reference log.
-pub(crate) struct LogConflict(pub(crate) String);
 
 impl ReferenceShard {
     pub(crate) fn new(shard: ShardId) -> ReferenceShard {
@@ -103,31 +97,27 @@ impl ReferenceShard {
     }
 
     /// Records that a replica applied an entry. Returns its effects if it has a batch and no replica applied
-    /// it before.
+    /// it before. The error describes how the entry conflicts with the reference log.
     pub(crate) fn on_applied(
         &mut self,
         now: u64,
         log_id: LogId,
         batch: Option<&Batch>,
-    ) -> Result<Option<EntryEffects<'_>>, LogConflict> {
+    ) -> Result<Option<EntryEffects<'_>>, String> {
         let index = log_id.index;
         if let Some(existing) = self.entries.get(&index) {
-            let is_same = existing.log_id == log_id && existing.batch.as_ref() == batch;
-            return if is_same {
-                Ok(None)
-            } else {
-                Err(LogConflict(format!(
-                    "conflicting entries at one index: {} was applied first, then {log_id}",
-                    existing.log_id
-                )))
-            };
+            if existing.log_id == log_id && existing.batch.as_ref() == batch {
+                return Ok(None);
+            }
+            let first = existing.log_id;
+            return Err(format!(
+                "conflicting entries at one index: {first} was applied first, then {log_id}"
+            ));
         }
-        if let Some((last_index, _)) =
-            self.entries.last_key_value().filter(|(last_index, _)| **last_index + 1 != index)
+        if let Some((last, _)) = self.entries.last_key_value()
+            && last + 1 != index
         {
-            return Err(LogConflict(format!(
-                "{log_id} was applied, but no replica has applied the entry after {last_index}"
-            )));
+            return Err(format!("{log_id} was applied, but no replica has applied the entry after {last}"));
         }
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
         if let Some(batch) = batch {
@@ -152,11 +142,11 @@ impl ReferenceShard {
         batch: Option<&Batch>,
         outcomes: &[Outcome],
         events: &[Event],
-        touched: &[engine::view::ProductView],
+        touched: &[ProductView],
     ) {
         let proposals = batch.into_iter().flat_map(|batch| &batch.proposals);
         for (proposal, outcome) in proposals.zip(outcomes) {
-            if let Some(reserve) = attempt::from_command(&proposal.command) {
+            if let Some(reserve) = attempt_of_command(&proposal.command) {
                 let record = AttemptRecord { index, outcome: outcome.clone() };
                 self.attempts.entry(reserve.reservation).or_default().push(record);
             }
@@ -167,12 +157,12 @@ impl ReferenceShard {
             }
         }
         for view in touched {
-            push_version(self.stocks.entry(view.id.clone()).or_default(), index, view.stock);
+            self.stocks.entry(view.id.clone()).or_default().push(index, view.stock);
         }
         for event in events {
             match &event.payload {
                 EventPayload::Reservation(view) => {
-                    push_version(self.reservations.entry(view.id).or_default(), index, view.status);
+                    self.reservations.entry(view.id).or_default().push(index, view.status);
                 }
                 EventPayload::Order(view) => {
                     self.orders.entry(view.id).or_insert(index);
@@ -182,23 +172,4 @@ impl ReferenceShard {
             self.buyer_limits.on_event(index, event);
         }
     }
-}
-
-pub(super) fn push_version<T: PartialEq>(versions: &mut Versions<T>, index: u64, value: T) {
-    if versions.last().is_none_or(|(_, latest)| *latest != value) {
-        versions.push((index, value));
-    }
-}
-
-/// Returns the first index in `from..=to` at which the value satisfied `predicate`.
-pub(crate) fn first_matching_index<T>(
-    versions: &Versions<T>,
-    from: u64,
-    to: u64,
-    predicate: impl Fn(&T) -> bool,
-) -> Option<u64> {
-    let start = versions.partition_point(|(index, _)| *index <= from).saturating_sub(1);
-    let found =
-        versions.iter().skip(start).take_while(|(index, _)| *index <= to).find(|(_, value)| predicate(value));
-    found.map(|(index, _)| (*index).max(from))
 }

@@ -1,8 +1,8 @@
 //! Identifies writes, so that acknowledgements can be matched with log entries.
 
+use engine::command::Reserve;
 use engine::{AdjustmentId, Command, Done, RefundId, ReservationId, ShardResponse};
-
-use super::attempt::from_command;
+use node::shard::request::ShardOp;
 
 /// The kind and id of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,7 +19,7 @@ pub(crate) enum WriteId {
 impl WriteId {
     /// Returns the write that a successfully applied command made.
     pub(super) fn from_outcome(command: &Command, done: &Done) -> Option<WriteId> {
-        if let Some(reserve) = from_command(command) {
+        if let Some(reserve) = attempt_of_command(command) {
             return Some(WriteId::Reserved(reserve.reservation));
         }
         match done {
@@ -52,5 +52,22 @@ impl WriteId {
             }
             _ => None,
         }
+    }
+}
+
+/// Returns the reservation that `command` requests, if any.
+pub(super) fn attempt_of_command(command: &Command) -> Option<&Reserve> {
+    match command {
+        Command::Reserve(reserve) => Some(reserve),
+        Command::Purchase(purchase) => Some(&purchase.reserve),
+        _ => None,
+    }
+}
+
+/// Returns the reservation that `op` requests, if any.
+pub(super) fn attempt_of_op<K>(op: &ShardOp<K>) -> Option<&Reserve> {
+    match op {
+        ShardOp::Command(command, _) => attempt_of_command(command),
+        ShardOp::Query(_) => None,
     }
 }

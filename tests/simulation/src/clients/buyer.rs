@@ -36,7 +36,7 @@ struct Buyer {
 
 impl Buyer {
     async fn try_purchase(&self, number: u64) {
-        let env = std::rc::Rc::clone(&self.client.env);
+        let env = &self.client.env;
         // Create contention: some buyers wait for the next whole second and all request the same product.
         let joins_rush = self.client.rng.percent(30);
         let product = if joins_rush {
@@ -52,8 +52,7 @@ impl Buyer {
         }
         let Some(view) = self.reserve(product, number).await else { return };
         let reservation = view.id;
-        if let Some(provider) = env.provider.as_ref().filter(|_| product.uses_provider()) {
-            let payer = Payer { client: &self.client, provider, buyer: &self.id, shard: product.shard };
+        if let Some(payer) = self.payer(product) {
             let may_pay = view.status == ReservationStatus::Held || payer.await_outcome(reservation).await;
             if may_pay && self.client.rng.percent(80) {
                 return payer.pay(reservation).await;
@@ -80,7 +79,8 @@ impl Buyer {
             key: format!("{}-{number}", self.id),
         };
         let scope = has_key.then_some(scope);
-        let params = self.payment_params(product);
+        // Some attempts reserve and pay in one step.
+        let params = self.payer(product).filter(|_| rng.percent(30)).map(|payer| payer.payment_params());
         let build_op =
             |quantity| ShardOp::Command(self.attempt(product, quantity, params.as_ref()), scope.clone());
         let result = if scope.is_none() {
@@ -117,10 +117,8 @@ impl Buyer {
         let reads = async {
             for _ in 0..self.client.rng.below(4) {
                 self.client.pause(0, 20).await;
-                let query =
-                    reservation.map(|id| ShardOp::Query(Query::Reservation(id, Some(self.id.clone()))));
-                if let Some(query) = query {
-                    self.client.send(product.shard, &query).await;
+                if let Some(id) = reservation {
+                    self.read(product, id).await;
                 }
             }
         };
@@ -128,11 +126,10 @@ impl Buyer {
         result
     }
 
-    /// Returns payment parameters if this attempt is to reserve and pay in one step.
-    fn payment_params(&self, product: &SimProduct) -> Option<PaymentParams> {
+    /// Returns the payment flow, if `product` is paid through the provider.
+    fn payer(&self, product: &SimProduct) -> Option<Payer<'_>> {
         let provider = self.client.env.provider.as_ref().filter(|_| product.uses_provider())?;
-        let payer = Payer { client: &self.client, provider, buyer: &self.id, shard: product.shard };
-        self.client.rng.percent(30).then(|| payer.payment_params())
+        Some(Payer { client: &self.client, provider, buyer: &self.id, shard: product.shard })
     }
 
     fn attempt(&self, product: &SimProduct, quantity: u32, params: Option<&PaymentParams>) -> Command {
@@ -164,23 +161,24 @@ impl Buyer {
         let order = OrderId::new(product.shard, self.client.unix_millis(), rng.next_u64());
         let payment = format!("pay-{reservation}").parse().expect("valid payment reference");
         let confirm = Confirm { reservation, buyer: None, order, payment, paid };
-        let make_op = || ShardOp::Command(Command::Confirm(confirm.clone()), None);
-        self.client.send_with_retry(product.shard, make_op).await;
+        self.client.submit(product.shard, Command::Confirm(confirm), None).await;
     }
 
     async fn cancel(&self, product: &SimProduct, reservation: ReservationId) {
         self.client.pause(0, 2_000).await;
         let cancel = Cancel { reservation, buyer: Some(self.id.clone()) };
-        self.client
-            .send_with_retry(product.shard, || ShardOp::Command(Command::Cancel(cancel.clone()), None))
-            .await;
+        self.client.submit(product.shard, Command::Cancel(cancel), None).await;
     }
 
     async fn poll_reservation(&self, product: &SimProduct, reservation: ReservationId) {
         for _ in 0..3 {
             self.client.pause(0, 2_500).await;
-            let query = ShardOp::Query(Query::Reservation(reservation, Some(self.id.clone())));
-            self.client.send(product.shard, &query).await;
+            self.read(product, reservation).await;
         }
+    }
+
+    async fn read(&self, product: &SimProduct, reservation: ReservationId) {
+        let query = ShardOp::Query(Query::Reservation(reservation, Some(self.id.clone())));
+        self.client.send(product.shard, &query).await;
     }
 }

@@ -1,6 +1,7 @@
 //! Generates the products of a run.
 
 use std::cell::Cell;
+use std::ops::RangeInclusive;
 
 use engine::command::PutProduct;
 use engine::{Description, LogDuration, LogTime, Money, PaymentMode, ProductId, ShardId};
@@ -29,8 +30,7 @@ pub(crate) struct SimCatalog {
     pub(crate) is_created: Cell<bool>,
 }
 
-/// Minimum and maximum hold duration.
-const HOLD_SECONDS: (u64, u64) = (2, 12);
+const HOLD_SECONDS: RangeInclusive<u64> = 2..=12;
 
 impl SimCatalog {
     /// Generates two to five products with a mix of scarce and ample stock. Most use the payment provider if
@@ -51,7 +51,7 @@ fn random_product(number: u64, rng: &SimRng, shards: u16, has_provider: bool) ->
         stock,
         max_per_buyer: u32::try_from(rng.in_range(2..=6)).expect("the limit fits in u32"),
         max_per_buyer_in_group: None,
-        hold: LogDuration::from_secs(rng.in_range(HOLD_SECONDS.0..=HOLD_SECONDS.1)),
+        hold: LogDuration::from_secs(rng.in_range(HOLD_SECONDS)),
         opens_at: LogTime(0),
         closes_at: None,
         payment: random_payment_mode(rng, has_provider),

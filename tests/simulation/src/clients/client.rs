@@ -1,16 +1,18 @@
 //! A client that sends requests to random nodes and retries until it gets a definite result.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use engine::{CommandResult, Query, ShardId};
+use engine::{Command, CommandResult, IdempotencyScope, OrderId, Query, ShardId};
 use node::shard::request::ShardOp;
 use tokio::time::sleep;
 
-use super::ClientEnv;
-use crate::clock::EPOCH;
-use crate::machine::ClientResult;
+use super::catalog::SimCatalog;
+use crate::check::History;
+use crate::clock::{EPOCH, SimClock};
+use crate::machine::{ClientLink, ClientResult};
+use crate::provider::SimProvider;
 use crate::rng::SimRng;
 
 /// Timeout of one request.
@@ -18,21 +20,30 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of times that an operation is sent.
 const SENDS_MAX: u32 = 60;
 
+/// State shared by all clients.
+pub(crate) struct ClientEnv {
+    pub(crate) clock: SimClock,
+    pub(crate) link: ClientLink,
+    pub(crate) history: Rc<History>,
+    pub(crate) catalog: SimCatalog,
+    pub(crate) nodes: Vec<u64>,
+    pub(crate) provider: Option<Rc<SimProvider>>,
+    /// Orders paid through the provider, which the operator may refund.
+    pub(crate) orders: RefCell<Vec<OrderId>>,
+    /// Whether clients may start new work.
+    pub(crate) is_open: Cell<bool>,
+}
+
 /// The request and retry logic of one simulated client.
 pub(crate) struct SimClient {
     pub(crate) env: Rc<ClientEnv>,
     pub(crate) rng: SimRng,
-    is_open: Rc<Cell<bool>>,
 }
 
 impl SimClient {
-    pub(super) fn new(env: Rc<ClientEnv>, rng: SimRng, is_open: Rc<Cell<bool>>) -> SimClient {
-        SimClient { env, rng, is_open }
-    }
-
     /// Returns whether the client may start new work.
     pub(super) fn is_open(&self) -> bool {
-        self.is_open.get()
+        self.env.is_open.get()
     }
 
     /// Sends `op` once to a random node and records it in the history.
@@ -62,6 +73,16 @@ impl SimClient {
             }
         }
         None
+    }
+
+    /// Like [`SimClient::send_with_retry`], for a command that is the same in every try.
+    pub(super) async fn submit(
+        &self,
+        shard: ShardId,
+        command: Command,
+        scope: Option<IdempotencyScope>,
+    ) -> Option<CommandResult> {
+        self.send_with_retry(shard, || ShardOp::Command(command.clone(), scope.clone())).await
     }
 
     /// Sleeps for a random number of milliseconds from `min` to `max`.

@@ -7,18 +7,16 @@ mod operator;
 mod payer;
 mod webhook_sender;
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::rc::Rc;
 
 pub(crate) use catalog::SimCatalog;
+pub(crate) use client::ClientEnv;
 use client::SimClient;
-use engine::{OrderId, ShardId};
+use engine::ShardId;
+use futures_util::future::LocalBoxFuture;
 use webhook_sender::WebhookSender;
 
-use crate::check::History;
-use crate::clock::SimClock;
-use crate::machine::ClientLink;
-use crate::provider::SimProvider;
 use crate::rng::SimRng;
 use crate::stepped_runtime::SteppedRuntime;
 
@@ -26,30 +24,17 @@ use crate::stepped_runtime::SteppedRuntime;
 pub(crate) struct ClientDriver {
     runtime: SteppedRuntime,
     env: Rc<ClientEnv>,
-    is_open: Rc<Cell<bool>>,
     active_count: Rc<Cell<usize>>,
     webhooks: Option<Rc<WebhookSender>>,
-}
-
-/// State shared by all clients.
-pub(crate) struct ClientEnv {
-    pub(crate) clock: SimClock,
-    pub(crate) link: ClientLink,
-    pub(crate) history: Rc<History>,
-    pub(crate) catalog: Rc<SimCatalog>,
-    pub(crate) nodes: Vec<u64>,
-    pub(crate) provider: Option<Rc<SimProvider>>,
-    /// Orders paid through the provider, which the operator may refund.
-    pub(crate) orders: RefCell<Vec<OrderId>>,
 }
 
 impl ClientDriver {
     /// Spawns an operator and `buyers` buyers. The buyers start after the operator has created the products.
     pub(crate) fn new(env: ClientEnv, buyers: u64, rng: &SimRng) -> ClientDriver {
         let (runtime, env) = (SteppedRuntime::new(), Rc::new(env));
-        let (is_open, active_count) = (Rc::new(Cell::new(true)), Rc::new(Cell::new(0)));
-        let new_client = |name: &str| SimClient::new(Rc::clone(&env), rng.fork(name), Rc::clone(&is_open));
-        let spawn = |task: std::pin::Pin<Box<dyn Future<Output = ()>>>| {
+        let active_count = Rc::new(Cell::new(0));
+        let new_client = |name: &str| SimClient { env: Rc::clone(&env), rng: rng.fork(name) };
+        let spawn = |task: LocalBoxFuture<'static, ()>| {
             let active_count = Rc::clone(&active_count);
             active_count.set(active_count.get() + 1);
             runtime.spawn(async move {
@@ -65,7 +50,7 @@ impl ClientDriver {
         if let Some(webhooks) = webhooks.clone() {
             runtime.spawn(webhooks.run());
         }
-        ClientDriver { runtime, env, is_open, active_count, webhooks }
+        ClientDriver { runtime, env, active_count, webhooks }
     }
 
     /// Advances time by one millisecond.
@@ -92,7 +77,7 @@ impl ClientDriver {
 
     /// Stops clients from starting new work.
     pub(crate) fn close(&self) {
-        self.is_open.set(false);
+        self.env.is_open.set(false);
     }
 
     /// Returns whether the webhook sender has no provider events left to deliver.

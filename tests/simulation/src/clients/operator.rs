@@ -15,10 +15,9 @@ use super::client::SimClient;
 
 /// Runs the operator until the clients are stopped.
 pub(super) async fn run(client: SimClient) {
-    let env = std::rc::Rc::clone(&client.env);
+    let env = &client.env;
     for product in &env.catalog.products {
-        let put = || ShardOp::Command(Command::PutProduct(Box::new(product.put.clone())), None);
-        client.send_with_retry(product.shard, put).await;
+        client.submit(product.shard, Command::PutProduct(Box::new(product.put.clone())), None).await;
     }
     env.catalog.is_created.set(true);
     let mut changes = 0;
@@ -74,11 +73,7 @@ async fn edit_catalog(client: &SimClient, number: u64) {
         }
     };
     for (step, command) in commands.into_iter().enumerate() {
-        let scope = IdempotencyScope {
-            principal: "operator".to_owned(),
-            route: "catalog".to_owned(),
-            key: format!("{number}-{step}"),
-        };
+        let scope = operator_scope("catalog".to_owned(), format!("{number}-{step}"));
         let make_op = || {
             let mut command = command.clone();
             // The gateway generates a new id for each retry.
@@ -93,19 +88,14 @@ async fn edit_catalog(client: &SimClient, number: u64) {
 
 /// Refunds a random paid order, fully or in part.
 async fn refund(client: &SimClient, number: u64) {
-    let mut orders = client.env.orders.borrow().clone();
+    let orders = client.env.orders.borrow().clone();
     if orders.is_empty() {
         return;
     }
-    let order = orders
-        .swap_remove(usize::try_from(client.rng.below(orders.len() as u64)).expect("an index fits in usize"));
+    let order = *client.rng.choose(&orders);
     let amount = client.rng.percent(60).then(|| client.rng.in_range(1..=price().amount));
     let restock = client.rng.percent(40);
-    let scope = IdempotencyScope {
-        principal: "operator".to_owned(),
-        route: format!("POST /v1/orders/{order}/refunds"),
-        key: format!("refund-{number}"),
-    };
+    let scope = operator_scope(format!("POST /v1/orders/{order}/refunds"), format!("refund-{number}"));
     let make_op = || {
         let id = RefundId::new(order.shard(), client.unix_millis(), client.rng.next_u64());
         let refund = Refund { id, order, amount, restock };
@@ -122,12 +112,13 @@ async fn adjust_stock(client: &SimClient, number: u64) {
         let id = AdjustmentId::new(product.shard, client.unix_millis(), client.rng.next_u64());
         let reason = "counted again".parse().expect("valid reason");
         let command = AdjustStock { id, product: product.id.clone(), delta, reason };
-        let scope = IdempotencyScope {
-            principal: "operator".to_owned(),
-            route: format!("POST /v1/products/{}/stock", product.id),
-            key: format!("adjust-{number}"),
-        };
+        let scope =
+            operator_scope(format!("POST /v1/products/{}/stock", product.id), format!("adjust-{number}"));
         ShardOp::Command(Command::AdjustStock(command), Some(scope))
     };
     client.send_with_retry(product.shard, make_op).await;
+}
+
+fn operator_scope(route: String, key: String) -> IdempotencyScope {
+    IdempotencyScope { principal: "operator".to_owned(), route, key }
 }

@@ -1,7 +1,7 @@
 //! Pays through the provider, trying one card after another.
 
 use bytes::Bytes;
-use engine::command::Pay;
+use engine::command::{Cancel, Pay};
 use engine::saga::PaymentParams;
 use engine::view::ReservationStatus;
 use engine::{
@@ -44,14 +44,6 @@ pub(super) struct Payer<'a> {
     pub(super) shard: ShardId,
 }
 
-/// The outcome of one payment attempt.
-enum PaymentOutcome {
-    Succeeded(OrderId),
-    Declined,
-    /// The reservation ended, or the buyer stopped polling.
-    Ended,
-}
-
 impl Payer<'_> {
     /// Returns payment parameters with a random card.
     pub(super) fn payment_params(&self) -> PaymentParams {
@@ -84,37 +76,23 @@ impl Payer<'_> {
                 route: format!("POST /v1/reservations/{reservation}/payment"),
                 key: format!("pay-{number}"),
             };
-            let make_op = || ShardOp::Command(Command::Pay(Box::new(pay.clone())), Some(scope.clone()));
-            let result = self.client.send_with_retry(self.shard, make_op).await;
-            if !matches!(result, Some(CommandResult::Done { .. })) {
-                return;
-            }
-            if !self.await_outcome(reservation).await {
+            let result = self.client.submit(self.shard, Command::Pay(Box::new(pay)), Some(scope)).await;
+            if !matches!(result, Some(CommandResult::Done { .. })) || !self.await_outcome(reservation).await {
                 return;
             }
         }
     }
 
-    /// Waits for the outcome of a started payment. Returns whether the buyer may try another card.
+    /// Waits for the outcome of a started payment. Returns whether it was declined, so that the buyer may
+    /// try another card.
     pub(super) async fn await_outcome(&self, reservation: ReservationId) -> bool {
-        match self.poll_outcome(reservation).await {
-            PaymentOutcome::Succeeded(order) => {
-                self.client.env.orders.borrow_mut().push(order);
-                false
-            }
-            PaymentOutcome::Declined => true,
-            PaymentOutcome::Ended => false,
-        }
-    }
-
-    async fn poll_outcome(&self, reservation: ReservationId) -> PaymentOutcome {
         let rng = &self.client.rng;
         let (mut is_done_authenticating, mut wants_cancel) =
             (rng.percent(ABANDON_PERCENT), rng.percent(CANCEL_PERCENT));
         for _ in 0..POLLS_MAX {
             self.client.pause(100, 900).await;
             if std::mem::take(&mut wants_cancel) {
-                let cancel = engine::command::Cancel { reservation, buyer: Some(self.buyer.clone()) };
+                let cancel = Cancel { reservation, buyer: Some(self.buyer.clone()) };
                 let op = ShardOp::Command(Command::Cancel(cancel), None);
                 self.client.send(self.shard, &op).await;
             }
@@ -128,18 +106,21 @@ impl Payer<'_> {
                 continue;
             };
             match (view.status, view.order, view.payment) {
-                (ReservationStatus::Paid, Some(order), _) => return PaymentOutcome::Succeeded(order),
-                (ReservationStatus::Held, ..) => return PaymentOutcome::Declined,
+                (ReservationStatus::Paid, Some(order), _) => {
+                    self.client.env.orders.borrow_mut().push(order);
+                    return false;
+                }
+                (ReservationStatus::Held, ..) => return true,
                 (ReservationStatus::Paying, _, Some(payment)) => {
                     if let Some(action) = payment.next_action.filter(|_| !is_done_authenticating) {
                         is_done_authenticating = self.authenticate(&action).await;
                     }
                 }
                 (ReservationStatus::Paying, ..) => {}
-                _ => return PaymentOutcome::Ended,
+                _ => return false,
             }
         }
-        PaymentOutcome::Ended
+        false
     }
 
     /// Submits the authentication challenge (3-D Secure). Returns `false` if it must be submitted again.

@@ -37,14 +37,13 @@ pub(crate) struct WebhookSender {
 
 impl WebhookSender {
     pub(super) fn new(client: SimClient, provider: Rc<SimProvider>) -> Rc<WebhookSender> {
-        let (scanned_version, pending_count, event_count) = (Cell::new(0), Cell::new(0), Cell::new(0));
         Rc::new(WebhookSender {
             client,
             provider,
-            scanned_version,
+            scanned_version: Cell::new(0),
             object_states: RefCell::default(),
-            pending_count,
-            event_count,
+            pending_count: Cell::new(0),
+            event_count: Cell::new(0),
         })
     }
 
@@ -72,23 +71,19 @@ impl WebhookSender {
             return;
         };
         let state = format!("{:?} {}", intent.status, intent.captured);
-        if self.update_state(&intent.id, state) && !self.client.rng.percent(LOSS_PERCENT) {
+        if self.update_state(&intent.id, &state) && !self.client.rng.percent(LOSS_PERCENT) {
             self.send_event(intent, reservation, None);
         }
         for refund in &intent.refunds {
-            if self.update_state(&refund.id, format!("{:?}", refund.status)) {
+            if self.update_state(&refund.id, &format!("{:?}", refund.status)) {
                 self.send_event(intent, reservation, refund_id(refund));
             }
         }
     }
 
-    fn update_state(&self, id: &str, state: String) -> bool {
-        let mut object_states = self.object_states.borrow_mut();
-        let has_changed = object_states.get(id) != Some(&state);
-        if has_changed {
-            object_states.insert(id.to_owned(), state);
-        }
-        has_changed
+    /// Stores the state of an intent or refund and returns whether it changed.
+    fn update_state(&self, id: &str, state: &str) -> bool {
+        self.object_states.borrow_mut().insert(id.to_owned(), state.to_owned()).as_deref() != Some(state)
     }
 
     fn send_event(

@@ -3,14 +3,17 @@
 use std::future::pending;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use raft::peer::{Listener, Stream, Transport};
+use tokio::io::AsyncWrite;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-use super::pipe::{Pipe, PipeReader, PipeWriter};
+use super::pipe::{Pipe, PipeReader};
 use super::sim_network::SimNetwork;
 use crate::machine::{LiveProcesses, Liveness};
 
@@ -111,5 +114,46 @@ impl Listener for SimListener {
 
     fn address(&self) -> io::Result<SocketAddr> {
         Ok(address(self.node))
+    }
+}
+
+/// The write half of a pipe. Writes are discarded once the owning process has crashed.
+struct PipeWriter {
+    pipe: Arc<Pipe>,
+    network: SimNetwork,
+    liveness: Arc<Liveness>,
+}
+
+impl AsyncWrite for PipeWriter {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        if !self.liveness.try_send() {
+            return Poll::Ready(Ok(bytes.len()));
+        }
+        let arrives_at = self.network.arrival_time(self.pipe.from, self.pipe.to);
+        self.pipe.poll_write(cx, bytes, arrives_at)
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.close();
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl PipeWriter {
+    /// Closes the pipe. Does nothing for a crashed process, whose peer sees a reset or silence instead.
+    fn close(&self) {
+        if self.liveness.is_alive() {
+            self.pipe.close_write();
+        }
+    }
+}
+
+impl Drop for PipeWriter {
+    fn drop(&mut self) {
+        self.close();
     }
 }

@@ -7,10 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use bytes::{Buf, Bytes};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-
-use super::sim_network::SimNetwork;
-use crate::machine::Liveness;
+use tokio::io::{AsyncRead, ReadBuf};
 
 /// Maximum number of unread bytes before the writer blocks.
 const WINDOW_BYTES: usize = 1 << 20;
@@ -62,6 +59,38 @@ impl Pipe {
 
     fn state(&self) -> MutexGuard<'_, PipeState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sends a segment that arrives at `arrives_at`, or after the previous segment if that is later.
+    pub(super) fn poll_write(
+        &self,
+        cx: &Context<'_>,
+        bytes: &[u8],
+        arrives_at: u64,
+    ) -> Poll<io::Result<usize>> {
+        let mut state = self.state();
+        if state.reset.discards_writes {
+            return Poll::Ready(Ok(bytes.len()));
+        }
+        if state.reset.for_writer || state.is_read_closed {
+            return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
+        }
+        if state.unread_bytes >= WINDOW_BYTES {
+            state.write_waker = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        let arrives_at = state.in_flight.back().map_or(arrives_at, |(previous, _)| arrives_at.max(*previous));
+        state.unread_bytes += bytes.len();
+        state.in_flight.push_back((arrives_at, Bytes::copy_from_slice(bytes)));
+        Poll::Ready(Ok(bytes.len()))
+    }
+
+    /// Closes the pipe, so that the reader sees EOF after the remaining data.
+    pub(super) fn close_write(&self) {
+        let mut state = self.state();
+        // A connection that was reset does not deliver EOF.
+        state.is_write_closed |= !state.reset.for_writer;
+        state.wake();
     }
 
     /// Delivers the segments that are due and returns their size in bytes.
@@ -154,64 +183,5 @@ impl Drop for PipeReader {
         let mut state = self.0.state();
         state.is_read_closed = true;
         state.wake();
-    }
-}
-
-/// The write half of a pipe. Writes are discarded once the owning process has crashed.
-pub(crate) struct PipeWriter {
-    pub(crate) pipe: Arc<Pipe>,
-    pub(crate) network: SimNetwork,
-    pub(crate) liveness: Arc<Liveness>,
-}
-
-impl AsyncWrite for PipeWriter {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if !self.liveness.try_send() {
-            return Poll::Ready(Ok(bytes.len()));
-        }
-        let arrives_at = self.network.arrival_time(self.pipe.from, self.pipe.to);
-        let mut state = self.pipe.state();
-        if state.reset.discards_writes {
-            return Poll::Ready(Ok(bytes.len()));
-        }
-        if state.reset.for_writer || state.is_read_closed {
-            return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
-        }
-        if state.unread_bytes >= WINDOW_BYTES {
-            state.write_waker = Some(cx.waker().clone());
-            return Poll::Pending;
-        }
-        let arrives_at = state.in_flight.back().map_or(arrives_at, |(previous, _)| arrives_at.max(*previous));
-        state.unread_bytes += bytes.len();
-        state.in_flight.push_back((arrives_at, Bytes::copy_from_slice(bytes)));
-        Poll::Ready(Ok(bytes.len()))
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.close();
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl PipeWriter {
-    /// Closes the pipe, so that the reader sees EOF after the remaining data. Does nothing for a crashed
-    /// process, whose peer sees a reset or silence instead.
-    fn close(&self) {
-        if self.liveness.is_alive() {
-            let mut state = self.pipe.state();
-            // A connection that was reset does not deliver EOF.
-            state.is_write_closed |= !state.reset.for_writer;
-            state.wake();
-        }
-    }
-}
-
-impl Drop for PipeWriter {
-    fn drop(&mut self) {
-        self.close();
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft::peer::Stream;
@@ -14,9 +15,9 @@ use crate::rng::SimRng;
 
 /// Ranges in milliseconds for a one-sided reset: how long the first side's data is held back, how late it
 /// then arrives, and how much later the other side sees the reset.
-const STALL_MS: (u64, u64) = (0, 400);
-const DELIVERY_DELAY_MS: (u64, u64) = (0, 1_500);
-const NOTICE_DELAY_MS: (u64, u64) = (20, 1_000);
+const STALL_MS: RangeInclusive<u64> = 0..=400;
+const DELIVERY_DELAY_MS: RangeInclusive<u64> = 0..=1_500;
+const NOTICE_DELAY_MS: RangeInclusive<u64> = 20..=1_000;
 
 /// The simulated network. Clones share its state.
 #[derive(Clone, Debug)]
@@ -25,6 +26,7 @@ pub(crate) struct SimNetwork(Arc<Mutex<Inner>>);
 /// The sender of a node's accept queue.
 pub(super) type AcceptSender = UnboundedSender<(Stream, SocketAddr)>;
 
+#[derive(Debug)]
 struct Inner {
     now: u64,
     links: Links,
@@ -41,12 +43,6 @@ pub(crate) struct SegmentDelivery {
     pub(crate) bytes: usize,
     /// Whether the data came over a half-open connection that a newer one had already replaced.
     pub(crate) is_stale: bool,
-}
-
-impl std::fmt::Debug for Inner {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Inner").field("connections", &self.connections.len()).finish_non_exhaustive()
-    }
 }
 
 impl SimNetwork {
@@ -121,17 +117,14 @@ impl SimNetwork {
     pub(crate) fn break_connections(&self, node: u64) -> bool {
         let mut inner = self.inner();
         let Inner { now, rng, connections, .. } = &mut *inner;
-        let affected = connections
-            .iter_mut()
-            .filter(|connection| connection.involves(node) && !connection.is_half_open());
         let mut has_any = false;
-        for connection in affected {
+        for connection in connections_of(connections, node) {
             has_any = true;
             if rng.percent(50) {
                 connection.reset();
             } else {
                 let first_node = if rng.percent(50) { node } else { connection.peer_of(node) };
-                let until = *now + rng.in_range(STALL_MS.0..=STALL_MS.1);
+                let until = *now + rng.in_range(STALL_MS);
                 connection.stall(until, random_reset(rng, first_node));
             }
         }
@@ -142,10 +135,7 @@ impl SimNetwork {
     pub(crate) fn on_process_killed(&self, node: u64) {
         let mut inner = self.inner();
         let Inner { now, rng, connections, .. } = &mut *inner;
-        let affected = connections
-            .iter_mut()
-            .filter(|connection| connection.involves(node) && !connection.is_half_open());
-        for connection in affected {
+        for connection in connections_of(connections, node) {
             if rng.percent(50) {
                 connection.reset();
             } else {
@@ -156,22 +146,13 @@ impl SimNetwork {
 
     /// Resets all connections of `node` for both sides, except half-open ones, whose late data still arrives.
     pub(crate) fn reset_connections(&self, node: u64) {
-        let mut inner = self.inner();
-        let affected = inner
-            .connections
-            .iter_mut()
-            .filter(|connection| connection.involves(node) && !connection.is_half_open());
-        affected.for_each(|connection| connection.reset());
+        connections_of(&mut self.inner().connections, node).for_each(SimConnection::reset);
     }
 
     /// Resets all stalled and half-open connections, discarding their late data.
     pub(crate) fn reset_faulted_connections(&self) {
-        let mut inner = self.inner();
-        inner
-            .connections
-            .iter_mut()
-            .filter(|connection| connection.is_faulted())
-            .for_each(SimConnection::reset);
+        let connections = &mut self.inner().connections;
+        connections.iter_mut().filter(|connection| connection.is_faulted()).for_each(SimConnection::reset);
     }
 
     /// Registers the accept queue of `node`.
@@ -193,11 +174,16 @@ impl SimNetwork {
     }
 }
 
+/// Returns the connections of `node` that are not half-open.
+fn connections_of(all: &mut [SimConnection], node: u64) -> impl Iterator<Item = &mut SimConnection> {
+    all.iter_mut().filter(move |connection| connection.involves(node) && !connection.is_half_open())
+}
+
 /// Returns a reset with random delays that `first_node` sees first.
 fn random_reset(rng: &SimRng, first_node: u64) -> OneSidedReset {
     OneSidedReset {
         first_node,
-        delivery_delay: rng.in_range(DELIVERY_DELAY_MS.0..=DELIVERY_DELAY_MS.1),
-        notice_delay: rng.in_range(NOTICE_DELAY_MS.0..=NOTICE_DELAY_MS.1),
+        delivery_delay: rng.in_range(DELIVERY_DELAY_MS),
+        notice_delay: rng.in_range(NOTICE_DELAY_MS),
     }
 }

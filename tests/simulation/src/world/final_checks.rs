@@ -1,7 +1,7 @@
 //! The last phase of a run. With all faults healed, service must recover, clients must finish and replicas
 //! must converge.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use engine::saga::{Task, TaskStep};
@@ -10,7 +10,7 @@ use engine::{Outcome, ShardId};
 use super::world::World;
 use crate::check;
 
-/// I10: time after healing within which every node must serve every shard.
+/// Time after healing within which every node must serve every shard.
 const RECOVERY_TIMEOUT_MS: u64 = 5_000;
 /// Time for all clients to finish, given that each request may take five seconds.
 const CLIENTS_TIMEOUT_MS: u64 = 60_000;
@@ -25,35 +25,41 @@ const CONVERGENCE_TIMEOUT_MS: u64 = 10_000;
 /// Waits for all activity to finish, then runs the final checks.
 pub(super) fn run(world: &mut World) {
     let probes = world.clients.probe(world.plan.shards);
-    run_until(world, RECOVERY_TIMEOUT_MS, "I10: not every node served every shard", |_| probes.get() == 0);
+    run_until(world, RECOVERY_TIMEOUT_MS, "recovery (I10): not every node served every shard", |_| {
+        probes.get() == 0
+    });
     // No more faults are injected, so holds must expire on time from now on.
     let now = world.clock.now();
     world.checker.borrow_mut().expiry.healthy_since.get_or_insert(now);
     world.clients.close();
-    run_until(world, CLIENTS_TIMEOUT_MS, "I10: clients did not finish", |world| {
+    run_until(world, CLIENTS_TIMEOUT_MS, "recovery (I10): clients did not finish", |world| {
         world.clients.active_count() == 0
     });
     if world.provider.is_some() {
-        run_until(world, PAYMENTS_TIMEOUT_MS, "I5, I6: payments did not settle", are_payments_settled);
+        run_until(
+            world,
+            PAYMENTS_TIMEOUT_MS,
+            "settlement (I5, I6): payments did not settle",
+            are_payments_settled,
+        );
     }
-    run_until(world, HOLDS_TIMEOUT_MS, "I6: holds did not end", |world| {
+    run_until(world, HOLDS_TIMEOUT_MS, "final status (I6): holds did not end", |world| {
         world.checker.borrow().live_reservations().next().is_none()
     });
     run_until(
         world,
         CONVERGENCE_TIMEOUT_MS,
-        "I8: replicas did not reach the same index",
+        "replica agreement (I8): replicas did not reach the same index",
         have_replicas_converged,
     );
     audit_replicas(world);
     check_payments(world);
     world.history.check();
-    // Lets a campaign report how many of its runs had no effective fault.
     world
         .timeline
-        .increment_by("worlds in which no fault struck", u64::from(!world.fault_stats.has_effective()));
+        .increment_by("runs without an effective fault", u64::from(!world.fault_stats.has_effective()));
     let violation = check_not_vacuous(world);
-    violation.into_iter().for_each(|violation| world.checker.borrow_mut().report_violation(violation));
+    world.checker.borrow_mut().report_violations(violation);
 }
 
 /// Returns a violation if no attempt was granted or no fault was injected, because such a run proves nothing.
@@ -73,7 +79,7 @@ fn run_until(world: &mut World, timeout_ms: u64, failure: &str, is_done: impl Fn
     let deadline = world.clock.now() + timeout_ms;
     while !is_done(world) {
         if world.clock.now() == deadline {
-            world.checker.borrow_mut().report_violation(format!("{failure} within {timeout_ms} ms"));
+            world.report_violation(format!("{failure} within {timeout_ms} ms"));
             return;
         }
         world.tick();
@@ -98,8 +104,8 @@ fn are_payments_settled(world: &World) -> bool {
         && checker.live_reservations().next().is_none()
 }
 
-/// Checks I5: the provider's ledger matches the orders.
-fn check_payments(world: &mut World) {
+/// Checks that the provider's ledger matches the orders.
+fn check_payments(world: &World) {
     let Some(ledger) =
         world.provider.as_ref().filter(|_| world.is_passing()).map(|provider| provider.ledger())
     else {
@@ -108,7 +114,7 @@ fn check_payments(world: &mut World) {
     let captured = ledger.accounts.iter().map(|account| account.totals.captured_charges).sum();
     world.timeline.increment_by("payments captured", captured);
     let violations = world.checker.borrow().payments.violations(&ledger);
-    violations.into_iter().for_each(|violation| world.checker.borrow_mut().report_violation(violation));
+    world.checker.borrow_mut().report_violations(violations);
 }
 
 fn have_replicas_converged(world: &World) -> bool {
@@ -126,51 +132,45 @@ fn audit_replicas(world: &mut World) {
     if !world.is_passing() {
         return;
     }
-    let (snapshots, pending) = (Rc::new(RefCell::new(Vec::new())), Rc::new(RefCell::new(0_usize)));
+    let (snapshots, pending) = (Rc::new(RefCell::new(Vec::new())), Rc::new(Cell::new(0_usize)));
     for slot in &world.slots {
         let node_id = slot.machine.node;
         for shard in (0..world.plan.shards).map(ShardId) {
             let Some(process) = slot.machine.process() else {
-                world
-                    .checker
-                    .borrow_mut()
-                    .report_violation(format!("I10: node {node_id} is not running at the end"));
+                world.report_violation(format!("recovery (I10): node {node_id} is not running at the end"));
                 continue;
             };
             let (snapshots, pending) = (Rc::clone(&snapshots), Rc::clone(&pending));
-            *pending.borrow_mut() += 1;
+            pending.set(pending.get() + 1);
             let is_spawned = process.spawn_job(|node| async move {
                 let snapshot = node.state_snapshot(shard).await;
                 snapshots.borrow_mut().push((node_id, shard, snapshot));
-                *pending.borrow_mut() -= 1;
+                pending.set(pending.get() - 1);
             });
             assert!(is_spawned, "a serving node accepts jobs");
         }
     }
-    let remaining = Rc::clone(&pending);
-    run_until(world, 1_000, "a replica did not return a state snapshot", move |_| *remaining.borrow() == 0);
+    run_until(world, 1_000, "a replica did not return a state snapshot", |_| pending.get() == 0);
     for (node, shard, snapshot) in snapshots.take() {
         let Some(snapshot) = snapshot else {
-            let violation = format!("I10: node {node}, shard {shard}: no state to audit");
-            world.checker.borrow_mut().report_violation(violation);
+            let violation = format!("recovery (I10): node {node}, shard {shard}: no state to audit");
+            world.report_violation(violation);
             continue;
         };
         let expected = world.checker.borrow().reference(shard).state().hash();
         let mut violations = Vec::new();
         if snapshot.hash() != expected || snapshot.recomputed_hash() != expected {
             violations.push(format!(
-                "I8: node {node}, shard {shard}: state hash is {:x} (recomputed: {:x}), expected {expected:x}",
+                "replica agreement (I8): node {node}, shard {shard}: state hash is {:x} (recomputed: {:x}), \
+                 expected {expected:x}",
                 snapshot.hash(),
                 snapshot.recomputed_hash()
             ));
         }
         let audits = snapshot.audit(None);
-        violations.extend(
-            audits
-                .iter()
-                .filter(|audit| !audit.is_consistent())
-                .map(|audit| format!("I2: node {node}, shard {shard}: audit found a mismatch: {audit:?}")),
-        );
-        violations.into_iter().for_each(|violation| world.checker.borrow_mut().report_violation(violation));
+        violations.extend(audits.iter().filter(|audit| !audit.is_consistent()).map(|audit| {
+            format!("unit conservation (I2): node {node}, shard {shard}: audit found a mismatch: {audit:?}")
+        }));
+        world.checker.borrow_mut().report_violations(violations);
     }
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use raft::disk::SimDisk;
 
-use super::plan::{FaultKind, RunPlan};
-use super::world::{NodeSlot, World};
+use super::plan::FaultKind;
+use super::world::World;
 use crate::fault_stats::FaultHandle;
-use crate::machine::{CrashKind, NodeState, SimMachine, SimProcess};
+use crate::machine::{CrashKind, NodeState, SimProcess};
 use crate::network::{self, RETRANSMIT_DELAY_MS};
 use crate::provider::ProviderConditions;
 use crate::rng::SimRng;
@@ -17,9 +17,6 @@ const HOUR_MS: i64 = 3_600_000;
 /// The fault injector.
 pub(crate) struct Nemesis {
     rng: SimRng,
-    faults: Vec<FaultKind>,
-    fault_interval: (u64, u64),
-    duration_factor: u64,
     next_fault_at: u64,
     /// Scheduled repairs with their due times.
     repairs: Vec<(u64, Repair)>,
@@ -37,19 +34,9 @@ enum Repair {
 }
 
 impl Nemesis {
-    pub(crate) fn new(rng: SimRng, plan: &RunPlan) -> Nemesis {
+    pub(crate) fn new(rng: SimRng) -> Nemesis {
         let next_fault_at = 1_500 + rng.below(1_000);
-        let (faults, fault_interval, duration_factor) =
-            (plan.faults.clone(), plan.fault_interval, plan.duration_factor);
-        Nemesis {
-            rng,
-            faults,
-            fault_interval,
-            duration_factor,
-            next_fault_at,
-            repairs: Vec::new(),
-            skewed_node: None,
-        }
+        Nemesis { rng, next_fault_at, repairs: Vec::new(), skewed_node: None }
     }
 
     /// Applies the repairs that are due and injects a fault if one is due.
@@ -58,11 +45,11 @@ impl Nemesis {
         let due = self.repairs.extract_if(.., |(at, _)| *at <= now).collect::<Vec<_>>();
         due.into_iter().for_each(|(_, repair)| self.repair(world, repair));
         if now >= self.next_fault_at {
-            let fault = *self.rng.choose(&self.faults);
+            let fault = *self.rng.choose(&world.plan.faults);
             let handle = world.fault_stats.register(fault.name());
             world.checker.borrow_mut().expiry.healthy_since = None;
             self.inject(world, fault, handle);
-            self.next_fault_at = now + self.rng.in_range(self.fault_interval.0..=self.fault_interval.1);
+            self.next_fault_at = now + self.rng.in_range(world.plan.fault_interval.clone());
         }
         self.update_health(world);
     }
@@ -108,11 +95,11 @@ impl Nemesis {
         match repair {
             Repair::Links => world.network.heal_links(),
             Repair::Provider => self.set_provider_conditions(world, ProviderConditions::HEALTHY),
-            Repair::Sync(node) => self.machine(world, node).timing.unstall_disk(),
+            Repair::Sync(node) => world.slot(node).machine.timing.unstall_disk(),
             Repair::Capacity(node) => {
-                let slot = self.slot(world, node);
+                let slot = world.slot(node);
                 (slot.is_disk_full, slot.disk_full_fault) = (false, None);
-                self.machine(world, node).disk.set_capacity(None);
+                slot.machine.disk.set_capacity(None);
             }
         }
     }
@@ -123,23 +110,21 @@ impl Nemesis {
         }
     }
 
-    /// Applies `conditions` to the provider link and schedules their repair.
-    fn degrade_provider_link(&mut self, world: &World, conditions: ProviderConditions) {
+    /// Applies `degrade` to a healthy provider link and schedules the repair.
+    fn degrade_provider_link(
+        &mut self,
+        world: &World,
+        handle: FaultHandle,
+        degrade: impl FnOnce(&mut ProviderConditions),
+    ) {
+        let mut conditions = ProviderConditions { fault: Some(handle), ..ProviderConditions::HEALTHY };
+        degrade(&mut conditions);
         self.set_provider_conditions(world, conditions);
         self.schedule_repair(world, 500, 6_000, Repair::Provider);
     }
 
-    fn slot<'a>(&self, world: &'a mut World, node: u64) -> &'a mut NodeSlot {
-        let slot = world.slots.iter_mut().find(|slot| slot.machine.node == node);
-        slot.expect("every node has a slot")
-    }
-
-    fn machine<'a>(&self, world: &'a mut World, node: u64) -> &'a mut SimMachine {
-        &mut self.slot(world, node).machine
-    }
-
     fn schedule_repair(&mut self, world: &World, min: u64, max: u64, repair: Repair) {
-        let at = world.clock.now() + self.rng.in_range(min..=max * self.duration_factor);
+        let at = world.clock.now() + self.rng.in_range(min..=max * world.plan.duration_factor);
         self.repairs.push((at, repair));
     }
 
@@ -160,27 +145,27 @@ impl Nemesis {
             }
             FaultKind::PowerLoss => {
                 let (seed, after) = (self.rng.next_u64(), self.rng.below(40));
-                self.schedule_crash(world, node, CrashKind::PowerLoss(seed), handle, after);
+                world.slot(node).schedule_crash(CrashKind::PowerLoss(seed), handle, after);
             }
             FaultKind::KillBeforeDiskOp => {
                 let after = self.rng.below(40);
-                self.schedule_crash(world, node, CrashKind::Kill, handle, after);
+                world.slot(node).schedule_crash(CrashKind::Kill, handle, after);
             }
             FaultKind::KillBeforeSend => {
                 let sends = self.rng.below(60);
-                let slot = self.slot(world, node);
+                let slot = world.slot(node);
                 slot.machine.liveness().crash_after_sends(sends);
                 slot.send_crash_fault = Some(handle);
             }
             FaultKind::CrashSeveral => self.crash_several(world, node, &handle),
             FaultKind::Restart => {
-                if self.machine(world, node).process().is_some_and(SimProcess::shut_down) {
+                if world.slot(node).machine.process().is_some_and(SimProcess::shut_down) {
                     handle.mark_effective();
                 }
             }
             FaultKind::Pause => {
-                let until = world.clock.now() + self.rng.in_range(100..=4_000 * self.duration_factor);
-                self.machine(world, node).pause(until, handle);
+                let until = world.clock.now() + self.rng.in_range(100..=4_000 * world.plan.duration_factor);
+                world.slot(node).machine.pause(until, handle);
             }
             FaultKind::Isolate => {
                 let side = self.minority(world, node);
@@ -215,18 +200,18 @@ impl Nemesis {
             }
             FaultKind::DiskStall => {
                 let longest = self.rng.in_range(500..=5_000);
-                self.machine(world, node).timing.stall_disk((longest / 2, longest), handle);
+                world.slot(node).machine.timing.stall_disk((longest / 2, longest), handle);
                 self.schedule_repair(world, 500, 5_000, Repair::Sync(node));
             }
             FaultKind::SyncFailure => {
                 let after = self.rng.below(20);
-                let slot = self.slot(world, node);
+                let slot = world.slot(node);
                 slot.may_exit = true;
                 slot.sync_fault = Some((slot.machine.disk.failed_syncs(), handle));
                 slot.machine.disk.fail_sync_after(after);
             }
             FaultKind::DiskFull => {
-                let slot = self.slot(world, node);
+                let slot = world.slot(node);
                 (slot.may_exit, slot.is_disk_full) = (true, true);
                 let disk = slot.machine.disk.clone();
                 slot.disk_full_fault = Some((disk.refused_writes(), handle));
@@ -239,37 +224,22 @@ impl Nemesis {
                 // Skew only one node per run. Two wrong clocks that agree cannot be detected, and a reading
                 // from one node's skewed clock may still be in flight when another node's clock is skewed.
                 let node = *self.skewed_node.get_or_insert(node);
-                let timing = &self.machine(world, node).timing;
+                let timing = &world.slot(node).machine.timing;
                 match offset {
                     0 => timing.reset_wall_clock(),
                     offset => timing.skew_wall_clock(offset, handle),
                 }
             }
             FaultKind::ProviderUnreachable => {
-                self.degrade_provider_link(
-                    world,
-                    ProviderConditions {
-                        is_unreachable: true,
-                        fault: Some(handle),
-                        ..ProviderConditions::HEALTHY
-                    },
-                );
+                self.degrade_provider_link(world, handle, |link| link.is_unreachable = true)
             }
             FaultKind::ProviderDelay => {
                 let max = self.rng.in_range(500..=8_000);
-                let conditions = ProviderConditions {
-                    latency: (5, max),
-                    fault: Some(handle),
-                    ..ProviderConditions::HEALTHY
-                };
-                self.degrade_provider_link(world, conditions);
+                self.degrade_provider_link(world, handle, |link| link.latency = (5, max));
             }
             FaultKind::ProviderLoss => {
-                let loss_percent = self.rng.in_range(5..=50);
-                self.degrade_provider_link(
-                    world,
-                    ProviderConditions { loss_percent, fault: Some(handle), ..ProviderConditions::HEALTHY },
-                );
+                let percent = self.rng.in_range(5..=50);
+                self.degrade_provider_link(world, handle, |link| link.loss_percent = percent);
             }
         }
     }
@@ -287,26 +257,10 @@ impl Nemesis {
 
     /// Crashes a node now and schedules its restart. Returns whether it was up.
     fn crash(&mut self, world: &mut World, node: u64, kind: CrashKind) -> bool {
-        let start_at = world.clock.now() + self.rng.in_range(20..=3_000 * self.duration_factor);
-        let slot = self.slot(world, node);
+        let start_at = world.clock.now() + self.rng.in_range(20..=3_000 * world.plan.duration_factor);
+        let slot = world.slot(node);
         slot.start_at.get_or_insert(start_at);
         slot.machine.crash(kind)
-    }
-
-    /// Schedules a crash after `after` more disk operations.
-    fn schedule_crash(
-        &mut self,
-        world: &mut World,
-        node: u64,
-        kind: CrashKind,
-        handle: FaultHandle,
-        after: u64,
-    ) {
-        let slot = self.slot(world, node);
-        if slot.machine.is_up() {
-            (slot.crash_kind, slot.disk_crash_fault) = (kind, Some(handle));
-            slot.machine.disk.cut_power_after(after);
-        }
     }
 
     /// Returns a random minority that includes `node`. With five or more nodes, a deposed leader can keep
@@ -326,11 +280,8 @@ impl Nemesis {
         for node in world.plan.nodes.clone().into_iter().filter(|node| crashes_all || !spared.contains(node))
         {
             let seed = self.rng.next_u64();
-            crashed += u32::from(self.crash(
-                world,
-                node,
-                if is_power_loss { CrashKind::PowerLoss(seed) } else { CrashKind::Kill },
-            ));
+            let kind = if is_power_loss { CrashKind::PowerLoss(seed) } else { CrashKind::Kill };
+            crashed += u32::from(self.crash(world, node, kind));
         }
         if crashed >= 2 {
             handle.mark_effective();

@@ -4,6 +4,7 @@
 //! testing).
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use node::{Config, Timing};
@@ -99,25 +100,25 @@ impl FaultKind {
     pub(crate) fn name(self) -> &'static str {
         match self {
             FaultKind::Kill => "kill",
-            FaultKind::KillBeforeDiskOp => "kill at the disk",
-            FaultKind::KillBeforeSend => "kill at an act",
-            FaultKind::PowerLoss => "power",
-            FaultKind::CrashSeveral => "several at once",
+            FaultKind::KillBeforeDiskOp => "kill before a disk operation",
+            FaultKind::KillBeforeSend => "kill before a send",
+            FaultKind::PowerLoss => "power loss",
+            FaultKind::CrashSeveral => "crash of several nodes",
             FaultKind::Restart => "restart",
             FaultKind::Pause => "pause",
-            FaultKind::Isolate => "isolate",
-            FaultKind::OneWay => "one way",
-            FaultKind::Bridge => "bridge",
-            FaultKind::Delay => "delay",
-            FaultKind::Loss => "loss",
-            FaultKind::Reset => "reset",
+            FaultKind::Isolate => "partition",
+            FaultKind::OneWay => "one-way partition",
+            FaultKind::Bridge => "bridge partition",
+            FaultKind::Delay => "network delay",
+            FaultKind::Loss => "packet loss",
+            FaultKind::Reset => "connection reset",
             FaultKind::DiskStall => "stalled disk",
-            FaultKind::SyncFailure => "sync fails",
+            FaultKind::SyncFailure => "failed sync",
             FaultKind::DiskFull => "disk full",
-            FaultKind::WallClock => "wall clock",
-            FaultKind::ProviderUnreachable => "bank away",
-            FaultKind::ProviderDelay => "bank slow",
-            FaultKind::ProviderLoss => "bank loses",
+            FaultKind::WallClock => "wall clock skew",
+            FaultKind::ProviderUnreachable => "provider unreachable",
+            FaultKind::ProviderDelay => "provider delay",
+            FaultKind::ProviderLoss => "provider message loss",
         }
     }
 }
@@ -131,15 +132,15 @@ pub(crate) struct RunPlan {
     /// Duration of the fault injection phase.
     pub(crate) fault_phase_ms: u64,
     pub(crate) faults: Vec<FaultKind>,
-    /// Minimum and maximum time between faults, in milliseconds.
-    pub(crate) fault_interval: (u64, u64),
+    /// Time between faults, in milliseconds.
+    pub(crate) fault_interval: RangeInclusive<u64>,
     /// Multiplier for the maximum duration of a fault. In a few runs, faults last tens of seconds.
     pub(crate) duration_factor: u64,
     pub(crate) provider: Option<ProviderPlan>,
     segment_bytes: u32,
     cache_bytes: usize,
     snapshot_log_bytes: u64,
-    kept_entries: u64,
+    retained_entries: u64,
 }
 
 /// The payment provider parameters of a run.
@@ -149,12 +150,6 @@ pub(crate) struct ProviderPlan {
     pub(crate) fault_script: String,
     /// Whether nodes may time out calls that the provider is still processing.
     pub(crate) has_short_timeouts: bool,
-}
-
-impl ProviderPlan {
-    fn random(rng: &SimRng) -> ProviderPlan {
-        ProviderPlan { fault_script: fault_script(rng), has_short_timeouts: rng.percent(50) }
-    }
 }
 
 /// Percentage of runs with long faults, and the duration multiplier in those runs.
@@ -169,7 +164,9 @@ impl RunPlan {
         while (faults.len() as u64) < kinds {
             faults.insert(*rng.choose(possible));
         }
-        let provider = rng.percent(50).then(|| ProviderPlan::random(rng));
+        let provider = rng
+            .percent(50)
+            .then(|| ProviderPlan { fault_script: fault_script(rng), has_short_timeouts: rng.percent(50) });
         if provider.is_some() {
             faults.extend(PROVIDER_FAULTS.iter().filter(|_| rng.percent(40)));
         }
@@ -182,12 +179,12 @@ impl RunPlan {
             fault_phase_ms: rng.in_range(8_000..=20_000) * duration_factor.min(3),
             duration_factor,
             faults: faults.into_iter().collect(),
-            fault_interval: (min_interval, min_interval * 4),
+            fault_interval: min_interval..=min_interval * 4,
             provider,
             segment_bytes: *rng.choose(&[64 << 10, 128 << 10, 1 << 20]),
             cache_bytes: *rng.choose(&[4 << 10, 64 << 10, 4 << 20]),
             snapshot_log_bytes: *rng.choose(&[4 << 10, 16 << 10, 64 << 10, 1 << 20]),
-            kept_entries: *rng.choose(&[0, 4, 32, Config::RETAINED_ENTRIES]),
+            retained_entries: *rng.choose(&[0, 4, 32, Config::RETAINED_ENTRIES]),
         }
     }
 
@@ -205,7 +202,7 @@ impl RunPlan {
             segment_bytes: self.segment_bytes,
             cache_bytes: self.cache_bytes,
             snapshot_log_bytes: self.snapshot_log_bytes,
-            retained_entries: self.kept_entries,
+            retained_entries: self.retained_entries,
             rules: engine::RULES,
         }
     }

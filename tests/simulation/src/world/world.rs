@@ -1,13 +1,8 @@
-//! Builds a simulation from a seed and runs its main loop.
+//! Builds a simulation from a seed and advances it.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use serde::{Deserialize, Serialize};
-
-use super::final_checks;
-use super::nemesis::Nemesis;
 use super::plan::RunPlan;
 use crate::check::{History, InvariantChecker, duplicate_charges};
 use crate::clients::{ClientDriver, ClientEnv, SimCatalog};
@@ -18,11 +13,10 @@ use crate::machine::{
     SimMachine,
 };
 use crate::network::{SegmentDelivery, SimNetwork};
-use crate::panics;
 use crate::provider::SimProvider;
 use crate::rng::SimRng;
 use crate::timeline::RunTimeline;
-use crate::watchdog::Watchdog;
+use crate::watchdog::{self, Watchdog};
 
 /// Interval between checks of the provider's ledger.
 const LEDGER_CHECK_INTERVAL_MS: u64 = 100;
@@ -46,6 +40,14 @@ pub(crate) struct NodeSlot {
 }
 
 impl NodeSlot {
+    /// Schedules a crash after `after` more disk operations.
+    pub(super) fn schedule_crash(&mut self, kind: CrashKind, handle: FaultHandle, after: u64) {
+        if self.machine.is_up() {
+            (self.crash_kind, self.disk_crash_fault) = (kind, Some(handle));
+            self.machine.disk.cut_power_after(after);
+        }
+    }
+
     /// Marks disk faults as effective if the disk's failure counts have increased.
     fn record_disk_faults(&self) {
         let disk = &self.machine.disk;
@@ -80,20 +82,6 @@ pub(crate) struct World {
     watchdog: Watchdog,
     step_order_rng: SimRng,
     restart_rng: SimRng,
-}
-
-/// The result of a run.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct RunReport {
-    pub(crate) seed: u64,
-    /// Hash of all events, which is the same for the same seed and build.
-    pub(crate) trace: u64,
-    /// Virtual duration in milliseconds.
-    pub(crate) lasted: u64,
-    pub(crate) counts: BTreeMap<String, u64>,
-    pub(crate) violations: Vec<String>,
-    /// The last lines of the timeline if there was a violation.
-    pub(crate) story: Vec<String>,
 }
 
 impl World {
@@ -142,15 +130,15 @@ impl World {
             clock: clock.clone(),
             link: ClientLink(Rc::clone(&client_network)),
             history: Rc::clone(&history),
-            catalog: Rc::new(SimCatalog::random(&rng.fork("shelf"), plan.shards, provider.is_some())),
+            catalog: SimCatalog::random(&rng.fork("shelf"), plan.shards, provider.is_some()),
             nodes: plan.nodes.clone(),
             provider: provider.clone(),
             orders: RefCell::default(),
+            is_open: Cell::new(true),
         };
         let clients = ClientDriver::new(client_env, plan.buyers, &rng.fork("crowd"));
         timeline.log(format_args!("seed {seed}: {plan:?}"));
-        let watchdog = Watchdog::default();
-        watchdog.start();
+        let watchdog = Watchdog::start();
         let (step_order_rng, restart_rng) = (rng.fork("order"), rng.fork("restarts"));
         World {
             plan,
@@ -170,24 +158,18 @@ impl World {
         }
     }
 
-    /// Runs the fault injection phase and the final checks.
-    pub(crate) fn run(mut self, seed: u64) -> RunReport {
-        let mut nemesis = Nemesis::new(SimRng::new(seed).fork("nemesis"), &self.plan);
-        while self.clock.now() < self.plan.fault_phase_ms && self.is_passing() {
-            nemesis.step(&mut self);
-            self.tick();
-        }
-        nemesis.heal_all(&mut self);
-        if self.is_passing() {
-            final_checks::run(&mut self);
-        }
-        self.report(seed)
-    }
-
     /// Returns whether there is no violation so far. A run stops at the first one, because later events only
     /// obscure it.
     pub(crate) fn is_passing(&self) -> bool {
         self.checker.borrow().violations().is_empty()
+    }
+
+    pub(crate) fn slot(&mut self, node: u64) -> &mut NodeSlot {
+        self.slots.iter_mut().find(|slot| slot.machine.node == node).expect("every node has a slot")
+    }
+
+    pub(crate) fn report_violation(&self, violation: String) {
+        self.checker.borrow_mut().report_violation(violation);
     }
 
     /// Advances time by one millisecond.
@@ -197,12 +179,11 @@ impl World {
         let now = self.clock.now();
         for SegmentDelivery { from, to, bytes, is_stale } in self.network.advance(now) {
             self.timeline.hash_numbers(&[3, from, to, bytes as u64]);
-            self.timeline.increment_by(
-                "bytes of a connection that a newer one had replaced",
-                if is_stale { bytes as u64 } else { 0 },
-            );
+            self.timeline
+                .increment_by("bytes from replaced connections", if is_stale { bytes as u64 } else { 0 });
         }
-        self.deliver_client_traffic();
+        let machines: Vec<&SimMachine> = self.slots.iter().map(|slot| &slot.machine).collect();
+        self.client_network.deliver(&machines);
         let mut order: Vec<usize> = (0..self.slots.len()).collect();
         self.step_order_rng.shuffle(&mut order);
         for index in order {
@@ -213,20 +194,12 @@ impl World {
         if let Some(provider) = &self.provider {
             provider.step();
             if now.is_multiple_of(LEDGER_CHECK_INTERVAL_MS) {
-                let violations = duplicate_charges(&provider.ledger());
-                violations
-                    .into_iter()
-                    .for_each(|violation| self.checker.borrow_mut().report_violation(violation));
+                self.checker.borrow_mut().report_violations(duplicate_charges(&provider.ledger()));
             }
         }
-        for panic in panics::take() {
-            self.checker.borrow_mut().report_violation(format!("panic: {panic}"));
+        for panic in watchdog::take_panics() {
+            self.report_violation(format!("panic: {panic}"));
         }
-    }
-
-    fn deliver_client_traffic(&mut self) {
-        let machines: Vec<&SimMachine> = self.slots.iter().map(|slot| &slot.machine).collect();
-        self.client_network.deliver(&machines);
     }
 
     /// Cleans up the machine's process if it has ended, and starts a new one when that is due.
@@ -234,6 +207,7 @@ impl World {
         let (now, restart_in) = (self.clock.now(), self.restart_rng.in_range(20..=2_500));
         let slot = &mut self.slots[index];
         let node = slot.machine.node;
+        let report = |violation| self.checker.borrow_mut().report_violation(violation);
         slot.record_disk_faults();
         if slot.machine.has_crashed() {
             let (cause, crash) =
@@ -241,9 +215,7 @@ impl World {
             crash.into_iter().for_each(|crash| slot.record_crash(crash));
             self.timeline.log(format_args!("node {node} is down: {cause} ({:?})", slot.crash_kind));
             if crash.is_none() && !slot.may_exit {
-                self.checker
-                    .borrow_mut()
-                    .report_violation(format!("node {node} exited unexpectedly: {cause}"));
+                report(format!("node {node} exited unexpectedly: {cause}"));
             }
             slot.machine.crash(slot.crash_kind);
             slot.start_at.get_or_insert(now + restart_in);
@@ -252,9 +224,7 @@ impl World {
             Some(NodeState::Failed(reason)) => {
                 self.timeline.log(format_args!("node {node} failed to start: {reason}"));
                 if !slot.may_exit {
-                    self.checker
-                        .borrow_mut()
-                        .report_violation(format!("node {node} failed to start: {reason}"));
+                    report(format!("node {node} failed to start: {reason}"));
                 }
                 slot.machine.crash(CrashKind::Kill);
                 slot.start_at = Some(now + restart_in);
@@ -274,29 +244,11 @@ impl World {
     fn start_node(&mut self, index: usize) {
         let slot = &mut self.slots[index];
         self.timeline.log(format_args!("node {} is starting", slot.machine.node));
-        self.timeline.increment("starts");
+        self.timeline.increment("node starts");
         // Faults scheduled for the previous process do not carry over, but a full disk stays full.
         (slot.crash_kind, slot.start_at, slot.may_exit) = (CrashKind::Kill, None, slot.is_disk_full);
         (slot.disk_crash_fault, slot.send_crash_fault, slot.sync_fault) = (None, None, None);
         slot.machine.disk.fail_sync_after(u64::MAX);
         slot.machine.start();
-    }
-
-    fn report(self, seed: u64) -> RunReport {
-        let violations = self.checker.borrow().violations().to_vec();
-        let timeline = if violations.is_empty() { Vec::new() } else { self.timeline.lines() };
-        let mut counts: BTreeMap<String, u64> =
-            self.timeline.counts().into_iter().map(|(kind, count)| (kind.to_owned(), count)).collect();
-        counts.extend(self.fault_stats.counts());
-        counts
-            .insert("holds timed while all was well".to_owned(), self.checker.borrow().expiry.checked_count);
-        RunReport {
-            seed,
-            trace: self.timeline.hash(),
-            lasted: self.clock.now(),
-            counts,
-            violations,
-            story: timeline,
-        }
     }
 }
