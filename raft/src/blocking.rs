@@ -1,4 +1,6 @@
-//! Runs blocking work on tokio's blocking thread pool.
+//! Blocking operations: work on tokio's blocking thread pool, and mutexes.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Error returned when a blocking task panics or the runtime is shutting down.
 #[derive(Debug, thiserror::Error)]
@@ -22,4 +24,10 @@ pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
         return Ok(work());
     }
     Ok(tokio::task::spawn_blocking(work).await?)
+}
+
+/// Locks `mutex` even if it is poisoned. The panic is reported by its own thread, and other callers must still
+/// get responses.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -60,93 +60,58 @@ impl fmt::Display for Owner {
 
 /// Error opening or updating a data directory.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the fields")]
 pub enum Error {
     /// Another process holds the lock.
-    #[error("{path} is in use by another process: stop that process, or give this node another directory", path = .path.display())]
-    InUse {
-        /// The directory.
-        path: PathBuf,
-    },
+    #[error("{path} is in use by another process: stop that process, or give this node another directory")]
+    InUse { path: PathBuf },
     /// The directory belongs to another cluster or node.
-    #[error("{path} belongs to {found}, not {expected}: give each node its own directory, and never change the \
-         number of shards", path = .path.display())]
-    WrongOwner {
-        /// The directory.
-        path: PathBuf,
-        /// The owner recorded in the directory.
-        found: Owner,
-        /// The owner that tried to open it.
-        expected: Owner,
-    },
+    #[error(
+        "{path} belongs to {found}, not {expected}: give each node its own directory, and never change the \
+         number of shards"
+    )]
+    WrongOwner { path: PathBuf, found: Owner, expected: Owner },
     /// The directory has data but no identity file.
     #[error(
-        "{path} contains {what} but its identity file {IDENTITY:?} is missing: {remedy}",
-        path = .path.display(),
+        "{path} contains {found} but its identity file {IDENTITY:?} is missing: {remedy}",
         remedy = remedy::MISSING
     )]
-    MissingIdentity {
-        /// The directory.
-        path: PathBuf,
-        /// The kind of data found.
-        what: &'static str,
-    },
+    MissingIdentity { path: PathBuf, found: &'static str },
     /// An earlier run exited because its state diverged from the other replicas.
     #[error(
         "{reason}; refusing to start: keep {dir} for investigation and replace this node with a new one; if \
          you are sure that its data is correct, remove {path}",
-        dir = .path.parent().unwrap_or(Path::new("")).display(),
-        path = .path.display()
+        dir = .path.parent().unwrap_or(Path::new("")).display()
     )]
-    Diverged {
-        /// The marker file.
-        path: PathBuf,
-        /// The reason recorded in the marker.
-        reason: String,
-    },
+    Diverged { path: PathBuf, reason: String },
     /// The log was created earlier but its segments are missing.
     #[error(
         "{path} has no segments, but this node had created a log, so starting could lose acknowledged \
          entries; {remedy}",
-        path = .path.display(),
         remedy = remedy::MISSING
     )]
-    MissingLog {
-        /// The log directory.
-        path: PathBuf,
-    },
+    MissingLog { path: PathBuf },
     /// The identity file or log marker is corrupt.
-    #[error("{path} is corrupt: {what}; {remedy}", path = .path.display(), remedy = remedy::DAMAGED)]
-    Corrupt {
-        /// The corrupt file.
-        path: PathBuf,
-        /// Description of the corruption.
-        what: String,
-    },
+    #[error("{path} is corrupt: {reason}; {remedy}", remedy = remedy::DAMAGED)]
+    Corrupt { path: PathBuf, reason: String },
     /// An I/O operation failed.
-    #[error("cannot {what} {path}: {source}", path = .path.display())]
-    Io {
-        /// The failed operation.
-        what: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
+    #[error("cannot {action} {path}: {source}")]
+    Io { action: &'static str, path: PathBuf, source: io::Error },
 }
 
 impl From<atomic_file::Error> for Error {
     fn from(error: atomic_file::Error) -> Error {
         match error {
-            atomic_file::Error::Corrupt { path, reason: what } => Error::Corrupt { path, what },
-            atomic_file::Error::Io { action: what, path, source } => Error::Io { what, path, source },
+            atomic_file::Error::Corrupt { path, reason } => Error::Corrupt { path, reason },
+            atomic_file::Error::Io { action, path, source } => Error::Io { action, path, source },
         }
     }
 }
 
 impl Error {
-    fn io(what: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
+    fn io(action: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
         let path = path.into();
-        move |source| Error::Io { what, path, source }
+        move |source| Error::Io { action, path, source }
     }
 }
 
@@ -296,11 +261,11 @@ fn create_identity(disk: &dyn Disk, dir: &Path, owner: &Owner) -> Result<Identit
 
 /// Fails if `dir` contains a log or snapshots, which a new node's directory cannot have.
 fn check_empty(disk: &dyn Disk, dir: &Path) -> Result<(), Error> {
-    for (what, subdir) in [("a log", log_path(dir)), ("snapshots", snapshots_path(dir))] {
+    for (found, subdir) in [("a log", log_path(dir)), ("snapshots", snapshots_path(dir))] {
         match disk.list(&subdir) {
             Ok(names) if names.is_empty() => {}
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Ok(_) => return Err(Error::MissingIdentity { path: dir.to_owned(), what }),
+            Ok(_) => return Err(Error::MissingIdentity { path: dir.to_owned(), found }),
             Err(error) => return Err(Error::io("list", subdir)(error)),
         }
     }

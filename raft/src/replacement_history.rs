@@ -149,6 +149,7 @@ impl ReplacementHistory {
 
 #[cfg(test)]
 mod tests {
+    use super::ReplacementConflict::*;
     use super::*;
 
     fn history(pairs: &[(NodeId, NodeId)], retired: &[NodeId]) -> ReplacementHistory {
@@ -181,10 +182,7 @@ mod tests {
     fn lineages_are_independent() {
         let started = history(&[(3, 4)], &[]);
         assert_eq!(started.nodes_to_remove(2, 5), Ok([2].into()));
-        assert_eq!(
-            started.nodes_to_remove(2, 4),
-            Err(ReplacementConflict::NewReplacesAnother { new: 4, other_old: 3, old: 2 })
-        );
+        assert_eq!(started.nodes_to_remove(2, 4), Err(NewReplacesAnother { new: 4, other_old: 3, old: 2 }));
         assert!(started.same_lineage(3, 4) && !started.same_lineage(2, 4) && !started.same_lineage(9, 9));
     }
 
@@ -193,11 +191,11 @@ mod tests {
         let conflicting = history(&[(1, 4), (2, 4)], &[]);
         assert_eq!(
             conflicting.nodes_to_remove(1, 4),
-            Err(ReplacementConflict::NewReplacesAnother { new: 4, other_old: 2, old: 1 })
+            Err(NewReplacesAnother { new: 4, other_old: 2, old: 1 })
         );
         assert_eq!(
             conflicting.nodes_to_remove(2, 4),
-            Err(ReplacementConflict::NewReplacesAnother { new: 4, other_old: 1, old: 2 })
+            Err(NewReplacesAnother { new: 4, other_old: 1, old: 2 })
         );
     }
 
@@ -205,43 +203,28 @@ mod tests {
     fn unfinished_replacement_blocks_with_remedy() {
         let started = history(&[(3, 4)], &[]);
         let conflict = started.nodes_to_remove(3, 5).expect_err("refused");
-        assert_eq!(conflict, ReplacementConflict::InProgress { old: 3, by: 4, new: 5 });
+        assert_eq!(conflict, InProgress { old: 3, by: 4, new: 5 });
         let message = conflict.to_string();
         assert!(message.contains("`--old 3 --new 4`") && message.contains("`--old 4 --new 5`"), "{message}");
         let superseded = history(&[(3, 4), (4, 5)], &[]);
-        assert_eq!(
-            superseded.nodes_to_remove(3, 4),
-            Err(ReplacementConflict::NewIsBeingReplaced { new: 4, by: 5 })
-        );
-        assert_eq!(
-            superseded.nodes_to_remove(3, 6),
-            Err(ReplacementConflict::InProgress { old: 3, by: 5, new: 6 })
-        );
+        assert_eq!(superseded.nodes_to_remove(3, 4), Err(NewIsBeingReplaced { new: 4, by: 5 }));
+        assert_eq!(superseded.nodes_to_remove(3, 6), Err(InProgress { old: 3, by: 5, new: 6 }));
         assert_eq!(superseded.nodes_to_remove(5, 6), Ok([3, 4, 5].into()));
     }
 
     #[test]
     fn retired_node_cannot_join_or_be_replaced() {
         let completed = history(&[(3, 4)], &[3]);
-        assert_eq!(completed.nodes_to_remove(4, 3), Err(ReplacementConflict::NewIsRetired { new: 3 }));
-        assert_eq!(
-            completed.nodes_to_remove(3, 5),
-            Err(ReplacementConflict::AlreadyReplaced { old: 3, by: 4, new: 5 })
-        );
+        assert_eq!(completed.nodes_to_remove(4, 3), Err(NewIsRetired { new: 3 }));
+        assert_eq!(completed.nodes_to_remove(3, 5), Err(AlreadyReplaced { old: 3, by: 4, new: 5 }));
     }
 
     /// Concurrent replacements through different nodes can each be recorded before the other is seen.
     #[test]
     fn concurrent_replacements_resolve_by_chaining() {
         let conflicting = history(&[(3, 4)], &[]).merge(&history(&[(3, 5)], &[]));
-        assert_eq!(
-            conflicting.nodes_to_remove(3, 4),
-            Err(ReplacementConflict::InProgress { old: 3, by: 5, new: 4 })
-        );
-        assert_eq!(
-            conflicting.nodes_to_remove(3, 5),
-            Err(ReplacementConflict::InProgress { old: 3, by: 4, new: 5 })
-        );
+        assert_eq!(conflicting.nodes_to_remove(3, 4), Err(InProgress { old: 3, by: 5, new: 4 }));
+        assert_eq!(conflicting.nodes_to_remove(3, 5), Err(InProgress { old: 3, by: 4, new: 5 }));
         assert_eq!(conflicting.nodes_to_remove(4, 5), Ok([3, 4].into()));
         assert_eq!(conflicting.nodes_to_remove(5, 4), Ok([3, 5].into()));
         let resolved = conflicting.merge(&ReplacementHistory::from_pair(4, 5));

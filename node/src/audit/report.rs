@@ -141,11 +141,11 @@ async fn call(
 
 async fn audit(replica: &Replica, product: Option<ProductId>) -> Option<AuditResult> {
     let (index, hashes, snapshot) = snapshot_state(replica).await?;
-    let counted = blocking::run(move || {
+    let audited = blocking::run(move || {
         let hash_matches = snapshot.hash() == snapshot.recomputed_hash();
         (snapshot.audit(product.as_ref()), snapshot.audit_payments(product.as_ref()), hash_matches)
     });
-    let (products, payments, hash_matches) = counted.await.ok()?;
+    let (products, payments, hash_matches) = audited.await.ok()?;
     Some(AuditResult { index, hashes, hash_matches, products, payments })
 }
 

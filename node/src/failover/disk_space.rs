@@ -5,24 +5,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::codec;
 use futures_util::future::join_all;
-use raft::peer::{Error, Peers, Refusal};
+use raft::peer::Peers;
 use raft::types::NodeId;
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
-use crate::call;
 use crate::failover::leadership;
 use crate::replica::Replica;
 
 /// Interval between leadership transfer attempts while disk space is short.
 const TRANSFER_INTERVAL: Duration = Duration::from_millis(500);
-/// Timeout for asking a peer whether it can accept leadership.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
-
 /// Shortages shorter than this are ignored, because a segment is often freed and recycled a moment later.
 const SHORTAGE_DEBOUNCE: Duration = Duration::from_millis(250);
 /// How long disk space must be available before this node accepts leadership again.
@@ -94,24 +89,10 @@ async fn step_down(replicas: &[Replica], peers: &Peers) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let deadline = Instant::now() + REQUEST_TIMEOUT;
         let connected = peers.connected().into_iter();
-        let requests = connected
-            .map(|node| async move { query_eligibility(peers, node, deadline).await.then_some(node) });
+        let requests =
+            connected.map(|node| async move { leadership::can_lead(peers, node).await.then_some(node) });
         let eligible: BTreeSet<NodeId> = join_all(requests).await.into_iter().flatten().collect();
         leadership::start_transfers(replicas, &eligible).await;
     }
-}
-
-/// Asks `node` whether it can accept leadership. A release that predates this call always can.
-async fn query_eligibility(peers: &Peers, node: NodeId, deadline: Instant) -> bool {
-    match peers.call(node, 0, call::CAN_LEAD, Vec::new().into(), deadline).await {
-        Ok(response) => codec::decode(&response).unwrap_or(false),
-        Err(error) => matches!(error, Error::Refused { refusal: Refusal::UnknownKind, .. }),
-    }
-}
-
-/// Returns whether `node` can accept a leadership transfer.
-pub(crate) async fn is_eligible(peers: &Peers, node: NodeId) -> bool {
-    query_eligibility(peers, node, Instant::now() + REQUEST_TIMEOUT).await
 }

@@ -4,17 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::codec;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
-use raft::peer::Peers;
+use raft::peer::{Error, Peers, Refusal};
 use raft::process;
 use raft::types::NodeId;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
+use crate::call;
 use crate::config::preferred_leader;
-use crate::failover::disk_space;
 use crate::replica::Replica;
 use crate::shard::inbox::Work;
 use crate::shard::message::Message;
@@ -27,6 +28,8 @@ const BALANCE_INTERVAL: Duration = Duration::from_millis(500);
 const HEALTHY_CHECKS_MIN: u32 = 6;
 /// Maximum lag of a transfer target, in entries. The target catches up before it is elected.
 const TRANSFER_LAG_MAX: u64 = 64;
+/// Timeout for asking a peer whether it can accept leadership.
+const CAN_LEAD_TIMEOUT: Duration = Duration::from_millis(400);
 /// Timeout for transferring all shards at shutdown.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -88,12 +91,20 @@ pub(crate) async fn balance(replicas: Arc<[Replica]>, shard: usize, peers: Peers
         healthy_checks = if healthy.is_some() { healthy_checks + 1 } else { 0 };
         if let Some(node) = healthy.filter(|_| healthy_checks == HEALTHY_CHECKS_MIN) {
             healthy_checks = 0;
-            if !disk_space::is_eligible(&peers, node).await {
+            if !can_lead(&peers, node).await {
                 continue;
             }
             info!(shard = %replica.shard, to = node, "transferring leadership to the preferred leader");
             transfer(raft, node).await;
         }
+    }
+}
+
+/// Asks `node` whether it can accept leadership. A release that predates this call always can.
+pub(crate) async fn can_lead(peers: &Peers, node: NodeId) -> bool {
+    match peers.call(node, 0, call::CAN_LEAD, Vec::new().into(), Instant::now() + CAN_LEAD_TIMEOUT).await {
+        Ok(response) => codec::decode(&response).unwrap_or(false),
+        Err(error) => matches!(error, Error::Refused { refusal: Refusal::UnknownKind, .. }),
     }
 }
 

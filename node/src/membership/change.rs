@@ -89,7 +89,7 @@ pub(crate) async fn step(
     match next_step(&members, request, metrics.id, leadership::lag(raft, request.new), &connected) {
         ChangeStep::Report(stage) => stage,
         ChangeStep::Change(change, retain, stage) => {
-            info!(shard = %replica.shard, going = ?request.outgoing, new = request.new, ?change, "changing membership");
+            info!(shard = %replica.shard, outgoing = ?request.outgoing, new = request.new, ?change, "changing membership");
             // The change was computed from this membership, so it must not overwrite a concurrent change.
             let last_membership_log_id = *metrics.membership_config.log_id();
             let precondition = Precondition::LastMembershipLogId { last_membership_log_id };
@@ -182,6 +182,8 @@ fn next_step(
 ) -> ChangeStep {
     let MembershipChangeRequest { outgoing, new, address, connected_to_new, .. } = request;
     let new = *new;
+    let refuse = |reason| ChangeStep::Report(ReplaceStage::Refused(reason));
+    let wait = |reason| ChangeStep::Report(ReplaceStage::Waiting(reason));
     if members.is_joint() {
         return ChangeStep::Change(
             ChangeMembers::ReplaceAllVoters(members.target_voters()),
@@ -200,21 +202,17 @@ fn next_step(
         (None, true) if non_voters.is_empty() => return ChangeStep::Report(ReplaceStage::Done),
         (None, true) => return remove_non_voters(ReplaceStage::Done),
         (None, false) => {
-            return ChangeStep::Report(ReplaceStage::Refused(format!(
-                "neither node {new} nor any of {outgoing:?} is a member"
-            )));
+            return refuse(format!("neither node {new} nor any of {outgoing:?} is a member"));
         }
         (Some(_), true) => {
-            return ChangeStep::Report(ReplaceStage::Refused(format!(
-                "node {new} is already a member: the new node needs an unused id"
-            )));
+            return refuse(format!("node {new} is already a member: the new node needs an unused id"));
         }
         (Some(&old), false) => old,
     };
     if let Some(other) = outgoing_voters.next() {
-        return ChangeStep::Report(ReplaceStage::Refused(format!(
+        return refuse(format!(
             "nodes {old} and {other} are both voters, but one was meant to replace the other"
-        )));
+        ));
     }
     if !non_voters.is_empty() {
         return remove_non_voters(ReplaceStage::Adding);
@@ -227,26 +225,18 @@ fn next_step(
         }
         Some(_) => {}
     }
-    match lag {
-        None => return ChangeStep::Report(ReplaceStage::CatchingUp(None)),
-        Some(lag) if lag > PROMOTION_LAG_MAX => {
-            return ChangeStep::Report(ReplaceStage::CatchingUp(Some(lag)));
-        }
-        Some(_) => {}
+    if lag.is_none_or(|lag| lag > PROMOTION_LAG_MAX) {
+        return ChangeStep::Report(ReplaceStage::CatchingUp(lag));
     }
     let mut target_voters = voters;
     target_voters.remove(&old);
     // A cluster of five or seven can permanently lose several nodes, so do not wait for every voter.
     if !members.is_quorum(&(&(&target_voters & connected_to_new) & connected)) {
         if let Some(missing) = target_voters.difference(connected_to_new).next() {
-            return ChangeStep::Report(ReplaceStage::Waiting(format!(
-                "node {missing} cannot reach node {new} yet"
-            )));
+            return wait(format!("node {missing} cannot reach node {new} yet"));
         }
         if let Some(missing) = target_voters.difference(connected).next() {
-            return ChangeStep::Report(ReplaceStage::Waiting(format!(
-                "node {missing} is not connected to node {leader}"
-            )));
+            return wait(format!("node {missing} is not connected to node {leader}"));
         }
     }
     if leader == old {
@@ -257,13 +247,15 @@ fn next_step(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use super::ChangeStep::{Change, Report};
+    use super::ReplaceStage::*;
     use super::*;
 
     const OLD: NodeId = 2;
     const NEW: NodeId = 4;
 
-    fn members(voters: &[&[NodeId]], learners: &[NodeId]) -> Members {
+    pub(in crate::membership) fn members(voters: &[&[NodeId]], learners: &[NodeId]) -> Members {
         let voters: Vec<BTreeSet<NodeId>> = voters.iter().map(|set| set.iter().copied().collect()).collect();
         let nodes = voters.iter().flatten().chain(learners);
         let addresses = nodes.map(|&node| (node, address(node))).collect();
@@ -294,20 +286,11 @@ mod tests {
         let voters = ChangeMembers::ReplaceAllVoters([1, 3, NEW].into());
         let node = BTreeMap::from([(NEW, BasicNode::new(address(NEW)))]);
         let steps = [
-            (
-                members(&[&[1, 2, 3]], &[]),
-                ChangeStep::Change(ChangeMembers::AddNodes(node), true, ReplaceStage::Adding),
-            ),
-            (members(&[&[1, 2, 3]], &[NEW]), ChangeStep::Change(voters.clone(), false, ReplaceStage::Done)),
-            (
-                members(&[&[1, 2, 3], &[1, 3, NEW]], &[]),
-                ChangeStep::Change(voters, false, ReplaceStage::Swapping),
-            ),
-            (
-                members(&[&[1, 3, NEW]], &[OLD]),
-                ChangeStep::Change(ChangeMembers::RemoveNodes([OLD].into()), false, ReplaceStage::Done),
-            ),
-            (members(&[&[1, 3, NEW]], &[]), ChangeStep::Report(ReplaceStage::Done)),
+            (members(&[&[1, 2, 3]], &[]), Change(ChangeMembers::AddNodes(node), true, Adding)),
+            (members(&[&[1, 2, 3]], &[NEW]), Change(voters.clone(), false, Done)),
+            (members(&[&[1, 2, 3], &[1, 3, NEW]], &[]), Change(voters, false, Swapping)),
+            (members(&[&[1, 3, NEW]], &[OLD]), Change(ChangeMembers::RemoveNodes([OLD].into()), false, Done)),
+            (members(&[&[1, 3, NEW]], &[]), Report(Done)),
         ];
         for (members, expected) in steps {
             assert_eq!(step_for(&members), expected, "{members:?}");
@@ -322,16 +305,10 @@ mod tests {
         assert_eq!(check_prior_state(with(false, None), ours), None, "empty node");
         assert_eq!(check_prior_state(with(false, ours), ours), None, "same history");
         for prior_state in [with(true, None), with(false, theirs)] {
-            assert!(
-                matches!(check_prior_state(prior_state, ours), Some(ReplaceStage::Refused(_))),
-                "{prior_state:?}"
-            );
+            assert!(matches!(check_prior_state(prior_state, ours), Some(Refused(_))), "{prior_state:?}");
         }
         for (prior_state, own) in [(None, ours), (with(false, theirs), None)] {
-            assert!(
-                matches!(check_prior_state(prior_state, own), Some(ReplaceStage::Waiting(_))),
-                "{prior_state:?}"
-            );
+            assert!(matches!(check_prior_state(prior_state, own), Some(Waiting(_))), "{prior_state:?}");
         }
     }
 
@@ -339,77 +316,58 @@ mod tests {
     fn promotion_waits_until_safe() {
         let (with_learner, all) = (members(&[&[1, 2, 3]], &[NEW]), BTreeSet::from([1, 2, 3, 4]));
         let behind = next_step(&with_learner, &request(), 1, Some(PROMOTION_LAG_MAX + 1), &all);
-        assert_eq!(behind, ChangeStep::Report(ReplaceStage::CatchingUp(Some(PROMOTION_LAG_MAX + 1))));
-        assert!(matches!(
-            next_step(&with_learner, &request(), 1, None, &all),
-            ChangeStep::Report(ReplaceStage::CatchingUp(_))
-        ));
+        assert_eq!(behind, Report(CatchingUp(Some(PROMOTION_LAG_MAX + 1))));
+        assert!(matches!(next_step(&with_learner, &request(), 1, None, &all), Report(CatchingUp(_))));
         // The remaining voters must reach the new node; the old node need not.
         let early = MembershipChangeRequest { connected_to_new: [1, 2].into(), ..request() };
-        let ChangeStep::Report(ReplaceStage::Waiting(reason)) =
-            next_step(&with_learner, &early, 1, Some(0), &all)
-        else {
+        let Report(Waiting(reason)) = next_step(&with_learner, &early, 1, Some(0), &all) else {
             panic!("node 3 cannot reach the new node");
         };
         assert!(reason.contains("node 3 cannot reach node 4"), "{reason}");
         let without_old = MembershipChangeRequest { connected_to_new: [1, 3].into(), ..request() };
-        assert!(matches!(next_step(&with_learner, &without_old, 1, Some(0), &all), ChangeStep::Change(..)));
-        let ChangeStep::Report(ReplaceStage::Waiting(reason)) =
-            next_step(&with_learner, &request(), 1, Some(0), &[1, 2, 4].into())
+        assert!(matches!(next_step(&with_learner, &without_old, 1, Some(0), &all), Change(..)));
+        let Report(Waiting(reason)) = next_step(&with_learner, &request(), 1, Some(0), &[1, 2, 4].into())
         else {
             panic!("node 3 is disconnected");
         };
         assert!(reason.contains("node 3"), "{reason}");
         // The old node may be down, which is the usual reason to replace it.
-        assert!(matches!(
-            next_step(&with_learner, &request(), 1, Some(0), &[1, 3, 4].into()),
-            ChangeStep::Change(..)
-        ));
+        assert!(matches!(next_step(&with_learner, &request(), 1, Some(0), &[1, 3, 4].into()), Change(..)));
         assert_eq!(next_step(&with_learner, &request(), OLD, Some(0), &all), ChangeStep::TransferLeadership);
     }
 
     #[test]
     fn refuses_invalid_requests_and_updates_changed_address() {
         let refused = |members: &Members| match step_for(members) {
-            ChangeStep::Report(ReplaceStage::Refused(reason)) => reason,
+            Report(Refused(reason)) => reason,
             other => panic!("{other:?}"),
         };
         assert!(refused(&members(&[&[1, 3, 5]], &[])).contains("neither node 4 nor any of {2} is a member"));
         assert!(refused(&members(&[&[1, 2, NEW]], &[])).contains("node 4 is already a member"));
         let elsewhere = MembershipChangeRequest { address: "elsewhere:1".into(), ..request() };
         let moved = next_step(&members(&[&[1, 2, 3]], &[NEW]), &elsewhere, 1, Some(0), &[1, 2, 3].into());
-        assert!(matches!(moved, ChangeStep::Change(ChangeMembers::SetNodes(_), true, ReplaceStage::Adding)));
+        assert!(matches!(moved, Change(ChangeMembers::SetNodes(_), true, Adding)));
     }
+
     /// Node 5 was lost while replacing node 2, so some shards have node 5 as a voter and others node 2.
     #[test]
     fn replaces_whichever_outgoing_node_votes() {
         let request = MembershipChangeRequest { outgoing: [OLD, 5].into(), ..request() };
         let step_for = |members: &Members| next_step(members, &request, 1, Some(0), &[1, 3, 4].into());
-        let voters = ChangeStep::Change(
-            ChangeMembers::ReplaceAllVoters([1, 3, NEW].into()),
-            false,
-            ReplaceStage::Done,
-        );
+        let voters = Change(ChangeMembers::ReplaceAllVoters([1, 3, NEW].into()), false, Done);
         assert_eq!(step_for(&members(&[&[1, 3, 5]], &[NEW])), voters);
         assert_eq!(step_for(&members(&[&[1, 2, 3]], &[NEW])), voters);
-        let cleared = |stage| ChangeStep::Change(ChangeMembers::RemoveNodes([5].into()), false, stage);
-        assert_eq!(
-            step_for(&members(&[&[1, 2, 3]], &[5, NEW])),
-            cleared(ReplaceStage::Adding),
-            "node 5 was a learner"
-        );
-        assert_eq!(step_for(&members(&[&[1, 3, NEW]], &[5])), cleared(ReplaceStage::Done));
-        assert_eq!(step_for(&members(&[&[1, 3, NEW]], &[])), ChangeStep::Report(ReplaceStage::Done));
+        let cleared = |stage| Change(ChangeMembers::RemoveNodes([5].into()), false, stage);
+        assert_eq!(step_for(&members(&[&[1, 2, 3]], &[5, NEW])), cleared(Adding), "node 5 was a learner");
+        assert_eq!(step_for(&members(&[&[1, 3, NEW]], &[5])), cleared(Done));
+        assert_eq!(step_for(&members(&[&[1, 3, NEW]], &[])), Report(Done));
         let both = step_for(&members(&[&[1, 2, 5]], &[NEW]));
-        assert!(
-            matches!(both, ChangeStep::Report(ReplaceStage::Refused(_))),
-            "one node must not replace two voters: {both:?}"
-        );
+        assert!(matches!(both, Report(Refused(_))), "one node must not replace two voters: {both:?}");
     }
 
     #[test]
     fn unrelated_learner_is_left_alone() {
         let step = next_step(&members(&[&[1, 2, 3]], &[6, NEW]), &request(), 1, Some(0), &[1, 2, 3].into());
-        assert!(matches!(step, ChangeStep::Change(ChangeMembers::ReplaceAllVoters(_), ..)), "{step:?}");
+        assert!(matches!(step, Change(ChangeMembers::ReplaceAllVoters(_), ..)), "{step:?}");
     }
 }

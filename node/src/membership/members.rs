@@ -12,8 +12,9 @@ use tokio_util::sync::CancellationToken;
 use crate::replica::Replica;
 use crate::{Config, Error};
 
-/// Rejects a configuration with more or fewer nodes than the stored membership. The stored one would stay in effect, and the
-/// cluster would not tolerate the failures that the operator expects. Ids may differ, because a replacement changes them.
+/// Rejects a configuration with more or fewer nodes than the stored membership. The stored one would stay in
+/// effect, and the cluster would not tolerate the failures that the operator expects. Ids may differ, because
+/// a replacement changes them.
 pub(crate) async fn check_size(config: &Config, replicas: &[Replica]) -> Result<(), Error> {
     let configured = config.members.len();
     for replica in replicas {

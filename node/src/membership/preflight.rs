@@ -1,7 +1,6 @@
 //! Collects member status before a replacement and decides which shards can proceed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use raft::members::Members;
 use raft::replacement_history::ReplacementHistory;
@@ -9,10 +8,7 @@ use raft::types::NodeId;
 use tokio::time::Instant;
 
 use crate::Node;
-use crate::membership::status::{self, PeerStatus, StatusRequest};
-
-/// Timeout for a node's status response.
-pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+use crate::membership::status::{self, PeerStatus, STATUS_TIMEOUT, StatusRequest};
 
 /// Merged view of the cluster before a replacement step.
 #[derive(Debug, Default)]
@@ -187,14 +183,8 @@ fn is_complete(members: &Members, outgoing: &BTreeSet<NodeId>, new: NodeId) -> b
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::membership::change::tests::members;
     use crate::membership::status::PeerShardStatus;
-
-    fn members(voters: &[&[NodeId]], learners: &[NodeId]) -> Members {
-        let voters: Vec<BTreeSet<NodeId>> = voters.iter().map(|set| set.iter().copied().collect()).collect();
-        let nodes = voters.iter().flatten().chain(learners);
-        let addresses = nodes.map(|&node| (node, format!("node-{node}:9080"))).collect();
-        Members { log_index: Some(7), voters, addresses }
-    }
 
     /// Builds a preflight in which the `up` nodes responded and the `down` nodes did not.
     fn preflight(

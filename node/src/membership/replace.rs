@@ -11,15 +11,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use engine::{ShardId, codec};
 use futures_util::StreamExt;
-use raft::peer::Refusal;
+use futures_util::future::join_all;
+use raft::peer::{Peers, Refusal};
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use raft::types::NodeId;
 use tokio::time::Instant;
 use tracing::info;
 
 use crate::membership::change::{self, MembershipChangeRequest, PriorState, ReplaceStage};
-use crate::membership::preflight::{ReplacementPreflight, STATUS_TIMEOUT};
-use crate::membership::status::{self, PeerShardStatus, StatusRequest};
+use crate::membership::preflight::ReplacementPreflight;
+use crate::membership::status::{self, PeerShardStatus, STATUS_TIMEOUT, StatusRequest};
 use crate::replica::Replica;
 use crate::{Node, call, handler};
 
@@ -202,16 +203,16 @@ impl Node {
         &self,
         replacement: &Replacement,
         preflight: &ReplacementPreflight,
-        going: &BTreeSet<NodeId>,
+        outgoing: &BTreeSet<NodeId>,
         deadline: Instant,
     ) -> Result<Option<String>, ReplaceError> {
         let Replacement { old, new, .. } = *replacement;
         let mut history = preflight.replacements.clone();
         if !history.same_lineage(old, new) {
             history = history.merge(&ReplacementHistory::from_pair(old, new));
-            info!(old, new, ?going, "starting node replacement");
+            info!(old, new, ?outgoing, "starting node replacement");
         }
-        let outdated = preflight.outdated_nodes(&history, going);
+        let outdated = preflight.outdated_nodes(&history, outgoing);
         let outdated = outdated.first().map(|_| new).into_iter().chain(outdated.iter().copied());
         let update = ReplacementUpdate { history, starts: Some((old, new)) };
         for node in outdated {
@@ -298,10 +299,7 @@ impl Node {
             history: known.merge(&ReplacementHistory::from_retired(outgoing.clone())),
             starts: None,
         };
-        let results = futures_util::future::join_all(
-            others.iter().map(|&node| self.send_update(node, &update, deadline)),
-        )
-        .await;
+        let results = join_all(others.iter().map(|&node| self.send_update(node, &update, deadline))).await;
         let stored = others.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(&node, _)| node);
         let mut stored: BTreeSet<NodeId> = stored.chain([self.config.node]).collect();
         let is_enough = stored.remove(&new) && stored.len() * 2 > others.len() + 1;
@@ -320,11 +318,7 @@ fn subject_phrase(nodes: &BTreeSet<NodeId>) -> String {
 }
 
 /// Handles a peer's request to take the next membership change step in a shard.
-pub(crate) async fn handle_request(
-    replica: &Replica,
-    peers: &raft::peer::Peers,
-    body: &[u8],
-) -> Result<Bytes, Refusal> {
+pub(crate) async fn handle_request(replica: &Replica, peers: &Peers, body: &[u8]) -> Result<Bytes, Refusal> {
     let request: MembershipChangeRequest = codec::decode(body).map_err(Refusal::failed)?;
     Ok(codec::encode(&change::step(replica, peers, &request).await).into())
 }

@@ -16,7 +16,7 @@ use crate::replica::Replica;
 use crate::{Node, call};
 
 /// Timeout for a peer's status response.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Request for a node's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]

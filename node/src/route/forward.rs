@@ -94,13 +94,8 @@ pub struct Forwarder(mpsc::Sender<QueuedRequest>);
 
 /// Background task that serves a [`Forwarder`].
 pub struct ForwarderTask {
-    shard: ShardId,
-    peers: Peers,
-    leader_cache: Arc<LeaderCache>,
-    leadership_check: Arc<LeadershipCheck>,
-    leader: watch::Receiver<Option<NodeId>>,
+    client: LeaderClient,
     queue: mpsc::Receiver<QueuedRequest>,
-    stats: Arc<ShardStats>,
 }
 
 impl Forwarder {
@@ -117,10 +112,8 @@ impl Forwarder {
         stats: Arc<ShardStats>,
     ) -> (Forwarder, ForwarderTask) {
         let (sender, queue) = mpsc::channel(QUEUE_CAPACITY);
-        (
-            Forwarder(sender),
-            ForwarderTask { shard, peers, leader_cache, leadership_check, leader, queue, stats },
-        )
+        let client = LeaderClient { shard, peers, leader_cache, leadership_check, leader, stats };
+        (Forwarder(sender), ForwarderTask { client, queue })
     }
 
     /// Queues `request` for the leader that it is addressed to. Returns `None` if the queue is full.
@@ -149,16 +142,7 @@ impl ForwarderTask {
             for batch in
                 group_by_leader_term(std::mem::take(&mut received)).into_iter().flat_map(split_by_size)
             {
-                let call = ForwardCall {
-                    _permit: Arc::clone(&permit),
-                    shard: self.shard,
-                    peers: self.peers.clone(),
-                    leader_cache: Arc::clone(&self.leader_cache),
-                    leadership_check: Arc::clone(&self.leadership_check),
-                    leader: self.leader.clone(),
-                    stats: Arc::clone(&self.stats),
-                };
-                calls.spawn(call.send(batch));
+                calls.spawn(self.client.clone().send(batch, Arc::clone(&permit)));
             }
         }
         calls.join_all().await;
@@ -206,8 +190,9 @@ fn bytes_max(request: &Request) -> usize {
     }
 }
 
-struct ForwardCall {
-    _permit: Arc<OwnedSemaphorePermit>,
+/// Sends batches to a shard's leader. Each call uses its own clone.
+#[derive(Clone)]
+struct LeaderClient {
     shard: ShardId,
     peers: Peers,
     leader_cache: Arc<LeaderCache>,
@@ -216,8 +201,8 @@ struct ForwardCall {
     stats: Arc<ShardStats>,
 }
 
-impl ForwardCall {
-    async fn send(mut self, batch: Vec<QueuedRequest>) {
+impl LeaderClient {
+    async fn send(mut self, batch: Vec<QueuedRequest>, _permit: Arc<OwnedSemaphorePermit>) {
         let traces: Vec<[u8; 24]> = batch.iter().filter_map(|queued| Some(queued.trace?.0)).collect();
         let (requests, waiters): (Vec<Request>, Vec<_>) =
             batch.into_iter().map(|queued| (queued.request, (queued.deadline, queued.reply))).unzip();
@@ -250,6 +235,7 @@ impl ForwardCall {
         }
     }
 
+    /// Returns the replies. As in `send`, the error is whether the requests may have taken effect.
     fn decode_response(&self, response: &[u8], count: usize) -> Result<Vec<Reply>, bool> {
         let reply = codec::decode::<ForwardResponse>(response).map_err(|_| true)?;
         if let Some(leader_info) = reply.leader_info {

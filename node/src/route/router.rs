@@ -76,7 +76,7 @@ impl Router {
     /// After an unknown outcome, only idempotent operations are retried.
     ///
     /// # Errors
-    /// [`Unsettled`] indicates whether the operation may have taken effect.
+    /// [`SubmitError`] indicates whether the operation may have taken effect.
     pub async fn request(
         &self,
         shard: ShardId,

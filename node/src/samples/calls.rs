@@ -10,8 +10,8 @@ use engine::{
 use raft::members::Members;
 use raft::peer::FrameKind;
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
+use raft::samples::Sample;
 
-use super::Sample;
 use crate::audit::pages::{AuditContinuation, PageRequest};
 use crate::audit::report::{ReportRequest, ReportResponse};
 use crate::membership::change::{MembershipChangeRequest, PriorState};
@@ -36,72 +36,50 @@ pub(super) fn samples() -> Vec<Sample> {
             "call: forward",
             ForwardRequest { requests: requests(), traces: vec![[7; 24]], has_vote: true },
         ),
-        Sample::with_codec(FrameKind::Response, "answer to forwarding", forward_reply(leader_info)),
-        Sample::with_codec(FrameKind::Response, "answer to forwarding: leads no more", forward_reply(None)),
-        Sample::with_codec(FrameKind::Response, "answer to forwarding: settled", fenced_key_reply()),
+        Sample::response("answer to forwarding", forward_reply(leader_info)),
+        Sample::response("answer to forwarding: leads no more", forward_reply(None)),
+        Sample::response("answer to forwarding: settled", fenced_key_reply()),
         Sample::raw(FrameKind::Call, "call: standing", &[call::LEADER_INFO.0]),
-        Sample::with_codec(FrameKind::Response, "answer about standing: leads", leader_info),
-        Sample::with_codec(
-            FrameKind::Response,
-            "answer about standing: does not",
-            None::<LeaderInfoResponse>,
-        ),
+        Sample::response("answer about standing: leads", leader_info),
+        Sample::response("answer about standing: does not", None::<LeaderInfoResponse>),
         Sample::call(call::REPORT, "call: report", report_request()),
-        Sample::with_codec(FrameKind::Response, "answer with a report", report_response(None)),
-        Sample::with_codec(FrameKind::Response, "answer with a recount", report_response(Some(audited()))),
+        Sample::response("answer with a report", report_response(None)),
+        Sample::response("answer with a recount", report_response(Some(audited()))),
         Sample::call(
             call::REPORT_PAGE,
             "call: page of a recount",
             PageRequest { audit_id: 7, offset: 16_384 },
         ),
-        Sample::with_codec(FrameKind::Response, "answer with a page of a recount", audited().products),
+        Sample::response("answer with a page of a recount", audited().products),
         Sample::call(call::STATE_HASHES, "call: hashes", vec![90_001_u64, 90_000, 89_984]),
-        Sample::with_codec(
-            FrameKind::Response,
-            "answer with hashes",
-            vec![(90_000_u64, u64::MAX), (89_984, 7)],
-        ),
+        Sample::response("answer with hashes", vec![(90_000_u64, u64::MAX), (89_984, 7)]),
         Sample::raw(FrameKind::Call, "call: room", &[call::CAN_LEAD.0]),
-        Sample::with_codec(FrameKind::Response, "answer about room", true),
+        Sample::response("answer about room", true),
         Sample::raw(FrameKind::Call, "call: rules", &[call::RULES_VERSION.0]),
-        Sample::with_codec(FrameKind::Response, "answer about rules", 300_u16),
+        Sample::response("answer about rules", 300_u16),
         Sample::call(call::NODE_STATUS, "call: about", StatusRequest { include_origins: true }),
-        Sample::with_codec(FrameKind::Response, "answer about a node", node_status()),
+        Sample::response("answer about a node", node_status()),
         Sample::call(call::MEMBERSHIP_CHANGE, "call: swap", membership_change_request()),
-        Sample::with_codec(FrameKind::Response, "answer to a swap", ReplaceStage::CatchingUp(Some(90_000))),
-        Sample::with_codec(
-            FrameKind::Response,
-            "answer to a swap: waits",
-            ReplaceStage::Waiting("node 3 is not connected".into()),
-        ),
+        Sample::response("answer to a swap", ReplaceStage::CatchingUp(Some(90_000))),
+        Sample::response("answer to a swap: waits", ReplaceStage::Waiting("node 3 is not connected".into())),
         Sample::call(
             call::REPLACEMENT_HISTORY,
             "call: turnover",
             ReplacementUpdate { history: replacement_history(), starts: Some((300, 4)) },
         ),
-        Sample::with_codec(FrameKind::Response, "answer to a turnover", None::<String>),
-        Sample::with_codec(
-            FrameKind::Response,
+        Sample::response("answer to a turnover", None::<String>),
+        Sample::response(
             "answer to a turnover: not now",
             Some("node 5 is taking the place of node 3".to_owned()),
         ),
         Sample::raw(FrameKind::Call, "call: acknowledged", &[call::MATCH_INDEX.0]),
-        Sample::with_codec(
-            FrameKind::Response,
-            "answer about what was acknowledged",
-            Some((LEADER_TERM, 90_001_u64)),
-        ),
+        Sample::response("answer about what was acknowledged", Some((LEADER_TERM, 90_001_u64))),
         Sample::raw(FrameKind::Call, "call: estimate", &[call::NODE_TIME.0]),
-        Sample::with_codec(
-            FrameKind::Response,
+        Sample::response(
             "answer to an estimate",
             NodeTime { estimate: Some(LEADER_TIME), wall: LogTime(NOW.0 + 3) },
         ),
-        Sample::with_codec(
-            FrameKind::Response,
-            "answer to an estimate: unled",
-            NodeTime { estimate: None, wall: NOW },
-        ),
+        Sample::response("answer to an estimate: unled", NodeTime { estimate: None, wall: NOW }),
     ]
 }
 
@@ -176,7 +154,7 @@ fn report_request() -> ReportRequest {
 }
 
 fn report_response(audited: Option<AuditResult>) -> ReportResponse {
-    let rest = audited.is_some().then_some(AuditContinuation { audit_id: 7, total_products: 17_000 });
+    let continuation = audited.is_some().then_some(AuditContinuation { audit_id: 7, total_products: 17_000 });
     let report = ReplicaReport {
         node: 300,
         pid: 4_711,
@@ -187,7 +165,7 @@ fn report_response(audited: Option<AuditResult>) -> ReportResponse {
         snapshot_index: 90_000,
         audited,
     };
-    ReportResponse { report, continuation: rest }
+    ReportResponse { report, continuation }
 }
 
 fn audited() -> AuditResult {

@@ -1,14 +1,14 @@
-//! Golden samples of every peer message. `tests/samples/peer-protocol-1.hex` stores the bytes of each frame.
+//! Golden samples of every peer message. `tests/samples/peer-protocol-1.hex` has one `name = hex` line per frame.
 //!
 //! During a rolling upgrade, nodes of two versions must be able to read each other's messages. Changing the
 //! encoding of a released message therefore requires a new message kind or protocol version.
 
 mod calls;
-mod golden;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
 
-use golden::load_golden;
 use raft::peer::FrameKind;
 use raft::samples::Sample;
 
@@ -41,4 +41,36 @@ fn every_frame_kind_has_a_sample() {
     let kinds: BTreeSet<u8> = samples().iter().map(|sample| sample.kind() as u8).collect();
     let all: BTreeSet<u8> = (0..=u8::MAX).filter(|&byte| FrameKind::from_byte(byte).is_some()).collect();
     assert_eq!(kinds, all);
+}
+
+fn golden_path() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples/peer-protocol-1.hex")
+}
+
+/// Returns the stored frames by name. With `WRITE_SAMPLES=1`, first appends any of `samples` that are
+/// missing. Existing frames are never overwritten.
+fn load_golden(samples: &[Sample]) -> BTreeMap<String, Vec<u8>> {
+    let mut text = std::fs::read_to_string(golden_path()).unwrap_or_default();
+    if std::env::var_os("WRITE_SAMPLES").is_some() {
+        let known = parse(&text);
+        for sample in samples.iter().filter(|sample| !known.contains_key(sample.name)) {
+            let digits: String = sample.bytes().iter().map(|byte| format!("{byte:02x}")).collect();
+            writeln!(text, "{} = {digits}", sample.name).unwrap();
+        }
+        std::fs::write(golden_path(), &text).unwrap();
+    }
+    parse(&text)
+}
+
+fn parse(text: &str) -> BTreeMap<String, Vec<u8>> {
+    let line = |line: &str| {
+        let (name, digits) = line.split_once(" = ").expect("line has the form `name = hex`");
+        (name.to_owned(), decode_hex(digits))
+    };
+    text.lines().map(line).collect()
+}
+
+fn decode_hex(digits: &str) -> Vec<u8> {
+    let byte = |pos: usize| u8::from_str_radix(&digits[pos..pos + 2], 16).expect("hexadecimal digits");
+    (0..digits.len()).step_by(2).map(byte).collect()
 }

@@ -4,6 +4,5 @@
 mod cluster;
 mod fast_failover;
 mod metrics;
-mod reports;
 mod upgrade;
 mod webhooks;

@@ -25,9 +25,9 @@ pub(crate) struct AtomicFile {
 /// An error reading or writing an [`AtomicFile`].
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    #[error("{path} is corrupt: {reason}", path = .path.display())]
+    #[error("{path} is corrupt: {reason}")]
     Corrupt { path: PathBuf, reason: String },
-    #[error("cannot {action} {path}: {source}", path = .path.display())]
+    #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
 }
 

@@ -7,7 +7,7 @@ use super::read;
 use super::record::Record;
 use super::segment::Segment;
 use super::shard::{EntrySource, Shard};
-use super::view::SegmentSpan;
+use super::view::{SegmentSpan, ShardView};
 use super::writer::Writer;
 use crate::types::Entry;
 
@@ -22,7 +22,7 @@ impl Writer {
     /// reclaims at least one dead byte.
     pub(super) fn update_cleaning(&mut self) {
         let stored: u64 = self.segments.iter().map(|segment| u64::from(segment.bytes)).sum();
-        let live: u64 = self.views.values().map(super::view::ShardView::live_bytes).sum();
+        let live: u64 = self.views.values().map(ShardView::live_bytes).sum();
         self.is_cleaning = self.segments.len() >= SEGMENTS_MIN && live < stored / 2;
     }
 

@@ -7,8 +7,9 @@ use std::thread::{self, JoinHandle};
 
 use super::error::Error;
 use super::options::WriteMode;
-use super::shared::{Shared, lock};
+use super::shared::Shared;
 use super::writer::Writer;
+use crate::blocking::lock;
 
 /// Passes queued records to the writer. Shared by a log and its shards.
 pub(super) struct Driver {

@@ -10,133 +10,65 @@ use crate::remedy;
 
 /// An error that prevents the log from opening or from continuing to write.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the fields")]
 pub enum Error {
     /// The options are invalid.
     #[error("invalid log options: {reason}")]
-    Options {
-        /// The invalid option and its allowed values.
-        reason: &'static str,
-    },
+    Options { reason: &'static str },
     /// A file system operation failed.
-    #[error("cannot {action} {path}: {source}", path = .path.display())]
-    Io {
-        /// The operation that failed.
-        action: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
+    #[error("cannot {action} {path}: {source}")]
+    Io { action: &'static str, path: PathBuf, source: io::Error },
     /// The current segment is full and the next one cannot be allocated.
     #[error(
         "no disk space left in {path} for the next log segment: {source}; free disk space and restart this \
-         node; no acknowledged data was lost",
-        path = .path.display()
+         node; no acknowledged data was lost"
     )]
-    OutOfSpace {
-        /// The log directory.
-        path: PathBuf,
-        /// The error that prevented the allocation.
-        source: Box<Error>,
-    },
+    OutOfSpace { path: PathBuf, source: Box<Error> },
     /// A sync failed. The data may or may not be durable, and a retry cannot determine which.
     #[error(
         "syncing {path} failed: {source}; the disk may be faulty: check it before restarting, or leave this \
-         node stopped (the other nodes continue without it)",
-        path = .path.display()
+         node stopped (the other nodes continue without it)"
     )]
-    Sync {
-        /// The file or directory.
-        path: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
+    Sync { path: PathBuf, source: io::Error },
     /// Synced data is corrupt.
     #[error(
         "{path} is corrupt at byte {offset}: {reason}; the node cannot start because this file holds \
          acknowledged writes; {remedy}",
-        path = .path.display(),
         remedy = remedy::DAMAGED
     )]
-    Corrupt {
-        /// The segment file.
-        path: PathBuf,
-        /// The byte offset in the file.
-        offset: u64,
-        /// A description of the corruption.
-        reason: String,
-    },
+    Corrupt { path: PathBuf, offset: u64, reason: String },
     /// The clean shutdown marker or the segment high-water mark is corrupt.
     #[error(
         "{path}, which records where the log must end, is corrupt: {reason}; the node cannot start because \
          other files may also be corrupt; {remedy}",
-        path = .path.display(),
         remedy = remedy::DAMAGED
     )]
-    CorruptMarker {
-        /// The corrupt file.
-        path: PathBuf,
-        /// A description of the corruption.
-        reason: &'static str,
-    },
+    CorruptMarker { path: PathBuf, reason: &'static str },
     /// A segment is missing from the middle or the end of the log.
-    #[error(
-        "log segment {path} is missing; {remedy}",
-        path = .path.display(),
-        remedy = remedy::MISSING
-    )]
-    MissingSegment {
-        /// The missing file.
-        path: PathBuf,
-    },
+    #[error("log segment {path} is missing; {remedy}", remedy = remedy::MISSING)]
+    MissingSegment { path: PathBuf },
     /// An entry is not in any remaining segment.
     #[error(
         "entry {index} of shard {shard} is not in any segment in {path} because the oldest segments are \
          missing; {remedy}",
-        path = .path.display(),
         remedy = remedy::MISSING
     )]
-    MissingEntry {
-        /// The shard.
-        shard: ShardId,
-        /// The index of the first missing entry.
-        index: u64,
-        /// The log directory.
-        path: PathBuf,
-    },
+    MissingEntry { shard: ShardId, index: u64, path: PathBuf },
     /// The file was written by a newer version.
-    #[error("{path} has format {found}, but this version supports format {known}; run a newer version", path = .path.display())]
-    UnknownFormat {
-        /// The file.
-        path: PathBuf,
-        /// The file's format version.
-        found: u32,
-        /// The newest supported format version.
-        known: u32,
-    },
+    #[error("{path} has format {found}, but this version supports format {known}; run a newer version")]
+    UnknownFormat { path: PathBuf, found: u32, known: u32 },
     /// The checkpoints of all shards do not fit in the first frame of a segment.
     #[error(
         "the checkpoint for {shards} shards is {bytes} bytes, more than a quarter of a segment; increase \
          segment_bytes"
     )]
-    CheckpointTooLarge {
-        /// The number of shards.
-        shards: usize,
-        /// The total size of their checkpoints.
-        bytes: usize,
-    },
+    CheckpointTooLarge { shards: usize, bytes: usize },
     /// A log thread panicked, or exited after reporting a failure.
-    #[error("a background thread of the log in {path} has exited; see the earlier messages for the cause", path = .path.display())]
-    ThreadExited {
-        /// The log directory.
-        path: PathBuf,
-    },
+    #[error("a background thread of the log in {path} has exited; see the earlier messages for the cause")]
+    ThreadExited { path: PathBuf },
     /// A thread could not be spawned.
     #[error("cannot spawn log thread: {source}")]
-    ThreadSpawn {
-        /// The underlying error.
-        source: io::Error,
-    },
+    ThreadSpawn { source: io::Error },
 }
 
 impl Error {

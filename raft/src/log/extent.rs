@@ -33,12 +33,8 @@ impl Extent {
         let can_start_anywhere = self.is_empty() && self.purged.is_none();
         let mut expected = (!can_start_anywhere).then_some(self.next);
         for id in ids {
-            if expected.is_some_and(|expected| expected != id.index) {
-                return Err(format!(
-                    "entry {} is out of sequence: expected index {}",
-                    id.index,
-                    expected.unwrap_or(0)
-                ));
+            if let Some(expected) = expected.filter(|&expected| expected != id.index) {
+                return Err(format!("entry {} is out of sequence: expected index {expected}", id.index));
             }
             expected = Some(id.index + 1);
         }

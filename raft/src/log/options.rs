@@ -8,7 +8,7 @@ use super::segment::PAGE_BYTES;
 use crate::process;
 
 /// Options for a node's log. [`Options::default`] is suitable for production.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Options {
     /// Segment file size: a multiple of 4 KiB, from 64 KiB to 1 GiB. Default: 64 MiB.
     ///
@@ -80,18 +80,6 @@ impl Default for Options {
             write_mode: WriteMode::Threads,
             on_fatal: OnFatal::exit_process(),
         }
-    }
-}
-
-impl fmt::Debug for Options {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Options")
-            .field("segment_bytes", &self.segment_bytes)
-            .field("cache_bytes", &self.cache_bytes)
-            .field("queue_bytes", &self.queue_bytes)
-            .field("frame_bytes_max", &self.frame_bytes_max)
-            .field("write_mode", &self.write_mode)
-            .finish_non_exhaustive()
     }
 }
 

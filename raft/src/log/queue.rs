@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::record::Record;
 use super::shard::Shard;
-use super::shared::lock;
+use crate::blocking::lock;
 use crate::types::Types;
 
 /// A record to write. The last record of each call carries the caller's waiter.

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds, RangeInclusive};
 
-use futures_util::{Stream, stream};
+use futures_util::{Stream, TryStreamExt, stream};
 use openraft::OptionalSend;
 use openraft::storage::RaftLogReader;
 
@@ -26,30 +26,22 @@ impl ShardLog {
         let sources = locate(&self.shard.state(), from, to, bytes_max);
         let cached = sources.iter().filter(|source| matches!(source, EntrySource::Cached(_))).count();
         let uncached = sources.len() - cached;
-        if uncached == 0 || self.driver.shared.options.write_mode == WriteMode::Caller {
-            self.driver.shared.counters.record_rereads(uncached);
-            return read::all(self.shard.id, sources);
-        }
         self.driver.shared.counters.record_rereads(uncached);
         let shard = self.shard.id;
+        if uncached == 0 || self.driver.shared.options.write_mode == WriteMode::Caller {
+            return read::all(shard, sources);
+        }
         blocking::run(move || read::all(shard, sources)).await?
     }
 
-    /// Reads the next batch of a stream. Returns `None` at the end of `from..to` or of the log.
-    async fn next_batch(
-        self,
-        from: u64,
-        to: u64,
-        has_started: bool,
-    ) -> io::Result<Option<(Vec<Entry>, (ShardLog, u64))>> {
+    /// Reads the next batch of a stream, which is empty at the end of `from..to` or of the log.
+    async fn next_batch(&self, from: u64, to: u64, has_started: bool) -> io::Result<Vec<Entry>> {
         let entries = self.read(from, to, READ_BYTES_MAX).await?;
-        let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return Ok(None) };
-        if has_started && first.log_id.index != from {
+        if has_started && entries.first().is_some_and(|first| first.log_id.index != from) {
             let message = format!("shard {}: entry {from} was removed during the read", self.shard.id);
             return Err(io::Error::other(message));
         }
-        let next = last.log_id.index + 1;
-        Ok(Some((entries, (self, next))))
+        Ok(entries)
     }
 }
 
@@ -112,12 +104,11 @@ impl RaftLogReader<Types> for ShardLog {
         let (from, to) = half_open(&range);
         let log = self.clone();
         let batches = stream::try_unfold((log, from, false), move |(log, next, has_started)| async move {
-            let batch = log.next_batch(next, to, has_started).await?;
-            Ok::<_, io::Error>(batch.map(|(entries, (log, next))| (entries, (log, next, true))))
+            let entries = log.next_batch(next, to, has_started).await?;
+            let next = entries.last().map(|last| last.log_id.index + 1);
+            Ok::<_, io::Error>(next.map(|next| (entries, (log, next, true))))
         });
-        let entries =
-            futures_util::TryStreamExt::map_ok(batches, |entries| stream::iter(entries.into_iter().map(Ok)));
-        Box::pin(futures_util::TryStreamExt::try_flatten(entries))
+        Box::pin(batches.map_ok(|entries| stream::iter(entries.into_iter().map(Ok))).try_flatten())
     }
 
     /// Reads no entries, because the extent records the leader of each one.

@@ -68,17 +68,11 @@ impl SegmentPool {
         }
         let (requests, request_receiver) = channel();
         let (allocated_sender, allocated) = channel();
+        let worker =
+            AllocatorThread { allocator, allocated: allocated_sender, shared, has_pending_request: false };
         let thread = thread::Builder::new()
             .name("log-segments".to_owned())
-            .spawn(move || {
-                let worker = AllocatorThread {
-                    allocator,
-                    allocated: allocated_sender,
-                    shared,
-                    has_pending_request: false,
-                };
-                worker.run(&request_receiver);
-            })
+            .spawn(move || worker.run(&request_receiver))
             .map_err(|source| Error::ThreadSpawn { source })?;
         let source = Source::Thread { requests: Some(requests), allocated, thread: Some(thread) };
         let pool = SegmentPool { preallocated, dir, throttle_bypass, bypass_guard: None, source };

@@ -9,7 +9,7 @@ use primitives::ShardId;
 use super::extent::Extent;
 use super::record;
 use super::segment::Segment;
-use super::shared::lock;
+use crate::blocking::lock;
 use crate::types::{Entry, LogId, Vote};
 
 /// Size of an entry's record without its payload.
@@ -133,7 +133,7 @@ impl State {
     /// Records that the entry at `index` with `append_id` is durable at `location`. Does nothing if the entry
     /// has been removed or replaced.
     pub(super) fn mark_stored(&mut self, index: u64, append_id: u64, location: Location) {
-        if let Some(slot @ Slot::Queued { .. }) = self.slot_mut(index)
+        if let Some(slot) = self.slot_mut(index)
             && matches!(slot, Slot::Queued { append_id: queued } if *queued == append_id)
         {
             *slot = Slot::Stored(location);

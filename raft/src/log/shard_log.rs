@@ -13,6 +13,9 @@ use super::record::Record;
 use super::shard::{Shard, State, entry_bytes};
 use crate::types::{Entry, LogId, Types, Vote};
 
+/// Queue capacity reserved for a record that has no entry.
+const CONTROL_BYTES: usize = 64;
+
 /// A handle to one shard's log. Clones share the log; openraft writes through one and reads through others.
 ///
 /// A shard's changes are totally ordered. They take effect in memory immediately and reach the disk in the
@@ -185,6 +188,3 @@ impl RaftLogStorage<Types> for ShardLog {
         Ok(())
     }
 }
-
-/// Queue capacity reserved for a record that has no entry.
-const CONTROL_BYTES: usize = 64;

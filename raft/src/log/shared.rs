@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use primitives::ShardId;
 use tokio::sync::watch;
 
 use super::error::Error;
 use super::options::Options;
-use super::queue::Queue;
+use super::queue::{Queue, Request};
 use super::record::Record;
 use super::shard::{Shard, State};
 use super::stats::{Counters, Stats};
+use crate::blocking::lock;
 
 pub(super) struct Shared {
     pub(super) options: Options,
@@ -79,12 +80,7 @@ impl Shared {
             let mut state = shard.state();
             if std::mem::take(&mut state.is_committed_dirty) {
                 let record = Record::Committed(state.committed);
-                self.queue.push([super::queue::Request {
-                    shard: Arc::clone(shard),
-                    record,
-                    append_id: 0,
-                    waiter: None,
-                }]);
+                self.queue.push([Request { shard: Arc::clone(shard), record, append_id: 0, waiter: None }]);
             }
         }
     }
@@ -125,10 +121,4 @@ impl Shared {
     pub(super) fn stats(&self) -> Stats {
         self.counters.stats(self.cached_bytes.load(Relaxed), self.queue.bytes())
     }
-}
-
-/// Locks `mutex` even if it is poisoned. The panic itself fails the log, and callers must get responses until
-/// then.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

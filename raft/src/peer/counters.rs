@@ -28,8 +28,6 @@ pub struct Counters {
     pub(crate) connect_failures: AtomicU64,
     pub(crate) malformed: AtomicU64,
     pub(crate) refused: AtomicU64,
-    pub(crate) timed_out: AtomicU64,
-    pub(crate) late_responses: AtomicU64,
 }
 
 impl Default for Counters {
@@ -43,8 +41,6 @@ impl Default for Counters {
             connect_failures: AtomicU64::new(0),
             malformed: AtomicU64::new(0),
             refused: AtomicU64::new(0),
-            timed_out: AtomicU64::new(0),
-            late_responses: AtomicU64::new(0),
         }
     }
 }
@@ -92,16 +88,6 @@ impl Counters {
     /// Returns the number of refused requests.
     pub fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
-    }
-
-    /// Returns the number of requests that timed out.
-    pub fn timed_out(&self) -> u64 {
-        self.timed_out.load(Ordering::Relaxed)
-    }
-
-    /// Returns the number of responses that arrived after the caller stopped waiting.
-    pub fn late_responses(&self) -> u64 {
-        self.late_responses.load(Ordering::Relaxed)
     }
 
     pub(crate) fn count_bytes(&self, direction: Direction, bytes: usize) {

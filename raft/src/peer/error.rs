@@ -1,96 +1,56 @@
-//! Errors of peer requests.
+//! Errors of peer requests, and the refusals that a node sends in response.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Refusal;
-use crate::types::NodeId;
+use bincode::{Decode, Encode};
+use openraft::RPCTypes;
+use openraft::errors::{NetworkError, RPCError, Timeout, Unreachable};
+
+use crate::types::{NodeId, Types};
+
+/// Maximum length of a failure reason in bytes. Longer ones are truncated.
+const REASON_BYTES_MAX: usize = 512;
 
 /// Error of a request to a peer. Check [`Error::is_outcome_unknown`] before retrying.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the fields")]
 pub enum Error {
     /// No address is known for the node. Nothing was sent.
     #[error("no address is known for node {node}: add it to the cluster's configuration")]
-    NoAddress {
-        /// The target node.
-        node: NodeId,
-    },
+    NoAddress { node: NodeId },
     /// There is no connection. Nothing was sent.
     #[error("node {node} is unreachable, request not sent: {reason}")]
-    Unreachable {
-        /// The target node.
-        node: NodeId,
-        /// Result of the last connection attempt.
-        reason: Arc<str>,
-    },
+    Unreachable { node: NodeId, reason: Arc<str> },
     /// The connection stayed at its in-flight limit until the deadline. Nothing was sent.
     #[error("too many requests in flight to node {node}, request not sent: try again later")]
-    Overloaded {
-        /// The target node.
-        node: NodeId,
-    },
+    Overloaded { node: NodeId },
     /// The request exceeds the frame limit. Nothing was sent.
     #[error(
         "a request of {bytes} bytes to node {node} exceeds the frame limit of {bytes_max}: \
          make batches smaller or raise the limit on every node"
     )]
-    TooLarge {
-        /// The target node.
-        node: NodeId,
-        /// Size of the request.
-        bytes: usize,
-        /// Maximum allowed size.
-        bytes_max: usize,
-    },
+    TooLarge { node: NodeId, bytes: usize, bytes_max: usize },
     /// The node did not execute the request, or did not complete it.
     #[error("node {node} refused: {refusal}")]
-    Refused {
-        /// The target node.
-        node: NodeId,
-        /// The node's reason.
-        refusal: Refusal,
-    },
+    Refused { node: NodeId, refusal: Refusal },
     /// The request was sent, but no response arrived before the deadline.
     #[error("node {node} did not respond within {after:?}; the request may have taken effect")]
-    Timeout {
-        /// The target node.
-        node: NodeId,
-        /// Time spent waiting.
-        after: Duration,
-    },
+    Timeout { node: NodeId, after: Duration },
     /// The request was sent, but the connection closed before the response.
     #[error(
         "the connection to node {node} closed before the response, the request may have taken effect: {reason}"
     )]
-    ConnectionLost {
-        /// The target node.
-        node: NodeId,
-        /// Reason the connection closed.
-        reason: Arc<str>,
-    },
+    ConnectionLost { node: NodeId, reason: Arc<str> },
     /// The node is missing log entries that it acknowledged to this leader.
     #[error(
         "node {node} is missing entry {missing} of shard {shard}, but acknowledged up to entry {acknowledged}: \
          replace the node"
     )]
-    LogLoss {
-        /// The target node.
-        node: NodeId,
-        /// The affected shard.
-        shard: u16,
-        /// Index of a missing entry.
-        missing: u64,
-        /// Highest index that the node acknowledged.
-        acknowledged: u64,
-    },
+    LogLoss { node: NodeId, shard: u16, missing: u64, acknowledged: u64 },
     /// The response could not be decoded or does not match the request.
     #[error("invalid response from node {node}, the request may have taken effect: {reason}")]
-    InvalidResponse {
-        /// The target node.
-        node: NodeId,
-        /// Description of the defect.
-        reason: Arc<str>,
-    },
+    InvalidResponse { node: NodeId, reason: Arc<str> },
 }
 
 impl Error {
@@ -107,6 +67,66 @@ impl Error {
             | Self::ConnectionLost { .. }
             | Self::LogLoss { .. }
             | Self::InvalidResponse { .. } => true,
+        }
+    }
+
+    /// Converts the error for openraft, which backs off after `Unreachable` and otherwise retries immediately.
+    pub(super) fn to_rpc_error(&self, from: NodeId, target: NodeId, action: RPCTypes) -> RPCError<Types> {
+        match self {
+            Self::Timeout { after, .. } => {
+                RPCError::Timeout(Timeout { action, id: from, target, timeout: *after })
+            }
+            Self::ConnectionLost { .. } => RPCError::Network(NetworkError::new(self)),
+            _ => RPCError::Unreachable(Unreachable::new(self)),
+        }
+    }
+}
+
+/// Response of a node that did not execute a request, or did not complete it.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
+pub enum Refusal {
+    /// The node does not host the shard. Not executed.
+    #[error("the node does not host the shard")]
+    UnknownShard,
+    /// The node does not support this call kind. Not executed.
+    #[error("unsupported call kind")]
+    UnknownKind,
+    /// The connection is at its in-flight limit. Not executed; retry later.
+    #[error("too many requests in flight on this connection")]
+    Busy,
+    /// The node is shutting down. Not executed.
+    #[error("the node is shutting down")]
+    Stopping,
+    /// An earlier append in the pipeline failed. May have been executed.
+    #[error("an earlier append in the pipeline failed")]
+    PipelineFailed,
+    /// The deadline expired during execution. May have been executed.
+    #[error("the request deadline expired")]
+    Expired,
+    /// The request was dropped without a response. May have been executed.
+    #[error("the request was dropped without a response")]
+    Abandoned,
+    /// Execution failed. May have been partly or fully executed.
+    #[error("the request failed: {reason}")]
+    Failed {
+        /// Description of the failure.
+        reason: String,
+    },
+}
+
+impl Refusal {
+    /// Creates a [`Refusal::Failed`], truncating the reason to 512 bytes.
+    pub fn failed(reason: impl ToString) -> Self {
+        let mut reason = reason.to_string();
+        reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
+        Self::Failed { reason }
+    }
+
+    /// Returns whether the request may have taken effect despite the refusal.
+    pub fn is_outcome_unknown(&self) -> bool {
+        match self {
+            Self::UnknownShard | Self::UnknownKind | Self::Busy | Self::Stopping => false,
+            Self::PipelineFailed | Self::Expired | Self::Abandoned | Self::Failed { .. } => true,
         }
     }
 }

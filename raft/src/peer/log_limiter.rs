@@ -1,7 +1,9 @@
 //! Rate limit for log messages that remote hosts can trigger.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use crate::blocking::lock;
 
 /// Allows one message per interval and counts the suppressed ones.
 #[derive(Debug)]
@@ -23,7 +25,7 @@ impl LogLimiter {
 
     /// If a message may be logged now, returns the number suppressed since the previous one.
     pub(crate) fn allow(&self) -> Option<u64> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.state);
         let now = Instant::now();
         let due = state.logged_at.is_none_or(|logged_at| now.duration_since(logged_at) >= self.interval);
         if !due {
@@ -36,7 +38,7 @@ impl LogLimiter {
 
     /// Allows the next message regardless of the interval.
     pub(crate) fn reset(&self) {
-        *self.state.lock().unwrap_or_else(PoisonError::into_inner) = State::default();
+        *lock(&self.state) = State::default();
     }
 }
 

@@ -10,13 +10,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bincode::{Decode, Encode};
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use crate::blocking;
+use crate::blocking::{self, lock};
 use crate::disk::Disk;
 use crate::disk::atomic_file::{self, AtomicFile};
 use crate::replacement_history::{ReplacementConflict, ReplacementHistory, ReplacementUpdate};
@@ -153,7 +153,7 @@ impl PeerRegistry {
 
     /// Rechecks under the write lock, so that concurrent connections agree.
     fn register_blocking(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
-        let _guard = self.write_lock();
+        let _guard = lock(&self.0.write_lock);
         let mut data = self.0.data.borrow().clone();
         if let Some(verified) = data.verify(node, instance) {
             return verified;
@@ -179,7 +179,7 @@ impl PeerRegistry {
 
     /// Holds the write lock, so that only one of two conflicting concurrent replacements is recorded.
     fn record_blocking(&self, update: &ReplacementUpdate) -> Result<(), RecordError> {
-        let _guard = self.write_lock();
+        let _guard = lock(&self.0.write_lock);
         let mut data = self.0.data.borrow().clone();
         if let Some((old, new)) = update.starts {
             data.replacements.clone().merge(&update.history).nodes_to_remove(old, new)?;
@@ -220,10 +220,6 @@ impl PeerRegistry {
         }
         self.0.data.send_replace(data);
         Ok(())
-    }
-
-    fn write_lock(&self) -> MutexGuard<'_, ()> {
-        self.0.write_lock.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,6 +1,5 @@
 //! Traits for sending and receiving snapshots in chunks.
 
-use std::future::Future;
 use std::io;
 
 use bytes::Bytes;

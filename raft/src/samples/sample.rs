@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use primitives::codec;
 use smallvec::smallvec;
 
@@ -15,11 +15,11 @@ use crate::peer::{CallKind, wire};
 pub struct Sample {
     /// The key in the golden file.
     pub name: &'static str,
-    pub(super) header: Header,
+    header: Header,
     /// The body produced by the current encoder.
-    pub(super) body: Bytes,
+    body: Bytes,
     /// Decodes a body and panics if it differs from the sample's message.
-    pub(super) check: Box<dyn Fn(&Bytes)>,
+    check: Box<dyn Fn(&Bytes)>,
 }
 
 impl Sample {
@@ -31,18 +31,26 @@ impl Sample {
         encode: impl Fn(&M) -> Body,
         decode: impl Fn(&Bytes) -> M + 'static,
     ) -> Sample {
-        let body = concat(encode(&message));
+        let body = Bytes::from(encode(&message).concat());
         let check = Box::new(move |bytes: &Bytes| assert_eq!(decode(bytes), message, "{name}"));
         Sample { name, header: header(kind), body, check }
     }
 
     /// Creates a sample that uses the standard codec.
-    pub fn with_codec<M>(kind: FrameKind, name: &'static str, message: M) -> Sample
+    pub(super) fn with_codec<M>(kind: FrameKind, name: &'static str, message: M) -> Sample
     where
         M: bincode::Encode + bincode::Decode<()> + PartialEq + Debug + 'static,
     {
         let decode = |bytes: &Bytes| codec::decode::<M>(bytes).unwrap();
         Sample::new(kind, name, message, |message| wire::encode(message), decode)
+    }
+
+    /// Creates a sample response that uses the standard codec.
+    pub fn response<M>(name: &'static str, message: M) -> Sample
+    where
+        M: bincode::Encode + bincode::Decode<()> + PartialEq + Debug + 'static,
+    {
+        Sample::with_codec(FrameKind::Response, name, message)
     }
 
     /// Creates a sample RPC request, whose body starts with the call kind.
@@ -93,42 +101,5 @@ fn header(kind: FrameKind) -> Header {
             Header::bare(kind, 77)
         }
         _ => Header::new(kind, 513, 77, Duration::from_millis(250)),
-    }
-}
-
-fn concat(body: Body) -> Bytes {
-    let mut bytes = BytesMut::new();
-    body.iter().for_each(|part| bytes.extend_from_slice(part));
-    bytes.freeze()
-}
-
-/// Values used by several samples.
-pub(super) mod fixtures {
-    use std::collections::{BTreeMap, BTreeSet};
-
-    use openraft::{BasicNode, Membership};
-
-    use crate::types::{LeaderId, LogId, SnapshotMeta, StoredMembership, Vote};
-
-    pub(in crate::samples) fn id(term: u64, node: u64, index: u64) -> LogId {
-        LogId { leader_id: LeaderId { term, node_id: node }, index }
-    }
-
-    pub(in crate::samples) fn committed_vote(term: u64, node: u64) -> Vote {
-        Vote::new_committed(term, node)
-    }
-
-    /// Returns a joint configuration with a learner.
-    pub(in crate::samples) fn membership() -> Membership<u64, BasicNode> {
-        let nodes: BTreeMap<u64, BasicNode> =
-            [1, 2, 3, 300].map(|id| (id, BasicNode::new(format!("node-{id}:7000")))).into();
-        Membership::new(vec![BTreeSet::from([1, 2]), BTreeSet::from([2, 3])], nodes).unwrap()
-    }
-
-    pub(in crate::samples) fn meta() -> SnapshotMeta {
-        SnapshotMeta {
-            last_log_id: Some(id(4, 1, 90_000)),
-            last_membership: StoredMembership::new(Some(id(2, 2, 40)), membership()),
-        }
     }
 }

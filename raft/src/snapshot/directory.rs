@@ -5,12 +5,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use primitives::ShardId;
 
 use super::error::Error;
 use super::file::SnapshotFile;
+use crate::blocking::lock;
 use crate::disk::{Disk, File};
 
 /// File name suffix of a snapshot that is being written.
@@ -58,11 +59,11 @@ impl Directory {
 
     /// Returns the current snapshot of `shard`, verifying the whole file on first access.
     pub(super) fn current(&self, shard: ShardId) -> Result<Option<SnapshotFile>, Error> {
-        if let Some(cached) = self.lock_current().get(&shard) {
+        if let Some(cached) = lock(&self.current).get(&shard) {
             return Ok(Some(cached.clone()));
         }
         match SnapshotFile::open(&*self.disk, &self.current_path(shard), shard) {
-            Ok(file) => Ok(Some(self.lock_current().entry(shard).or_insert(file).clone())),
+            Ok(file) => Ok(Some(lock(&self.current).entry(shard).or_insert(file).clone())),
             Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
@@ -72,7 +73,7 @@ impl Directory {
     /// snapshot exists.
     pub(super) fn publish(&self, shard: ShardId, path: &Path, file: &SnapshotFile) -> Result<bool, Error> {
         self.current(shard)?;
-        let mut cached = self.lock_current();
+        let mut cached = lock(&self.current);
         if cached.get(&shard).is_some_and(|cached| cached.meta().last_log_id > file.meta().last_log_id) {
             return Ok(false);
         }
@@ -94,9 +95,5 @@ impl Directory {
     /// Returns the path of the current snapshot of `shard`.
     pub(super) fn current_path(&self, shard: ShardId) -> PathBuf {
         self.path.join(format!("shard-{:05}.snapshot", shard.0))
-    }
-
-    fn lock_current(&self) -> MutexGuard<'_, BTreeMap<ShardId, SnapshotFile>> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

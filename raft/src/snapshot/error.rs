@@ -7,50 +7,24 @@ use crate::disk;
 
 /// An error reading or writing a snapshot. Every message names the file.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the fields")]
 pub enum Error {
     /// A file system operation failed.
-    #[error("cannot {action} {path}: {source}", path = .path.display())]
-    Io {
-        /// The operation that failed.
-        action: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
+    #[error("cannot {action} {path}: {source}")]
+    Io { action: &'static str, path: PathBuf, source: io::Error },
     /// A sync failed. A retry cannot determine whether the data is durable.
-    #[error("syncing {path} failed: {source}; the disk may be faulty: check it before restarting this node", path = .path.display())]
-    Sync {
-        /// The file or directory.
-        path: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
+    #[error("syncing {path} failed: {source}; the disk may be faulty: check it before restarting this node")]
+    Sync { path: PathBuf, source: io::Error },
     /// The file is corrupt.
     #[error(
         "snapshot {path} is corrupt at byte {offset}: {reason}; if it is part of a backup, use another \
          backup; if it belongs to a node, replace that node with a new one (the other nodes continue \
-         without it)",
-        path = .path.display()
+         without it)"
     )]
-    Corrupt {
-        /// The snapshot file.
-        path: PathBuf,
-        /// The byte offset in the file.
-        offset: u64,
-        /// A description of the corruption.
-        reason: String,
-    },
+    Corrupt { path: PathBuf, offset: u64, reason: String },
     /// The file was written by a newer version.
-    #[error("{path} has format {found}, but this version supports format {known}; run a newer version", path = .path.display())]
-    UnknownFormat {
-        /// The snapshot file.
-        path: PathBuf,
-        /// The file's format version.
-        found: u32,
-        /// The newest supported format version.
-        known: u32,
-    },
+    #[error("{path} has format {found}, but this version supports format {known}; run a newer version")]
+    UnknownFormat { path: PathBuf, found: u32, known: u32 },
 }
 
 impl From<Error> for io::Error {

@@ -60,9 +60,9 @@ impl SnapshotFile {
         let remaining = self.len().saturating_sub(offset);
         let wanted = usize::try_from(remaining).unwrap_or(usize::MAX).min(max);
         let mut number = offset / CHUNK_BYTES as u64;
-        let skip = usize::try_from(offset % CHUNK_BYTES as u64).expect("offset within a chunk fits in usize");
+        let mut skip =
+            usize::try_from(offset % CHUNK_BYTES as u64).expect("offset within a chunk fits in usize");
         let mut content = BytesMut::with_capacity(wanted);
-        let mut skip = if wanted == 0 { return Ok(content.freeze()) } else { skip };
         while content.len() < wanted {
             let (chunk, _) = self.inner.chunk(number)?;
             let end = chunk.len().min(skip + wanted - content.len());
@@ -106,10 +106,11 @@ impl Inner {
     /// Reads and validates the header and footer.
     fn open(file: Arc<dyn File>, path: &Path, shard: ShardId, file_len: u64) -> Result<Inner, Error> {
         let invalid = |offset: u64| move |invalid: LayoutError| to_error(path, offset, invalid);
+        let corrupt = |offset, reason| to_error(path, offset, LayoutError::Corrupt(reason));
         let read = |offset: u64, bytes: &mut [u8]| {
             let end = offset + bytes.len() as u64;
             if end > file_len {
-                return Err(to_error(path, file_len, LayoutError::Corrupt("unexpected end of file")));
+                return Err(corrupt(file_len, "unexpected end of file"));
             }
             file.read_at(offset, bytes).map_err(Error::io("read", path))
         };
@@ -117,13 +118,13 @@ impl Inner {
         read(0, &mut prefix)?;
         let header_bytes = layout::header_bytes(&prefix).map_err(invalid(0))?;
         if header_bytes as u64 > file_len {
-            return Err(to_error(path, 0, LayoutError::Corrupt("header length exceeds the file size")));
+            return Err(corrupt(0, "header length exceeds the file size"));
         }
         let mut header = vec![0; header_bytes];
         read(0, &mut header)?;
         let (file_shard, meta, header_crc) = layout::decode_header(&header).map_err(invalid(0))?;
         if file_shard != shard {
-            return Err(to_error(path, 12, LayoutError::Corrupt("snapshot of another shard")));
+            return Err(corrupt(12, "snapshot of another shard"));
         }
         let chunks_offset = header.len() as u64;
         let footer_offset = file_len.saturating_sub(FOOTER_BYTES as u64).max(chunks_offset);
@@ -132,11 +133,7 @@ impl Inner {
         let (content_bytes, _) =
             layout::decode_footer(header_crc, &footer).map_err(invalid(footer_offset))?;
         if layout::stored_bytes(content_bytes) != Some(footer_offset - chunks_offset) {
-            return Err(to_error(
-                path,
-                footer_offset,
-                LayoutError::Corrupt("file size does not match the footer"),
-            ));
+            return Err(corrupt(footer_offset, "file size does not match the footer"));
         }
         Ok(Inner { file, path: path.to_owned(), meta, header_crc, chunks_offset, content_bytes })
     }

@@ -11,9 +11,7 @@ use crate::support::*;
 
 #[tokio::test]
 async fn state_survives_reopen() {
-    let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Threads).unwrap();
-    let mut one = shard(&log, 1);
+    let (disk, log, mut one) = new_log(options(WriteMode::Threads));
     one.save_vote(&vote(3)).await.unwrap();
     append(&mut one, entries(3, 0..10, 100)).await.unwrap();
     one.truncate_after(Some(id(3, 7))).await.unwrap();
@@ -35,9 +33,7 @@ async fn state_survives_reopen() {
 
 #[tokio::test]
 async fn entries_are_readable_before_sync_and_acknowledged_after() {
-    let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Threads).unwrap();
-    let mut one = shard(&log, 1);
+    let (disk, _log, mut one) = new_log(options(WriteMode::Threads));
     append(&mut one, entries(1, 0..1, 10)).await.unwrap();
 
     let stall = stall_syncs(&disk);
@@ -73,9 +69,7 @@ async fn appends_during_sync_share_next_frame() {
 
 #[tokio::test]
 async fn frame_costs_one_write_and_one_sync() {
-    let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Caller).unwrap();
-    let mut one = shard(&log, 1);
+    let (disk, log, mut one) = new_log(options(WriteMode::Caller));
     append(&mut one, entries(1, 0..1, 10)).await.unwrap();
     let (writes, syncs, frames) = (disk.writes(), disk.syncs(), log.stats().frames);
     for index in 1..6 {
@@ -86,9 +80,7 @@ async fn frame_costs_one_write_and_one_sync() {
 
 #[tokio::test]
 async fn commit_index_is_written_with_next_record() {
-    let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Caller).unwrap();
-    let mut one = shard(&log, 1);
+    let (disk, _log, mut one) = new_log(options(WriteMode::Caller));
     append(&mut one, entries(1, 0..5, 10)).await.unwrap();
     let writes = disk.writes();
     one.save_committed(Some(id(1, 3))).await.unwrap();
@@ -102,9 +94,7 @@ async fn commit_index_is_written_with_next_record() {
 
 #[tokio::test]
 async fn replacement_is_not_confused_with_truncated_queued_entry() {
-    let disk = SimDisk::new();
-    let log = open_with(&disk, Options { cache_bytes: 0, ..options(WriteMode::Threads) }).unwrap();
-    let mut one = shard(&log, 1);
+    let (disk, _log, mut one) = new_log(Options { cache_bytes: 0, ..options(WriteMode::Threads) });
     append(&mut one, entries(1, 0..1, 100)).await.unwrap();
     let stall = stall_syncs(&disk);
     let first = start_append(&mut one, entries(1, 1..4, 100)).await.unwrap();
@@ -126,9 +116,7 @@ async fn replacement_is_not_confused_with_truncated_queued_entry() {
 /// before the next frame.
 #[tokio::test]
 async fn truncation_survives_crash() {
-    let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Threads).unwrap();
-    let mut one = shard(&log, 1);
+    let (disk, log, mut one) = new_log(options(WriteMode::Threads));
     append(&mut one, entries(1, 0..4, 100)).await.unwrap();
     one.truncate_after(Some(id(1, 1))).await.unwrap();
     disk.crash(1);
@@ -183,10 +171,8 @@ async fn evicted_entries_are_read_from_segments() {
 
 #[tokio::test]
 async fn limited_read_stops_at_4_mib_but_returns_at_least_one_entry() {
-    let disk = SimDisk::new();
     let big = Options { segment_bytes: 16 << 20, cache_bytes: 6 << 20, ..options(WriteMode::Caller) };
-    let log = open_with(&disk, big).unwrap();
-    let mut one = shard(&log, 1);
+    let (_, _log, mut one) = new_log(big);
     for index in 0..8 {
         append(&mut one, entries(1, index..index + 1, 1 << 20)).await.unwrap();
     }
@@ -203,9 +189,7 @@ async fn limited_read_stops_at_4_mib_but_returns_at_least_one_entry() {
 
 #[tokio::test]
 async fn multi_frame_append_is_acknowledged_after_last_frame() {
-    let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Threads).unwrap();
-    let mut one = shard(&log, 1);
+    let (disk, _log, mut one) = new_log(options(WriteMode::Threads));
     append(&mut one, entries(1, 0..400, 1000)).await.unwrap();
     disk.crash(7);
 
@@ -215,9 +199,7 @@ async fn multi_frame_append_is_acknowledged_after_last_frame() {
 
 #[tokio::test]
 async fn out_of_sequence_or_oversized_append_is_rejected() {
-    let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Threads).unwrap();
-    let mut one = shard(&log, 1);
+    let (_, _log, mut one) = new_log(options(WriteMode::Threads));
     append(&mut one, entries(1, 0..3, 10)).await.unwrap();
     for invalid in [entries(1, 4..6, 10), entries(1, 2..4, 10), entries(1, 3..4, SEGMENT as usize)] {
         let error = start_append(&mut one, invalid).await.unwrap_err();
@@ -262,9 +244,7 @@ async fn full_queue_applies_backpressure() {
 
 #[tokio::test]
 async fn closed_log_rejects_writes() {
-    let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Threads).unwrap();
-    let mut one = shard(&log, 1);
+    let (_, log, mut one) = new_log(options(WriteMode::Threads));
     append(&mut one, entries(1, 0..1, 10)).await.unwrap();
     log.close().await;
     assert!(start_append(&mut one, entries(1, 1..2, 10)).await.is_err());

@@ -38,10 +38,6 @@ fn last_frame(disk: &SimDisk) -> (PathBuf, usize, usize) {
     (used, start, len)
 }
 
-fn open_error(disk: &SimDisk) -> Error {
-    open(disk, WriteMode::Caller).err().expect("corrupt log must not open")
-}
-
 async fn entry_count(log: &Log) -> usize {
     all(&mut shard(log, 1)).await.len()
 }

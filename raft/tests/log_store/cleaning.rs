@@ -12,9 +12,7 @@ use crate::support::*;
 #[tokio::test]
 async fn purge_frees_and_recycles_segments() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
-        let disk = SimDisk::new();
-        let log = open(&disk, write_mode).unwrap();
-        let mut one = shard(&log, 1);
+        let (disk, log, mut one) = new_log(options(write_mode));
         for index in 0..300 {
             append(&mut one, entries(1, index..index + 1, 5000)).await.unwrap();
             if index > 10 {
@@ -57,9 +55,7 @@ async fn real_disk_rotates_frees_and_detects_corruption() {
 
 #[tokio::test]
 async fn stale_frames_in_recycled_segment_are_ignored() {
-    let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Caller).unwrap();
-    let mut one = shard(&log, 1);
+    let (disk, log, mut one) = new_log(options(WriteMode::Caller));
     for index in 0..100 {
         append(&mut one, entries(1, index..index + 1, 5000)).await.unwrap();
         one.purge(id(1, index)).await.unwrap();
@@ -124,9 +120,7 @@ async fn large_idle_shard_does_not_pin_segments() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_are_consistent_during_segment_recycling() {
-    let disk = SimDisk::new();
-    let log = open_with(&disk, Options { cache_bytes: 0, ..options(WriteMode::Threads) }).unwrap();
-    let mut one = shard(&log, 1);
+    let (_, _log, mut one) = new_log(Options { cache_bytes: 0, ..options(WriteMode::Threads) });
     append(&mut one, entries(1, 0..10, 3000)).await.unwrap();
     let (mut reader, reads) = (one.clone(), Arc::new(AtomicU64::new(0)));
     let read_count = Arc::clone(&reads);

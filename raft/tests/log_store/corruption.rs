@@ -2,7 +2,7 @@
 //! and offset.
 
 use raft::disk::{Disk, SimDisk};
-use raft::log::{Error, WriteMode};
+use raft::log::{Error, Options, WriteMode};
 
 use crate::support::*;
 
@@ -94,7 +94,7 @@ async fn high_water_mark_survives_one_corrupt_slot_but_not_two() {
                 // Opening restored the high-water mark, so a missing segment is still detected.
                 let newest = segments(&disk).pop().unwrap();
                 disk.remove(&newest).unwrap();
-                let error = open(&disk, WriteMode::Caller).err().unwrap();
+                let error = open_error(&disk);
                 assert!(matches!(&error, Error::MissingSegment { path } if *path == newest), "{error}");
             }
             Err(error) => assert!(
@@ -112,7 +112,7 @@ async fn truncated_segment_fails_open() {
     for len in [0, 100, PAGE, SEGMENT as usize - PAGE] {
         let disk = killed_log_disk().await;
         disk.truncate(&segments[1], len);
-        let error = open(&disk, WriteMode::Caller).err().unwrap();
+        let error = open_error(&disk);
         assert!(matches!(&error, Error::Corrupt { path, .. } if *path == segments[1]), "{error}");
     }
 }
@@ -124,15 +124,13 @@ async fn renamed_segment_fails_open() {
     disk.rename(&segments[1], &segments[2]).unwrap();
     disk.rename(&segments[0], &segments[1]).unwrap();
     disk.remove(&segments[1]).unwrap();
-    let error = open(&disk, WriteMode::Caller).err().unwrap();
+    let error = open_error(&disk);
     assert!(matches!(&error, Error::Corrupt { path, offset: 0, .. } if *path == segments[2]), "{error}");
 }
 
 #[tokio::test]
 async fn entry_corrupted_at_runtime_fails_read() {
-    let disk = SimDisk::new();
-    let log = open_with(&disk, raft::log::Options { cache_bytes: 0, ..options(WriteMode::Caller) }).unwrap();
-    let mut one = shard(&log, 1);
+    let (disk, _log, mut one) = new_log(Options { cache_bytes: 0, ..options(WriteMode::Caller) });
     append(&mut one, entries(1, 0..3, 1000)).await.unwrap();
     let segment = &segments(&disk)[0];
     disk.flip_bit(segment, frames(&disk, segment)[0].0 + 500, 1);

@@ -118,16 +118,8 @@ struct Coverage {
 
 impl Run {
     fn new(seed: u64, write_mode: WriteMode) -> Run {
-        let (fatal, coverage) = (FatalErrors::default(), Coverage::default());
-        Run {
-            disk: SimDisk::new(),
-            write_mode,
-            rng: SeededRng(seed),
-            term: 1,
-            shards: BTreeMap::new(),
-            fatal,
-            coverage,
-        }
+        let (disk, rng, fatal) = (SimDisk::new(), SeededRng(seed), FatalErrors::default());
+        Run { disk, write_mode, rng, term: 1, shards: BTreeMap::new(), fatal, coverage: Coverage::default() }
     }
 
     fn options(&self) -> Options {
@@ -231,6 +223,23 @@ impl Run {
         }
         Ok(())
     }
+
+    /// Restarts the process, or the machine if its power was cut. Clears any injected faults.
+    fn restart(&mut self) {
+        if self.disk.is_powered_off() {
+            self.disk.crash(self.rng.below(u64::MAX));
+        } else {
+            self.disk.kill();
+        }
+    }
+
+    /// Records that closing writes each shard's commit index. The step is not acknowledged, because a failed
+    /// log skips it.
+    fn record_close(&mut self) {
+        for history in self.shards.values_mut() {
+            history.step(|_| {});
+        }
+    }
 }
 
 async fn read_state(log: &mut ShardLog) -> io::Result<Model> {
@@ -257,10 +266,13 @@ async fn run_seed(seed: u64, write_mode: WriteMode) -> Result<Coverage, String> 
                 run.record_close();
                 run.restart();
             }
-            1 => run.fail_then_drop(log, SimDisk::kill),
+            1 => {
+                run.disk.kill();
+                drop(log);
+            }
             _ => {
-                let seed = run.rng.below(u64::MAX);
-                run.fail_then_drop(log, |disk| disk.crash(seed));
+                run.disk.crash(run.rng.below(u64::MAX));
+                drop(log);
             }
         }
         // Recovery must rely only on data on the device, not on the page cache, so its result must survive a
@@ -272,30 +284,6 @@ async fn run_seed(seed: u64, write_mode: WriteMode) -> Result<Coverage, String> 
     }
     run.open().await?;
     Ok(run.coverage)
-}
-
-impl Run {
-    fn fail_then_drop(&self, log: Log, fail: impl FnOnce(&SimDisk)) {
-        fail(&self.disk);
-        drop(log);
-    }
-
-    /// Restarts the process, or the machine if its power was cut. Clears any injected faults.
-    fn restart(&mut self) {
-        if self.disk.is_powered_off() {
-            self.disk.crash(self.rng.below(u64::MAX));
-        } else {
-            self.disk.kill();
-        }
-    }
-
-    /// Records that closing writes each shard's commit index. The step is not acknowledged, because a failed
-    /// log skips it.
-    fn record_close(&mut self) {
-        for history in self.shards.values_mut() {
-            history.step(|_| {});
-        }
-    }
 }
 
 /// Returns the seed range from `LOG_CRASH_SEEDS=first..last`, or `default` if it is unset.

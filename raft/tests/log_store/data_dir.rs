@@ -87,7 +87,7 @@ fn corrupt_or_missing_identity_fails_open() {
     }
     disk.remove(&identity).unwrap();
     let error = DataDir::open(&disk, path(), &owner("shop", 1)).err().unwrap();
-    assert!(matches!(error, Error::MissingIdentity { what: "a log", .. }), "{error}");
+    assert!(matches!(error, Error::MissingIdentity { found: "a log", .. }), "{error}");
 }
 
 #[test]

@@ -61,9 +61,8 @@ async fn failed_sync_fails_all_waiters() {
 #[tokio::test]
 async fn full_disk_fails_log_only_when_segments_run_out() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
-        let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
-        let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(write_mode) }).unwrap();
-        let mut one = shard(&log, 1);
+        let fatal = FatalErrors::default();
+        let (disk, log, mut one) = new_log(Options { on_fatal: fatal.hook(), ..options(write_mode) });
         append(&mut one, entries(1, 0..1, 100)).await.unwrap();
         disk.set_capacity(Some(2 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
         let mut written = 1;
@@ -89,7 +88,7 @@ async fn allocation_error_is_published_early_and_clears() {
     append(&mut one, entries(1, 0..1, 100)).await.unwrap();
     disk.set_capacity(Some(2 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
     let mut written = 1;
-    while segments_in_use(&log) == 1 {
+    while log.stats().segments == 1 {
         append(&mut one, entries(1, written..written + 1, 5000)).await.unwrap();
         written += 1;
     }
@@ -107,16 +106,10 @@ async fn allocation_error_is_published_early_and_clears() {
     assert!(fatal.messages().is_empty(), "{:?}", fatal.messages());
 }
 
-fn segments_in_use(log: &Log) -> u64 {
-    log.stats().segments
-}
-
 #[tokio::test]
 async fn recycling_needs_no_free_space() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
-        let disk = SimDisk::new();
-        let log = open(&disk, write_mode).unwrap();
-        let mut one = shard(&log, 1);
+        let (disk, _log, mut one) = new_log(options(write_mode));
         for index in 0..200 {
             append(&mut one, entries(1, index..index + 1, 5000)).await.unwrap();
             one.purge(id(1, index)).await.unwrap();
@@ -129,12 +122,13 @@ async fn recycling_needs_no_free_space() {
 }
 
 /// A disk that fails on demand.
+#[derive(Default)]
 struct FaultyDisk {
     disk: SimDisk,
     /// Makes syncs panic.
     panic_on_sync: Arc<AtomicBool>,
     /// Makes writes fail for files created while it is set.
-    fail_writes: Arc<AtomicBool>,
+    fail_writes: AtomicBool,
 }
 
 struct FaultyFile {
@@ -143,10 +137,12 @@ struct FaultyFile {
     fail_writes: bool,
 }
 
-impl FaultyDisk {
-    fn new() -> FaultyDisk {
-        FaultyDisk { disk: SimDisk::new(), panic_on_sync: Arc::default(), fail_writes: Arc::default() }
-    }
+/// Opens a log on a new faulty disk.
+fn faulty_log(write_mode: WriteMode) -> (Arc<FaultyDisk>, Log, FatalErrors) {
+    let (disk, fatal) = (Arc::new(FaultyDisk::default()), FatalErrors::default());
+    let options = Options { on_fatal: fatal.hook(), ..options(write_mode) };
+    let log = Log::open(disk.clone(), &dir(), options).unwrap();
+    (disk, log, fatal)
 }
 
 impl Disk for FaultyDisk {
@@ -203,13 +199,10 @@ impl File for FaultyFile {
 
 #[tokio::test]
 async fn writer_panic_fails_all_waiters() {
-    let (disk, fatal) = (FaultyDisk::new(), FatalErrors::default());
-    let panic_on_sync = Arc::clone(&disk.panic_on_sync);
-    let options = Options { on_fatal: fatal.hook(), ..options(WriteMode::Threads) };
-    let log = Log::open(Arc::new(disk), &dir(), options).unwrap();
+    let (disk, log, fatal) = faulty_log(WriteMode::Threads);
     let mut one = shard(&log, 1);
     append(&mut one, entries(1, 0..1, 100)).await.unwrap();
-    panic_on_sync.store(true, Ordering::SeqCst);
+    disk.panic_on_sync.store(true, Ordering::SeqCst);
     assert!(append(&mut one, entries(1, 1..2, 100)).await.is_err());
     assert!(append(&mut one, entries(1, 2..3, 100)).await.is_err());
     drop(log);
@@ -219,13 +212,9 @@ async fn writer_panic_fails_all_waiters() {
 #[tokio::test]
 async fn allocation_io_error_is_fatal_and_not_reported_as_full_disk() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
-        let (disk, fatal) = (FaultyDisk::new(), FatalErrors::default());
-        let fail_writes = Arc::clone(&disk.fail_writes);
-        let log =
-            Log::open(Arc::new(disk), &dir(), Options { on_fatal: fatal.hook(), ..options(write_mode) })
-                .unwrap();
+        let (disk, log, fatal) = faulty_log(write_mode);
         let mut one = shard(&log, 1);
-        fail_writes.store(true, Ordering::SeqCst);
+        disk.fail_writes.store(true, Ordering::SeqCst);
         let mut written = 0;
         while append(&mut one, entries(1, written..written + 1, 5000)).await.is_ok() {
             written += 1;

@@ -1,5 +1,6 @@
 //! Fixtures for the log tests: small logs on simulated disks, entry builders and inspection functions.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
@@ -66,6 +67,14 @@ pub(crate) fn open_with(disk: &SimDisk, options: Options) -> Result<Log, Error> 
     Log::open(disk.process(), &dir(), options)
 }
 
+/// Opens a log on a new simulated disk, and returns both with the log of shard 1.
+pub(crate) fn new_log(options: Options) -> (SimDisk, Log, ShardLog) {
+    let disk = SimDisk::new();
+    let log = open_with(&disk, options).unwrap();
+    let one = shard(&log, 1);
+    (disk, log, one)
+}
+
 pub(crate) fn shard(log: &Log, number: u16) -> ShardLog {
     log.shard(ShardId(number))
 }
@@ -92,25 +101,23 @@ pub(crate) fn entries(term: u64, indexes: std::ops::Range<u64>, bytes: usize) ->
     indexes.map(|index| entry(term, index, payload(index))).collect()
 }
 
-pub(crate) type Synced = OneshotReceiverOf<Types, Result<(), std::io::Error>>;
+pub(crate) type Synced = OneshotReceiverOf<Types, io::Result<()>>;
 
 /// Appends entries and returns a receiver that resolves once they are synced.
-pub(crate) async fn start_append(log: &mut ShardLog, entries: Vec<Entry>) -> Result<Synced, std::io::Error> {
+pub(crate) async fn start_append(log: &mut ShardLog, entries: Vec<Entry>) -> io::Result<Synced> {
     let (sender, synced) = Types::oneshot();
     log.append(entries, IOFlushed::signal(sender)).await?;
     Ok(synced)
 }
 
 /// Appends and waits for the sync.
-pub(crate) async fn append(log: &mut ShardLog, entries: Vec<Entry>) -> Result<(), std::io::Error> {
+pub(crate) async fn append(log: &mut ShardLog, entries: Vec<Entry>) -> io::Result<()> {
     start_append(log, entries).await?.await.expect("sync callback always runs")
 }
 
 /// Creates a log with 40 entries across several segments. Its last frame spans several pages.
 pub(crate) async fn several_segments() -> (SimDisk, Log) {
-    let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Caller).unwrap();
-    let mut one = shard(&log, 1);
+    let (disk, log, mut one) = new_log(options(WriteMode::Caller));
     for index in 0..40 {
         append(&mut one, entries(1, index..index + 1, 8000)).await.unwrap();
     }
@@ -128,6 +135,11 @@ pub(crate) async fn last(log: &mut ShardLog) -> Option<LogId> {
 
 pub(crate) async fn purged(log: &mut ShardLog) -> Option<LogId> {
     log.get_log_state().await.unwrap().last_purged_log_id
+}
+
+#[track_caller]
+pub(crate) fn open_error(disk: &SimDisk) -> Error {
+    open(disk, WriteMode::Caller).err().expect("corrupt log must not open")
 }
 
 /// Returns the segment files, oldest first.

@@ -2,44 +2,60 @@
 
 use std::time::Duration;
 
+use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, stream};
 use openraft::BasicNode;
 use openraft::errors::RPCError;
 use openraft::network::{RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult};
 use raft::members::{Members, SharedMembership};
 use raft::peer::{FrameKind, NetworkFactory};
 use raft::types::Types;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use crate::support::handler::SHARD;
-use crate::support::pair::{FOLLOWER, LEADER, Pair, append, appends, entry, log_id, rpc_option};
+use crate::support::pair::{
+    Appends, FOLLOWER, LEADER, Pair, append, appends, entry, log_id, rpc_option, send_all, single,
+};
 use crate::support::state_machine::MemorySnapshot;
 use crate::support::{TEST_TIMEOUT, wait_until};
+
+type Responses<'a> = BoxStream<'a, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+
+/// Returns a stream of the appends that the test sends on the channel.
+fn append_channel() -> (mpsc::UnboundedSender<AppendEntriesRequest<Types>>, Appends) {
+    let (sender, mut receiver) = mpsc::unbounded_channel();
+    (sender, stream::poll_fn(move |context| receiver.poll_recv(context)).boxed())
+}
+
+async fn next_response(responses: &mut Responses<'_>) -> StreamAppendResult<Types> {
+    timeout(TEST_TIMEOUT, responses.next()).await.unwrap().unwrap().unwrap()
+}
+
+/// Drives the stream until the follower has received `count` appends in total, and asserts that it yields no
+/// response meanwhile.
+async fn wait_for_unanswered(pair: &Pair, responses: &mut Responses<'_>, count: u64) {
+    wait_until(&format!("{count} appends have arrived"), async || {
+        assert!(futures_util::poll!(responses.next()).is_pending(), "nothing is durable yet");
+        pair.received(FrameKind::Append) == count
+    })
+    .await;
+}
 
 #[tokio::test]
 async fn appends_are_pipelined_up_to_limit_and_acknowledged_in_order() {
     let pair = Pair::start().await;
     let mut network = pair.network().await;
     pair.node.disk.log.pause_flushes();
-    let requests = appends((0..100).map(|index| append(index..index + 1, 10)));
+    let requests = appends((0..100).map(|index| append(index..index + 1, 10)).collect());
     let mut responses = network.stream_append(requests, rpc_option()).await.unwrap();
-    let first = {
-        let mut first = responses.next();
-        wait_until("64 appends are in flight", async || {
-            assert!(futures_util::poll!(&mut first).is_pending(), "nothing is durable yet");
-            pair.received(FrameKind::Append) == 64
-        })
-        .await;
-        assert!(timeout(Duration::from_millis(100), &mut first).await.is_err());
-        assert_eq!(pair.received(FrameKind::Append), 64, "at most 64 appends are in flight");
-        pair.node.disk.log.resume_flushes();
-        first.await
-    };
-    assert_eq!(first.unwrap().unwrap(), Ok(Some(log_id(0))));
-    for index in 1..100 {
-        let response = timeout(TEST_TIMEOUT, responses.next()).await.unwrap().unwrap();
-        assert_eq!(response.unwrap(), Ok(Some(log_id(index))));
+    wait_for_unanswered(&pair, &mut responses, 64).await;
+    assert!(timeout(Duration::from_millis(100), responses.next()).await.is_err());
+    assert_eq!(pair.received(FrameKind::Append), 64, "at most 64 appends are in flight");
+    pair.node.disk.log.resume_flushes();
+    for index in 0..100 {
+        assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(index))));
     }
     let written: Vec<u64> = pair.node.disk.log.entries().iter().map(|entry| entry.log_id.index).collect();
     assert_eq!(written, (0..100).collect::<Vec<u64>>());
@@ -59,27 +75,18 @@ async fn response_waits_for_later_append_with_same_last_entry() {
     let pair = Pair::start().await;
     let mut network = pair.network().await;
     pair.node.disk.log.pause_flushes();
-    let (leader, mut input) = tokio::sync::mpsc::unbounded_channel();
-    let input = stream::poll_fn(move |context| input.poll_recv(context));
+    let (leader, input) = append_channel();
     let mut responses = network.stream_append(input, rpc_option()).await.unwrap();
     leader.send(append(0..1, 10)).unwrap();
-    let first = {
-        let mut first = responses.next();
-        // Wait out the coalescing delay, so that the commit-only append is sent immediately.
-        assert!(timeout(Duration::from_millis(20), &mut first).await.is_err(), "nothing is durable yet");
-        leader.send(commit_only_append()).unwrap();
-        leader.send(append(1..2, 10)).unwrap();
-        wait_until("all three appends are in flight", async || {
-            assert!(futures_util::poll!(&mut first).is_pending(), "nothing is durable yet");
-            pair.received(FrameKind::Append) == 3
-        })
-        .await;
-        pair.node.disk.log.resume_flushes();
-        first.await
-    };
-    assert_eq!(first.unwrap().unwrap(), Ok(Some(log_id(0))));
-    let next = timeout(TEST_TIMEOUT, responses.next()).await.unwrap().unwrap();
-    assert_eq!(next.unwrap(), Ok(Some(log_id(1))), "one response covered the first two appends");
+    // Wait out the coalescing delay, so that the commit-only append is sent immediately.
+    assert!(timeout(Duration::from_millis(20), responses.next()).await.is_err(), "nothing is durable yet");
+    leader.send(commit_only_append()).unwrap();
+    leader.send(append(1..2, 10)).unwrap();
+    wait_for_unanswered(&pair, &mut responses, 3).await;
+    pair.node.disk.log.resume_flushes();
+    assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
+    let next = next_response(&mut responses).await;
+    assert_eq!(next, Ok(Some(log_id(1))), "one response covered the first two appends");
     drop(responses);
     pair.stop().await;
 }
@@ -88,19 +95,18 @@ async fn response_waits_for_later_append_with_same_last_entry() {
 async fn commit_index_is_sent_with_next_entries_or_after_delay() {
     let pair = Pair::start().await;
     let mut network = pair.network().await;
-    let (leader, mut input) = tokio::sync::mpsc::unbounded_channel();
-    let input = stream::poll_fn(move |context| input.poll_recv(context));
+    let (leader, input) = append_channel();
     let mut responses = network.stream_append(input, rpc_option()).await.unwrap();
     leader.send(append(0..1, 10)).unwrap();
-    assert_eq!(responses.next().await.unwrap().unwrap(), Ok(Some(log_id(0))));
+    assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
     leader.send(commit_only_append()).unwrap();
     let next = AppendEntriesRequest { leader_commit: Some(log_id(0)), ..append(1..2, 10) };
     leader.send(next).unwrap();
-    assert_eq!(responses.next().await.unwrap().unwrap(), Ok(Some(log_id(1))));
+    assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(1))));
     assert_eq!(pair.received(FrameKind::Append), 2);
     let last = AppendEntriesRequest { leader_commit: Some(log_id(1)), ..append(2..2, 0) };
     leader.send(last).unwrap();
-    assert_eq!(responses.next().await.unwrap().unwrap(), Ok(Some(log_id(1))));
+    assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(1))));
     assert_eq!(pair.received(FrameKind::Append), 3);
     drop(responses);
     pair.stop().await;
@@ -110,9 +116,9 @@ async fn commit_index_is_sent_with_next_entries_or_after_delay() {
 async fn deferred_commit_is_sent_after_earlier_response() {
     let pair = Pair::start().await;
     let mut network = pair.network().await;
-    let requests = appends([append(0..1, 10), commit_only_append()]);
+    let requests = appends(vec![append(0..1, 10), commit_only_append()]);
     let mut responses = network.stream_append(requests, rpc_option()).await.unwrap();
-    assert_eq!(responses.next().await.unwrap().unwrap(), Ok(Some(log_id(0))));
+    assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
     let mut next = responses.next();
     wait_until("the commit-only append has arrived", async || {
         drop(futures_util::poll!(&mut next));
@@ -135,11 +141,12 @@ async fn appends_to_follower_outside_quorum_are_delayed() {
     network.append_entries(append(0..1, 10), rpc_option()).await.unwrap();
     let started_at = Instant::now();
     let already_committed = AppendEntriesRequest { leader_commit: Some(log_id(1)), ..append(1..2, 10) };
-    let mut responses =
-        network.stream_append(appends([already_committed, append(2..3, 10)]), rpc_option()).await.unwrap();
+    let mut responses = network
+        .stream_append(appends(vec![already_committed, append(2..3, 10)]), rpc_option())
+        .await
+        .unwrap();
     for index in 1..3 {
-        let response = timeout(TEST_TIMEOUT, responses.next()).await.unwrap().unwrap();
-        assert_eq!(response.unwrap(), Ok(Some(log_id(index))));
+        assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(index))));
     }
     assert!(
         started_at.elapsed() >= Duration::from_millis(5),
@@ -157,29 +164,18 @@ async fn conflict_refuses_pipelined_appends_and_new_stream_recovers() {
     pair.node.disk.log.pause_flushes();
     let good = append(0..1, 10);
     let conflicting = append(50..51, 10);
-    let later = [append(51..52, 10), append(52..53, 10)];
-    let requests = appends([good, conflicting].into_iter().chain(later));
+    let requests = appends(vec![good, conflicting, append(51..52, 10), append(52..53, 10)]);
     let mut responses = network.stream_append(requests, rpc_option()).await.unwrap();
-    {
-        let mut first = responses.next();
-        wait_until("all four appends have arrived", async || {
-            assert!(futures_util::poll!(&mut first).is_pending());
-            pair.received(FrameKind::Append) == 4
-        })
-        .await;
-        pair.node.disk.log.resume_flushes();
-        assert_eq!(first.await.unwrap().unwrap(), Ok(Some(log_id(0))));
-    }
-    let conflict = responses.next().await.unwrap().unwrap();
+    wait_for_unanswered(&pair, &mut responses, 4).await;
+    pair.node.disk.log.resume_flushes();
+    assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
+    let conflict = next_response(&mut responses).await;
     assert_eq!(conflict, Err(StreamAppendError::Conflict(log_id(49))));
     assert!(responses.next().await.is_none(), "the stream has ended");
     drop(responses);
     wait_until("both later appends are refused", async || pair.peers.counters().refused() == 2).await;
 
-    let fresh = stream::iter([append(1..3, 10)]);
-    let responses: Vec<_> = network.stream_append(fresh, rpc_option()).await.unwrap().collect().await;
-    assert_eq!(responses.len(), 1);
-    assert_eq!(responses[0].as_ref().unwrap(), &Ok(Some(log_id(2))));
+    assert_eq!(send_all(&mut network, single(append(1..3, 10))).await, [Ok(Some(log_id(2)))]);
     pair.stop().await;
 }
 
@@ -188,21 +184,13 @@ async fn dropped_stream_does_not_affect_next_stream() {
     let pair = Pair::start().await;
     let mut network = pair.network().await;
     pair.node.disk.log.pause_flushes();
-    let mut dropped = network.stream_append(appends([append(0..1, 10)]), rpc_option()).await.unwrap();
-    wait_until("the append has arrived", async || {
-        assert!(futures_util::poll!(dropped.next()).is_pending());
-        pair.received(FrameKind::Append) == 1
-    })
-    .await;
+    let mut dropped = network.stream_append(appends(vec![append(0..1, 10)]), rpc_option()).await.unwrap();
+    wait_for_unanswered(&pair, &mut dropped, 1).await;
     drop(dropped);
-    let mut responses = network.stream_append(appends([append(1..2, 10)]), rpc_option()).await.unwrap();
-    wait_until("the next append has arrived", async || {
-        assert!(futures_util::poll!(responses.next()).is_pending());
-        pair.received(FrameKind::Append) == 2
-    })
-    .await;
+    let mut responses = network.stream_append(appends(vec![append(1..2, 10)]), rpc_option()).await.unwrap();
+    wait_for_unanswered(&pair, &mut responses, 2).await;
     pair.node.disk.log.resume_flushes();
-    assert_eq!(timeout(TEST_TIMEOUT, responses.next()).await.unwrap().unwrap().unwrap(), Ok(Some(log_id(1))));
+    assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(1))));
     drop(responses);
     pair.stop().await;
 }
@@ -211,10 +199,9 @@ async fn dropped_stream_does_not_affect_next_stream() {
 async fn oversized_append_is_trimmed() {
     let pair = Pair::start().await;
     let mut network = pair.network().await;
-    let large = appends([append(0..4, 3 << 20), append(4..5, 10)]);
-    let responses: Vec<_> = network.stream_append(large, rpc_option()).await.unwrap().collect().await;
-    assert_eq!(responses.len(), 1, "appends after the trimmed one are not sent");
-    assert_eq!(responses[0].as_ref().unwrap(), &Ok(Some(log_id(1))));
+    let large = appends(vec![append(0..4, 3 << 20), append(4..5, 10)]);
+    let responses = send_all(&mut network, large).await;
+    assert_eq!(responses, [Ok(Some(log_id(1)))], "appends after the trimmed one are not sent");
     let rest = network.append_entries(append(2..4, 3 << 20), rpc_option()).await.unwrap();
     assert_eq!(rest, AppendEntriesResponse::Success);
     let partial = network.append_entries(append(4..8, 3 << 20), rpc_option()).await.unwrap();

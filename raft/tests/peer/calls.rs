@@ -1,21 +1,33 @@
 //! Calls between two nodes, and their failure modes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft::peer::{CallKind, Direction, Error, FrameKind, Options, Peers, Refusal};
+use raft::peer::{CallKind, Direction, Error, FrameKind, Options, Peers, Refusal, Server};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-use crate::support::handler::{ECHO, INLINE, OVERSIZED, PANIC, SLEEP};
-use crate::support::node::{ANY_PORT, listen, peers_for, start_server};
-use crate::support::{TEST_TIMEOUT, deadline_in_ms, options, wait_until};
+use crate::support::handler::{ECHO, INLINE, OVERSIZED, PANIC, SLEEP, TestHandler};
+use crate::support::node::{ANY_PORT, call, listen, peers_for, start_server};
+use crate::support::{CALL_TIMEOUT_MS, TEST_TIMEOUT, deadline_in_ms, options, wait_until};
 
-const CALL_TIMEOUT_MS: u64 = 5_000;
+/// Starts node 2's server and node 1's client.
+async fn start_server_and_client() -> (Server, Arc<TestHandler>, Peers) {
+    let (server, handler) = start_server(options(2), ANY_PORT).await;
+    let peers = peers_for(options(1), 2, server.address());
+    (server, handler, peers)
+}
+
+/// Spawns a call that node 2 never answers.
+fn spawn_sleep(peers: &Peers, timeout_ms: u64) -> JoinHandle<Result<Bytes, Error>> {
+    let peers = peers.clone();
+    tokio::spawn(async move { peers.call(2, 0, SLEEP, Bytes::new(), deadline_in_ms(timeout_ms)).await })
+}
 
 #[tokio::test]
 async fn call_is_answered_and_counted() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
-    let peers = peers_for(options(1), 2, server.address());
+    let (server, _, peers) = start_server_and_client().await;
     let response =
         peers.call(2, 9, ECHO, Bytes::from_static(b"hello"), deadline_in_ms(CALL_TIMEOUT_MS)).await;
     assert_eq!(response, Ok(Bytes::from_static(b"1 9 hello")));
@@ -30,8 +42,7 @@ async fn call_is_answered_and_counted() {
 
 #[tokio::test]
 async fn concurrent_calls_share_one_connection() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
-    let peers = peers_for(options(1), 2, server.address());
+    let (server, _, peers) = start_server_and_client().await;
     let calls = (0..200_u8).map(|number| {
         let body = Bytes::from(vec![number; usize::from(number % 7) * 100_000]);
         let peers = &peers;
@@ -49,8 +60,7 @@ async fn concurrent_calls_share_one_connection() {
 
 #[tokio::test]
 async fn deadline_cancels_caller_and_handler() {
-    let (server, handler) = start_server(options(2), ANY_PORT).await;
-    let peers = peers_for(options(1), 2, server.address());
+    let (server, handler, peers) = start_server_and_client().await;
     let error = peers.call(2, 0, SLEEP, Bytes::new(), deadline_in_ms(100)).await.unwrap_err();
     assert!(matches!(
         error,
@@ -64,8 +74,7 @@ async fn deadline_cancels_caller_and_handler() {
 
 #[tokio::test]
 async fn inline_call_is_answered_through_responder() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
-    let peers = peers_for(options(1), 2, server.address());
+    let (server, _, peers) = start_server_and_client().await;
     let call = async |body: &'static str| {
         peers.call(2, 0, INLINE, body.into(), deadline_in_ms(CALL_TIMEOUT_MS)).await
     };
@@ -79,22 +88,19 @@ async fn inline_call_is_answered_through_responder() {
 
 #[tokio::test]
 async fn errors_indicate_whether_call_may_have_run() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
-    let peers = peers_for(options(1), 2, server.address());
-    let unknown =
-        peers.call(2, 0, CallKind(99), Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
+    let (server, _, peers) = start_server_and_client().await;
+    let unknown = call(&peers, CallKind(99)).await.unwrap_err();
     assert_eq!(unknown, Error::Refused { node: 2, refusal: Refusal::UnknownKind });
     assert!(!unknown.is_outcome_unknown());
-    let panicked = peers.call(2, 0, PANIC, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
+    let panicked = call(&peers, PANIC).await.unwrap_err();
     assert_eq!(panicked, Error::Refused { node: 2, refusal: Refusal::Abandoned });
     assert!(panicked.is_outcome_unknown());
-    let oversized =
-        peers.call(2, 0, OVERSIZED, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
+    let oversized = call(&peers, OVERSIZED).await.unwrap_err();
     assert!(matches!(oversized, Error::Refused { refusal: Refusal::Failed { .. }, .. }), "{oversized}");
     let unknown_node =
         peers.call(3, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
     assert_eq!(unknown_node, Error::NoAddress { node: 3 });
-    let response = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await;
+    let response = call(&peers, ECHO).await;
     assert_eq!(response, Ok(Bytes::from_static(b"1 0 ")), "the connection is still usable");
     assert_eq!(server.counters().connected(), 1);
     peers.shutdown().await;
@@ -103,8 +109,7 @@ async fn errors_indicate_whether_call_may_have_run() {
 
 #[tokio::test]
 async fn oversized_request_is_not_sent() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
-    let peers = peers_for(options(1), 2, server.address());
+    let (server, _, peers) = start_server_and_client().await;
     let error = peers
         .call(2, 0, ECHO, Bytes::from(vec![0; 9 << 20]), deadline_in_ms(CALL_TIMEOUT_MS))
         .await
@@ -119,15 +124,12 @@ async fn oversized_request_is_not_sent() {
 async fn calls_over_client_limit_wait_then_fail_unsent() {
     let (server, handler) = start_server(options(2), ANY_PORT).await;
     let peers = peers_for(Options { calls_max: 2, ..options(1) }, 2, server.address());
-    let slow = [(); 2].map(|()| {
-        let peers = peers.clone();
-        tokio::spawn(async move { peers.call(2, 0, SLEEP, Bytes::new(), deadline_in_ms(1_000)).await })
-    });
+    let slow = [(); 2].map(|()| spawn_sleep(&peers, 1_000));
     wait_until("both calls are running", async || handler.running() == 2).await;
     let error = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(50)).await.unwrap_err();
     assert_eq!(error, Error::Overloaded { node: 2 });
     assert!(!error.is_outcome_unknown());
-    let queued = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await;
+    let queued = call(&peers, ECHO).await;
     assert!(queued.is_ok(), "a slot frees up when the slow calls time out: {queued:?}");
     assert_eq!(handler.running_max(), 2);
     for call in slow {
@@ -141,14 +143,9 @@ async fn calls_over_client_limit_wait_then_fail_unsent() {
 async fn server_limits_calls_per_connection() {
     let (server, handler) = start_server(Options { calls_max: 2, ..options(2) }, ANY_PORT).await;
     let peers = peers_for(options(1), 2, server.address());
-    let slow = [(); 2].map(|()| {
-        let peers = peers.clone();
-        tokio::spawn(
-            async move { peers.call(2, 0, SLEEP, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await },
-        )
-    });
+    let slow = [(); 2].map(|()| spawn_sleep(&peers, CALL_TIMEOUT_MS));
     wait_until("both calls are running", async || handler.running() == 2).await;
-    let error = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
+    let error = call(&peers, ECHO).await.unwrap_err();
     assert_eq!(error, Error::Refused { node: 2, refusal: Refusal::Busy });
     peers.shutdown().await;
     for call in slow {
@@ -163,27 +160,22 @@ async fn calls_fail_fast_while_node_is_down_then_recover() {
     let (first, _) = start_server(options(2), ANY_PORT).await;
     let address = first.address();
     let peers = peers_for(options(1), 2, address);
-    assert!(peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.is_ok());
-    let lost = {
-        let peers = peers.clone();
-        tokio::spawn(
-            async move { peers.call(2, 0, SLEEP, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await },
-        )
-    };
+    assert!(call(&peers, ECHO).await.is_ok());
+    let lost = spawn_sleep(&peers, CALL_TIMEOUT_MS);
     wait_until("the call has arrived", async || first.counters().calls(SLEEP) == 1).await;
     first.shutdown().await;
     let error = lost.await.unwrap().unwrap_err();
     assert!(matches!(error, Error::ConnectionLost { node: 2, .. }) && error.is_outcome_unknown(), "{error}");
 
     wait_until("the node is known to be down", async || {
-        let error = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
+        let error = call(&peers, ECHO).await.unwrap_err();
         assert!(!error.is_outcome_unknown() || matches!(error, Error::ConnectionLost { .. }), "{error}");
         error.to_string().contains("connecting to")
     })
     .await;
     let started_at = Instant::now();
     for _ in 0..100 {
-        let error = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
+        let error = call(&peers, ECHO).await.unwrap_err();
         assert!(matches!(error, Error::Unreachable { node: 2, .. }), "{error}");
     }
     assert!(
@@ -194,10 +186,7 @@ async fn calls_fail_fast_while_node_is_down_then_recover() {
 
     let (second, _) = start_server(options(2), &address.to_string()).await;
     let restarted_at = Instant::now();
-    wait_until("the node is reachable again", async || {
-        peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.is_ok()
-    })
-    .await;
+    wait_until("the node is reachable again", async || call(&peers, ECHO).await.is_ok()).await;
     assert!(
         restarted_at.elapsed() < Duration::from_secs(1),
         "reconnected after {:?}",
@@ -225,10 +214,10 @@ async fn silent_connection_is_closed() {
         drop((near, far, target));
     });
     let peers = peers_for(options(1), 2, relay);
-    assert!(peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.is_ok());
+    assert!(call(&peers, ECHO).await.is_ok());
     stalled.0.send(true).unwrap();
     let started_at = Instant::now();
-    let error = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
+    let error = call(&peers, ECHO).await.unwrap_err();
     assert!(
         matches!(&error, Error::ConnectionLost { reason, .. } if reason.contains("no data received")),
         "{error}"
@@ -262,10 +251,10 @@ async fn address_change_reconnects() {
     let (old, _) = start_server(options(2), ANY_PORT).await;
     let (new, _) = start_server(options(2), ANY_PORT).await;
     let peers = peers_for(options(1), 2, old.address());
-    assert!(peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.is_ok());
+    assert!(call(&peers, ECHO).await.is_ok());
     peers.set_address(2, &new.address().to_string());
     wait_until("calls go to the new address", async || {
-        let answered = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.is_ok();
+        let answered = call(&peers, ECHO).await.is_ok();
         answered && new.counters().calls(ECHO) > 0
     })
     .await;
@@ -279,16 +268,13 @@ async fn shutdown_stops_calls_and_listener() {
     let (server, handler) = start_server(options(2), ANY_PORT).await;
     let address = server.address();
     let peers = peers_for(options(1), 2, address);
-    let waiting = {
-        let peers = peers.clone();
-        tokio::spawn(async move { peers.call(2, 0, SLEEP, Bytes::new(), deadline_in_ms(60_000)).await })
-    };
+    let waiting = spawn_sleep(&peers, 60_000);
     wait_until("the call is running", async || handler.running() == 1).await;
     server.shutdown().await;
     assert_eq!(handler.running(), 0, "shutdown waits for running handlers");
     assert!(waiting.await.unwrap().is_err());
     peers.shutdown().await;
-    let error = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
+    let error = call(&peers, ECHO).await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }));
     assert!(tokio::net::TcpStream::connect(address).await.is_err());
     let idle = Peers::new(options(1), []);

@@ -1,28 +1,87 @@
 //! A three-node openraft cluster that uses the transport over loopback.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
-use openraft::Vote;
 use openraft::async_runtime::WatchReceiver;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::VoteRequest;
-use raft::members::SharedMembership;
-use raft::peer::{Direction, FrameKind, NetworkFactory};
+use openraft::{BasicNode, Vote};
+use raft::peer::{Direction, FrameKind, Peers};
 use raft::types::{NodeId, Payload};
+use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
-use crate::support::handler::SHARD;
-use crate::support::node::{Cluster, QUIET_PERIOD};
-use crate::support::state_machine::MemorySnapshot;
-use crate::support::wait_until;
+use crate::support::node::{ANY_PORT, Disk, Node, network_factory};
+use crate::support::{options, wait_until};
+
+/// Time to wait before asserting that something did not happen.
+const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
 fn payload(text: &str) -> Payload {
     Payload::from(Bytes::copy_from_slice(text.as_bytes()))
 }
 
+/// A Raft cluster of nodes 1, 2 and 3.
+struct Cluster {
+    addresses: BTreeMap<NodeId, String>,
+    nodes: BTreeMap<NodeId, Node>,
+}
+
 impl Cluster {
+    async fn start() -> Self {
+        let mut listeners = Vec::new();
+        for id in 1..=3 {
+            listeners.push((id, TcpListener::bind(ANY_PORT).await.unwrap()));
+        }
+        let addresses: BTreeMap<NodeId, String> = listeners
+            .iter()
+            .map(|(id, listener)| (*id, listener.local_addr().unwrap().to_string()))
+            .collect();
+        drop(listeners);
+        let mut cluster = Self { addresses, nodes: BTreeMap::new() };
+        for id in 1..=3 {
+            cluster.restart(id, Disk::default()).await;
+        }
+        let members: BTreeMap<NodeId, BasicNode> =
+            cluster.addresses.iter().map(|(&id, address)| (id, BasicNode::new(address))).collect();
+        cluster.nodes[&1].raft.initialize(members).await.unwrap();
+        cluster
+    }
+
+    async fn restart(&mut self, id: NodeId, disk: Disk) {
+        let node = Node::start(id, &self.addresses[&id], disk, &self.addresses).await;
+        self.nodes.insert(id, node);
+    }
+
+    async fn stop(&mut self, id: NodeId) -> Disk {
+        self.nodes.remove(&id).unwrap().stop().await
+    }
+
+    /// Waits until a quorum agrees on a leader and returns its id.
+    async fn leader(&self) -> NodeId {
+        let mut leader = None;
+        wait_until("a leader is elected", async || {
+            leader = self.nodes.values().find(|node| node.raft.is_leader()).map(|node| node.id);
+            let Some(leader) = leader else { return false };
+            let mut agreeing = 0;
+            for node in self.nodes.values() {
+                agreeing += usize::from(node.raft.current_leader().await == Some(leader));
+            }
+            agreeing > self.addresses.len() / 2
+        })
+        .await;
+        leader.unwrap()
+    }
+
+    async fn stop_all(self) {
+        for node in self.nodes.into_values() {
+            node.stop().await;
+        }
+    }
+
     /// Writes through the current leader, retrying until the write is acknowledged.
     async fn write(&self, payload: &Payload) {
         wait_until("a write is acknowledged", async || {
@@ -49,7 +108,7 @@ impl Cluster {
 
 #[tokio::test]
 async fn three_nodes_elect_a_leader_and_replicate_in_order() {
-    let cluster = Cluster::start(3).await;
+    let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let padded = |number: usize| payload(&format!("{number:>width$}", width = number * 50));
     let payloads: Vec<Payload> = (0..300).map(padded).collect();
@@ -68,7 +127,7 @@ async fn three_nodes_elect_a_leader_and_replicate_in_order() {
 
 #[tokio::test]
 async fn leadership_transfer_is_faster_than_election() {
-    let cluster = Cluster::start(3).await;
+    let cluster = Cluster::start().await;
     cluster.write(&payload("before")).await;
     let old = cluster.leader().await;
     let new = (1..=3).find(|&node| node != old).unwrap();
@@ -89,7 +148,7 @@ async fn leadership_transfer_is_faster_than_election() {
 
 #[tokio::test]
 async fn stale_pre_vote_is_denied_without_election() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start().await;
     cluster.write(&payload("one")).await;
     let leader = cluster.leader().await;
     let stale = (1..=3).find(|&node| node != leader).unwrap();
@@ -99,11 +158,10 @@ async fn stale_pre_vote_is_denied_without_election() {
 
     // Send the pre-vote that the stale node would send, with its outdated last log id.
     let last = disk.log.entries().last().unwrap().log_id;
-    let peers = raft::peer::Peers::new(crate::support::options(stale), cluster.addresses.clone());
-    let mut factory =
-        NetworkFactory::<MemorySnapshot>::new(peers.clone(), SHARD, SharedMembership::default());
+    let peers = Peers::new(options(stale), cluster.addresses.clone());
+    let mut factory = network_factory(&peers);
     let other = (1..=3).find(|&node| node != leader && node != stale).unwrap();
-    let mut network = factory.new_client(other, &openraft::BasicNode::default()).await;
+    let mut network = factory.new_client(other, &BasicNode::default()).await;
     let request = VoteRequest::new(Vote::new(term + 1, stale), Some(last));
     let response = network.pre_vote(request.clone(), RPCOption::new(Duration::from_secs(5))).await.unwrap();
     assert!(!response.vote_granted, "{response}");
@@ -120,7 +178,7 @@ async fn stale_pre_vote_is_denied_without_election() {
 
 #[tokio::test]
 async fn lagging_node_receives_chunked_snapshot() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start().await;
     let mut payloads = vec![payload("small")];
     cluster.write(&payloads[0]).await;
     let leader = cluster.leader().await;
@@ -159,7 +217,7 @@ async fn lagging_node_receives_chunked_snapshot() {
 
 #[tokio::test]
 async fn cluster_survives_repeated_leader_loss() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start().await;
     let mut payloads = Vec::new();
     for round in 0..4_u64 {
         let victim = cluster.leader().await;

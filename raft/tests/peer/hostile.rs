@@ -2,24 +2,23 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use raft::peer::{Error, FrameKind, Options, ServerHandle};
+use raft::peer::{Error, FrameKind, Options, Server};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use crate::support::handler::{ECHO, SHARD, SLEEP};
-use crate::support::node::{ANY_PORT, Disk, Node, listen, peers_for, start_server};
+use crate::support::node::{ANY_PORT, Disk, Node, call, listen, peers_for, start_server};
 use crate::support::random::SeededRng;
 use crate::support::raw::{frame, read_frame, recorded_hello, write_until_closed};
-use crate::support::{TEST_TIMEOUT, deadline_in_ms, options, wait_until};
+use crate::support::{TEST_TIMEOUT, options, wait_until};
 
-async fn connect(server: &ServerHandle) -> TcpStream {
+async fn connect(server: &Server) -> TcpStream {
     TcpStream::connect(server.address()).await.unwrap()
 }
 
 /// Connects, sends `hello` and waits for the welcome frame.
-async fn connect_with_hello(server: &ServerHandle, hello: &[u8]) -> TcpStream {
+async fn connect_with_hello(server: &Server, hello: &[u8]) -> TcpStream {
     let mut stream = connect(server).await;
     stream.write_all(hello).await.unwrap();
     let (kind, _, _) = read_frame(&mut stream).await;
@@ -27,10 +26,15 @@ async fn connect_with_hello(server: &ServerHandle, hello: &[u8]) -> TcpStream {
     stream
 }
 
+/// Reads to the end of the stream. Returns `false` if the peer leaves it open.
+async fn is_closed_by_peer(stream: &mut TcpStream) -> bool {
+    timeout(TEST_TIMEOUT, stream.read_to_end(&mut Vec::new())).await.is_ok()
+}
+
 /// Asserts that the server responds to a well-behaved peer.
-async fn assert_serves(server: &ServerHandle) {
+async fn assert_serves(server: &Server) {
     let peers = peers_for(options(1), 2, server.address());
-    let response = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(5_000)).await;
+    let response = call(&peers, ECHO).await;
     assert!(response.is_ok(), "{response:?}");
     peers.shutdown().await;
 }
@@ -45,9 +49,7 @@ async fn random_bytes_instead_of_hello_are_rejected() {
         // that.
         stream.write_all(&bytes).await.ok();
         stream.shutdown().await.ok();
-        let mut received = Vec::new();
-        let closed = timeout(TEST_TIMEOUT, stream.read_to_end(&mut received)).await;
-        assert!(closed.is_ok(), "seed {seed}: {bytes:?}");
+        assert!(is_closed_by_peer(&mut stream).await, "seed {seed}: {bytes:?}");
     }
     assert_eq!(server.counters().connected(), 0);
     assert_serves(&server).await;
@@ -71,8 +73,7 @@ async fn random_frames_are_answered_or_close_connection() {
         // End with a truncated frame.
         stream.write_all(&frame(32, SHARD, 1, 50, &[0; 100])[..30]).await.ok();
         stream.shutdown().await.ok();
-        let mut received = Vec::new();
-        assert!(timeout(TEST_TIMEOUT, stream.read_to_end(&mut received)).await.is_ok(), "seed {seed}");
+        assert!(is_closed_by_peer(&mut stream).await, "seed {seed}");
     }
     assert_eq!(server.counters().connected(), 400);
     assert!(server.counters().malformed() > 300, "{} of 400", server.counters().malformed());
@@ -91,8 +92,7 @@ async fn corrupt_hello_does_not_break_server() {
         let mut stream = connect(&server).await;
         stream.write_all(&changed).await.unwrap();
         stream.shutdown().await.unwrap();
-        let mut received = Vec::new();
-        assert!(timeout(TEST_TIMEOUT, stream.read_to_end(&mut received)).await.is_ok(), "byte {offset}");
+        assert!(is_closed_by_peer(&mut stream).await, "byte {offset}");
     }
     assert_serves(&server).await;
     server.shutdown().await;
@@ -156,8 +156,8 @@ async fn peer_that_never_reads_is_throttled_and_closed() {
     let limits = Options { calls_max: 4, write_timeout: Duration::from_millis(500), ..options(2) };
     let (server, handler) = start_server(limits, ANY_PORT).await;
     let mut stream = connect_with_hello(&server, &recorded_hello(1, 2).await).await;
-    let call = frame(32, 0, 1, 60_000, &[&[ECHO.0][..], &[7; 1 << 20]].concat());
-    let flood = async { while stream.write_all(&call).await.is_ok() {} };
+    let request = frame(32, 0, 1, 60_000, &[&[ECHO.0][..], &[7; 1 << 20]].concat());
+    let flood = async { while stream.write_all(&request).await.is_ok() {} };
     let closed = timeout(TEST_TIMEOUT, flood).await;
     assert!(closed.is_ok(), "the server closes a connection that it cannot write to");
     assert!(handler.running_max() <= 4);
@@ -194,7 +194,7 @@ async fn invalid_response_closes_client_connection() {
     for _ in 0..4 {
         let mut outcome = None;
         wait_until("a call reaches the server", async || {
-            outcome = peers.call(2, 0, SLEEP, Bytes::new(), deadline_in_ms(5_000)).await.err();
+            outcome = call(&peers, SLEEP).await.err();
             !matches!(outcome, Some(Error::Unreachable { .. }))
         })
         .await;

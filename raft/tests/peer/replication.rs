@@ -5,7 +5,6 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{StreamExt, stream};
 use openraft::BasicNode;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
 use openraft::network::{RaftNetworkFactory, RaftNetworkV2};
@@ -13,14 +12,15 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest,
 };
 use openraft::storage::Snapshot;
-use raft::members::SharedMembership;
-use raft::peer::{FrameKind, Network, NetworkFactory, SnapshotSource};
+use raft::peer::{FrameKind, Network, SnapshotSource};
 use raft::types::{SnapshotMeta, Vote};
 use tokio::time::Instant;
 
 use crate::support::handler::SHARD;
-use crate::support::node::Node;
-use crate::support::pair::{FOLLOWER, LEADER, Pair, TERM, append, log_id, rpc_option, vote};
+use crate::support::node::{Node, network_factory};
+use crate::support::pair::{
+    FOLLOWER, LEADER, Pair, TERM, append, log_id, rpc_option, send_all, single, vote,
+};
 use crate::support::state_machine::MemorySnapshot;
 use crate::support::wait_until;
 
@@ -30,12 +30,9 @@ async fn raft_rpcs_return_openraft_responses() {
     let mut network = pair.network().await;
     network.append_entries(append(0..3, 10), rpc_option()).await.unwrap();
     let mut heartbeats =
-        NetworkFactory::<MemorySnapshot>::new(pair.peers.clone(), SHARD, SharedMembership::default())
-            .new_heartbeat_client(FOLLOWER, &BasicNode::default())
-            .await;
-    let heartbeat = stream::iter([AppendEntriesRequest { prev_log_id: Some(log_id(2)), ..append(0..0, 0) }]);
-    let responses: Vec<_> = heartbeats.stream_append(heartbeat, rpc_option()).await.unwrap().collect().await;
-    assert_eq!(responses[0].as_ref().unwrap(), &Ok(Some(log_id(2))));
+        network_factory(&pair.peers).new_heartbeat_client(FOLLOWER, &BasicNode::default()).await;
+    let heartbeat = single(AppendEntriesRequest { prev_log_id: Some(log_id(2)), ..append(0..0, 0) });
+    assert_eq!(send_all(&mut heartbeats, heartbeat).await, [Ok(Some(log_id(2)))]);
     assert_eq!((pair.received(FrameKind::Heartbeat), pair.received(FrameKind::Append)), (1, 1));
     let conflicting = AppendEntriesRequest { prev_log_id: Some(log_id(9)), ..append(0..0, 0) };
     assert_eq!(
@@ -101,14 +98,11 @@ async fn append_stream_backs_off_while_node_is_down_then_recovers() {
     let Pair { node, peers } = Pair::start().await;
     let address = node.server.address().to_string();
     let disk = node.stop().await;
-    let mut network =
-        NetworkFactory::<MemorySnapshot>::new(peers.clone(), SHARD, SharedMembership::default())
-            .new_client(FOLLOWER, &BasicNode::default())
-            .await;
+    let mut network = network_factory(&peers).new_client(FOLLOWER, &BasicNode::default()).await;
     let started_at = Instant::now();
     for _ in 0..4 {
         // openraft retries as soon as this returns.
-        let opened = network.stream_append(stream::iter([append(0..1, 1)]), rpc_option()).await;
+        let opened = network.stream_append(single(append(0..1, 1)), rpc_option()).await;
         assert!(matches!(opened.err(), Some(RPCError::Unreachable(_))));
     }
     let elapsed = started_at.elapsed();
@@ -123,7 +117,7 @@ async fn append_stream_backs_off_while_node_is_down_then_recovers() {
     let node = Node::start(FOLLOWER, &address, disk, &[].into()).await;
     let restarted_at = Instant::now();
     wait_until("appends succeed again", async || {
-        network.stream_append(stream::iter([append(0..1, 1)]), rpc_option()).await.is_ok()
+        network.stream_append(single(append(0..1, 1)), rpc_option()).await.is_ok()
     })
     .await;
     assert!(

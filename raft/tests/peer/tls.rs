@@ -16,9 +16,8 @@ use crate::support::handler::ECHO;
 use crate::support::node::{ANY_PORT, listen, peers_for, start_server};
 use crate::support::raw::{recorded_hello, write_until_closed};
 use crate::support::tls_probe::{probe_as_client, probe_as_server};
-use crate::support::{deadline_in_ms, options, wait_until};
+use crate::support::{CALL_TIMEOUT_MS, deadline_in_ms, options, wait_until};
 
-const CALL_TIMEOUT_MS: u64 = 5_000;
 /// Bytes that every hello contains.
 const MAGIC: &[u8] = b"flashpee";
 

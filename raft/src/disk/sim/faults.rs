@@ -1,78 +1,48 @@
-//! Fault injection and inspection methods for tests.
+//! Crashes, fault injection and inspection methods for tests.
 
-use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::MutexGuard;
 
 use super::SimDisk;
-use super::inode::InodeId;
-
-#[derive(Default)]
-pub(super) struct Faults {
-    /// Number of operations that succeed before the power fails.
-    operations_left: Option<u64>,
-    /// Number of syncs that succeed before one fails.
-    syncs_left: Option<u64>,
-    /// The file whose next sync fails.
-    pub(super) failing_inode: Option<InodeId>,
-    pub(super) syncs_stalled: bool,
-    pub(super) capacity_bytes: Option<usize>,
-    pub(super) writes: u64,
-    /// Number of writes rejected for lack of space.
-    pub(super) refused_writes: u64,
-    syncs: u64,
-    pub(super) failed_syncs: u64,
-}
-
-impl Faults {
-    /// Counts one mutating operation. Fails once the power is off.
-    pub(super) fn count_operation(&mut self) -> io::Result<()> {
-        match &mut self.operations_left {
-            Some(0) => Err(io::Error::other("simulated power failure")),
-            Some(remaining) => {
-                *remaining -= 1;
-                Ok(())
-            }
-            None => Ok(()),
-        }
-    }
-
-    pub(super) fn is_powered_off(&self) -> bool {
-        self.operations_left == Some(0)
-    }
-
-    pub(super) fn count_sync(&mut self) -> io::Result<()> {
-        self.syncs += 1;
-        match &mut self.syncs_left {
-            Some(0) => {
-                self.syncs_left = None;
-                self.failed_syncs += 1;
-                Err(device_error())
-            }
-            Some(remaining) => {
-                *remaining -= 1;
-                Ok(())
-            }
-            None => Ok(()),
-        }
-    }
-
-    pub(super) fn power_on(&mut self) {
-        *self = Faults {
-            capacity_bytes: self.capacity_bytes,
-            writes: self.writes,
-            refused_writes: self.refused_writes,
-            syncs: self.syncs,
-            failed_syncs: self.failed_syncs,
-            ..Faults::default()
-        };
-    }
-}
-
-pub(super) fn device_error() -> io::Error {
-    io::Error::other("simulated device I/O error")
-}
+use super::inode::{Inode, SplitMix64};
+use super::state::State;
 
 impl SimDisk {
+    /// Simulates a power loss and reboot.
+    ///
+    /// Synced data and directory entries survive. For each unsynced change, `seed` determines whether it is
+    /// lost, kept, torn or garbled. Open files become invalid and locks are released.
+    pub fn crash(&self, seed: u64) {
+        let mut rng = SplitMix64(seed);
+        let mut state = self.shared.state();
+        for inode in state.inodes.values_mut() {
+            inode.crash(&mut rng);
+        }
+        for change in std::mem::take(&mut state.unsynced_names) {
+            if rng.next_bool() {
+                change.apply(&mut state.durable_names);
+            }
+        }
+        state.names = state.durable_names.clone();
+        self.reboot(state);
+    }
+
+    /// Simulates `kill -9` on a machine that keeps running. Unsynced writes remain readable but are still not
+    /// durable. Open files become invalid and locks are released.
+    pub fn kill(&self) {
+        self.reboot(self.shared.state());
+    }
+
+    fn reboot(&self, mut state: MutexGuard<'_, State>) {
+        state.boot += 1;
+        state.locks.clear();
+        state.faults.power_on();
+        state.handles.clear();
+        state.drop_orphans();
+        drop(state);
+        self.shared.syncs_resumed.notify_all();
+    }
+
     /// Cuts the power after `operations` more mutating operations (create, write, sync, rename, remove).
     /// Every call then fails until [`SimDisk::crash`] or [`SimDisk::kill`].
     pub fn cut_power_after(&self, operations: u64) {
@@ -171,7 +141,7 @@ impl SimDisk {
         self.shared.state().names.keys().cloned().collect()
     }
 
-    fn visit(&self, path: &Path, visit: impl FnOnce(&mut super::inode::Inode)) {
+    fn visit(&self, path: &Path, visit: impl FnOnce(&mut Inode)) {
         let mut state = self.shared.state();
         let id = *state.names.get(path).expect("file must exist");
         visit(state.inodes.get_mut(&id).expect("directory entry refers to an inode"));

@@ -1,7 +1,6 @@
 //! An in-memory disk with fault injection. In a simulated crash, a seed determines which unsynced changes
 //! survive.
 
-mod crash;
 mod faults;
 mod inode;
 mod state;
@@ -14,6 +13,7 @@ use inode::InodeId;
 use state::State;
 
 use super::{Disk, File, Lock};
+use crate::blocking::lock;
 
 /// A simulated disk. Clones share the same files, as processes on one machine do, and [`SimDisk::crash`]
 /// determines which unsynced changes survive.
@@ -32,7 +32,7 @@ struct Shared {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Locks the state, blocking while syncs are stalled by [`SimDisk::stall_syncs`].

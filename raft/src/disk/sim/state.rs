@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::faults::{Faults, device_error};
 use super::inode::{Inode, InodeId};
 
 #[derive(Default)]
@@ -19,7 +18,7 @@ pub(super) struct State {
     /// Directory changes since the last sync of their directory, oldest first.
     pub(super) unsynced_names: Vec<NameChange>,
     pub(super) inodes: BTreeMap<InodeId, Inode>,
-    handles: BTreeMap<InodeId, u32>,
+    pub(super) handles: BTreeMap<InodeId, u32>,
     next_inode: InodeId,
     pub(super) locks: BTreeSet<PathBuf>,
     pub(super) faults: Faults,
@@ -64,7 +63,7 @@ impl State {
         let id = self.next_inode;
         self.next_inode += 1;
         self.inodes.insert(id, Inode::default());
-        *self.handles.entry(id).or_default() += 1;
+        self.add_handle(id);
         self.names.insert(path.to_owned(), id);
         self.unsynced_names.push(NameChange { dir, removed: None, added: Some((path.to_owned(), id)) });
         self.drop_orphans();
@@ -181,10 +180,6 @@ impl State {
         reachable.extend(handles.keys());
         inodes.retain(|id, _| reachable.contains(id));
     }
-
-    pub(super) fn clear_handles(&mut self) {
-        self.handles.clear();
-    }
 }
 
 impl NameChange {
@@ -200,4 +195,71 @@ impl NameChange {
 
 fn dir_of(path: &Path) -> PathBuf {
     path.parent().map(Path::to_owned).unwrap_or_default()
+}
+
+/// Pending faults and operation counters.
+#[derive(Default)]
+pub(super) struct Faults {
+    /// Number of operations that succeed before the power fails.
+    pub(super) operations_left: Option<u64>,
+    /// Number of syncs that succeed before one fails.
+    pub(super) syncs_left: Option<u64>,
+    /// The file whose next sync fails.
+    pub(super) failing_inode: Option<InodeId>,
+    pub(super) syncs_stalled: bool,
+    pub(super) capacity_bytes: Option<usize>,
+    pub(super) writes: u64,
+    /// Number of writes rejected for lack of space.
+    pub(super) refused_writes: u64,
+    pub(super) syncs: u64,
+    pub(super) failed_syncs: u64,
+}
+
+impl Faults {
+    /// Counts one mutating operation. Fails once the power is off.
+    fn count_operation(&mut self) -> io::Result<()> {
+        match &mut self.operations_left {
+            Some(0) => Err(io::Error::other("simulated power failure")),
+            Some(remaining) => {
+                *remaining -= 1;
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn is_powered_off(&self) -> bool {
+        self.operations_left == Some(0)
+    }
+
+    fn count_sync(&mut self) -> io::Result<()> {
+        self.syncs += 1;
+        match &mut self.syncs_left {
+            Some(0) => {
+                self.syncs_left = None;
+                self.failed_syncs += 1;
+                Err(device_error())
+            }
+            Some(remaining) => {
+                *remaining -= 1;
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn power_on(&mut self) {
+        *self = Faults {
+            capacity_bytes: self.capacity_bytes,
+            writes: self.writes,
+            refused_writes: self.refused_writes,
+            syncs: self.syncs,
+            failed_syncs: self.failed_syncs,
+            ..Faults::default()
+        };
+    }
+}
+
+fn device_error() -> io::Error {
+    io::Error::other("simulated device I/O error")
 }

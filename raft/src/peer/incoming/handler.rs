@@ -1,16 +1,30 @@
 //! Interface between the peer server and the node.
 
-use std::future::Future;
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::Raft;
 use openraft::storage::RaftStateMachine;
 
-use super::call_responder::CallResponder;
-use super::requests::IncomingCall;
+use super::responder::CallResponder;
 use crate::peer::{CallKind, Refusal, SnapshotSink};
 use crate::types::{NodeId, SnapshotMeta, Types, Vote};
+
+/// An application-level call from a peer.
+#[derive(Debug)]
+pub struct IncomingCall {
+    /// The calling node.
+    pub from: NodeId,
+    /// The target shard.
+    pub shard: u16,
+    /// The RPC to execute.
+    pub kind: CallKind,
+    /// The request body.
+    pub body: Bytes,
+    /// Time left until the caller's deadline.
+    pub time_left: Duration,
+}
 
 /// Handles requests from peers. Methods are called concurrently from many tasks.
 pub trait Handler: Send + Sync + 'static {

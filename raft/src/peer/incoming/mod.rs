@@ -1,8 +1,6 @@
 //! Accepts connections from peers and serves their requests.
 
 mod append_queue;
-mod call_responder;
-mod dispatch;
 mod handler;
 mod pending_handshakes;
 mod receive_snapshot;
@@ -11,7 +9,6 @@ mod responder;
 mod server;
 mod session;
 
-pub use call_responder::CallResponder;
-pub use handler::Handler;
-pub use requests::IncomingCall;
-pub use server::{Server, ServerHandle};
+pub use handler::{Handler, IncomingCall};
+pub use responder::CallResponder;
+pub use server::Server;

@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
+
+use crate::blocking::lock;
 
 /// Limits unauthenticated connections per source address, so that a host that opens idle connections cannot
 /// lock out peers. The server's connection limit bounds the total.
@@ -12,8 +14,7 @@ pub(super) struct PendingHandshakes {
     counts: Arc<SourceCounts>,
 }
 
-#[derive(Debug, Default)]
-struct SourceCounts(Mutex<HashMap<IpAddr, usize>>);
+type SourceCounts = Mutex<HashMap<IpAddr, usize>>;
 
 /// Permit for one pending handshake. Dropped when the handshake completes, fails or times out.
 #[derive(Debug)]
@@ -30,7 +31,7 @@ impl PendingHandshakes {
     /// Returns `None` if the source is at its limit.
     pub(super) fn try_acquire(&self, from: IpAddr) -> Option<HandshakePermit> {
         let source = source_of(from);
-        let mut counts = self.counts.lock();
+        let mut counts = lock(&self.counts);
         let count = counts.entry(source).or_default();
         if *count >= self.per_source_max {
             return None;
@@ -40,15 +41,9 @@ impl PendingHandshakes {
     }
 }
 
-impl SourceCounts {
-    fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Drop for HandshakePermit {
     fn drop(&mut self) {
-        let mut counts = self.counts.lock();
+        let mut counts = lock(&self.counts);
         let remaining = counts.get(&self.source).map_or(0, |count| count.saturating_sub(1));
         if remaining == 0 {
             counts.remove(&self.source);
@@ -82,6 +77,6 @@ mod tests {
         drop(first);
         assert!(from("10.0.0.1").is_some());
         drop((second, others));
-        assert!(pending.counts.lock().is_empty());
+        assert!(lock(&pending.counts).is_empty());
     }
 }

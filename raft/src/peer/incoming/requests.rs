@@ -7,13 +7,13 @@ use bytes::Bytes;
 use openraft::Raft;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError};
 use openraft::storage::RaftStateMachine;
+use primitives::codec;
 use tokio::time::timeout;
 
-use super::Handler;
-use super::call_responder::CallResponder;
-use super::responder::Responder;
-use crate::peer::{CallKind, Refusal, wire};
-use crate::types::{NodeId, Types};
+use super::handler::{Handler, IncomingCall};
+use super::responder::{CallResponder, Responder};
+use crate::peer::{Refusal, wire};
+use crate::types::Types;
 
 /// A request that openraft handles directly.
 #[derive(Debug)]
@@ -32,24 +32,24 @@ pub(super) async fn handle_raft_request<M: RaftStateMachine<Types>>(
     time_left: Duration,
 ) {
     let handling = async {
-        match raft_request {
-            RaftRequest::Heartbeat(append) => wire::encode(&heartbeat(&raft, append).await?),
-            RaftRequest::Vote(request) => wire::encode(&wire::VoteResponse::from(
-                raft.vote(request.into()).await.map_err(Refusal::failed)?,
-            )),
-            RaftRequest::PreVote(request) => wire::encode(&wire::VoteResponse::from(
-                raft.pre_vote(request.into()).await.map_err(Refusal::failed)?,
-            )),
+        let body = match raft_request {
+            RaftRequest::Heartbeat(append) => codec::encode(&heartbeat(&raft, append).await?),
+            RaftRequest::Vote(request) => {
+                let response = raft.vote(request.into()).await.map_err(Refusal::failed)?;
+                codec::encode(&wire::VoteResponse::from(response))
+            }
+            RaftRequest::PreVote(request) => {
+                let response = raft.pre_vote(request.into()).await.map_err(Refusal::failed)?;
+                codec::encode(&wire::VoteResponse::from(response))
+            }
             RaftRequest::TransferLeader(request) => {
                 let response = raft.handle_transfer_leader(request.into()).await.map_err(Refusal::failed)?;
-                wire::encode(&wire::TransferResponse::from(response))
+                codec::encode(&wire::TransferResponse::from(response))
             }
-        }
-        .into_iter()
-        .next()
-        .ok_or(Refusal::Abandoned)
+        };
+        Ok(Bytes::from(body))
     };
-    respond(timeout(time_left, handling).await.unwrap_or(Err(Refusal::Expired)), responder).await;
+    responder.respond_or_refuse(timeout(time_left, handling).await.unwrap_or(Err(Refusal::Expired))).await;
 }
 
 async fn heartbeat<M: RaftStateMachine<Types>>(
@@ -69,21 +69,6 @@ async fn heartbeat<M: RaftStateMachine<Types>>(
     }
 }
 
-/// An application-level call from a peer.
-#[derive(Debug)]
-pub struct IncomingCall {
-    /// The calling node.
-    pub from: NodeId,
-    /// The target shard.
-    pub shard: u16,
-    /// The RPC to execute.
-    pub kind: CallKind,
-    /// The request body.
-    pub body: Bytes,
-    /// Time left until the caller's deadline.
-    pub time_left: Duration,
-}
-
 /// Passes a call to the handler and sends its response.
 pub(super) async fn handle_call<H: Handler>(
     handler: Arc<H>,
@@ -93,11 +78,4 @@ pub(super) async fn handle_call<H: Handler>(
     let IncomingCall { from, shard, kind, body, time_left } = incoming;
     let result = timeout(time_left, handler.call(from, shard, kind, body)).await;
     responder.send(result.unwrap_or(Err(Refusal::Expired))).await;
-}
-
-async fn respond(result: Result<Bytes, Refusal>, responder: Responder) {
-    match result {
-        Ok(body) => responder.respond_bytes(body).await,
-        Err(refusal) => responder.refuse(&refusal).await,
-    }
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bincode::Encode;
 use bytes::Bytes;
-use primitives::codec;
 use smallvec::smallvec;
 
 use crate::peer::counters::increment;
@@ -48,34 +47,24 @@ impl Responder {
         self.send(FrameKind::Response, wire::encode(message)).await;
     }
 
-    /// Responds without waiting. If the send queue is full, the response is dropped and the caller times out.
-    pub(super) fn respond_now<M: Encode>(self, message: &M) {
-        self.offer_response(wire::encode(message));
-    }
-
-    /// Like `respond_now`, with a raw body.
-    pub(super) fn respond_bytes_now(self, body: Bytes) {
-        self.offer_response(smallvec![body]);
-    }
-
-    fn offer_response(mut self, body: Body) {
-        self.responded = true;
-        self.permit = None;
-        self.sink.send_queue.offer(
-            self.priority,
-            OutgoingFrame::new(Header::bare(FrameKind::Response, self.request_id), body),
-        );
-    }
-
-    /// Responds with a raw body.
-    pub(super) async fn respond_bytes(self, body: Bytes) {
-        self.send(FrameKind::Response, smallvec![body]).await;
-    }
-
     /// Responds with a refusal.
     pub(super) async fn refuse(self, refusal: &Refusal) {
-        self.count_refusal(refusal);
+        increment(&self.sink.counters.refused);
         self.send(FrameKind::Refusal, wire::encode(refusal)).await;
+    }
+
+    /// Responds with a raw body or a refusal.
+    pub(super) async fn respond_or_refuse(self, result: Result<Bytes, Refusal>) {
+        match result {
+            Ok(body) => self.send(FrameKind::Response, smallvec![body]).await,
+            Err(refusal) => self.refuse(&refusal).await,
+        }
+    }
+
+    /// Responds without waiting. If the send queue is full, the response is dropped and the caller times out.
+    pub(super) fn respond_now(mut self, body: Body) {
+        let frame = self.finish(FrameKind::Response, body);
+        self.sink.send_queue.offer(self.priority, frame);
     }
 
     /// Refuses without waiting. If the send queue is full, the refusal is dropped and the caller times out.
@@ -84,30 +73,23 @@ impl Responder {
     }
 
     async fn send(mut self, kind: FrameKind, body: Body) {
-        self.responded = true;
-        self.permit = None;
-        let frame = OutgoingFrame::new(Header::bare(kind, self.request_id), body);
+        let frame = self.finish(kind, body);
         if self.sink.send_queue.send(self.priority, frame).await.is_err() {
             tracing::trace!(request = self.request_id, "connection closed before the response was sent");
         }
     }
 
-    fn count_refusal(&self, refusal: &Refusal) {
+    fn offer_refusal(&mut self, refusal: &Refusal) {
+        let frame = self.finish(FrameKind::Refusal, wire::encode(refusal));
         increment(&self.sink.counters.refused);
-        if *refusal == Refusal::Expired {
-            increment(&self.sink.counters.timed_out);
-        }
+        self.sink.send_queue.offer(Priority::Urgent, frame);
     }
 
-    fn offer_refusal(&mut self, refusal: &Refusal) {
+    /// Marks the request as answered, releases its budget and returns the frame to send.
+    fn finish(&mut self, kind: FrameKind, body: Body) -> OutgoingFrame {
         self.responded = true;
         self.permit = None;
-        self.count_refusal(refusal);
-        let body = smallvec![Bytes::from(codec::encode(refusal))];
-        self.sink.send_queue.offer(
-            Priority::Urgent,
-            OutgoingFrame::new(Header::bare(FrameKind::Refusal, self.request_id), body),
-        );
+        OutgoingFrame::new(Header::bare(kind, self.request_id), body)
     }
 }
 
@@ -115,6 +97,43 @@ impl Drop for Responder {
     fn drop(&mut self) {
         if !self.responded {
             self.offer_refusal(&Refusal::Abandoned);
+        }
+    }
+}
+
+/// Sends the response to one call, which must fit in a frame. Dropping it refuses the call.
+#[derive(Debug)]
+pub struct CallResponder {
+    responder: Responder,
+    bytes_max: usize,
+}
+
+impl CallResponder {
+    pub(super) fn new(responder: Responder, bytes_max: usize) -> CallResponder {
+        CallResponder { responder, bytes_max }
+    }
+
+    /// Responds without waiting for send queue capacity. The queue fills only if the caller stops reading;
+    /// the response is then dropped and the caller times out.
+    pub fn send_now(self, response: Result<Bytes, Refusal>) {
+        match self.check_size(response) {
+            Ok(body) => self.responder.respond_now(smallvec![body]),
+            Err(refusal) => self.responder.refuse_now(&refusal),
+        }
+    }
+
+    pub(super) async fn send(self, response: Result<Bytes, Refusal>) {
+        let response = self.check_size(response);
+        self.responder.respond_or_refuse(response).await;
+    }
+
+    fn check_size(&self, response: Result<Bytes, Refusal>) -> Result<Bytes, Refusal> {
+        let (body, bytes_max) = (response?, self.bytes_max);
+        match body.len() {
+            bytes if bytes > bytes_max => Err(Refusal::failed(format!(
+                "a response of {bytes} bytes exceeds the frame limit of {bytes_max}"
+            ))),
+            _ => Ok(body),
         }
     }
 }

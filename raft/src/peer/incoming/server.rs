@@ -23,19 +23,19 @@ use crate::peer::{Counters, Listener, Options, Stream};
 /// Delay after an accept error, such as too many open files, that is unlikely to clear immediately.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Server for peer requests.
+/// A running server for peer requests. Dropping it does not stop it; call [`Server::shutdown`].
 #[derive(Debug)]
-pub struct Server;
-
-/// Handle to a running server. Dropping it does not stop the server; call [`ServerHandle::shutdown`].
-#[derive(Debug)]
-pub struct ServerHandle {
+pub struct Server {
     address: SocketAddr,
     counters: Arc<Counters>,
     stop: CancellationToken,
     accept_task: JoinHandle<()>,
 }
 
+/// An incoming connection that has completed the hello.
+type Accepted = Established<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
+
+/// State shared by the accept loop and its connections.
 struct Acceptor<H> {
     handler: Arc<H>,
     options: Arc<Options>,
@@ -45,7 +45,7 @@ struct Acceptor<H> {
     pending_handshakes: PendingHandshakes,
     tasks: TaskTracker,
     /// Limits warnings that any remote host can trigger.
-    log_limiter: Arc<LogLimiter>,
+    log_limiter: LogLimiter,
 }
 
 impl Server {
@@ -57,7 +57,7 @@ impl Server {
         listener: Box<dyn Listener>,
         handler: Arc<H>,
         options: Options,
-    ) -> io::Result<ServerHandle> {
+    ) -> io::Result<Server> {
         let address = listener.address()?;
         let counters = Arc::<Counters>::default();
         let stop = CancellationToken::new();
@@ -68,15 +68,13 @@ impl Server {
             connections: Arc::new(Semaphore::new(options.connections_max)),
             pending_handshakes: PendingHandshakes::new(options.pending_handshakes_max),
             tasks: TaskTracker::new(),
-            log_limiter: Arc::new(LogLimiter::new(Duration::from_secs(1))),
+            log_limiter: LogLimiter::new(Duration::from_secs(1)),
             options: Arc::new(options),
         };
-        let accept_task = tokio::spawn(acceptor.run(listener));
-        Ok(ServerHandle { address, counters, stop, accept_task })
+        let accept_task = tokio::spawn(Arc::new(acceptor).run(listener));
+        Ok(Server { address, counters, stop, accept_task })
     }
-}
 
-impl ServerHandle {
     /// Returns the listen address.
     pub fn address(&self) -> SocketAddr {
         self.address
@@ -98,7 +96,7 @@ impl ServerHandle {
 }
 
 impl<H: Handler> Acceptor<H> {
-    async fn run(self, mut listener: Box<dyn Listener>) {
+    async fn run(self: Arc<Self>, mut listener: Box<dyn Listener>) {
         loop {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
@@ -121,10 +119,12 @@ impl<H: Handler> Acceptor<H> {
     }
 
     fn warn_limited(&self, message: &str) {
-        warn_limited(&self.log_limiter, message);
+        if let Some(held_back) = self.log_limiter.allow() {
+            tracing::warn!(held_back, "{message}");
+        }
     }
 
-    fn accept(&self, stream: Stream, address: SocketAddr) {
+    fn accept(self: &Arc<Self>, stream: Stream, address: SocketAddr) {
         let Ok(permit) = self.connections.clone().try_acquire_owned() else {
             increment(&self.counters.connect_failures);
             let limit = self.options.connections_max;
@@ -140,59 +140,36 @@ impl<H: Handler> Acceptor<H> {
                  the handshake"
             ));
         };
-        let connection = Connection {
-            handler: self.handler.clone(),
-            address,
-            options: self.options.clone(),
-            counters: self.counters.clone(),
-            stop: self.stop.clone(),
-            log_limiter: self.log_limiter.clone(),
-        };
-        self.tasks.spawn(connection.run(stream, permit, handshake_permit));
+        self.tasks.spawn(Arc::clone(self).run_connection(stream, address, permit, handshake_permit));
     }
-}
 
-/// An incoming connection that has completed the hello.
-type Accepted = Established<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
-
-/// An accepted connection with the server state that it needs.
-struct Connection<H> {
-    handler: Arc<H>,
-    address: SocketAddr,
-    options: Arc<Options>,
-    counters: Arc<Counters>,
-    stop: CancellationToken,
-    log_limiter: Arc<LogLimiter>,
-}
-
-impl<H: Handler> Connection<H> {
     /// Performs the handshake and serves the connection until it closes.
-    async fn run(self, stream: Stream, _permit: OwnedSemaphorePermit, handshake_permit: HandshakePermit) {
-        let address = self.address;
+    async fn run_connection(
+        self: Arc<Self>,
+        stream: Stream,
+        address: SocketAddr,
+        _permit: OwnedSemaphorePermit,
+        handshake_permit: HandshakePermit,
+    ) {
         let established = self.handshake_with_timeout(stream).await;
         drop(handshake_permit);
         let established = match established {
             Ok(established) => established,
             Err(error) => {
                 increment(&self.counters.connect_failures);
-                return warn_limited(
-                    &self.log_limiter,
-                    &format!("rejected a connection from {address}: {error}"),
-                );
+                return self.warn_limited(&format!("rejected a connection from {address}: {error}"));
             }
         };
         increment(&self.counters.connected);
         let node = established.node;
         tracing::debug!(node, %address, "accepted");
-        let reason = serve(self.handler, established, self.options, self.counters.clone(), &self.stop).await;
+        let (handler, options) = (self.handler.clone(), self.options.clone());
+        let reason = serve(handler, established, options, self.counters.clone(), &self.stop).await;
         increment(&self.counters.disconnected);
         if reason.is_malformed() {
             increment(&self.counters.malformed);
         }
-        warn_limited(
-            &self.log_limiter,
-            &format!("the connection from node {node} at {address} closed: {reason}"),
-        );
+        self.warn_limited(&format!("the connection from node {node} at {address} closed: {reason}"));
     }
 
     async fn handshake_with_timeout(&self, stream: Stream) -> Result<Accepted, HelloError> {
@@ -205,16 +182,10 @@ impl<H: Handler> Connection<H> {
 
     async fn handshake(&self, stream: Stream) -> Result<Accepted, HelloError> {
         let (Stream { reader, writer }, certificate) = match &self.options.tls {
-            Some(tls) => tls.accept(stream).await.map(|(stream, shown)| (stream, Some(shown)))?,
+            Some(tls) => tls.accept(stream).await.map(|(stream, certificate)| (stream, Some(certificate)))?,
             None => (stream, None),
         };
         let reader = FrameReader::new(reader, self.options.frame_bytes_max, self.counters.clone());
         accept_hello(reader, writer, &self.options, certificate.as_ref()).await
-    }
-}
-
-fn warn_limited(log_limiter: &LogLimiter, message: &str) {
-    if let Some(held_back) = log_limiter.allow() {
-        tracing::warn!(held_back, "{message}");
     }
 }

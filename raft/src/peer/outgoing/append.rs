@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 
+use super::link::decode_response;
 use super::match_index::MatchIndex;
-use super::network::decode_response;
 use crate::members::SharedMembership;
 use crate::peer::stream::body_bytes_max;
 use crate::peer::{Error, Options, wire};
@@ -52,16 +52,8 @@ impl SentAppend {
         append.entries.truncate(fitting);
         let leader = append.vote.leader_id;
         let acked_before = follower.match_index.get(leader);
-        Ok((
-            Self {
-                follower: follower.clone(),
-                leader,
-                prev: append.prev_log_id,
-                last: last_log_id(append),
-                acked_before,
-            },
-            is_complete,
-        ))
+        let (prev, last) = (append.prev_log_id, last_log_id(append));
+        Ok((Self { follower: follower.clone(), leader, prev, last, acked_before }, is_complete))
     }
 
     /// Decodes the response and checks that it refers to this append, which openraft assumes.

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
@@ -39,7 +38,7 @@ where
         sent_up_to: None,
         deferred: None,
         follower,
-        stream_id: peers.next_stream_id().fetch_add(1, Ordering::Relaxed),
+        stream_id: peers.next_stream_id(),
         batch_until: None,
         last_response_at: Instant::now(),
         send_failure: None,

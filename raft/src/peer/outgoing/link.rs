@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use bincode::Decode;
 use bytes::Bytes;
 use primitives::codec;
 use smallvec::smallvec;
@@ -18,7 +19,7 @@ use crate::peer::stream::{
     Body, BudgetPermit, Established, Frame, FrameKind, FrameReader, Header, InflightBudget, OutgoingFrame,
     Priority, SendQueue, body_bytes, body_bytes_max, send_queue, write_frames,
 };
-use crate::peer::{CallKind, Counters, Error, Options, Refusal};
+use crate::peer::{CallKind, Counters, Error, Options, Refusal, wire};
 use crate::types::NodeId;
 
 /// An outgoing connection. Responses may arrive in any order.
@@ -131,9 +132,7 @@ impl Link {
             }
             kind => return Err(format!("expected a response, got a {kind:?} frame").into()),
         };
-        if !self.pending.complete(frame.header.request_id, response) {
-            increment(&self.counters.late_responses);
-        }
+        self.pending.complete(frame.header.request_id, response);
         Ok(())
     }
 
@@ -161,8 +160,7 @@ impl Link {
         let Request { kind, shard, body, deadline } = request;
         let sent_at = Instant::now();
         let permit = self.acquire_permit(kind, &body, deadline).await?;
-        let (request_id, response) =
-            self.pending.add(Some(permit)).map_err(|reason| self.unreachable(reason))?;
+        let (request_id, response) = self.pending.add(permit).map_err(|reason| self.unreachable(reason))?;
         let sent = SentRequest { link: self.clone(), request_id, response, sent_at };
         let header = Header::new(kind, shard, request_id, deadline.saturating_duration_since(sent_at));
         let Err(frame) = self.send_queue.try_send(priority_of(kind), OutgoingFrame::new(header, body)) else {
@@ -237,10 +235,7 @@ impl SentRequest {
                     self.link.pending.close_reason().unwrap_or_else(|| "the connection is closing".into());
                 Err(Error::ConnectionLost { node, reason })
             }
-            Err(_) => {
-                increment(&self.link.counters.timed_out);
-                Err(Error::Timeout { node, after: self.sent_at.elapsed() })
-            }
+            Err(_) => Err(Error::Timeout { node, after: self.sent_at.elapsed() }),
         }
     }
 }
@@ -258,4 +253,9 @@ impl Drop for SentRequest {
 pub(super) fn call_body(kind: CallKind, body: Bytes) -> Body {
     static KIND_BYTES: LazyLock<Vec<u8>> = LazyLock::new(|| (0..=u8::MAX).collect());
     smallvec![Bytes::from_static(slice::from_ref(&KIND_BYTES[usize::from(kind.0)])), body]
+}
+
+/// Decodes the body of a response from `node`.
+pub(super) fn decode_response<A: Decode<()>>(node: NodeId, body: &[u8]) -> Result<A, Error> {
+    wire::decode(body).map_err(|error| Error::InvalidResponse { node, reason: error.to_string().into() })
 }

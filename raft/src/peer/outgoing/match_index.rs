@@ -3,9 +3,10 @@
 //! openraft 0.10.0-alpha.37 assumes that a follower's log is intact. It keeps counting lost entries towards
 //! the quorum and never resends them.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
-use super::super::Error;
+use crate::blocking::lock;
+use crate::peer::Error;
 use crate::types::{LeaderId, LogId, NodeId};
 
 /// Highest log index that a follower acknowledged for one shard in the latest leader term.
@@ -21,23 +22,19 @@ struct Ack {
 }
 
 impl MatchIndex {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Option<Ack>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the highest index acknowledged to `leader`.
     pub(crate) fn get(&self, leader: LeaderId) -> Option<u64> {
-        self.lock().filter(|ack| ack.leader == leader).map(|ack| ack.index)
+        lock(&self.0).filter(|ack| ack.leader == leader).map(|ack| ack.index)
     }
 
     /// Returns the latest leader term with an acknowledgement, and its match index.
     pub fn last(&self) -> Option<(LeaderId, u64)> {
-        self.lock().map(|ack| (ack.leader, ack.index))
+        lock(&self.0).map(|ack| (ack.leader, ack.index))
     }
 
     /// Records that the follower acknowledged up to `matching` to `leader`.
     pub(super) fn record(&self, leader: LeaderId, matching: LogId) {
-        let mut ack = self.lock();
+        let mut ack = lock(&self.0);
         match &mut *ack {
             Some(ack) if ack.leader == leader => ack.index = ack.index.max(matching.index),
             // Ignore a late response from an earlier term.
@@ -58,7 +55,7 @@ impl MatchIndex {
             return Ok(());
         };
         let missing = missing.index;
-        if let Some(ack) = self.lock().as_mut()
+        if let Some(ack) = lock(&self.0).as_mut()
             && !std::mem::replace(&mut ack.loss_logged, true)
         {
             tracing::error!(

@@ -5,16 +5,15 @@ mod append_coalescing;
 mod append_stream;
 mod dial;
 mod link;
-pub(crate) mod match_index;
+mod match_index;
 mod network;
 mod outage;
 mod peer;
 mod peers;
 mod pending;
-mod refused_dials;
 mod send_snapshot;
 
 pub use match_index::MatchIndex;
 pub use network::{Network, NetworkFactory};
+pub use peer::RefusedDialTimes;
 pub use peers::Peers;
-pub use refused_dials::RefusedDialTimes;

@@ -1,14 +1,13 @@
 //! Implements openraft's network traits over peer connections.
 
 use std::marker::PhantomData;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use futures_util::Stream;
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
@@ -19,7 +18,7 @@ use tokio::time::Instant;
 
 use super::append::{Follower, SentAppend};
 use super::append_stream;
-use super::link::Request;
+use super::link::{Request, decode_response};
 use super::send_snapshot::{Snapshot, send_snapshot};
 use crate::members::SharedMembership;
 use crate::peer::stream::Body;
@@ -83,7 +82,7 @@ impl<S: SnapshotSource> RaftNetworkFactory<Types> for NetworkFactory<S> {
 
 impl<S: SnapshotSource> Network<S> {
     fn rpc_error(&self, action: RPCTypes, error: &Error) -> RPCError<Types> {
-        rpc_error(self.peers.options().node, self.target, action, error)
+        error.to_rpc_error(self.peers.options().node, self.target, action)
     }
 
     fn follower(&self) -> Follower {
@@ -119,7 +118,7 @@ impl<S: SnapshotSource> Network<S> {
         let options = self.peers.options();
         let (expected, is_complete) = SentAppend::trim(&mut append, &self.follower(), options)?;
         let kind = if append.entries.is_empty() { FrameKind::Heartbeat } else { FrameKind::Append };
-        let stream = self.peers.next_stream_id().fetch_add(1, Ordering::Relaxed);
+        let stream = self.peers.next_stream_id();
         let body = self.request(kind, wire::encode_append(stream, append), timeout).await?;
         Ok(match expected.check_response(&body)? {
             Ok(_) if is_complete => AppendEntriesResponse::Success,
@@ -155,8 +154,9 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
         }
         Box::pin(async move {
             let (peers, target) = (&self.peers, self.target);
-            let error =
-                move |error: &Error| rpc_error(peers.options().node, target, RPCTypes::AppendEntries, error);
+            let error = move |error: &Error| {
+                error.to_rpc_error(peers.options().node, target, RPCTypes::AppendEntries)
+            };
             let stream = append_stream::open(peers, self.follower(), input, error).await;
             stream.map_err(|open_error| error(&open_error))
         })
@@ -213,20 +213,5 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
         let longest = self.peers.options().backoff_max;
         let first = Duration::from_millis(10).min(longest);
         Some(Backoff::new(std::iter::successors(Some(first), move |wait| Some((*wait * 2).min(longest)))))
-    }
-}
-
-pub(super) fn decode_response<A: Decode<()>>(node: NodeId, body: &[u8]) -> Result<A, Error> {
-    wire::decode(body).map_err(|error| Error::InvalidResponse { node, reason: error.to_string().into() })
-}
-
-/// Converts a transport error. openraft backs off after `Unreachable` and otherwise retries immediately.
-pub(super) fn rpc_error(node: NodeId, target: NodeId, action: RPCTypes, error: &Error) -> RPCError<Types> {
-    match error {
-        Error::Timeout { after, .. } => {
-            RPCError::Timeout(Timeout { action, id: node, target, timeout: *after })
-        }
-        Error::ConnectionLost { .. } => RPCError::Network(NetworkError::new(error)),
-        _ => RPCError::Unreachable(Unreachable::new(error)),
     }
 }

@@ -1,5 +1,6 @@
 //! A peer's address and its connection, which is maintained from the first request on.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,7 +12,6 @@ use tokio_util::sync::CancellationToken;
 use super::dial::dial;
 use super::link::Link;
 use super::outage::OutageLog;
-use super::refused_dials::RefusedDials;
 use crate::peer::counters::increment;
 use crate::peer::{Counters, Error, Options};
 use crate::types::NodeId;
@@ -21,6 +21,10 @@ use crate::types::NodeId;
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 /// A connection that closes sooner than this counts as a failed attempt.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
+
+/// Time of the last refused connection for each node. A refusal indicates that the process is gone: a
+/// partitioned or paused node does not refuse connections. A listed node may have restarted since.
+pub type RefusedDialTimes = BTreeMap<NodeId, Instant>;
 
 /// Connection state.
 #[derive(Debug, Clone)]
@@ -132,7 +136,7 @@ impl Peer {
         &self,
         options: &Options,
         counters: &Arc<Counters>,
-        refused_dials: &RefusedDials,
+        refused_dials: &watch::Sender<RefusedDialTimes>,
     ) {
         let mut addresses = self.address.subscribe();
         let mut backoff = BACKOFF_MIN;
@@ -166,7 +170,7 @@ impl Peer {
         options: &Options,
         address: &Arc<str>,
         counters: &Arc<Counters>,
-        refused_dials: &RefusedDials,
+        refused_dials: &watch::Sender<RefusedDialTimes>,
         outage: &mut OutageLog,
     ) -> Arc<str> {
         let node = self.node;
@@ -175,7 +179,9 @@ impl Peer {
             Err(error) => {
                 increment(&counters.connect_failures);
                 if error.is_connection_refused() {
-                    refused_dials.record(node);
+                    refused_dials.send_modify(|times| {
+                        times.insert(node, Instant::now());
+                    });
                 }
                 let reason = error.to_string();
                 outage.on_failure(&reason);

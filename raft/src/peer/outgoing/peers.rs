@@ -1,8 +1,8 @@
 //! Pool of outgoing connections, keyed by node id.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use tokio::runtime::Handle;
@@ -12,11 +12,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::dial::dial;
-use super::link::{Request, SentRequest, call_body};
+use super::link::{Request, SentRequest, call_body, decode_response};
 use super::match_index::MatchIndex;
-use super::network::decode_response;
-use super::peer::Peer;
-use super::refused_dials::{RefusedDialTimes, RefusedDials};
+use super::peer::{Peer, RefusedDialTimes};
+use crate::blocking::lock;
 use crate::peer::stream::Body;
 use crate::peer::{CallKind, Counters, Error, FrameKind, Options, wire};
 use crate::process::abort_on_panic;
@@ -34,7 +33,7 @@ struct Inner {
     peers: Mutex<BTreeMap<NodeId, Arc<Peer>>>,
     /// Keyed by node and shard.
     match_indexes: Mutex<BTreeMap<(NodeId, u16), Arc<MatchIndex>>>,
-    refused_dials: RefusedDials,
+    refused_dials: watch::Sender<RefusedDialTimes>,
     counters: Arc<Counters>,
     next_stream_id: AtomicU64,
     stop: CancellationToken,
@@ -55,7 +54,7 @@ impl Peers {
             peers: Mutex::new(peers.collect()),
             options,
             match_indexes: Mutex::default(),
-            refused_dials: RefusedDials::default(),
+            refused_dials: watch::Sender::default(),
             counters: Arc::default(),
             next_stream_id: AtomicU64::new(1),
             stop: CancellationToken::new(),
@@ -65,25 +64,17 @@ impl Peers {
         Self { inner: Arc::new(inner) }
     }
 
-    fn table(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<Peer>>> {
-        self.inner.peers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn options(&self) -> &Options {
         &self.inner.options
     }
 
     /// Returns the match index tracker of `node` for `shard`.
     pub fn match_index(&self, node: NodeId, shard: u16) -> Arc<MatchIndex> {
-        Arc::clone(self.match_indexes().entry((node, shard)).or_default())
+        Arc::clone(lock(&self.inner.match_indexes).entry((node, shard)).or_default())
     }
 
-    fn match_indexes(&self) -> MutexGuard<'_, BTreeMap<(NodeId, u16), Arc<MatchIndex>>> {
-        self.inner.match_indexes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn next_stream_id(&self) -> &AtomicU64 {
-        &self.inner.next_stream_id
+    pub(super) fn next_stream_id(&self) -> u64 {
+        self.inner.next_stream_id.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Returns the counters of the outgoing connections.
@@ -93,26 +84,27 @@ impl Peers {
 
     /// Sets a node's address. A connection to a different address is closed and its pending requests fail.
     pub fn set_address(&self, node: NodeId, address: &str) {
-        let peer = self.table().entry(node).or_insert_with(|| Arc::new(Peer::new(node, address))).clone();
+        let peer =
+            lock(&self.inner.peers).entry(node).or_insert_with(|| Arc::new(Peer::new(node, address))).clone();
         peer.set_address(address);
     }
 
     /// Sets a node's address unless one is already known.
     pub(crate) fn set_address_if_unknown(&self, node: NodeId, address: &str) {
-        self.table().entry(node).or_insert_with(|| Arc::new(Peer::new(node, address)));
+        lock(&self.inner.peers).entry(node).or_insert_with(|| Arc::new(Peer::new(node, address)));
     }
 
     /// Returns the known address of `node`.
     pub fn address(&self, node: NodeId) -> Option<String> {
-        self.table().get(&node).map(|peer| peer.address().to_string())
+        lock(&self.inner.peers).get(&node).map(|peer| peer.address().to_string())
     }
 
     /// Closes the connection to `node` and stops reconnecting.
     pub fn remove(&self, node: NodeId) {
-        if let Some(peer) = self.table().remove(&node) {
+        if let Some(peer) = lock(&self.inner.peers).remove(&node) {
             peer.remove();
         }
-        self.match_indexes().retain(|(id, _), _| *id != node);
+        lock(&self.inner.match_indexes).retain(|(id, _), _| *id != node);
     }
 
     /// Checks that `node` is at `address` by connecting and disconnecting. The only lasting effect is that
@@ -128,7 +120,7 @@ impl Peers {
 
     /// Returns the currently connected nodes. A node is not connected until it is first dialled.
     pub fn connected(&self) -> Vec<NodeId> {
-        self.table().iter().filter(|(_, peer)| peer.is_up()).map(|(&node, _)| node).collect()
+        lock(&self.inner.peers).iter().filter(|(_, peer)| peer.is_up()).map(|(&node, _)| node).collect()
     }
 
     /// Subscribes to refused connections, which indicate that a peer's process is gone.
@@ -141,7 +133,7 @@ impl Peers {
     /// # Errors
     /// Fails if this node is shutting down.
     pub fn connect(&self) -> Result<(), Error> {
-        let nodes: Vec<NodeId> = self.table().keys().copied().collect();
+        let nodes: Vec<NodeId> = lock(&self.inner.peers).keys().copied().collect();
         nodes.into_iter().try_for_each(|node| self.peer(node).map(drop))
     }
 
@@ -189,7 +181,7 @@ impl Peers {
 
     /// Returns the peer, starting its connection task on first use.
     pub(super) fn peer(&self, node: NodeId) -> Result<Arc<Peer>, Error> {
-        let peer = self.table().get(&node).cloned().ok_or(Error::NoAddress { node })?;
+        let peer = lock(&self.inner.peers).get(&node).cloned().ok_or(Error::NoAddress { node })?;
         if self.inner.stop.is_cancelled() {
             return Err(Error::Unreachable { node, reason: "this node is shutting down".into() });
         }

@@ -1,12 +1,13 @@
 //! Table of requests awaiting a response.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 use tokio::sync::oneshot;
 
+use crate::blocking::lock;
 use crate::peer::Refusal;
 use crate::peer::stream::BudgetPermit;
 
@@ -33,16 +34,12 @@ enum State {
 struct ResponseWaiter {
     response: oneshot::Sender<ResponseResult>,
     /// Released when the response arrives or the request is cancelled, not when the caller reads it.
-    _permit: Option<BudgetPermit>,
+    _permit: BudgetPermit,
 }
 
 impl PendingRequests {
     pub(super) fn new() -> Self {
         Self { state: Mutex::new(State::Open { next_id: 1, waiters: HashMap::default() }) }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Registers a request and returns its id and the receiver for its response.
@@ -51,9 +48,9 @@ impl PendingRequests {
     /// Returns the close reason if the connection is closed.
     pub(super) fn add(
         &self,
-        permit: Option<BudgetPermit>,
+        permit: BudgetPermit,
     ) -> Result<(u64, oneshot::Receiver<ResponseResult>), Arc<str>> {
-        match &mut *self.state() {
+        match &mut *lock(&self.state) {
             State::Closed(reason) => Err(reason.clone()),
             State::Open { next_id, waiters } => {
                 let request_id = *next_id;
@@ -65,9 +62,11 @@ impl PendingRequests {
         }
     }
 
-    /// Delivers a response. Returns `false` if the request has no waiter.
-    pub(super) fn complete(&self, request_id: u64, response: ResponseResult) -> bool {
-        self.remove(request_id).is_some_and(|waiter| waiter.response.send(response).is_ok())
+    /// Delivers a response, or drops it if the caller has stopped waiting.
+    pub(super) fn complete(&self, request_id: u64, response: ResponseResult) {
+        if let Some(waiter) = self.remove(request_id) {
+            drop(waiter.response.send(response));
+        }
     }
 
     /// Removes a request whose caller stopped waiting.
@@ -76,7 +75,7 @@ impl PendingRequests {
     }
 
     fn remove(&self, request_id: u64) -> Option<ResponseWaiter> {
-        match &mut *self.state() {
+        match &mut *lock(&self.state) {
             State::Open { waiters, .. } => waiters.remove(&request_id),
             State::Closed(_) => None,
         }
@@ -84,7 +83,7 @@ impl PendingRequests {
 
     /// Fails all pending and future requests. Only the first reason is kept.
     pub(super) fn close(&self, reason: Arc<str>) {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         if matches!(*state, State::Open { .. }) {
             *state = State::Closed(reason);
         }
@@ -92,7 +91,7 @@ impl PendingRequests {
 
     /// Returns the close reason, or `None` if the connection is open.
     pub(super) fn close_reason(&self) -> Option<Arc<str>> {
-        match &*self.state() {
+        match &*lock(&self.state) {
             State::Open { .. } => None,
             State::Closed(reason) => Some(reason.clone()),
         }

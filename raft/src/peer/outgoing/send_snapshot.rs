@@ -9,8 +9,7 @@ use openraft::raft::SnapshotResponse;
 use openraft::{ErrorSubject, ErrorVerb, RPCTypes, StorageError};
 use tokio::time::Instant;
 
-use super::link::{Link, Request};
-use super::network::{decode_response, rpc_error};
+use super::link::{Link, Request, decode_response};
 use crate::peer::stream::Body;
 use crate::peer::{Error, FrameKind, Peers, SnapshotSource, wire};
 use crate::types::{NodeId, Types, Vote};
@@ -103,15 +102,12 @@ impl Drop for OutgoingSnapshot {
 }
 
 fn storage_error(error: std::io::Error) -> StreamingError<Types> {
-    StreamingError::StorageError(StorageError::from_io_error(
-        ErrorSubject::Snapshot(None),
-        ErrorVerb::Read,
-        error,
-    ))
+    let error = StorageError::from_io_error(ErrorSubject::Snapshot(None), ErrorVerb::Read, error);
+    StreamingError::StorageError(error)
 }
 
 fn streaming_error(from: NodeId, to: NodeId, error: &Error) -> StreamingError<Types> {
-    match rpc_error(from, to, RPCTypes::InstallSnapshot, error) {
+    match error.to_rpc_error(from, to, RPCTypes::InstallSnapshot) {
         RPCError::Timeout(error) => error.into(),
         RPCError::Unreachable(error) => error.into(),
         RPCError::Network(error) => error.into(),

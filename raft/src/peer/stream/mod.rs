@@ -3,7 +3,6 @@
 mod budget;
 mod frame;
 mod hello;
-mod kind;
 mod read;
 mod send_queue;
 #[cfg(test)]
@@ -12,13 +11,11 @@ mod tests;
 mod write;
 
 pub(crate) use budget::{BudgetPermit, InflightBudget};
+pub use frame::FrameKind;
 pub(crate) use frame::{Body, Frame, Header, OutgoingFrame, body_bytes, body_bytes_max};
-#[cfg(feature = "fuzzing")]
-pub(crate) use hello::Hello;
-#[cfg(any(test, feature = "fuzzing"))]
-pub(crate) use hello::HelloRejection;
 pub(crate) use hello::{Established, HelloError, accept_hello, send_hello};
-pub use kind::FrameKind;
+#[cfg(feature = "fuzzing")]
+pub(crate) use hello::{Hello, HelloRejection};
 pub(crate) use read::{FrameReader, ReadError};
 pub(crate) use send_queue::{Priority, SendQueue, send_queue};
 pub(crate) use write::write_frames;

@@ -9,7 +9,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::CertifiedKey;
 
-use super::name::{names_node, node_uri};
+use super::verifier::{names_node, node_uri};
 use crate::types::NodeId;
 
 /// A node's certificate and key, and the CAs that it trusts for peers.

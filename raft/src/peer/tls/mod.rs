@@ -2,17 +2,16 @@
 //!
 //! - [`Credentials`]: a node's certificate, key and trusted CAs.
 //! - [`Tls`]: the client and server handshakes, over any transport.
-//! - `name.rs`: the node identity in a certificate.
-//! - `verifier.rs`: verification of a dialled node's certificate.
+//! - `verifier.rs`: the node identity in a certificate, and its verification.
 //! - `error.rs`: handshake errors, with messages that are stable across attempts.
 
 mod credentials;
 mod error;
 mod handshake;
-mod name;
 mod verifier;
 
 pub use credentials::{Credentials, CredentialsError};
 pub(crate) use error::HandshakeError;
 pub use handshake::Tls;
-pub use name::{names_node, node_uri};
+pub(crate) use verifier::names_node;
+pub use verifier::node_uri;

@@ -1,4 +1,4 @@
-//! Verifies the certificate of a dialled node.
+//! The node identity in a certificate, and verification of a dialled node's certificate.
 
 use std::sync::Arc;
 
@@ -8,9 +8,22 @@ use rustls::crypto::{CryptoProvider, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use webpki::EndEntityCert;
 
-use super::name::names_node;
 use crate::types::NodeId;
+
+/// Returns the URI that identifies `node` of `cluster` as a subject alternative name. Peers ignore DNS names
+/// in the certificate, and wildcards are not supported.
+pub fn node_uri(cluster: &str, node: NodeId) -> String {
+    format!("flashsale://{cluster}/node/{node}")
+}
+
+/// Returns whether `certificate` names `node` of `cluster`. Does not verify the certificate chain.
+pub(crate) fn names_node(certificate: &CertificateDer<'_>, cluster: &str, node: NodeId) -> bool {
+    let expected = node_uri(cluster, node);
+    EndEntityCert::try_from(certificate)
+        .is_ok_and(|certificate| certificate.valid_uri_names().any(|name| name == expected))
+}
 
 /// Requires a trusted certificate that names one node. Ignores host names, because a node may move.
 #[derive(Debug)]

@@ -1,26 +1,24 @@
 //! Wire encoding of openraft's messages.
 //!
-//! Messages use stable copies of openraft's types ([`crate::decoded`]), so that the wire format does not
+//! Messages use stable copies of openraft's types ([`crate::wire_types`]), so that the wire format does not
 //! change with openraft. Bodies are encoded by [`primitives::codec`], including its format byte. Decoding checks
 //! the invariants that openraft assumes and would otherwise panic on: entries are contiguous, and no entry is
 //! newer than the accompanying vote.
 
 mod append;
+mod election;
 mod snapshot;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "tests may panic")]
 mod tests;
-mod transfer;
-mod vote;
 
 pub(crate) use append::{AppendResponse, decode_append, encode_append, entries_that_fit};
 use bincode::{Decode, Encode};
 use bytes::Bytes;
+pub(crate) use election::{CurrentVote, TransferLeader, TransferResponse, VoteRequest, VoteResponse};
 use primitives::codec;
 use smallvec::smallvec;
 pub(crate) use snapshot::{SnapshotBegin, SnapshotChunk, SnapshotInstalled, decode_chunk, encode_chunk};
-pub(crate) use transfer::{TransferLeader, TransferResponse};
-pub(crate) use vote::{CurrentVote, VoteRequest, VoteResponse};
 
 use crate::peer::stream::Body;
 use crate::wire_types::{InvalidMembership, Vote};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError};
 use openraft::{BasicNode, EntryPayload};
 
@@ -42,13 +42,20 @@ fn append() -> AppendEntriesRequest<Types> {
 }
 
 fn joined(body: Body) -> Bytes {
-    let mut bytes = BytesMut::new();
-    body.iter().for_each(|part| bytes.extend_from_slice(part));
-    bytes.freeze()
+    body.concat().into()
 }
 
 fn round_trip<T: bincode::Encode + bincode::Decode<()>>(message: &T) -> T {
     decode(&joined(encode(message))).unwrap()
+}
+
+/// Asserts that an openraft message is unchanged after being sent as the wire type `W`.
+fn assert_round_trips_as<W, M>(message: M)
+where
+    W: From<M> + bincode::Encode + bincode::Decode<()>,
+    M: From<W> + Clone + PartialEq + std::fmt::Debug,
+{
+    assert_eq!(M::from(round_trip(&W::from(message.clone()))), message);
 }
 
 #[test]
@@ -63,20 +70,18 @@ fn appends_round_trip() {
 #[test]
 fn large_payloads_are_not_copied() {
     let append = append();
-    let EntryPayload::Normal(Payload { bytes: payload, .. }) = append.entries[3].payload.clone() else {
-        panic!("the sample entry has a payload")
-    };
+    let payload =
+        |append: &AppendEntriesRequest<Types>, position: usize| match &append.entries[position].payload {
+            EntryPayload::Normal(payload) => payload.bytes.clone(),
+            other => panic!("expected a payload, got {other:?}"),
+        };
+    let sent = payload(&append, 3);
     let body = encode_append(1, append);
-    assert!(body.iter().any(|part| part.as_ptr() == payload.as_ptr()));
+    assert!(body.iter().any(|part| part.as_ptr() == sent.as_ptr()));
     let bytes = joined(body);
     let within = bytes.as_ptr_range();
     let (_, decoded) = decode_append(bytes, 1).unwrap();
-    let EntryPayload::Normal(Payload { bytes: large, .. }) = &decoded.entries[3].payload else {
-        panic!("the sample entry has a payload")
-    };
-    let EntryPayload::Normal(Payload { bytes: small, .. }) = &decoded.entries[1].payload else {
-        panic!("the sample entry has a payload")
-    };
+    let (large, small) = (payload(&decoded, 3), payload(&decoded, 1));
     assert!(within.contains(&large.as_ptr()), "a large payload shares the read buffer");
     assert!(!within.contains(&small.as_ptr()), "a small payload does not retain the read buffer");
 }
@@ -115,21 +120,11 @@ fn body_len(append: &AppendEntriesRequest<Types>) -> usize {
 
 #[test]
 fn invalid_appends_are_rejected() {
-    let decoded =
-        |append: AppendEntriesRequest<Types>| decode_append(joined(encode_append(1, append)), 1).map(|_| ());
-    assert!(matches!(
-        decoded(AppendEntriesRequest { vote: committed_vote(5, 3), ..append() }),
-        Err(DecodeError::WrongSender { claimed: 3, from: 1 })
-    ));
-    let uncommitted = types::Vote::new(5, 1);
-    assert!(matches!(
-        decoded(AppendEntriesRequest { vote: uncommitted, ..append() }),
-        Err(DecodeError::Uncommitted)
-    ));
-    assert!(matches!(
-        decoded(AppendEntriesRequest { vote: committed_vote(3, 1), ..append() }),
-        Err(DecodeError::AheadOfVote)
-    ));
+    let decoded = |append| decode_append(joined(encode_append(1, append)), 1).map(|_| ());
+    let with_vote = |vote| decoded(AppendEntriesRequest { vote, ..append() });
+    assert!(matches!(with_vote(committed_vote(5, 3)), Err(DecodeError::WrongSender { claimed: 3, from: 1 })));
+    assert!(matches!(with_vote(types::Vote::new(5, 1)), Err(DecodeError::Uncommitted)));
+    assert!(matches!(with_vote(committed_vote(3, 1)), Err(DecodeError::AheadOfVote)));
     let first = AppendEntriesRequest { prev_log_id: None, ..append() };
     assert!(matches!(decoded(first), Err(DecodeError::Gap { index: 8 })));
     let mut gap = append();
@@ -150,30 +145,19 @@ fn append_responses_round_trip() {
         Err(StreamAppendError::Conflict(id(4, 5, 6))),
         Err(StreamAppendError::HigherVote(types::Vote::new(7, 8))),
     ];
-    for result in results {
-        assert_eq!(
-            StreamAppendResult::<Types>::from(round_trip(&AppendResponse::from(result.clone()))),
-            result
-        );
-    }
+    results.into_iter().for_each(assert_round_trips_as::<AppendResponse, _>);
 }
 
 #[test]
 fn votes_and_transfers_round_trip() {
     let mut request = openraft::raft::VoteRequest::<Types>::new(types::Vote::new(7, 8), Some(id(1, 2, 3)));
     request.leadership_transfer = true;
-    assert_eq!(openraft::raft::VoteRequest::from(round_trip(&VoteRequest::from(request.clone()))), request);
+    assert_round_trips_as::<VoteRequest, _>(request);
     let response = openraft::raft::VoteResponse::<Types>::new(committed_vote(9, 1), None, true);
-    assert_eq!(
-        openraft::raft::VoteResponse::from(round_trip(&VoteResponse::from(response.clone()))),
-        response
-    );
+    assert_round_trips_as::<VoteResponse, _>(response);
     let transfer =
         openraft::raft::TransferLeaderRequest::<Types>::new(committed_vote(9, 1), 2, Some(id(1, 2, 3)));
-    assert_eq!(
-        openraft::raft::TransferLeaderRequest::from(round_trip(&TransferLeader::from(transfer.clone()))),
-        transfer
-    );
+    assert_round_trips_as::<TransferLeader, _>(transfer);
     let responses: [openraft::raft::TransferLeaderResponse<Types>; 3] = [
         Ok(()),
         Err(TransferLeaderError::VoteChanged {
@@ -182,11 +166,7 @@ fn votes_and_transfers_round_trip() {
         }),
         Err(TransferLeaderError::LogNotFlushed { expected: Some(id(1, 2, 3)), actual: None }),
     ];
-    for response in responses {
-        let decoded: openraft::raft::TransferLeaderResponse<Types> =
-            round_trip(&TransferResponse::from(response.clone())).into();
-        assert_eq!(decoded, response);
-    }
+    responses.into_iter().for_each(assert_round_trips_as::<TransferResponse, _>);
 }
 
 fn meta() -> SnapshotMeta {

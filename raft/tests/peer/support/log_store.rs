@@ -6,8 +6,8 @@ use std::io;
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
-use openraft::{OptionalSend, alias};
 use raft::types::{Entry, LogId, Types, Vote};
 
 #[derive(Clone, Default)]
@@ -52,14 +52,14 @@ impl MemoryLog {
 }
 
 impl RaftLogReader<Types> for MemoryLog {
-    async fn try_get_log_entries<R>(&mut self, range: R) -> Result<Vec<alias::EntryOf<Types>>, io::Error>
+    async fn try_get_log_entries<R>(&mut self, range: R) -> io::Result<Vec<Entry>>
     where
         R: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         Ok(self.disk().entries.range(range).map(|(_, entry)| entry.clone()).collect())
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
         Ok(self.disk().vote)
     }
 }
@@ -67,7 +67,7 @@ impl RaftLogReader<Types> for MemoryLog {
 impl RaftLogStorage<Types> for MemoryLog {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let disk = self.disk();
         let last = disk.entries.values().next_back().map(|entry| entry.log_id);
         Ok(LogState { last_purged_log_id: disk.purged, last_log_id: last.or(disk.purged) })
@@ -77,21 +77,21 @@ impl RaftLogStorage<Types> for MemoryLog {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.disk().vote = Some(*vote);
         Ok(())
     }
 
-    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
+    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         self.disk().committed = committed;
         Ok(())
     }
 
-    async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
+    async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
         Ok(self.disk().committed)
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> Result<(), io::Error>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -105,12 +105,12 @@ impl RaftLogStorage<Types> for MemoryLog {
         Ok(())
     }
 
-    async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         self.disk().entries.split_off(&last.map_or(0, |last| last.index + 1));
         Ok(())
     }
 
-    async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
+    async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         let mut disk = self.disk();
         disk.entries = disk.entries.split_off(&(upto.index + 1));
         disk.purged = Some(upto);

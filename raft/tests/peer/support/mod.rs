@@ -18,6 +18,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// Time after which a waiting test fails.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout of a call that is expected to complete.
+pub(crate) const CALL_TIMEOUT_MS: u64 = 5_000;
 
 /// Returns options with short timeouts.
 pub(crate) fn options(node: NodeId) -> Options {

@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use openraft::{BasicNode, Config, Raft, SnapshotPolicy};
+use bytes::Bytes;
+use openraft::{Config, Raft, SnapshotPolicy};
 use raft::members::SharedMembership;
-use raft::peer::{NetworkFactory, Options, Peers, Server, ServerHandle};
+use raft::peer::{CallKind, Error, NetworkFactory, Options, Peers, Server};
 use raft::types::{NodeId, Types};
 use tokio::net::{TcpListener, TcpSocket};
 
 use super::handler::{SHARD, TestHandler};
 use super::log_store::MemoryLog;
 use super::state_machine::{MemorySnapshot, MemoryStateMachine};
-use super::{options, wait_until};
+use super::{CALL_TIMEOUT_MS, deadline_in_ms, options, wait_until};
 
 /// Loopback address with an ephemeral port.
 pub(crate) const ANY_PORT: &str = "127.0.0.1:0";
@@ -34,7 +34,7 @@ pub(crate) async fn listen(address: &str) -> TcpListener {
 }
 
 /// Starts a server without a Raft group and returns it with its handler.
-pub(crate) async fn start_server(options: Options, address: &str) -> (ServerHandle, Arc<TestHandler>) {
+pub(crate) async fn start_server(options: Options, address: &str) -> (Server, Arc<TestHandler>) {
     let handler = Arc::new(TestHandler::default());
     let server = Server::start(Box::new(listen(address).await), handler.clone(), options).unwrap();
     (server, handler)
@@ -43,6 +43,15 @@ pub(crate) async fn start_server(options: Options, address: &str) -> (ServerHand
 /// Returns a client that knows only `node`.
 pub(crate) fn peers_for(options: Options, node: NodeId, address: SocketAddr) -> Peers {
     Peers::new(options, [(node, address.to_string())])
+}
+
+/// Calls node 2 with an empty body.
+pub(crate) async fn call(peers: &Peers, kind: CallKind) -> Result<Bytes, Error> {
+    peers.call(2, 0, kind, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await
+}
+
+pub(crate) fn network_factory(peers: &Peers) -> NetworkFactory<MemorySnapshot> {
+    NetworkFactory::new(peers.clone(), SHARD, SharedMembership::default())
 }
 
 /// State that survives a restart.
@@ -56,7 +65,7 @@ pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) raft: Raft<Types, MemoryStateMachine>,
     pub(crate) peers: Peers,
-    pub(crate) server: ServerHandle,
+    pub(crate) server: Server,
     pub(crate) handler: Arc<TestHandler>,
     pub(crate) disk: Disk,
 }
@@ -70,8 +79,7 @@ impl Node {
     ) -> Self {
         let peers = Peers::new(options(id), addresses.clone());
         let (server, handler) = start_server(options(id), address).await;
-        let network =
-            NetworkFactory::<MemorySnapshot>::new(peers.clone(), SHARD, SharedMembership::default());
+        let network = network_factory(&peers);
         let raft =
             Raft::new(id, config(), network, disk.log.clone(), disk.state_machine.clone()).await.unwrap();
         handler.set_raft(raft.clone());
@@ -102,65 +110,3 @@ fn config() -> Arc<Config> {
     };
     Arc::new(config.validate().unwrap())
 }
-
-/// A Raft cluster with node ids starting at 1.
-pub(crate) struct Cluster {
-    pub(crate) addresses: BTreeMap<NodeId, String>,
-    pub(crate) nodes: BTreeMap<NodeId, Node>,
-}
-
-impl Cluster {
-    pub(crate) async fn start(size: u64) -> Self {
-        let mut listeners = Vec::new();
-        for id in 1..=size {
-            listeners.push((id, TcpListener::bind(ANY_PORT).await.unwrap()));
-        }
-        let addresses: BTreeMap<NodeId, String> = listeners
-            .iter()
-            .map(|(id, listener)| (*id, listener.local_addr().unwrap().to_string()))
-            .collect();
-        drop(listeners);
-        let mut cluster = Self { addresses, nodes: BTreeMap::new() };
-        for id in 1..=size {
-            cluster.restart(id, Disk::default()).await;
-        }
-        let members: BTreeMap<NodeId, BasicNode> =
-            cluster.addresses.iter().map(|(&id, address)| (id, BasicNode::new(address))).collect();
-        cluster.nodes[&1].raft.initialize(members).await.unwrap();
-        cluster
-    }
-
-    pub(crate) async fn restart(&mut self, id: NodeId, disk: Disk) {
-        let node = Node::start(id, &self.addresses[&id], disk, &self.addresses).await;
-        self.nodes.insert(id, node);
-    }
-
-    pub(crate) async fn stop(&mut self, id: NodeId) -> Disk {
-        self.nodes.remove(&id).unwrap().stop().await
-    }
-
-    /// Waits until a quorum agrees on a leader and returns its id.
-    pub(crate) async fn leader(&self) -> NodeId {
-        let mut leader = None;
-        wait_until("a leader is elected", async || {
-            leader = self.nodes.values().find(|node| node.raft.is_leader()).map(|node| node.id);
-            let Some(leader) = leader else { return false };
-            let mut agreeing = 0;
-            for node in self.nodes.values() {
-                agreeing += usize::from(node.raft.current_leader().await == Some(leader));
-            }
-            agreeing > self.addresses.len() / 2
-        })
-        .await;
-        leader.unwrap()
-    }
-
-    pub(crate) async fn stop_all(self) {
-        for node in self.nodes.into_values() {
-            node.stop().await;
-        }
-    }
-}
-
-/// Time to wait before asserting that something did not happen.
-pub(crate) const QUIET_PERIOD: Duration = Duration::from_millis(300);

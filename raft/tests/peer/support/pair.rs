@@ -1,11 +1,10 @@
 //! One real follower with the test acting as its leader, and builders for the leader's requests.
 
-use std::future::pending;
-
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt, stream};
-use openraft::network::{RPCOption, RaftNetworkFactory};
-use openraft::raft::AppendEntriesRequest;
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt, stream};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use openraft::{BasicNode, EntryPayload};
 use raft::members::SharedMembership;
 use raft::peer::{Direction, FrameKind, Network, NetworkFactory, Peers, SnapshotSource};
@@ -19,6 +18,9 @@ use super::{TEST_TIMEOUT, options};
 pub(crate) const LEADER: NodeId = 1;
 pub(crate) const FOLLOWER: NodeId = 2;
 pub(crate) const TERM: u64 = 5;
+
+/// Input of an append stream. Boxed, because the whole replication path is compiled once per input type.
+pub(crate) type Appends = BoxStream<'static, AppendEntriesRequest<Types>>;
 
 /// A follower, and the client through which the test acts as the leader.
 pub(crate) struct Pair {
@@ -81,8 +83,19 @@ pub(crate) fn append(indexes: std::ops::Range<u64>, bytes: usize) -> AppendEntri
 }
 
 /// Yields `appends` and then stays pending, because a real replication stream does not end by itself.
-pub(crate) fn appends(
-    appends: impl IntoIterator<Item = AppendEntriesRequest<Types>, IntoIter: Send + 'static>,
-) -> impl Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static {
-    Box::pin(stream::iter(appends).chain(stream::once(pending())))
+pub(crate) fn appends(appends: Vec<AppendEntriesRequest<Types>>) -> Appends {
+    stream::iter(appends).chain(stream::pending()).boxed()
+}
+
+/// Opens an append stream and returns its responses once it has ended.
+pub(crate) async fn send_all(
+    network: &mut Network<MemorySnapshot>,
+    appends: Appends,
+) -> Vec<StreamAppendResult<Types>> {
+    network.stream_append(appends, rpc_option()).await.unwrap().map(Result::unwrap).collect().await
+}
+
+/// Yields `append` and then ends.
+pub(crate) fn single(append: AppendEntriesRequest<Types>) -> Appends {
+    stream::iter([append]).boxed()
 }

@@ -50,14 +50,14 @@ impl RaftStateMachine<Types> for MemoryStateMachine {
     type SnapshotData = MemorySnapshot;
     type SnapshotBuilder = Self;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         let state = self.state();
         Ok((state.applied, state.membership.clone()))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
         while let Some((entry, responder)) = entries.try_next().await? {
             let mut state = self.state();
@@ -81,11 +81,7 @@ impl RaftStateMachine<Types> for MemoryStateMachine {
         self.clone()
     }
 
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta,
-        snapshot: MemorySnapshot,
-    ) -> Result<(), io::Error> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: MemorySnapshot) -> io::Result<()> {
         let mut state = self.state();
         state.applied = meta.last_log_id;
         state.membership = meta.last_membership.clone();
@@ -95,7 +91,7 @@ impl RaftStateMachine<Types> for MemoryStateMachine {
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<StoredSnapshot>, io::Error> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<StoredSnapshot>> {
         Ok(self.state().snapshot.clone())
     }
 }
@@ -103,7 +99,7 @@ impl RaftStateMachine<Types> for MemoryStateMachine {
 impl RaftSnapshotBuilder<Types> for MemoryStateMachine {
     type SnapshotData = MemorySnapshot;
 
-    async fn build_snapshot(&mut self) -> Result<StoredSnapshot, io::Error> {
+    async fn build_snapshot(&mut self) -> io::Result<StoredSnapshot> {
         let mut state = self.state();
         let meta = SnapshotMeta { last_log_id: state.applied, last_membership: state.membership.clone() };
         let snapshot = Snapshot { meta, snapshot: MemorySnapshot(encode_payloads(&state.payloads)) };

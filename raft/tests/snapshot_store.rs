@@ -1,0 +1,332 @@
+//! Snapshot store tests: reads and writes, corruption detection, atomic replacement and file formats.
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use openraft::{BasicNode, Membership};
+use primitives::ShardId;
+use raft::disk::{Disk, RealDisk, SimDisk};
+use raft::snapshot::{Error, SnapshotFile, SnapshotStore};
+use raft::types::{LeaderId, LogId, SnapshotMeta, StoredMembership};
+
+const SHARD: ShardId = ShardId(7);
+const CHUNK: usize = 64 << 10;
+/// Buffer size at which the writer flushes.
+const WRITE: usize = 256 << 10;
+/// Content size of the snapshot that the corruption tests damage.
+const CORRUPTED_BYTES: usize = 100_000;
+/// Content of the golden file in `tests/samples`, which checks that every format remains readable.
+const SAMPLE_CONTENT: &[u8] = b"what a shard was";
+
+fn dir() -> &'static Path {
+    Path::new("/node/snapshots")
+}
+
+/// Returns the path of the current snapshot of [`SHARD`].
+fn current_path() -> PathBuf {
+    dir().join("shard-00007.snapshot")
+}
+
+fn open(disk: &SimDisk) -> SnapshotStore {
+    SnapshotStore::open(disk.process(), dir()).unwrap()
+}
+
+fn id(term: u64, index: u64) -> LogId {
+    LogId { leader_id: LeaderId { term, node_id: 2 }, index }
+}
+
+fn meta(index: u64) -> SnapshotMeta {
+    let nodes = BTreeMap::from([(1, BasicNode::new("one:1")), (2, BasicNode::new("two:2"))]);
+    let membership = Membership::new(vec![[1].into(), [1, 2].into()], nodes).unwrap();
+    SnapshotMeta {
+        last_log_id: Some(id(3, index)),
+        last_membership: StoredMembership::new(Some(id(1, 4)), membership),
+    }
+}
+
+/// Returns test content that varies with the offset and with `salt`.
+fn content(salt: u8, bytes: usize) -> Vec<u8> {
+    (0..bytes).map(|offset| salt ^ u8::try_from((offset * 31 + offset / 251) % 256).unwrap()).collect()
+}
+
+/// Writes a snapshot in slices of increasing length.
+fn write(store: &SnapshotStore, index: u64, content: &[u8]) -> Result<SnapshotFile, Error> {
+    let mut writer = store.create(SHARD, meta(index))?;
+    let mut rest = content;
+    let mut len = 1;
+    while !rest.is_empty() {
+        let (head, tail) = rest.split_at(len.min(rest.len()));
+        writer.write(head)?;
+        (rest, len) = (tail, len * 3 + 1);
+    }
+    writer.finish()
+}
+
+fn read(file: &SnapshotFile) -> Vec<u8> {
+    let mut content = Vec::new();
+    loop {
+        let next = file.read_at(content.len() as u64, 40_000).unwrap();
+        if next.is_empty() {
+            return content;
+        }
+        content.extend_from_slice(&next);
+    }
+}
+
+/// Returns the last log index of the current snapshot. Panics if the snapshot is corrupt.
+fn current_index(store: &SnapshotStore) -> Option<u64> {
+    let file = store.current(SHARD).unwrap()?;
+    Some(file.meta().last_log_id.unwrap().index)
+}
+
+#[test]
+fn content_of_any_length_round_trips() {
+    for bytes in
+        [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK + 17, WRITE - 1, WRITE, 3 * WRITE + 17, 40 * WRITE]
+    {
+        let disk = SimDisk::new();
+        let written = write(&open(&disk), 9, &content(1, bytes)).unwrap();
+        let reopened = open(&disk).current(SHARD).unwrap().unwrap();
+        for file in [written, reopened] {
+            assert_eq!(file.meta(), &meta(9));
+            assert_eq!((file.len(), file.is_empty()), (bytes as u64, bytes == 0));
+            assert_eq!(read(&file), content(1, bytes), "{bytes}");
+        }
+    }
+}
+
+#[test]
+fn small_writes_happen_only_on_explicit_flush() {
+    let writes = |flush_eagerly| {
+        let (disk, all) = (SimDisk::new(), content(1, 4 * WRITE));
+        let mut writer = open(&disk).create(SHARD, meta(9)).unwrap();
+        let before = disk.writes();
+        for bytes in all.chunks(1_000) {
+            writer.write(bytes).unwrap();
+            if flush_eagerly {
+                writer.flush_blocks().unwrap();
+            }
+        }
+        let writes = disk.writes() - before;
+        assert_eq!(read(&writer.finish().unwrap()), all);
+        writes
+    };
+    assert_eq!([false, true].map(writes), [4, 16]);
+}
+
+#[test]
+fn any_range_can_be_read() {
+    let disk = SimDisk::new();
+    let all = content(2, 2 * CHUNK + 100);
+    let file = write(&open(&disk), 9, &all).unwrap();
+    for offset in [0, 1, CHUNK - 1, CHUNK, 2 * CHUNK + 99, 2 * CHUNK + 100, 5 * CHUNK] {
+        for max in [0, 1, 100, CHUNK, 10 * CHUNK] {
+            let expected = all.get(offset..).map_or(&[][..], |rest| &rest[..max.min(rest.len())]);
+            assert_eq!(file.read_at(offset as u64, max).unwrap(), expected, "{offset} {max}");
+        }
+    }
+}
+
+#[test]
+fn superseded_snapshot_stays_readable_while_open() {
+    for disk in [Arc::new(RealDisk) as Arc<dyn Disk>, Arc::new(SimDisk::new())] {
+        let dir = tempfile::tempdir().unwrap();
+        let store = SnapshotStore::open(disk, dir.path()).unwrap();
+        assert!(store.current(SHARD).unwrap().is_none());
+        let old = write(&store, 1, &content(1, 100_000)).unwrap();
+        let new = write(&store, 2, &content(2, 100_000)).unwrap();
+        assert_eq!((read(&old), read(&new)), (content(1, 100_000), content(2, 100_000)));
+        assert_eq!(current_index(&store), Some(2));
+    }
+}
+
+#[test]
+fn older_snapshot_does_not_replace_newer() {
+    let disk = SimDisk::new();
+    let store = open(&disk);
+    let mut late = store.create(SHARD, meta(1)).unwrap();
+    late.write(b"old").unwrap();
+    write(&store, 2, b"new").unwrap();
+    let late = late.finish().unwrap();
+    assert_eq!(read(&late), b"old");
+    assert_eq!(current_index(&store), Some(2));
+    drop(late);
+    assert_eq!(disk.files(), [current_path()]);
+    assert_eq!(current_index(&open(&disk)), Some(2));
+}
+
+#[test]
+fn snapshot_of_another_shard_is_rejected() {
+    let disk = SimDisk::new();
+    let store = open(&disk);
+    write(&store, 5, b"seven").unwrap();
+    assert!(store.current(ShardId(8)).unwrap().is_none());
+    let other = dir().join("shard-00008.snapshot");
+    disk.rename(&current_path(), &other).unwrap();
+    let error = open(&disk).current(ShardId(8)).unwrap_err();
+    assert!(error.to_string().contains("another shard"), "{error}");
+}
+
+#[test]
+fn temp_files_are_removed_on_drop_and_open() {
+    let disk = SimDisk::new();
+    let store = open(&disk);
+    let mut abandoned = store.create(SHARD, meta(1)).unwrap();
+    abandoned.write(&content(1, 200_000)).unwrap();
+    assert_eq!(disk.files().len(), 1);
+    drop(abandoned);
+    assert!(disk.files().is_empty());
+
+    let killed = store.create(SHARD, meta(1)).unwrap();
+    disk.kill();
+    drop(killed);
+    assert_eq!(disk.files().len(), 1);
+    open(&disk);
+    assert!(disk.files().is_empty());
+}
+
+#[test]
+fn empty_snapshot_round_trips() {
+    let disk = SimDisk::new();
+    open(&disk).create(SHARD, SnapshotMeta::default()).unwrap().finish().unwrap();
+    assert_eq!(open(&disk).current(SHARD).unwrap().unwrap().meta(), &SnapshotMeta::default());
+}
+
+fn error_after(corrupt: impl FnOnce(&SimDisk)) -> Error {
+    let disk = SimDisk::new();
+    write(&open(&disk), 1, &content(1, CORRUPTED_BYTES)).unwrap();
+    corrupt(&disk);
+    open(&disk).current(SHARD).expect_err("corruption must be detected")
+}
+
+#[test]
+fn bit_flip_is_detected() {
+    let disk = SimDisk::new();
+    write(&open(&disk), 1, &content(1, CORRUPTED_BYTES)).unwrap();
+    let len = disk.bytes(&current_path()).len();
+    let ends = (0..200).chain(len - 200..len);
+    for offset in ends.chain((0..len).step_by(2777)) {
+        let error =
+            error_after(|disk| disk.flip_bit(&current_path(), offset, u8::try_from(offset % 8).unwrap()));
+        match error {
+            Error::Corrupt { path, offset: reported, .. } => {
+                assert_eq!(path, current_path());
+                assert!(reported <= offset as u64, "{reported} for {offset}");
+            }
+            Error::UnknownFormat { path, .. } => assert_eq!(path, current_path()),
+            other => panic!("{offset}: {other}"),
+        }
+    }
+}
+
+#[test]
+fn truncated_file_is_detected() {
+    let disk = SimDisk::new();
+    write(&open(&disk), 1, &content(1, CORRUPTED_BYTES)).unwrap();
+    let len = disk.bytes(&current_path()).len();
+    for truncated_len in (0..100).chain([len / 2, len - 25, len - 24, len - 1]) {
+        let error = error_after(|disk| disk.truncate(&current_path(), truncated_len));
+        assert!(matches!(error, Error::Corrupt { .. }), "{truncated_len}: {error}");
+    }
+}
+
+#[test]
+fn corruption_after_open_is_detected_on_read() {
+    let disk = SimDisk::new();
+    let file = write(&open(&disk), 1, &content(1, CORRUPTED_BYTES)).unwrap();
+    disk.flip_bit(&current_path(), 90_000, 2);
+    assert_eq!(file.read_at(0, 1000).unwrap(), content(1, 1000));
+    let error = file.read_at(65_536, 1000).unwrap_err();
+    assert!(matches!(error, Error::Corrupt { .. }), "{error}");
+    assert_eq!(std::io::Error::from(error).kind(), std::io::ErrorKind::InvalidData);
+}
+
+#[test]
+fn snapshot_replacement_is_crash_atomic() {
+    for operations in 0..40 {
+        for seed in 0..8 {
+            let disk = SimDisk::new();
+            write(&open(&disk), 1, &content(1, 150_000)).unwrap();
+            let store = open(&disk);
+            disk.cut_power_after(operations);
+            let finished = write(&store, 2, &content(2, 700_000)).is_ok();
+            disk.crash(seed);
+
+            let store = open(&disk);
+            let file =
+                store.current(SHARD).unwrap_or_else(|error| panic!("{operations}, seed {seed}: {error}"));
+            let file = file.expect("the first snapshot is durable");
+            let index = current_index(&store).unwrap();
+            assert!(index == 2 || !finished, "{operations}, seed {seed}");
+            let expected = if index == 2 { content(2, 700_000) } else { content(1, 150_000) };
+            assert_eq!(read(&file), expected, "{operations}, seed {seed}");
+            assert_eq!(disk.files(), [current_path()], "{operations}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn failed_sync_keeps_previous_snapshot() {
+    for syncs in 0..2 {
+        let disk = SimDisk::new();
+        let store = open(&disk);
+        write(&store, 1, b"first").unwrap();
+        disk.fail_sync_after(syncs);
+        let error = write(&store, 2, b"second").unwrap_err();
+        assert!(matches!(error, Error::Sync { .. }), "{error}");
+        assert_eq!(current_index(&store), Some(1));
+        // The rename may already have happened, in which case the new file is complete.
+        disk.crash(1);
+        let found = current_index(&open(&disk)).unwrap();
+        assert!(found == 1 || syncs == 1, "{found}");
+    }
+}
+
+#[test]
+fn full_disk_error_is_retryable() {
+    let disk = SimDisk::new();
+    let store = open(&disk);
+    write(&store, 1, &content(1, 100_000)).unwrap();
+    disk.set_capacity(Some(200_000));
+    let error = write(&store, 2, &content(2, 150_000)).unwrap_err();
+    assert!(
+        matches!(&error, Error::Io { source, .. } if source.kind() == std::io::ErrorKind::StorageFull),
+        "{error}"
+    );
+    assert_eq!(disk.files(), [current_path()]);
+    disk.set_capacity(None);
+    write(&store, 2, &content(2, 150_000)).unwrap();
+    assert_eq!(current_index(&open(&disk)), Some(2));
+}
+
+fn sample_path() -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/samples/snapshot-format-1.bin")
+}
+
+#[test]
+fn reads_format_1() {
+    let disk = SimDisk::new();
+    disk.create_dir(dir()).unwrap();
+    disk.create(&current_path()).unwrap().write_at(0, &fs::read(sample_path()).unwrap()).unwrap();
+    let file = open(&disk).current(SHARD).unwrap().unwrap();
+    assert_eq!((file.meta(), read(&file)), (&meta(42), SAMPLE_CONTENT.to_vec()));
+}
+
+#[test]
+fn writes_format_1() {
+    let disk = SimDisk::new();
+    write(&open(&disk), 42, SAMPLE_CONTENT).unwrap();
+    assert_eq!(disk.bytes(&current_path()), fs::read(sample_path()).unwrap());
+}
+
+/// Run manually for a new format, after incrementing the format version and updating the sample's file name.
+#[test]
+#[ignore = "writes a sample into the source tree"]
+fn write_sample() {
+    let disk = SimDisk::new();
+    write(&open(&disk), 42, SAMPLE_CONTENT).unwrap();
+    fs::write(sample_path(), disk.bytes(&current_path())).unwrap();
+}
