@@ -50,8 +50,9 @@ impl DiskSpaceMonitor {
     async fn monitor(&mut self, replicas: &[Replica], peers: &Peers) {
         while let Some(reason) = self.wait_for_shortage().await {
             error!(
-                "no disk space for the next log segment: {reason}; free space on this disk: until then this \
-                 node transfers leadership where possible, and it will exit when the current segment is full"
+                "cannot allocate the next log segment: {reason}; if the disk is full, free some space; until \
+                 allocation succeeds, this node transfers leadership where possible, and it will exit when \
+                 the current segment is full"
             );
             self.published.send_replace(Some(reason));
             tokio::select! {

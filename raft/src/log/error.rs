@@ -18,7 +18,7 @@ pub enum Error {
     /// A file system operation failed.
     #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
-    /// The current segment is full and the next one cannot be allocated.
+    /// The current segment is full and there is no disk space for the next one.
     #[error(
         "no disk space left in {path} for the next log segment: {source}; free disk space and restart this \
          node; no acknowledged data was lost"
@@ -95,6 +95,11 @@ impl Error {
                 Error::Sync { path, source }
             }
         }
+    }
+
+    /// Returns `true` if a file system operation failed for lack of disk space.
+    pub(super) fn is_out_of_space(&self) -> bool {
+        matches!(self, Error::Io { source, .. } if is_out_of_space(source))
     }
 
     /// Returns `true` if a retry may succeed. Disk space can be freed, but a failed sync is never retried.

@@ -122,7 +122,7 @@ impl SegmentPool {
             },
         };
         received.map_err(|error| match error {
-            error if error.is_retryable() => {
+            error if error.is_out_of_space() => {
                 Error::OutOfSpace { path: self.dir.clone(), source: Box::new(error) }
             }
             error => error,

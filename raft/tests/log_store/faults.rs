@@ -71,7 +71,8 @@ async fn full_disk_fails_log_only_when_segments_run_out() {
         }
         drop(log);
         assert!(written > 5 && written < 20, "{written}");
-        assert!(fatal.messages()[0].contains("cannot allocate"), "{:?}", fatal.messages());
+        let message = &fatal.messages()[0];
+        assert!(message.contains("no disk space") && message.contains("cannot allocate"), "{message}");
 
         disk.set_capacity(None);
         disk.crash(5);
@@ -129,6 +130,8 @@ struct FaultyDisk {
     panic_on_sync: Arc<AtomicBool>,
     /// Makes writes fail for files created while it is set.
     fail_writes: AtomicBool,
+    /// Makes creating a file fail.
+    fail_creates: AtomicBool,
 }
 
 struct FaultyFile {
@@ -150,6 +153,9 @@ impl Disk for FaultyDisk {
         self.disk.create_dir(dir)
     }
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        if self.fail_creates.load(Ordering::SeqCst) {
+            return Err(io::Error::other("injected create failure"));
+        }
         let file = self.disk.create(path)?;
         let (panic_on_sync, fail_writes) =
             (Arc::clone(&self.panic_on_sync), self.fail_writes.load(Ordering::SeqCst));
@@ -212,15 +218,18 @@ async fn writer_panic_fails_all_waiters() {
 #[tokio::test]
 async fn allocation_io_error_is_fatal_and_not_reported_as_full_disk() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
-        let (disk, log, fatal) = faulty_log(write_mode);
-        let mut one = shard(&log, 1);
-        disk.fail_writes.store(true, Ordering::SeqCst);
-        let mut written = 0;
-        while append(&mut one, entries(1, written..written + 1, 5000)).await.is_ok() {
-            written += 1;
+        for (fails_create, cause) in [(false, "the disk may be faulty"), (true, "injected create failure")] {
+            let (disk, log, fatal) = faulty_log(write_mode);
+            let mut one = shard(&log, 1);
+            let fault = if fails_create { &disk.fail_creates } else { &disk.fail_writes };
+            fault.store(true, Ordering::SeqCst);
+            let mut written = 0;
+            while append(&mut one, entries(1, written..written + 1, 5000)).await.is_ok() {
+                written += 1;
+            }
+            drop((one, log));
+            let message = &fatal.messages()[0];
+            assert!(message.contains(cause) && !message.contains("no disk space"), "{message}");
         }
-        drop((one, log));
-        let messages = fatal.messages();
-        assert!(messages[0].contains("the disk may be faulty"), "{messages:?}");
     }
 }
