@@ -1,7 +1,11 @@
 //! Node configuration.
 
+use raft::disk::{Disk, RealDisk};
+use raft::log::{OnFatal, WriteMode};
+use raft::peer::{Tcp, Tls, Transport};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use raft::types::NodeId;
@@ -92,4 +96,32 @@ impl Config {
 pub(crate) fn preferred_leader(nodes: impl IntoIterator<Item = NodeId>, shard: u16) -> Option<NodeId> {
     let nodes: Vec<NodeId> = nodes.into_iter().collect();
     nodes.get(usize::from(shard).checked_rem(nodes.len())?).copied()
+}
+
+/// I/O dependencies of a node.
+#[derive(Clone)]
+pub struct Env {
+    /// Disk that holds the data directory.
+    pub disk: Arc<dyn Disk>,
+    /// How the log writer is run.
+    pub drive: WriteMode,
+    /// Action on a fatal log error.
+    pub on_fatal: OnFatal,
+    /// Transport for peer connections.
+    pub transport: Arc<dyn Transport>,
+    /// Mutual TLS for peer connections, if enabled.
+    pub tls: Option<Tls>,
+}
+
+impl Env {
+    /// Returns the production environment: real disk, writer threads and TCP without TLS.
+    pub fn real() -> Env {
+        Env {
+            disk: Arc::new(RealDisk),
+            drive: WriteMode::Threads,
+            on_fatal: OnFatal::exit_process(),
+            transport: Arc::new(Tcp),
+            tls: None,
+        }
+    }
 }

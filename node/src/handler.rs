@@ -6,8 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::{ShardId, codec};
 use raft::blocking;
-use raft::peer::{CallKind, CallResponder, Handler, IncomingCall, PeerRegistry, Peers, RecordError, Refusal};
-use raft::replacement_history::ReplacementUpdate;
+use raft::peer::{CallKind, CallResponder, Handler, IncomingCall, PeerRegistry, Peers, Refusal};
 use raft::snapshot::{SnapshotStore, SnapshotWriter};
 use raft::types::{NodeId, SnapshotMeta, Vote};
 use telemetry::traces::{Span, TraceParent};
@@ -107,7 +106,8 @@ impl Handler for NodeHandler {
             call::RULES_VERSION => return Ok(codec::encode(&self.rules).into()),
             call::REPLACEMENT_HISTORY => {
                 let update = codec::decode(&body).map_err(Refusal::failed)?;
-                let conflict = record_replacements(self.node, &self.registry, &self.peers, update).await?;
+                let conflict =
+                    replace::record_replacements(self.node, &self.registry, &self.peers, update).await?;
                 return Ok(codec::encode(&conflict).into());
             }
             _ => {}
@@ -125,28 +125,6 @@ impl Handler for NodeHandler {
             _ => Err(Refusal::UnknownKind),
         }
     }
-}
-
-/// Persists a replacement update, disconnects from the nodes that it retires and evicts this node if it is
-/// one of them. Returns `Some(reason)`, and persists nothing, if the update conflicts with the history.
-pub(crate) async fn record_replacements(
-    own_id: NodeId,
-    registry: &PeerRegistry,
-    peers: &Peers,
-    update: ReplacementUpdate,
-) -> Result<Option<String>, Refusal> {
-    let retired = update.history.retired().clone();
-    if retired.contains(&own_id) {
-        registry.evict(&format!("node {own_id} was replaced by another node"));
-        return Ok(None);
-    }
-    match registry.record(update).await {
-        Ok(()) => {}
-        Err(RecordError::Conflict(conflict)) => return Ok(Some(conflict.to_string())),
-        Err(error) => return Err(Refusal::failed(error)),
-    }
-    retired.into_iter().for_each(|node| peers.remove(node));
-    Ok(None)
 }
 
 fn leader_info_response(leader_info: &watch::Receiver<Option<LeaderInfo>>) -> Option<LeaderInfoResponse> {

@@ -1,10 +1,18 @@
-//! Reads of the local replicas, which may be stale.
+//! Reads of the local replicas' state and Raft metrics, which may be stale.
+
+use std::time::Duration;
 
 use engine::ShardId;
 use engine::snapshot::StateSnapshot;
+use hmac::{Hmac, Mac};
+use openraft::async_runtime::watch::WatchReceiver;
+use raft::types::NodeId;
+use sha2::Sha256;
 use tokio::sync::watch;
 
 use crate::Node;
+use crate::failover::leadership::{self, GroupStatus};
+use crate::membership::status;
 use crate::shard::leader_info::LeaderInfo;
 
 impl Node {
@@ -32,5 +40,60 @@ impl Node {
     /// Subscribes to the shard's leader info, which is `Some` while this node is a ready leader.
     pub fn leader_info(&self, shard: ShardId) -> Option<watch::Receiver<Option<LeaderInfo>>> {
         Some(self.replicas.get(usize::from(shard.0))?.leader_info.clone())
+    }
+
+    /// Derives the key for `purpose` from the shard's secret, without revealing the secret. The key is the
+    /// same on every node and never changes. Returns `None` if the local replica is not initialized.
+    pub async fn derive_key(&self, shard: ShardId, purpose: &str) -> Option<[u8; 32]> {
+        let replica = self.replicas.get(usize::from(shard.0))?;
+        status::origin(replica).await.map(|secret| derive(&secret, purpose))
+    }
+
+    /// Returns this node's term and leadership in each shard.
+    pub fn group_statuses(&self) -> impl Iterator<Item = (ShardId, GroupStatus)> {
+        let acked_within = self.config.timing.election_max * 2;
+        self.replicas
+            .iter()
+            .map(move |replica| (replica.shard, leadership::group_status(&replica.raft, acked_within)))
+    }
+
+    /// Records the time from a command's arrival at this node until its submission to `shard`.
+    pub fn record_gateway_latency(&self, shard: ShardId, elapsed: Duration) {
+        if let Some(replica) = self.replicas.get(usize::from(shard.0)) {
+            replica.stats.gateway_us.record_duration(elapsed);
+        }
+    }
+
+    /// Returns, for each shard, the number of local log entries that are not yet applied.
+    pub fn apply_lags(&self) -> impl Iterator<Item = (ShardId, u64)> {
+        self.replicas.iter().map(|replica| {
+            let last = replica.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
+            (replica.shard, last.saturating_sub(replica.stats.applied_index()))
+        })
+    }
+
+    /// Returns each follower's lag in entries, for every shard that this node leads.
+    pub fn replication_lags(&self) -> impl Iterator<Item = (ShardId, NodeId, u64)> {
+        self.replicas.iter().flat_map(|replica| {
+            leadership::lags(&replica.raft).into_iter().map(|(node, lag)| (replica.shard, node, lag))
+        })
+    }
+}
+
+fn derive(secret: &[u8; 16], purpose: &str) -> [u8; 32] {
+    let mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC accepts keys of any length");
+    mac.chain_update(purpose).finalize().into_bytes().into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_depends_on_secret_and_purpose() {
+        let key = derive(&[7; 16], "tickets");
+        assert_eq!(key, derive(&[7; 16], "tickets"));
+        assert_ne!(key, derive(&[7; 16], "other tickets"));
+        assert_ne!(key, derive(&[8; 16], "tickets"));
     }
 }

@@ -1,36 +1,33 @@
 //! A cluster node, with one replica of every shard.
 //!
-//! - [`shard`]: the actor that owns a shard's state, admits requests and applies committed entries.
+//! - [`actors`]: the inventory, expiry and payment saga actors.
+//! - [`shard`]: the logic that admits requests and applies committed entries.
 //! - [`route`]: routing of requests to the shard's leader.
 //! - [`payments`], [`webhooks`]: work that a leader does outside the cluster.
 //! - [`product_cache`], [`changes`]: local reads and change notifications.
 //! - `membership`, `failover`, `audit`: cluster management.
 //! - [`Node`] assembles these parts on top of the `raft` crate.
 
+pub mod actors;
 mod audit;
 mod backup;
 pub mod call;
 pub mod changes;
 mod config;
 pub mod entry;
-mod env;
 mod error;
 mod failover;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
-mod gauges;
 mod handler;
-#[cfg(feature = "injected-bugs")]
-mod injected_bugs;
 mod inspect;
-mod keys;
 mod membership;
+pub mod payment_tasks;
 pub mod payments;
 pub mod product_cache;
 mod replica;
 pub mod restore;
 pub mod route;
-mod routes;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "tests may panic")]
 mod samples;
@@ -43,8 +40,7 @@ mod windowed_min;
 
 pub use audit::report::{AuditResult, ReplicaReport};
 pub use backup::BackupSnapshotError;
-pub use config::{Config, Timing};
-pub use env::Env;
+pub use config::{Config, Env, Timing};
 pub use error::Error;
 pub use failover::leadership::GroupStatus;
 pub use membership::change::ReplaceStage;

@@ -1,24 +1,24 @@
-//! A shard's local replica: its actor, inbox and Raft group.
+//! A shard's local replica: its actors, inbox and Raft group.
 
 use std::sync::{Arc, OnceLock};
 
-use actix::Context;
 use engine::ShardId;
 use openraft::storage::RaftLogStorage;
 use raft::blocking;
 use raft::log::Log;
 use raft::members::{Members, SharedMembership};
 use raft::peer::{NetworkFactory, Peers};
-use raft::process::abort_on_panic;
 use raft::snapshot::{SnapshotFile, SnapshotStore};
 use raft::types::NodeId;
 use tokio::sync::{oneshot, watch};
 use tokio::task::spawn_local;
 
+use crate::actors;
+use crate::actors::expiry::ExpiryActor;
+use crate::actors::inventory::{InventoryActor, InventoryDeps};
 use crate::audit::pages::AuditPageCache;
-use crate::payments::PaymentTaskQueue;
+use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
-use crate::shard::actor::{ActorDeps, ShardActor};
 use crate::shard::clock_poller::ClockPoller;
 use crate::shard::core::{Core, Randomness};
 use crate::shard::inbox::{Inbox, Work};
@@ -57,7 +57,7 @@ pub(crate) struct ReplicaDeps<'a> {
 }
 
 impl Replica {
-    /// Loads the shard's state, then starts its actor and Raft group.
+    /// Loads the shard's state, then starts its actors and Raft group.
     pub(crate) async fn start(shared: &ReplicaDeps<'_>, shard: ShardId) -> Result<Replica, Error> {
         let snapshot = shared.snapshots.current(shard)?;
         let meta = snapshot.as_ref().map(|file| file.meta().clone());
@@ -82,7 +82,8 @@ impl Replica {
         let leadership_check =
             LeadershipCheck::new(shared.peers.clone(), shard, shared.config.node, log.clone(), raft);
         let leadership_check = Arc::new(leadership_check);
-        let actor_deps = ActorDeps {
+        let (expiry, deadlines) = ExpiryActor::new(Arc::clone(&inbox), leader_info_rx.clone());
+        let inventory_deps = InventoryDeps {
             shard,
             inbox: Arc::clone(&inbox),
             raft: Arc::clone(&raft_cell),
@@ -96,6 +97,7 @@ impl Replica {
             product_cache: Arc::clone(shared.product_cache),
             payment_tasks: Arc::clone(shared.payment_tasks),
             leader_info: leader_info_tx,
+            deadlines,
             stats: Arc::clone(&stats),
             snapshot_trigger: SnapshotTrigger::new(
                 shared.config.snapshot_log_bytes,
@@ -104,8 +106,8 @@ impl Replica {
                 shard,
             ),
         };
-        // Like `Actor::start`, but a panic is not swallowed.
-        spawn_local(abort_on_panic(Context::new().into_future(ShardActor::new(core, actor_deps))));
+        spawn_local(actors::run(InventoryActor::new(core, inventory_deps)));
+        spawn_local(actors::run(expiry));
         let machine =
             ShardStateMachine::new(shard, Arc::clone(&inbox), shared.snapshots.clone(), meta.as_ref())
                 .with_supported_rules(shared.config.rules);
@@ -134,7 +136,7 @@ impl Replica {
         })
     }
 
-    /// Stops the Raft group and the actor.
+    /// Stops the Raft group and the inventory actor. The expiry actor stops with it.
     pub(crate) async fn stop(&self) {
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(shard = %self.shard, %error, "the Raft group did not shut down cleanly");
@@ -142,7 +144,7 @@ impl Replica {
         let (done, stopped) = oneshot::channel();
         self.inbox.push_work(Work::Stop(done));
         if stopped.await.is_err() {
-            tracing::warn!(shard = %self.shard, "the shard actor had already stopped");
+            tracing::warn!(shard = %self.shard, "the inventory actor had already stopped");
         }
     }
 }

@@ -9,7 +9,7 @@ use futures_util::future::LocalBoxFuture;
 use raft::data_dir::{DataDir, Owner};
 use raft::log::{self, Log};
 use raft::members::Members;
-use raft::peer::{self, Listener, PeerRegistry, Peers, Server, ServerHandle};
+use raft::peer::{self, Listener, PeerRegistry, Peers, Server};
 use raft::process::abort_on_panic;
 use raft::snapshot::SnapshotStore;
 use raft::types::NodeId;
@@ -20,21 +20,19 @@ use tokio_util::task::TaskTracker;
 
 use crate::audit::report::{self, ReplicaReport, ReportRequest};
 use crate::audit::{consistency_check, log_loss_check};
-use crate::env::Env;
 use crate::failover::disk_space::{DiskShortage, DiskSpaceMonitor};
 use crate::failover::{fast_failover, leadership};
 use crate::handler::NodeHandler;
 use crate::membership::{bootstrap, members, rules};
-use crate::payments::PaymentTaskQueue;
+use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
 use crate::replica::{Replica, ReplicaDeps};
-use crate::route::Router;
-use crate::routes::build_router;
+use crate::route::{Forwarder, LeaderCache, PauseDetector, Route, Router};
 use crate::shard::clock::ClockReading;
 use crate::shard::payment_admission::SharedPaymentAdmission;
 use crate::shard::request::ShardOp;
 use crate::shard::stats::ShardStats;
-use crate::{Config, Error};
+use crate::{Config, Env, Error};
 
 /// Interval between checks for connected peers during the shutdown leadership transfer.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -49,10 +47,10 @@ pub struct Node {
     pub(crate) replicas: Arc<[Replica]>,
     router: Router,
     product_cache: Arc<ProductCache>,
-    payment_tasks: Arc<PaymentTaskQueue>,
+    pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     pub(crate) peers: Peers,
     pub(crate) registry: PeerRegistry,
-    server: ServerHandle,
+    server: Server,
     log: Log,
     disk_shortage: DiskShortage,
     pub(crate) snapshots: SnapshotStore,
@@ -67,7 +65,7 @@ pub struct Node {
 impl Node {
     /// Opens the data directory, starts the replicas and serves peers on `listener`.
     ///
-    /// Shards led by this node consult `payment_admission` before starting a provider payment. The shard
+    /// Shards led by this node consult `payment_admission` before starting a provider payment. The
     /// actors run on the calling thread.
     ///
     /// # Panics
@@ -114,7 +112,7 @@ impl Node {
         payment_admission: SharedPaymentAdmission,
     ) -> Result<Node, Error> {
         #[cfg(feature = "injected-bugs")]
-        crate::injected_bugs::inject_from_env();
+        inject_bug_from_env();
         let Env { disk, drive, on_fatal, transport, tls } = env;
         let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
         let data = DataDir::open(&disk, &config.data, &owner)?;
@@ -245,10 +243,10 @@ impl Node {
         self.tasks.spawn(bootstrap::run(config, replicas, self.peers.clone(), self.stop.clone()));
     }
 
-    /// Sends an operation to the leader of `shard`; see [`Router::ask`].
+    /// Sends an operation to the leader of `shard`; see [`Router::request`].
     ///
     /// # Errors
-    /// [`Unsettled`] indicates whether the operation may have taken effect.
+    /// [`SubmitError`] indicates whether the operation may have taken effect.
     pub async fn request(
         &self,
         shard: ShardId,
@@ -271,11 +269,6 @@ impl Node {
     /// Returns the local product cache, which may be stale.
     pub fn product_cache(&self) -> &ProductCache {
         &self.product_cache
-    }
-
-    /// Returns the payment task queue of the shards that this node leads.
-    pub fn payment_tasks(&self) -> &Arc<PaymentTaskQueue> {
-        &self.payment_tasks
     }
 
     /// Returns the node's configuration.
@@ -394,9 +387,50 @@ impl Node {
     }
 }
 
+/// Builds a router over `replicas`. Its tasks finish once `stop` is cancelled and the router is dropped.
+fn build_router(
+    replicas: &[Replica],
+    peers: &Peers,
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
+) -> Router {
+    let pause_detector = Arc::new(PauseDetector::new(ClockReading::now()));
+    let (detector, stop) = (Arc::clone(&pause_detector), stop.clone());
+    tasks.spawn(abort_on_panic(async move { detector.run(stop).await }));
+    let route = |replica: &Replica| {
+        let leader = replica.leader.subscribe();
+        let leader_cache =
+            Arc::new(LeaderCache::new(replica.shard, replica.leader_info.clone(), peers.clone()));
+        let stats = Arc::clone(&replica.stats);
+        let (forwarder, forward_task) = Forwarder::new(
+            replica.shard,
+            peers.clone(),
+            Arc::clone(&leader_cache),
+            Arc::clone(&replica.leadership_check),
+            leader.clone(),
+            stats,
+        );
+        tasks.spawn(abort_on_panic(forward_task.run()));
+        let (inbox, stats) = (Arc::clone(&replica.inbox), Arc::clone(&replica.stats));
+        Route { inbox, leader, leader_cache, forwarder, stats }
+    };
+    Router::new(replicas.iter().map(route).collect(), pause_detector)
+}
+
 /// Returns the addresses of the configured peers, excluding retired nodes.
 fn peer_addresses(config: &Config, registry: &PeerRegistry) -> BTreeMap<NodeId, String> {
     let retired = registry.retired();
     let is_peer = |node: &NodeId| *node != config.node && !retired.contains(node);
     config.members.clone().into_iter().filter(|(node, _)| is_peer(node)).collect()
+}
+
+/// Enables the bug that `FLASHSALE_INJECTED_BUG` names, for tests that run real processes.
+#[cfg(feature = "injected-bugs")]
+fn inject_bug_from_env() {
+    use engine::injected_bugs::{Bug, inject};
+    if let Ok(name) = std::env::var("FLASHSALE_INJECTED_BUG") {
+        inject(
+            Bug::from_name(&name).unwrap_or_else(|| panic!("unknown bug in FLASHSALE_INJECTED_BUG: {name}")),
+        );
+    }
 }

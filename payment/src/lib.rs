@@ -1,4 +1,4 @@
-//! Payment provider integration: API client, rate limiting, saga execution, webhooks and reconciliation.
+//! Payment provider integration: API client, rate limiting, the saga, webhooks and reconciliation.
 //!
 //! The engine, not this crate, decides whether a buyer gets an order. This crate receives tasks derived from
 //! the replicated state and returns reports, which the engine checks against that state when it applies them.

@@ -1,7 +1,6 @@
-//! Metrics for provider calls and saga reports.
+//! Metrics for provider calls.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -9,7 +8,6 @@ use engine::types::text::AccountName;
 use telemetry::metrics::{Histogram, HistogramSnapshot, Scale};
 
 use crate::client::{CallOutcome, Endpoint, IntentStatus, Object};
-use crate::saga::PaymentPhase;
 
 /// Latency buckets. A remote provider responds in tenths of a second, and the longest timeout is 80 s.
 const LATENCY_BUCKETS: Scale = Scale::micros(&[
@@ -24,12 +22,9 @@ const REQUIRES_ACTION: &str = "requires_action";
 
 /// Counters for this node's provider calls. A mutex is fast enough at a few hundred calls per second.
 #[derive(Debug)]
-pub struct Metrics {
+pub(crate) struct Metrics {
     calls: Mutex<BTreeMap<(Endpoint, &'static str), u64>>,
     latencies: [Histogram; Endpoint::COUNT],
-    reports: AtomicU64,
-    failed_reports: AtomicU64,
-    alarms: AtomicU64,
 }
 
 impl Default for Metrics {
@@ -40,35 +35,20 @@ impl Default for Metrics {
         Metrics {
             calls: Mutex::new(done_series.into_iter().chain(confirm_series).collect()),
             latencies: std::array::from_fn(|_| Histogram::new(LATENCY_BUCKETS)),
-            reports: AtomicU64::default(),
-            failed_reports: AtomicU64::default(),
-            alarms: AtomicU64::default(),
         }
     }
 }
 
 /// Point-in-time copy of the payment metrics.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct MetricsSnapshot {
     /// Call counts by endpoint and result: `done`, `requires_action` (the buyer must act first), `declined`,
     /// `refused`, `spent` (idempotency key exhausted), or the name of a retry reason.
     pub calls: BTreeMap<(Endpoint, &'static str), u64>,
     /// Call latency by endpoint, excluding the wait for a rate limit permit.
     pub latencies: BTreeMap<Endpoint, HistogramSnapshot>,
-    /// Number of reports recorded in the log.
-    pub reports: u64,
-    /// Number of failed attempts to record a report.
-    pub failed_reports: u64,
-    /// Number of alarms raised.
-    pub alarms: u64,
     /// Number of calls waiting for a permit, by account.
     pub waiting: BTreeMap<AccountName, usize>,
-    /// Number of tasks on this node when the saga actor last went idle.
-    pub tasks: usize,
-    /// Number of succeeded refunds that are being rechecked.
-    pub rechecks: usize,
-    /// Age of the oldest task in each phase. Phases without tasks are absent.
-    pub ages: BTreeMap<PaymentPhase, Duration>,
 }
 
 impl MetricsSnapshot {
@@ -84,16 +64,7 @@ impl Metrics {
         self.latencies[endpoint.index()].record_duration(elapsed);
     }
 
-    pub(crate) fn record_report(&self, succeeded: bool) {
-        let counter = if succeeded { &self.reports } else { &self.failed_reports };
-        counter.fetch_add(1, Ordering::Relaxed);
-    }
-
-    pub(crate) fn record_alarm(&self) {
-        self.alarms.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Returns the current counters. The caller fills in the queue and task fields.
+    /// Returns the current counters. The caller fills in `waiting`.
     pub(crate) fn snapshot(&self) -> MetricsSnapshot {
         MetricsSnapshot {
             calls: lock(&self.calls).clone(),
@@ -101,10 +72,7 @@ impl Metrics {
                 .into_iter()
                 .zip(self.latencies.iter().map(Histogram::snapshot))
                 .collect(),
-            reports: self.reports.load(Ordering::Relaxed),
-            failed_reports: self.failed_reports.load(Ordering::Relaxed),
-            alarms: self.alarms.load(Ordering::Relaxed),
-            ..MetricsSnapshot::default()
+            waiting: BTreeMap::new(),
         }
     }
 }

@@ -6,7 +6,7 @@ use engine::types::text::AccountName;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::client::{Call, CallOutcome, Client, ClientBuildError, RetryReason, Transport};
+use crate::client::{Call, CallOutcome, Client, RetryReason, Transport};
 use crate::config::{Accounts, Config};
 use crate::metrics::{Metrics, MetricsSnapshot};
 use crate::rate_limit::{Admission, CallRateLimiter, PermitError};
@@ -17,26 +17,14 @@ pub struct Provider {
     client: Client,
     limiter: CallRateLimiter,
     accounts: Arc<Accounts>,
-    pub(crate) metrics: Metrics,
+    metrics: Metrics,
 }
 
 impl Provider {
-    /// Creates a provider from `config`. Must be called within a Tokio runtime.
-    ///
-    /// # Errors
-    /// Returns [`ClientBuildError`] if the base URL uses HTTPS and the system has no root certificates.
-    pub fn new(config: &Config) -> Result<Provider, ClientBuildError> {
-        Ok(Provider::from_client(Client::new(config)?, config))
-    }
-
     /// Creates a provider that sends requests through `transport`. Must be called within a Tokio runtime.
-    pub fn with_transport(transport: Arc<dyn Transport>, config: &Config) -> Provider {
-        Provider::from_client(Client::with_transport(transport, config), config)
-    }
-
-    fn from_client(client: Client, config: &Config) -> Provider {
+    pub fn new(transport: Arc<dyn Transport>, config: &Config) -> Provider {
         Provider {
-            client,
+            client: Client::new(transport, config),
             limiter: CallRateLimiter::new(&config.accounts),
             accounts: Arc::new(config.accounts.clone()),
             metrics: Metrics::default(),
@@ -105,7 +93,7 @@ impl Provider {
     }
 
     /// Waits until the rate limiter stops, after [`Provider::shutdown`] or a panic.
-    pub(crate) async fn stopped(&self) {
+    pub async fn stopped(&self) {
         self.limiter.stopped().await;
     }
 

@@ -6,22 +6,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
+use http::header::{AUTHORIZATION, HeaderValue};
 use http::uri::InvalidUri;
-use http::{Method, Request, Response, Uri};
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
+use http::{Method, Uri};
+use reqwest::{Request, Response};
 use rustls::ClientConfig;
 use serde_json::Value;
 use tokio::time::timeout;
 
 use super::Error;
-use super::connect::{self, Pool, root_cause};
+use super::connect::{self, root_cause};
 use super::endpoint::Endpoint;
 use super::reply::Reply;
-use crate::backup;
 use crate::config::Secret;
+use crate::{backup, outbound};
 
 /// How long a call is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -44,7 +42,7 @@ pub(crate) struct Api {
     preferred: AtomicUsize,
     token: Option<HeaderValue>,
     tls: Arc<ClientConfig>,
-    http: Pool,
+    http: reqwest::Client,
 }
 
 /// An API request that is safe to retry.
@@ -123,7 +121,7 @@ impl Api {
             bearer
         });
         let tls = connect::tls_config(&nodes, ca)?;
-        let http = connect::pool(tls.clone());
+        let http = outbound::direct(tls.clone()).build().expect("the TLS configuration is a rustls one");
         Ok(Api { nodes, preferred: AtomicUsize::new(0), token, tls: Arc::new(tls), http })
     }
 
@@ -184,7 +182,7 @@ impl Api {
     }
 
     async fn download_from(&self, node: &Uri, call: &Call, path: &Path) -> Result<Result<(), String>, Error> {
-        let request = self.http.request(self.request(node, call)?);
+        let request = self.http.execute(self.request(node, call)?);
         let response = match timeout(DOWNLOAD_START_TIMEOUT, request).await {
             Ok(Ok(response)) => response,
             Ok(Err(error)) => return Ok(Err(root_cause(&error))),
@@ -223,14 +221,14 @@ impl Api {
         Ok(Ok(reply))
     }
 
-    async fn send(&self, node: &Uri, request: Request<Full<Bytes>>) -> Result<Reply, NodeFailure> {
-        let response = self.http.request(request).await;
+    async fn send(&self, node: &Uri, request: Request) -> Result<Reply, NodeFailure> {
+        let response = self.http.execute(request).await;
         let response = response
             .map_err(|error| NodeFailure { reason: root_cause(&error), is_retryable: !error.is_connect() })?;
         Reply::receive(node, response).await.map_err(|reason| NodeFailure { reason, is_retryable: true })
     }
 
-    fn request(&self, node: &Uri, call: &Call) -> Result<Request<Full<Bytes>>, Error> {
+    fn request(&self, node: &Uri, call: &Call) -> Result<Request, Error> {
         let mut url = format!("{}{}", base_url(node), call.path);
         if !call.query.is_empty() {
             url.push('?');
@@ -238,38 +236,29 @@ impl Api {
             url =
                 form_urlencoded::Serializer::for_suffix(url, query_start).extend_pairs(&call.query).finish();
         }
-        let mut request = Request::builder().method(&call.method).uri(&url);
+        let mut request = self.http.request(call.method.clone(), &url);
         if let Some(token) = &self.token {
             request = request.header(AUTHORIZATION, token.clone());
         }
         for (name, value) in &call.headers {
             request = request.header(*name, value);
         }
-        let body = match &call.body {
-            Some(body) => {
-                request = request.header(CONTENT_TYPE, "application/json");
-                Full::from(body.to_string())
-            }
-            None => Full::default(),
-        };
-        request.body(body).map_err(|error| Error::Url { url, reason: error.to_string() })
+        if let Some(body) = &call.body {
+            request = request.json(body);
+        }
+        request.build().map_err(|error| Error::Url { url, reason: root_cause(&error) })
     }
 }
 
 /// Streams a response body to a file. The outer error is a local I/O failure; the inner one is a failed
 /// transfer.
-async fn save(response: Response<Incoming>, path: &Path) -> Result<Result<(), String>, Error> {
+async fn save(mut response: Response, path: &Path) -> Result<Result<(), String>, Error> {
     let mut file = backup::private::create_file(path).map_err(backup::Error::io("create", path))?;
-    let mut body = response.into_body();
     loop {
-        match timeout(DOWNLOAD_IDLE_TIMEOUT, body.frame()).await {
-            Ok(Some(Ok(frame))) => {
-                if let Some(chunk) = frame.data_ref() {
-                    file.write_all(chunk).map_err(backup::Error::io("write", path))?;
-                }
-            }
-            Ok(None) => return Ok(Ok(())),
-            Ok(Some(Err(error))) => return Ok(Err(root_cause(&error))),
+        match timeout(DOWNLOAD_IDLE_TIMEOUT, response.chunk()).await {
+            Ok(Ok(Some(chunk))) => file.write_all(&chunk).map_err(backup::Error::io("write", path))?,
+            Ok(Ok(None)) => return Ok(Ok(())),
+            Ok(Err(error)) => return Ok(Err(root_cause(&error))),
             Err(_) => return Ok(Err(timeout_message(DOWNLOAD_IDLE_TIMEOUT))),
         }
     }

@@ -11,8 +11,8 @@ pub(crate) enum Error {
     Url { url: String, reason: String },
     #[error("--ca: {source}")]
     Ca { source: crate::tls::Error },
-    #[error("no trusted root certificates found ({source}); pass the cluster's CA certificate with --ca")]
-    Roots { source: std::io::Error },
+    #[error("no trusted root certificates found; pass the cluster's CA certificate with --ca")]
+    NoRoots,
     #[error("FLASHSALE_TOKEN: {source}; set it to one of the cluster's tokens")]
     Token { source: config::SecretError },
     #[error(
@@ -45,7 +45,7 @@ pub(crate) enum Error {
     #[error("{path} has no [payment] section, so there is no provider to reconcile with", path = .path.display())]
     NoProvider { path: PathBuf },
     #[error("cannot create the payment provider client: {source}")]
-    Provider { source: payment::client::ClientBuildError },
+    Provider { source: crate::outbound::Error },
     #[error("{source}")]
     Ledger { source: payment::reconcile::LedgerReadError },
     #[error("reconciliation found {count} differences")]

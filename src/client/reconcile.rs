@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Error, Target};
 use crate::config::Config;
+use crate::outbound;
 
 /// How much older than its order a payment can be, in seconds: the one-day hold limit plus a margin.
 const LOOKBACK_SECS: u64 = 2 * 86_400;
@@ -47,8 +48,10 @@ pub(crate) struct Args {
 /// Runs `flashsale reconcile`.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let config = Config::load(&args.config).map_err(Box::new)?;
+    let proxy = config.outbound.proxy;
     let config = config.payment.ok_or(Error::NoProvider { path: args.config })?;
-    let provider = Provider::new(&config).map_err(|source| Error::Provider { source })?;
+    let transport = outbound::provider_transport(&config, proxy.as_ref());
+    let provider = Provider::new(transport.map_err(|source| Error::Provider { source })?, &config);
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
     let since = since.map_or(0, |since| u64::try_from(since.as_second()).unwrap_or(0));

@@ -1,12 +1,12 @@
 //! Buffered HTTP responses.
 
-use http::{Response, Uri};
-use http_body_util::BodyExt;
-use hyper::body::Incoming;
+use http::Uri;
+use reqwest::Response;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Error;
+use super::connect::root_cause;
 
 /// A complete response from a node.
 #[derive(Clone, Debug)]
@@ -22,9 +22,9 @@ pub(crate) struct Reply {
 
 impl Reply {
     /// Reads the whole response body.
-    pub(super) async fn receive(node: &Uri, response: Response<Incoming>) -> Result<Reply, String> {
+    pub(super) async fn receive(node: &Uri, response: Response) -> Result<Reply, String> {
         let status = response.status().as_u16();
-        let bytes = response.into_body().collect().await.map_err(|error| error.to_string())?.to_bytes();
+        let bytes = response.bytes().await.map_err(|error| root_cause(&error))?;
         let text = String::from_utf8_lossy(&bytes).into_owned();
         let body = serde_json::from_str(&text).unwrap_or(Value::Null);
         Ok(Reply { url: node.to_string(), status, body, text })

@@ -28,7 +28,6 @@ pub(crate) struct Config {
     pub(crate) limits: LimitsConfig,
     /// Trace export, if enabled.
     pub(crate) traces: Option<TracesConfig>,
-    #[expect(dead_code)]
     pub(crate) outbound: OutboundConfig,
     /// Payment provider, if configured.
     pub(crate) payment: Option<payment::config::Config>,

@@ -14,7 +14,6 @@ use super::values::{is_host_name, number, parse_network};
 #[derive(Clone)]
 pub(crate) struct OutboundConfig {
     /// Do not log it: its `Debug` output includes the password.
-    #[expect(dead_code)]
     pub(crate) proxy: Option<Proxy>,
 }
 

@@ -84,8 +84,7 @@ where
 async fn run(config: LoadConfig, drive: impl AsyncFnOnce(&Rc<LoadGenerator>)) -> Result<ClientStats, Error> {
     let LoadConfig { workload, nodes, progress, outage } = config;
     let nodes = Rc::new(TargetNodes::new(nodes));
-    // The authentication page redirects to the shop's return URL, which does not exist.
-    let auth_client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).build();
+    let auth_client = crate::outbound::client([], None);
     let auth_client = auth_client.map_err(|error| Error::Thread { reason: error.to_string() })?;
     let generator = Rc::new(LoadGenerator {
         requests: RequestFactory::new(&workload),

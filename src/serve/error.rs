@@ -3,6 +3,8 @@
 use std::io;
 use std::net::SocketAddr;
 
+use crate::outbound;
+
 /// An error from `flashsale serve`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
@@ -19,13 +21,11 @@ pub(crate) enum Error {
     #[error("cannot create the trace exporter: {0}")]
     TraceExporter(#[source] opentelemetry_otlp::ExporterBuildError),
     #[error("cannot create the payment provider client: {0}")]
-    Provider(#[source] payment::client::ClientBuildError),
-    #[error("cannot create the `limits.verifier` client: {0}; install the system's root certificates")]
-    Verifier(#[source] io::Error),
-    #[error(
-        "[[webhook]]: cannot create the HTTP client: {0}; https:// requires the system's root certificates"
-    )]
-    Webhooks(#[source] io::Error),
+    Provider(#[source] outbound::Error),
+    #[error("cannot create the `limits.verifier` client: {0}")]
+    Verifier(#[source] outbound::Error),
+    #[error("[[webhook]]: cannot create the HTTP client: {0}")]
+    Webhooks(#[source] outbound::Error),
     #[error("cannot start a runtime: {0}")]
     Runtime(#[source] io::Error),
     #[error(transparent)]

@@ -45,6 +45,7 @@ use tracing::info;
 use verifier::SiteVerify;
 
 use crate::config::{self, Config, NodeSection as NodeSettings};
+use crate::outbound;
 use crate::signals;
 use crate::tls::NodeCertificates;
 
@@ -79,21 +80,25 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     }
     memory::disable_huge_pages();
     let trace_exporter = TraceExporter::start(config, id).map_err(Error::TraceExporter)?;
-    let provider = config.payment.as_ref().map(ProviderHandle::new).transpose().map_err(Error::Provider)?;
-    let verifier =
-        config.limits.verifier.as_ref().map(SiteVerify::open).transpose().map_err(Error::Verifier)?;
+    let proxy = config.outbound.proxy.as_ref();
+    let provider = config.payment.as_ref().map(|payment| {
+        outbound::provider_transport(payment, proxy).map(|transport| ProviderHandle::new(transport, payment))
+    });
+    let provider = provider.transpose().map_err(Error::Provider)?;
+    let verifier = config.limits.verifier.as_ref().map(|verifier| SiteVerify::open(verifier, proxy));
+    let verifier = verifier.transpose().map_err(Error::Verifier)?;
     let client = events::client(config)?;
-    let gate = provider
+    let admission = provider
         .as_ref()
         .map_or_else(|| Arc::new(AdmitAll) as SharedPaymentAdmission, ProviderHandle::admission);
     let env = Env { tls: certificates.as_ref().and_then(NodeCertificates::peer), ..Env::real() };
-    let node = Node::start_with_env(env, node_config::build(config, settings), listeners.peer, gate)
+    let node = Node::start_with_env(env, node_config::build(config, settings), listeners.peer, admission)
         .await
         .map_err(|cause| Error::Node { node: id, cause })?;
     let node = Arc::new(node);
     let (lists, list_worker) = NodeLists::start(&node);
     let draining = Arc::new(AtomicBool::new(false));
-    let payment_worker = provider.map(|provider| PaymentWorker::start(provider, &node));
+    let payment_worker = provider.map(|provider| Arc::new(PaymentWorker::start(provider, &node)));
     let mut registry = registry(&node, payment_worker.as_ref(), certificates.as_ref());
     let runtime = workers.first().cloned().unwrap_or_else(Handle::current);
     let feed = EventFeed::start(config, &node, &mut registry, runtime, client);
@@ -159,13 +164,13 @@ async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {
 /// Builds the metrics registry for the node, the payment saga and the certificates.
 fn registry(
     node: &Arc<Node>,
-    payment_worker: Option<&PaymentWorker>,
+    payment_worker: Option<&Arc<PaymentWorker>>,
     certificates: Option<&NodeCertificates>,
 ) -> Registry {
     let mut registry = Registry::default();
     metrics::register(&mut registry, node);
     if let Some(payment_worker) = payment_worker {
-        metrics::payments::register(&mut registry, payment_worker.saga());
+        metrics::payments::register(&mut registry, payment_worker);
     }
     if let Some(certificates) = certificates {
         certificates.register(&mut registry);
@@ -182,7 +187,7 @@ fn build_gateway(
     node: &Arc<Node>,
     lists: NodeLists,
     draining: &Arc<AtomicBool>,
-    payment_worker: Option<&PaymentWorker>,
+    payment_worker: Option<&Arc<PaymentWorker>>,
 ) -> NodeGateway {
     let http: BTreeMap<u64, String> =
         config.nodes.iter().map(|node| (node.id, node.http.advertise.clone())).collect();
@@ -197,7 +202,10 @@ fn build_gateway(
         sale: Arc::new(sale::NodeSale { node: Arc::clone(node), lists: lists.clone() }),
         lists: Arc::new(lists),
         operations: Arc::new(operations),
-        payments: Arc::new(payments::backend(node, payment_worker)),
+        payments: Arc::new(payments::NodePayments {
+            node: Arc::clone(node),
+            provider_handle: payment_worker.map(|worker| worker.provider_handle.clone()),
+        }),
     };
     Gateway::new(gateway_settings, backend, Arc::new(Mutex::new(registry)))
 }

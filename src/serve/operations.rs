@@ -152,7 +152,7 @@ impl Operations for NodeOperations {
             return Err("this node is shutting down".into());
         }
         if let Some(reason) = self.node.disk_shortage() {
-            return Err(format!("no disk space for this node's log; free some: {reason}"));
+            return Err(format!("cannot allocate the next log segment; check the free disk space: {reason}"));
         }
         if self.node.leaders().all(|(_, leader)| leader.is_none()) {
             return Err("this node does not know the leader of any shard yet".into());

@@ -8,6 +8,8 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 
 use crate::config::Config;
+use crate::outbound;
+use rustls::RootCertStore;
 
 /// Timeout for flushing the remaining spans at shutdown.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -18,7 +20,10 @@ pub(super) struct TraceExporter(SdkTracerProvider);
 /// Builds a blocking client for plain HTTP, which needs no root certificates and ignores proxy variables. It is
 /// built on another thread because it must not be created inside a runtime.
 fn http_client() -> reqwest::blocking::Client {
-    let build = || reqwest::blocking::Client::builder().no_proxy().tls_certs_only([]).build();
+    let build = || {
+        reqwest::blocking::ClientBuilder::from(outbound::direct(outbound::tls_config(RootCertStore::empty())))
+            .build()
+    };
     std::thread::spawn(build).join().expect("the thread does not panic").expect("the client builds")
 }
 

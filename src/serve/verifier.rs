@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use gateway::port::{CaptchaVerifier, VerifyFuture};
+use http::Uri;
 use http::header::CONTENT_TYPE;
-use http::{Request, Uri};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Limited};
+use reqwest::{Client, Proxy, RequestBuilder};
 use serde::Deserialize;
 use uuid::Uuid;
 
 use crate::config::{self, Secret};
-use crate::https::{self, Client};
+use crate::outbound;
 
 /// Timeout for a verification, kept short because a buyer's request is waiting.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,24 +35,28 @@ struct SiteVerifyResponse {
 
 impl SiteVerify {
     /// Creates a client for the configured endpoint.
-    pub(super) fn open(config: &config::CaptchaConfig) -> std::io::Result<Arc<dyn CaptchaVerifier>> {
+    pub(super) fn open(
+        config: &config::CaptchaConfig,
+        proxy: Option<&Proxy>,
+    ) -> Result<Arc<dyn CaptchaVerifier>, outbound::Error> {
         Ok(Arc::new(SiteVerify {
             url: config.url.clone(),
             site_key: config.site_key.clone(),
             secret: config.secret.clone(),
-            client: https::client([&config.url])?,
+            client: outbound::client([&config.url], proxy)?,
         }))
     }
 
     /// Builds the request. Turnstile repeats its result for a token if the `idempotency_key` is the same;
     /// other services do not support that field.
-    fn build_request(&self, token: &str, attempt: Uuid) -> Result<Request<Full<Bytes>>, http::Error> {
+    fn build_request(&self, token: &str, attempt: Uuid) -> RequestBuilder {
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.append_pair("secret", self.secret.expose()).append_pair("response", token);
         form.append_pair("idempotency_key", &attempt.to_string());
-        Request::post(self.url.clone())
+        self.client
+            .post(self.url.to_string())
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-            .body(Full::from(form.finish()))
+            .body(form.finish())
     }
 
     async fn send(
@@ -60,8 +64,8 @@ impl SiteVerify {
         token: &str,
         attempt: Uuid,
     ) -> Result<bool, Box<dyn std::error::Error + Send + Sync>> {
-        let response = self.client.request(self.build_request(token, attempt)?).await?;
-        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await?;
+        let response = self.build_request(token, attempt).send().await?;
+        let body = Limited::new(reqwest::Body::from(response), RESPONSE_BYTES_MAX).collect().await?;
         Ok(serde_json::from_slice::<SiteVerifyResponse>(&body.to_bytes())?.success)
     }
 }
@@ -76,6 +80,7 @@ impl CaptchaVerifier for SiteVerify {
             match tokio::time::timeout(REQUEST_TIMEOUT, self.send(token, attempt)).await {
                 Ok(Ok(is_valid)) => Some(is_valid),
                 Ok(Err(error)) => {
+                    let error = outbound::root_cause(&*error);
                     tracing::warn!(%error, url = %self.url, "CAPTCHA verification request failed");
                     None
                 }
@@ -120,11 +125,14 @@ mod tests {
         };
         let app = Router::new().route("/siteverify", post(handler));
         let server = tokio::spawn(axum::serve(listener, app).into_future());
-        let verifier = SiteVerify::open(&config::CaptchaConfig {
-            url: url.parse().expect("a URL"),
-            site_key: "our-shop".to_owned(),
-            secret: Secret::new("s3cret").expect("a secret"),
-        });
+        let verifier = SiteVerify::open(
+            &config::CaptchaConfig {
+                url: url.parse().expect("a URL"),
+                site_key: "our-shop".to_owned(),
+                secret: Secret::new("s3cret").expect("a secret"),
+            },
+            None,
+        );
         let verifier = verifier.expect("plain HTTP needs no root certificates");
         let [one, other] = [1, 2].map(Uuid::from_u128);
         assert_eq!(verifier.verify("good & well", one).await, Some(true));

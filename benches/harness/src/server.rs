@@ -47,7 +47,9 @@ pub fn product_id_on_shard(shard: u16, shards: u16, number: usize) -> String {
 }
 
 fn http_client() -> reqwest::blocking::Client {
-    reqwest::blocking::Client::builder().no_proxy().build().unwrap()
+    // Fails only if it is already installed.
+    drop(rustls::crypto::ring::default_provider().install_default());
+    reqwest::blocking::Client::builder().tls_certs_only([]).no_proxy().build().unwrap()
 }
 
 impl Server {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use engine::{ShardId, codec};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
-use raft::peer::{Peers, Refusal};
+use raft::peer::{PeerRegistry, Peers, RecordError, Refusal};
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use raft::types::NodeId;
 use tokio::time::Instant;
@@ -22,7 +22,7 @@ use crate::membership::change::{self, MembershipChangeRequest, PriorState, Repla
 use crate::membership::preflight::ReplacementPreflight;
 use crate::membership::status::{self, PeerShardStatus, STATUS_TIMEOUT, StatusRequest};
 use crate::replica::Replica;
-use crate::{Node, call, handler};
+use crate::{Node, call};
 
 /// Overall timeout of one call. Shorter than the client's timeout.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -244,8 +244,7 @@ impl Node {
         deadline: Instant,
     ) -> Result<Option<String>, String> {
         if node == self.config.node {
-            let recorded =
-                handler::record_replacements(node, &self.registry, &self.peers, update.clone()).await;
+            let recorded = record_replacements(node, &self.registry, &self.peers, update.clone()).await;
             return recorded.map_err(|refusal| refusal.to_string());
         }
         let body = Bytes::from(codec::encode(update));
@@ -321,4 +320,26 @@ fn subject_phrase(nodes: &BTreeSet<NodeId>) -> String {
 pub(crate) async fn handle_request(replica: &Replica, peers: &Peers, body: &[u8]) -> Result<Bytes, Refusal> {
     let request: MembershipChangeRequest = codec::decode(body).map_err(Refusal::failed)?;
     Ok(codec::encode(&change::step(replica, peers, &request).await).into())
+}
+
+/// Persists a replacement update, disconnects from the nodes that it retires and evicts this node if it is
+/// one of them. Returns `Some(reason)`, and persists nothing, if the update conflicts with the history.
+pub(crate) async fn record_replacements(
+    own_id: NodeId,
+    registry: &PeerRegistry,
+    peers: &Peers,
+    update: ReplacementUpdate,
+) -> Result<Option<String>, Refusal> {
+    let retired = update.history.retired().clone();
+    if retired.contains(&own_id) {
+        registry.evict(&format!("node {own_id} was replaced by another node"));
+        return Ok(None);
+    }
+    match registry.record(update).await {
+        Ok(()) => {}
+        Err(RecordError::Conflict(conflict)) => return Ok(Some(conflict.to_string())),
+        Err(error) => return Err(Refusal::failed(error)),
+    }
+    retired.into_iter().for_each(|node| peers.remove(node));
+    Ok(None)
 }

@@ -14,7 +14,7 @@ use super::inflight::{PendingProposal, ProposalMeta};
 use super::leader_clock::LeaderClockEstimate;
 use super::leader_info::{LeaderInfo, ShardSecret};
 use super::leader_state::LeaderState;
-use super::message::{Action, CommittedEntry, Context, Message};
+use super::message::{Action, CommittedEntry, Context, Deadlines, Message};
 use super::payment_admission::{AdmitAll, SharedPaymentAdmission};
 use super::request::{LeaderTerm, NotExecutedReason, Reply};
 use super::stats::Stage;
@@ -23,8 +23,8 @@ use crate::entry;
 /// Interval between clock polls by leaders and followers, and the retry interval until one succeeds.
 const CLOCK_POLL_INTERVAL_MS: u64 = 5_000;
 const CLOCK_RETRY_INTERVAL_MS: u64 = 100;
-/// Interval between checks for expired requests.
-const EXPIRE_INTERVAL_MS: u64 = 50;
+/// Interval between checks for requests that have timed out.
+const TIMEOUT_CHECK_INTERVAL_MS: u64 = 50;
 /// Wall clock spread above which a warning is logged.
 const SPREAD_WARN_THRESHOLD: LogDuration = LogDuration(1_000);
 
@@ -49,7 +49,7 @@ pub struct Core<R> {
     randomness: Randomness,
     payment_admission: SharedPaymentAdmission,
     clock_polled_at_ms: u64,
-    expiry_checked_at_ms: u64,
+    timeouts_checked_at_ms: u64,
     /// Whether applying entries collects their events for local watchers.
     collect_events: bool,
 }
@@ -72,7 +72,7 @@ impl<R> Core<R> {
             randomness,
             payment_admission: Arc::new(AdmitAll),
             clock_polled_at_ms: 0,
-            expiry_checked_at_ms: 0,
+            timeouts_checked_at_ms: 0,
             collect_events: true,
         }
     }
@@ -114,6 +114,11 @@ impl<R> Core<R> {
             Message::NodeTimes(times) => self.on_node_times(at, times),
             Message::LeaderTime { leader_term, log_time } => {
                 self.leader_clock.record(at, leader_term, log_time)
+            }
+            Message::AdvanceTime => {
+                if let Some(leader) = &mut self.leader {
+                    leader.should_advance_time = true;
+                }
             }
             Message::Tick => self.on_tick(&mut ctx),
         }
@@ -254,9 +259,9 @@ impl<R> Core<R> {
             self.clock_polled_at_ms = ctx.at.boot_ms;
             ctx.actions.push(Action::PollNodeTimes);
         }
-        if ctx.at.boot_ms >= self.expiry_checked_at_ms + EXPIRE_INTERVAL_MS {
-            self.expiry_checked_at_ms = ctx.at.boot_ms;
-            leader.expire(ctx);
+        if ctx.at.boot_ms >= self.timeouts_checked_at_ms + TIMEOUT_CHECK_INTERVAL_MS {
+            self.timeouts_checked_at_ms = ctx.at.boot_ms;
+            leader.time_out_requests(ctx);
         }
     }
 
@@ -326,7 +331,12 @@ impl<R> Core<R> {
 
     /// Returns whether time-dependent work is pending that needs frequent ticks.
     pub fn needs_fast_ticks(&self, at: ClockReading) -> bool {
-        self.leader.as_ref().is_some_and(|leader| leader.needs_fast_ticks(&self.engine, at))
+        self.leader.as_ref().is_some_and(|leader| leader.needs_fast_ticks(at))
+    }
+
+    /// Returns the expiry actor's input, or `None` if no deadline is pending.
+    pub fn deadlines(&self) -> Option<Deadlines> {
+        Some(Deadlines { next: self.engine.next_deadline()?, applied_time: self.engine.now() })
     }
 
     /// Returns the leader info if this node leads and is ready to serve requests.

@@ -1,4 +1,4 @@
-//! A shard actor's inbox. Internal work has priority and is never dropped; client requests are bounded.
+//! The inventory actor's inbox. Internal work has priority and is never dropped; client requests are bounded.
 
 use std::collections::VecDeque;
 use std::iter;
@@ -18,7 +18,7 @@ use super::request::Request;
 /// Queue length beyond which requests are shed. Draining a full queue takes tens of milliseconds.
 const REQUESTS_MAX: usize = 100_000;
 /// Number of requests after which the actor yields its thread, so that load does not delay heartbeats.
-pub(super) const REQUESTS_PER_TURN: usize = 4_096;
+pub(crate) const REQUESTS_PER_TURN: usize = 4_096;
 /// Size up to which separately queued requests are grouped, to amortize prefetching and clock reads.
 const GROUP_MAX: usize = 1_024;
 
@@ -56,6 +56,7 @@ pub enum Work {
 pub type Inspection = Box<dyn FnOnce(&Core<ReplyTo>) + Send>;
 
 /// The work and request queues of one actor. Wakeups are coalesced until the actor drains them.
+#[derive(Default)]
 pub struct Inbox {
     work: Mutex<VecDeque<Work>>,
     requests: Mutex<RequestQueue>,
@@ -64,12 +65,12 @@ pub struct Inbox {
 }
 
 /// Consecutive requests that the actor admits together.
-pub(super) struct RequestGroup {
+pub(crate) struct RequestGroup {
     /// Arrival time of the first request, as [`super::clock::ClockReading::boot_us`].
-    pub(super) arrived_at: u64,
+    pub(crate) arrived_at: u64,
     /// Whether this node was confirmed as leader after the requests were made.
-    pub(super) is_confirmed: bool,
-    pub(super) requests: Vec<(Request, ReplyTo)>,
+    pub(crate) is_confirmed: bool,
+    pub(crate) requests: Vec<(Request, ReplyTo)>,
 }
 
 #[derive(Default)]
@@ -102,17 +103,6 @@ impl RequestQueue {
     }
 }
 
-impl Default for Inbox {
-    fn default() -> Inbox {
-        Inbox {
-            work: Mutex::default(),
-            requests: Mutex::default(),
-            woken: AtomicBool::new(false),
-            waker: OnceLock::new(),
-        }
-    }
-}
-
 impl Inbox {
     /// Runs `read` on the core and returns its result, or `None` if the actor has stopped. `read` must be
     /// fast, because it blocks the shard.
@@ -133,7 +123,7 @@ impl Inbox {
     }
 
     /// Queues internal work. The queue is bounded by its senders: each either waits for completion or sends
-    /// one item per batch, round, snapshot or leader change.
+    /// one item per batch, round, snapshot, leader change or expiry poll.
     pub fn push_work(&self, work: Work) {
         locked(&self.work).push_back(work);
         self.wake();
@@ -170,16 +160,16 @@ impl Inbox {
     }
 
     /// Re-enables wakeups. The actor calls this before it drains the queues.
-    pub(super) fn rearm(&self) {
+    pub(crate) fn rearm(&self) {
         self.woken.store(false, Ordering::Release);
     }
 
-    pub(super) fn take_work(&self) -> VecDeque<Work> {
+    pub(crate) fn take_work(&self) -> VecDeque<Work> {
         std::mem::take(&mut *locked(&self.work))
     }
 
     /// Takes the oldest groups until they total `limit` requests. Also returns whether more are queued.
-    pub(super) fn take_requests(&self, limit: usize) -> (Vec<RequestGroup>, bool) {
+    pub(crate) fn take_requests(&self, limit: usize) -> (Vec<RequestGroup>, bool) {
         let mut queue = locked(&self.requests);
         let (mut groups, mut count) = (Vec::new(), 0);
         while let Some(group) = queue.groups.pop_front_if(|_| count < limit) {

@@ -19,11 +19,6 @@ use super::payment_admission::SharedPaymentAdmission;
 use super::request::{LeaderTerm, NotExecutedReason, Reply};
 use crate::entry::{self, NumberedBatch};
 
-/// Time before an engine deadline at which fast ticks start. Must exceed the idle tick interval.
-const DEADLINE_LOOKAHEAD: LogDuration = LogDuration(250);
-/// Maximum time without a batch to advance log time while a deadline is pending.
-const EMPTY_BATCH_INTERVAL: LogDuration = LogDuration(1_000);
-
 /// State of one leader term.
 pub(super) struct LeaderState<R> {
     pub(super) leader_term: LeaderTerm,
@@ -49,7 +44,8 @@ pub(super) struct LeaderState<R> {
     pub(super) current_arrival: u64,
     /// Whether the requests being admitted are already covered by a leadership check.
     pub(super) is_confirmed: bool,
-    last_batch_time: LogTime,
+    /// Whether the next flush proposes a batch even if it has no commands.
+    pub(super) should_advance_time: bool,
     /// Set when a batch is lost, which suggests that leadership is too. Suspends proposing until the next
     /// tick, to avoid a tight loop of lost batches.
     pub(super) is_backing_off: bool,
@@ -81,7 +77,7 @@ impl<R> LeaderState<R> {
             payment_admission,
             current_arrival: 0,
             is_confirmed: false,
-            last_batch_time: LogTime(0),
+            should_advance_time: false,
             is_backing_off: false,
             batch_max,
         }
@@ -92,14 +88,13 @@ impl<R> LeaderState<R> {
         self.is_backing_off = false;
     }
 
-    /// Returns whether any work is pending or an engine deadline is near.
-    pub(super) fn needs_fast_ticks(&self, engine: &Shard, at: ClockReading) -> bool {
+    /// Returns whether any work is pending, or the clock is not anchored yet.
+    pub(super) fn needs_fast_ticks(&self, at: ClockReading) -> bool {
         let is_idle = !self.is_backing_off
             && self.inflight.is_empty()
             && self.backlog() == 0
             && self.unconfirmed.is_empty();
-        let Some(now) = self.now(at).filter(|_| is_idle) else { return true };
-        engine.next_deadline().is_some_and(|deadline| deadline <= now.after(DEADLINE_LOOKAHEAD))
+        !is_idle || self.now(at).is_none()
     }
 
     /// Returns the number of queued or parked commands.
@@ -252,6 +247,7 @@ impl<R> LeaderState<R> {
         if let Some(round) = self.unconfirmed.start_round() {
             ctx.actions.push(Action::CheckLeadership { round, leader_term: self.leader_term });
         }
+        let should_advance_time = std::mem::take(&mut self.should_advance_time);
         if self.is_backing_off {
             return;
         }
@@ -271,7 +267,7 @@ impl<R> LeaderState<R> {
             inflight::maybe_inject_reordering(&mut self.queued.make_contiguous()[..count]);
             self.propose(engine, ctx, now, count);
         }
-        if self.inflight.is_empty() && self.is_empty_batch_due(engine, now) {
+        if should_advance_time && self.inflight.is_empty() {
             self.propose(engine, ctx, now, 0);
         }
     }
@@ -286,12 +282,6 @@ impl<R> LeaderState<R> {
         fits.count().max(1)
     }
 
-    fn is_empty_batch_due(&self, engine: &Shard, now: LogTime) -> bool {
-        engine.next_deadline().is_some_and(|deadline| {
-            deadline <= now || now.since(self.last_batch_time) >= EMPTY_BATCH_INTERVAL
-        })
-    }
-
     /// Proposes the first `count` queued commands as one batch.
     fn propose(&mut self, engine: &Shard, ctx: &mut Context<'_, R>, now: LogTime, count: usize) {
         let nonce = self.inflight.next_nonce();
@@ -303,13 +293,12 @@ impl<R> LeaderState<R> {
         // Use the active rules version. Other nodes may not support this node's newest one yet.
         let batch = Arc::new(NumberedBatch { nonce, batch: Batch { now, rules: engine.rules(), proposals } });
         let payload = entry::to_payload(&batch);
-        self.last_batch_time = now;
         self.inflight.insert(batch, metas, ctx.at.boot_us);
         ctx.actions.push(Action::Propose { nonce, leader_term: self.leader_term, payload, commands });
     }
 
     /// Replies to expired waiters and drops expired commands that were not proposed yet.
-    pub(super) fn expire(&mut self, ctx: &mut Context<'_, R>) {
+    pub(super) fn time_out_requests(&mut self, ctx: &mut Context<'_, R>) {
         let Some(now) = self.now(ctx.at) else { return };
         let mut expired = self.take_queued(|pending| pending.proposal.not_after < now);
         expired.append(&mut self.parked.take_expired(now));

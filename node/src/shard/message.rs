@@ -53,6 +53,8 @@ pub enum Message<R> {
         /// The reported time.
         log_time: LogTime,
     },
+    /// The expiry actor asks for a batch with the current time. Ignored while another batch is in flight.
+    AdvanceTime,
     /// A timer tick.
     Tick,
 }
@@ -104,6 +106,15 @@ pub enum Action<R> {
         /// Number of attempts.
         attempts: usize,
     },
+}
+
+/// The pending deadlines of the applied state, for the expiry actor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Deadlines {
+    /// The earliest deadline.
+    pub next: LogTime,
+    /// Timestamp of the newest applied batch.
+    pub applied_time: LogTime,
 }
 
 /// The current time and the action buffer for one call into the core.

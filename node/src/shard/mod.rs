@@ -1,34 +1,31 @@
-//! One node's replica of a shard: an actor that owns the state, admits requests while it leads and applies
-//! committed entries.
+//! The state and logic of one shard replica, which the inventory actor drives.
 //!
-//! [`core`] makes all decisions, synchronously and without threads, clocks or I/O. [`actor`] performs its
-//! actions, and [`state_machine`] passes committed entries from openraft to the actor.
+//! [`core`] admits requests while this node leads and applies committed entries, synchronously and without
+//! threads, clocks or I/O. [`state_machine`] passes committed entries from openraft to the actor's [`inbox`].
 
-pub mod actor;
+mod admission;
+mod claims;
 pub mod clock;
 pub mod clock_poller;
+mod completion;
+mod confirm;
 pub mod core;
 pub mod hash_history;
 pub mod inbox;
+mod inflight;
+mod inflight_keys;
+pub mod key_fence;
 mod leader_clock;
 pub mod leader_info;
+mod leader_state;
+pub mod leadership_check;
 pub mod message;
+mod parked;
 pub mod payment_admission;
+mod prehashed;
+pub(crate) mod proposer;
 pub mod reply;
 pub mod request;
 pub mod snapshot_trigger;
 pub mod state_machine;
 pub mod stats;
-
-mod admission;
-mod claims;
-mod completion;
-mod confirm;
-mod inflight;
-mod inflight_keys;
-pub mod key_fence;
-mod leader_state;
-pub mod leadership_check;
-mod parked;
-mod prehashed;
-mod proposer;

@@ -15,21 +15,21 @@ use super::message::Message;
 use super::request::LeaderTerm;
 use super::state_machine::Raft;
 
-pub(super) struct ProposeRequest {
-    pub(super) nonce: u64,
-    pub(super) leader_term: LeaderTerm,
-    pub(super) payload: Payload,
+pub(crate) struct ProposeRequest {
+    pub(crate) nonce: u64,
+    pub(crate) leader_term: LeaderTerm,
+    pub(crate) payload: Payload,
 }
 
 /// Handle for submitting batches. The core has at most [`INFLIGHT_MAX`] in flight per term.
-pub(super) struct Proposer {
+pub(crate) struct Proposer {
     queue: mpsc::Sender<ProposeRequest>,
     inbox: Arc<Inbox>,
     task: Option<ProposerTask>,
 }
 
 /// Background task that serves a [`Proposer`].
-pub(super) struct ProposerTask {
+pub(crate) struct ProposerTask {
     queue: mpsc::Receiver<ProposeRequest>,
     raft: Arc<OnceLock<Raft>>,
     inbox: Arc<Inbox>,
@@ -37,20 +37,20 @@ pub(super) struct ProposerTask {
 
 impl Proposer {
     /// Creates a proposer that reports lost batches to `inbox`.
-    pub(super) fn new(raft: Arc<OnceLock<Raft>>, inbox: Arc<Inbox>) -> Proposer {
+    pub(crate) fn new(raft: Arc<OnceLock<Raft>>, inbox: Arc<Inbox>) -> Proposer {
         let (queue, receiver) = mpsc::channel(4 * INFLIGHT_MAX);
         let task = ProposerTask { queue: receiver, raft, inbox: Arc::clone(&inbox) };
         Proposer { queue, inbox, task: Some(task) }
     }
 
     /// Takes the background task, which the caller must run.
-    pub(super) fn take_task(&mut self) -> Option<ProposerTask> {
+    pub(crate) fn take_task(&mut self) -> Option<ProposerTask> {
         self.task.take()
     }
 
     /// Queues a batch. If the queue is full, which requires several terms in quick succession, the batch is
     /// reported as definitely lost.
-    pub(super) fn propose(&self, request: ProposeRequest) {
+    pub(crate) fn propose(&self, request: ProposeRequest) {
         if let Err(mpsc::error::TrySendError::Full(request) | mpsc::error::TrySendError::Closed(request)) =
             self.queue.try_send(request)
         {
@@ -62,7 +62,7 @@ impl Proposer {
 
 impl ProposerTask {
     /// Submits batches until the [`Proposer`] is dropped.
-    pub(super) async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         let mut pending = FuturesUnordered::new();
         loop {
             tokio::select! {

@@ -82,15 +82,15 @@ impl Default for ShardStats {
 }
 
 impl ShardStats {
-    pub(super) fn record_batch(&self, commands: usize) {
+    pub(crate) fn record_batch(&self, commands: usize) {
         self.batch_commands.record(u64::try_from(commands).unwrap_or(u64::MAX));
     }
 
-    pub(super) fn record_leadership_check(&self, elapsed: Duration) {
+    pub(crate) fn record_leadership_check(&self, elapsed: Duration) {
         self.confirm_us.record_duration(elapsed);
     }
 
-    pub(super) fn record_stage(&self, stage: Stage, micros: u64, attempts: usize) {
+    pub(crate) fn record_stage(&self, stage: Stage, micros: u64, attempts: usize) {
         let histogram = match stage {
             Stage::Queue => &self.queue_us,
             Stage::Commit => &self.commit_us,
@@ -107,24 +107,24 @@ impl ShardStats {
         self.min_wait_us.record(clock::boot_us(), u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX));
     }
 
-    pub(super) fn record_apply(&self, elapsed: Duration, applied: Option<LogId>) {
+    pub(crate) fn record_apply(&self, elapsed: Duration, applied: Option<LogId>) {
         self.apply_us.record_duration(elapsed);
         self.applied_index.store(applied.map_or(0, |log_id| log_id.index), Ordering::Relaxed);
     }
 
-    pub(super) fn set_event_sequence(&self, sequence: u64) {
+    pub(crate) fn set_event_sequence(&self, sequence: u64) {
         self.event_sequence.send_if_modified(|newest| std::mem::replace(newest, sequence) != sequence);
     }
 
-    pub(super) fn set_backlog(&self, waiting: usize) {
+    pub(crate) fn set_backlog(&self, waiting: usize) {
         self.backlog.store(u64::try_from(waiting).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    pub(super) fn set_clock_spread(&self, spread: LogDuration) {
+    pub(crate) fn set_clock_spread(&self, spread: LogDuration) {
         self.clock_spread_ms.store(spread.0, Ordering::Relaxed);
     }
 
-    pub(super) fn set_alarms(&self, alarms: Alarms) {
+    pub(crate) fn set_alarms(&self, alarms: Alarms) {
         let Alarms { unsettled, compensating, capture_failed, refund_returned } = alarms;
         let counts = [unsettled, compensating, capture_failed, refund_returned];
         for (gauge, count) in self.alarms.iter().zip(counts) {
@@ -138,7 +138,7 @@ impl ShardStats {
         self.differing_replicas.store(u64::try_from(differing).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    pub(super) fn set_rules(&self, rules: u16) {
+    pub(crate) fn set_rules(&self, rules: u16) {
         self.rules.store(rules, Ordering::Relaxed);
     }
 

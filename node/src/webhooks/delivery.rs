@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use engine::ShardId;
+use reqwest::Client;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -11,7 +12,7 @@ use tracing::{info, warn};
 use super::endpoint::{DeliveryPolicy, Endpoint};
 use super::metrics::Metrics;
 use super::outbox::{EventBatch, Outbox};
-use super::post::{Client, DeliveryError, post};
+use super::post::{DeliveryError, post};
 
 /// State shared by all delivery loops of one endpoint.
 pub(super) struct EndpointWorker<O> {

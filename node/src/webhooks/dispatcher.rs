@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use engine::ShardId;
+use reqwest::Client;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -11,7 +12,6 @@ use super::delivery::{self, EndpointWorker};
 use super::endpoint::{DeliveryPolicy, Endpoint};
 use super::metrics::Metrics;
 use super::outbox::Outbox;
-use super::post::Client;
 
 /// Owner of the delivery tasks, which run until [`Dispatcher::shutdown`].
 pub struct Dispatcher {

@@ -16,5 +16,4 @@ pub use dispatcher::Dispatcher;
 pub use endpoint::{DeliveryPolicy, Endpoint};
 pub use metrics::Metrics;
 pub use outbox::{EventBatch, Outbox};
-pub use post::Client;
 pub use signing_key::{InvalidSigningKey, SigningKey};

@@ -1,17 +1,12 @@
 //! Sends one signed webhook request.
 
+use std::error::Error;
+
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
-use http::{Request, StatusCode};
-use http_body_util::Full;
-use hyper_rustls::HttpsConnector;
-use hyper_util::client::legacy::Client as Pool;
-use hyper_util::client::legacy::connect::HttpConnector;
+use reqwest::{Client, StatusCode};
 
 use super::endpoint::Endpoint;
-
-/// Pooled HTTP client for deliveries.
-pub type Client = Pool<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
 /// Reason why a delivery attempt failed.
 #[derive(Debug, thiserror::Error)]
@@ -19,9 +14,18 @@ pub(super) enum DeliveryError {
     #[error("endpoint returned {0}; expected a 2xx status")]
     Status(StatusCode),
     #[error("endpoint is unreachable or closed the connection: {0}")]
-    Unreachable(#[from] hyper_util::client::legacy::Error),
+    Unreachable(String),
     #[error("endpoint did not respond in time")]
     Timeout,
+}
+
+impl From<reqwest::Error> for DeliveryError {
+    /// Keeps only the innermost cause. The outer message contains the URL, whose path may be secret.
+    fn from(error: reqwest::Error) -> DeliveryError {
+        let error = error.without_url();
+        let causes = std::iter::successors(Some(&error as &dyn Error), |&cause| cause.source());
+        DeliveryError::Unreachable(causes.last().map(ToString::to_string).unwrap_or_default())
+    }
 }
 
 impl DeliveryError {
@@ -44,13 +48,13 @@ pub(super) async fn post(
     // Sign each attempt again, because receivers reject old timestamps.
     let timestamp = telemetry::wall_clock::now().as_secs();
     let signatures: Vec<String> = endpoint.keys.iter().map(|key| key.sign(id, timestamp, &body)).collect();
-    let request = Request::post(endpoint.url.clone())
+    let request = client
+        .post(endpoint.url.to_string())
         .header(CONTENT_TYPE, "application/json")
         .header("webhook-id", id)
         .header("webhook-timestamp", timestamp)
         .header("webhook-signature", signatures.join(" "))
-        .body(Full::from(body))
-        .expect("URL and headers are valid");
-    let status = client.request(request).await?.status();
+        .body(body);
+    let status = request.send().await?.status();
     if status.is_success() { Ok(()) } else { Err(DeliveryError::Status(status)) }
 }

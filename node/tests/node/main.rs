@@ -3,6 +3,12 @@
 
 mod cluster;
 mod fast_failover;
+#[path = "../../../payment/tests/provider/fixtures.rs"]
+mod fixtures;
 mod metrics;
+mod payment_saga;
+#[allow(dead_code, reason = "the payment crate's tests use the rest")]
+#[path = "../../../payment/tests/provider/server.rs"]
+mod server;
 mod upgrade;
 mod webhooks;

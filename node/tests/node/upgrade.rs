@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use crate::cluster::{SHARD, config, product, stats, wait_until};
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// Environment variable that passes the data directory and the node addresses to [`an_older_node`].
+/// Environment variable that passes the data directory and the node addresses to [`run_older_node_process`].
 const OLDER_NODE_ENV: &str = "FLASHSALE_TEST_OLDER_NODE";
 
 type Addresses = BTreeMap<u64, String>;
@@ -185,7 +185,7 @@ async fn run_older_node(cluster: &UpgradeCluster) -> String {
     let addresses = cluster.addresses.values().cloned().collect::<Vec<_>>().join(" ");
     let mut process = Process::new(std::env::current_exe().unwrap());
     process
-        .args(["--exact", "upgrade::an_older_node", "--ignored", "--nocapture"])
+        .args(["--exact", "upgrade::run_older_node_process", "--ignored", "--nocapture"])
         .env(OLDER_NODE_ENV, format!("{} {addresses}", cluster.data.path().display()))
         .env("NO_COLOR", "1")
         .stderr(Stdio::null());
@@ -197,7 +197,7 @@ async fn run_older_node(cluster: &UpgradeCluster) -> String {
 
 #[tokio::test(flavor = "local")]
 #[ignore = "runs as a child process of the test above"]
-async fn an_older_node() {
+async fn run_older_node_process() {
     let Ok(value) = std::env::var(OLDER_NODE_ENV) else { return };
     let (data, addresses) = value.split_once(' ').unwrap();
     let addresses: Addresses = (1..).zip(addresses.split(' ').map(str::to_owned)).collect();

@@ -10,15 +10,12 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
 use engine::ShardId;
-use hyper_rustls::HttpsConnectorBuilder;
-use hyper_util::client::legacy::Client as Pool;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
-use node::webhooks::{Client, DeliveryPolicy, Dispatcher, Endpoint, EventBatch, Metrics, Outbox};
-use rustls::{ClientConfig, RootCertStore};
+use node::webhooks::{DeliveryPolicy, Dispatcher, Endpoint, EventBatch, Metrics, Outbox};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
+
+use crate::fixtures;
 
 const KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -137,7 +134,12 @@ impl Fixture {
             backoff_max: Duration::from_millis(10),
             acknowledge_interval: Duration::from_millis(1),
         };
-        let dispatcher = Dispatcher::new(client(), policy, Metrics::default(), Handle::current());
+        let dispatcher = Dispatcher::new(
+            fixtures::client_builder().build().unwrap(),
+            policy,
+            Metrics::default(),
+            Handle::current(),
+        );
         let keys = vec![KEY.parse().expect("valid key"); 2];
         let endpoint = Endpoint { name: "shop".to_owned(), url: url.parse().expect("valid URL"), keys };
         dispatcher.add_endpoint(endpoint, outbox.clone(), 1);
@@ -168,19 +170,6 @@ impl Fixture {
             assert_eq!(self.next_delivery().await, (format!("id-{event}"), format!("event {event}")));
         }
     }
-}
-
-fn client() -> Client {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let tls = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let tls = tls
-        .expect("ring supports the defaults")
-        .with_root_certificates(RootCertStore::empty())
-        .with_no_client_auth();
-    let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
-    let mut http = HttpConnector::new();
-    http.enforce_http(false);
-    Pool::builder(TokioExecutor::new()).build(connector.wrap_connector(http))
 }
 
 #[tokio::test]

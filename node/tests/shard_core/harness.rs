@@ -10,6 +10,7 @@ use engine::{
     Batch, Command, Description, IdempotencyScope, LogDuration, LogTime, OrderId, PaymentMode, Query,
     ReservationId, Shard, ShardId,
 };
+use node::actors::expiry::{Decision, ExpiryCore};
 use node::entry::{self, NumberedBatch};
 use node::shard::clock::{ClockReading, NodeTime};
 use node::shard::core::{Core, Randomness};
@@ -37,6 +38,7 @@ pub(crate) struct Harness {
     pub(crate) published: Vec<Option<usize>>,
     /// Recorded latencies as `(stage, microseconds, attempts)`.
     pub(crate) stage_samples: Vec<(Stage, u64, usize)>,
+    expiry: ExpiryCore,
     index: u64,
     id_counter: u64,
 }
@@ -54,6 +56,7 @@ impl Harness {
             replies: BTreeMap::new(),
             published: Vec::new(),
             stage_samples: Vec::new(),
+            expiry: ExpiryCore::default(),
             index: 0,
             id_counter: 0,
         }
@@ -193,7 +196,15 @@ impl Harness {
         self.at.wall_ms += millis;
         self.at.boot_us += 1_000 * millis;
         self.handle(Message::Tick);
+        if self.poll_expiry().is_some_and(|decision| decision.should_advance) {
+            self.handle(Message::AdvanceTime);
+        }
         self.flush();
+    }
+
+    pub(crate) fn poll_expiry(&mut self) -> Option<Decision> {
+        let now = self.core.leader_info()?.clock.now(self.at);
+        Some(self.expiry.poll(self.at, now, self.core.deadlines()?))
     }
 
     pub(crate) fn now(&self) -> LogTime {

@@ -219,7 +219,8 @@ fn leader_needs_fast_ticks_while_work_is_pending() {
     shard.commit_all();
     assert!(!needs_fast_ticks(&shard), "the hold expires in a second");
     shard.advance_ms(800);
-    assert!(needs_fast_ticks(&shard), "the hold is about to expire");
+    let poll_after = shard.poll_expiry().map(|decision| decision.poll_after);
+    assert_eq!(poll_after, Some(LogDuration(200)), "the expiry actor wakes when the hold expires");
 }
 
 #[test]

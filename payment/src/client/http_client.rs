@@ -8,10 +8,9 @@ use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT}
 use tokio::time::timeout;
 
 use super::call::Call;
-use super::connect::ClientBuildError;
 use super::outcome::{CallOutcome, RetryReason};
+use super::response;
 use super::transport::Transport;
-use super::{connect, response};
 use crate::config::{Accounts, BaseUrl, Config, Timeouts};
 
 /// Provider API version sent with every request. Versions up to 2026-08-26.dahlia accept the bodies of
@@ -20,7 +19,7 @@ pub const API_VERSION: &str = "2025-09-30.clover";
 
 const AGENT: &str = concat!("flashsale/", env!("CARGO_PKG_VERSION"));
 
-/// Client for the provider's API. It never retries, because only the saga knows what is safe to repeat.
+/// Client for the provider's API.
 #[derive(Clone, Debug)]
 pub struct Client {
     transport: Arc<dyn Transport>,
@@ -30,17 +29,8 @@ pub struct Client {
 }
 
 impl Client {
-    /// Creates a client from `config`.
-    ///
-    /// # Errors
-    /// Returns [`ClientBuildError`] if the base URL uses HTTPS and the system has no root certificates.
-    pub fn new(config: &Config) -> Result<Client, ClientBuildError> {
-        let pool = connect::pool(&config.base_url, config.timeouts.connect)?;
-        Ok(Client::with_transport(Arc::new(pool), config))
-    }
-
     /// Creates a client that sends requests through `transport`.
-    pub fn with_transport(transport: Arc<dyn Transport>, config: &Config) -> Client {
+    pub fn new(transport: Arc<dyn Transport>, config: &Config) -> Client {
         Client {
             transport,
             base: config.base_url.clone(),

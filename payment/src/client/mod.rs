@@ -5,7 +5,6 @@
 //! unknown result from a definite failure.
 
 mod call;
-mod connect;
 mod endpoint;
 mod form;
 mod http_client;
@@ -16,10 +15,9 @@ mod response;
 mod transport;
 
 pub use call::{BODY_VERSION, Call, PAGE_SIZE_MAX};
-pub use connect::ClientBuildError;
 pub use endpoint::Endpoint;
 pub use http_client::{API_VERSION, Client};
 pub use object::{Charge, Intent, IntentStatus, Object, Page, Refund, RefundState};
 pub use outcome::{CallOutcome, Decline, ErrorCode, RateLimitScope, RefusedRequest, Retry, RetryReason};
 pub use redacted::Redacted;
-pub use transport::{Transport, TransportFuture};
+pub use transport::{HttpTransport, Transport, TransportFuture};

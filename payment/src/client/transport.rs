@@ -2,14 +2,20 @@
 
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Request, Response};
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
 use tracing::debug;
 
-use super::connect::Pool;
 use super::outcome::RetryReason;
+use crate::config::Config;
+
+/// Limits on idle connections. Stripe closes an idle connection after about a minute.
+const IDLE_CONNECTIONS_MAX: usize = 64;
+const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Future returned by [`Transport::round_trip`].
 pub type TransportFuture<'a> =
@@ -30,14 +36,42 @@ pub trait Transport: fmt::Debug + Send + Sync {
     fn round_trip(&self, request: Request<Bytes>, response_bytes_max: usize) -> TransportFuture<'_>;
 }
 
-impl Transport for Pool {
+/// Transport over pooled HTTP connections.
+#[derive(Debug)]
+pub struct HttpTransport(reqwest::Client);
+
+impl HttpTransport {
+    /// Builds a transport from `builder`, which supplies the trusted certificates and the proxy.
+    ///
+    /// It follows no redirect, which could send the secret key elsewhere, and never retries, because only the
+    /// saga knows what is safe to repeat.
+    ///
+    /// # Errors
+    /// Fails if the TLS settings of `builder` are invalid.
+    pub fn build(builder: reqwest::ClientBuilder, config: &Config) -> reqwest::Result<Arc<dyn Transport>> {
+        let client = builder
+            .redirect(reqwest::redirect::Policy::none())
+            .retry(reqwest::retry::never())
+            .https_only(config.base_url.is_encrypted())
+            .connect_timeout(config.timeouts.connect)
+            .pool_idle_timeout(IDLE_TIMEOUT)
+            .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
+            .build()?;
+        Ok(Arc::new(HttpTransport(client)))
+    }
+}
+
+impl Transport for HttpTransport {
     fn round_trip(&self, request: Request<Bytes>, response_bytes_max: usize) -> TransportFuture<'_> {
         Box::pin(async move {
-            let response = self.request(request.map(Full::new)).await.map_err(|error| {
+            let request = request.try_into().map_err(|_| RetryReason::Unreachable)?;
+            let response = self.0.execute(request).await.map_err(|error| {
                 debug!(?error, "request to the payment provider failed");
+                // Connecting includes the proxy tunnel and the TLS handshake. After any other error, the provider
+                // may have received the request.
                 if error.is_connect() { RetryReason::Unreachable } else { RetryReason::Reset }
             })?;
-            let (head, body) = response.into_parts();
+            let (head, body) = Response::from(response).into_parts();
             let body = Limited::new(body, response_bytes_max).collect().await.map_err(|error| {
                 if error.is::<LengthLimitError>() { RetryReason::InvalidResponse } else { RetryReason::Reset }
             })?;

@@ -1,14 +1,11 @@
-//! Saga executor: runs the payment tasks of the shards that this node leads.
+//! The payment saga: decides how to run the payment tasks of the shards that this node leads.
 //!
 //! [`SagaCore`] makes all decisions from tasks, call outcomes and time, so tests can drive it without a
-//! runtime. [`SagaExecutor`] does the I/O: it calls the provider and submits reports to the [`Journal`].
+//! runtime. The node's saga actor does the I/O: it calls the provider and submits reports to the [`Journal`].
 
-mod actor;
 mod core;
 mod dispatch;
 mod entry;
-mod inbox;
-mod inflight;
 mod intent;
 mod journal;
 mod outcome_handler;
@@ -22,7 +19,6 @@ mod sanitize;
 mod scenarios;
 mod task_table;
 
-pub use actor::{SagaExecutor, ShardClock};
 pub use journal::{Journal, ReportError, ReportStatus};
 pub use outcome_handler::{Alarm, AlarmCause};
 pub use phase::PaymentPhase;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use payment::client::{
-    API_VERSION, Call, CallOutcome, Client, ClientBuildError, Endpoint, Object, RateLimitScope, Retry,
+    API_VERSION, Call, CallOutcome, Client, Endpoint, HttpTransport, Object, RateLimitScope, Retry,
     RetryReason,
 };
-use payment::{Provider, config};
+use payment::config;
 use tokio_util::sync::CancellationToken;
 
 use crate::fixtures::{self, SECRET};
@@ -18,9 +18,13 @@ fn confirm() -> Call {
     Call::confirm(&task, &intent, &method, None, 0)
 }
 
+fn client(config: &config::Config) -> Client {
+    Client::new(fixtures::transport(config), config)
+}
+
 async fn outcome_of(response: MockResponse) -> CallOutcome {
     let server = MockServer::start(vec![response]).await;
-    Client::new(&fixtures::config(&server)).expect("a client").send(&confirm()).await
+    client(&fixtures::config(&server)).send(&confirm()).await
 }
 
 #[tokio::test]
@@ -30,7 +34,7 @@ async fn requests_have_required_headers_and_body() {
         MockResponse::ok(&fixtures::intent("requires_capture")),
     ])
     .await;
-    let client = Client::new(&fixtures::config(&server)).expect("a client");
+    let client = client(&fixtures::config(&server));
     let confirmed = client.send(&confirm()).await;
     assert!(matches!(confirmed, CallOutcome::Success(Object::Intent(_))), "{confirmed:?}");
     let fetched = client.send(&Call::get_intent(&fixtures::eu(), &"pi_1".parse().expect("an id"))).await;
@@ -98,14 +102,44 @@ async fn refused_connection_is_unreachable() {
     let config = fixtures::config(&server);
     drop(server);
     tokio::task::yield_now().await;
-    let client = Client::new(&config).expect("a client");
+    let client = client(&config);
     assert_eq!(client.send(&confirm()).await, CallOutcome::retry(RetryReason::Unreachable));
+}
+
+#[tokio::test]
+async fn redirects_are_not_followed_and_failures_are_not_retried() {
+    let redirect = MockResponse::Http(307, vec![("location", "/v1/elsewhere")], String::new());
+    for (response, reason) in
+        [(redirect, RetryReason::UnexpectedStatus(307)), (MockResponse::ResetAfter, RetryReason::Reset)]
+    {
+        let success = || MockResponse::ok(&fixtures::intent("requires_capture"));
+        let server = MockServer::start(vec![success(), response, success()]).await;
+        let client = client(&fixtures::config(&server));
+        // The second call reuses the connection, which is when HTTP clients tend to retry.
+        client.send(&confirm()).await;
+        assert_eq!(client.send(&confirm()).await, CallOutcome::retry(reason));
+        assert_eq!(server.requests().len(), 2);
+    }
+}
+
+#[tokio::test]
+async fn refused_proxy_tunnel_is_unreachable_and_reveals_no_key() {
+    let proxy = MockServer::start(vec![MockResponse::Http(407, Vec::new(), String::new())]).await;
+    let provider = MockServer::start(Vec::new()).await;
+    let config = fixtures::config_at(&format!("https://{}", provider.address));
+    let via_proxy = reqwest::Proxy::all(format!("http://{}", proxy.address)).expect("a URL");
+    let transport = HttpTransport::build(fixtures::client_builder().proxy(via_proxy), &config);
+    let client = Client::new(transport.expect("a transport"), &config);
+    assert_eq!(client.send(&confirm()).await, CallOutcome::retry(RetryReason::Unreachable));
+    let [tunnel] = &proxy.requests()[..] else { panic!("{:?}", proxy.requests()) };
+    assert!(tunnel.line.starts_with(&format!("CONNECT {}", provider.address)), "{tunnel:?}");
+    assert_eq!(tunnel.header("authorization"), None);
 }
 
 #[tokio::test]
 async fn unknown_account_sends_nothing() {
     let server = MockServer::start(Vec::new()).await;
-    let client = Client::new(&fixtures::config(&server)).expect("a client");
+    let client = client(&fixtures::config(&server));
     let unknown_account = "us".parse().expect("a name");
     let call = Call::get_intent(&unknown_account, &"pi_1".parse().expect("an id"));
     assert_eq!(client.send(&call).await, CallOutcome::retry(RetryReason::UnknownAccount));
@@ -116,16 +150,10 @@ async fn unknown_account_sends_nothing() {
 async fn https_requires_server_certificate() {
     let server = MockServer::start(Vec::new()).await;
     let config = fixtures::config_at(&format!("https://{}", server.address));
-    match Client::new(&config) {
-        Ok(client) => {
-            let outcome = client.send(&confirm()).await;
-            let closed = [RetryReason::Unreachable, RetryReason::TimedOut].map(CallOutcome::retry);
-            assert!(closed.contains(&outcome), "{outcome:?}");
-            assert!(server.requests().is_empty());
-        }
-        // Without root certificates, building the client fails before it connects.
-        Err(ClientBuildError::RootCertificates(error)) => assert!(!error.to_string().is_empty()),
-    }
+    let outcome = client(&config).send(&confirm()).await;
+    let closed = [RetryReason::Unreachable, RetryReason::TimedOut].map(CallOutcome::retry);
+    assert!(closed.contains(&outcome), "{outcome:?}");
+    assert!(server.requests().is_empty());
 }
 
 #[tokio::test]
@@ -138,7 +166,7 @@ async fn debug_output_contains_no_secrets() {
         }],
         ..fixtures::config(&server)
     };
-    let provider = Provider::new(&config).expect("a provider");
+    let provider = fixtures::provider(&config);
     let outcome = provider.call(&confirm(), None, &CancellationToken::new()).await;
     let debug_output = format!("{config:?} {provider:?} {outcome:?} {:?}", confirm());
     assert!(debug_output.contains("pi_1") && !debug_output.contains("very_secret"), "{debug_output}");
@@ -154,7 +182,7 @@ async fn calls_are_counted_and_cancelled_after_shutdown() {
         MockResponse::ok(&fixtures::intent("requires_capture")),
     ])
     .await;
-    let provider = Provider::new(&fixtures::config(&server)).expect("a provider");
+    let provider = fixtures::provider(&fixtures::config(&server));
     let never_cancelled = CancellationToken::new();
     for _ in 0..3 {
         provider.call(&confirm(), None, &never_cancelled).await;

@@ -1,10 +1,12 @@
 //! Test configuration, tasks and provider responses.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use engine::types::saga::{Task, TaskStep};
 use engine::types::text::AccountName;
-use engine::{BuyerId, LogTime, Money, OrderId, ProductId, ReservationId, ShardId};
+use engine::{BuyerId, LogTime, Money, ProductId, ReservationId, ShardId};
+use payment::client::{HttpTransport, Transport};
 use payment::config::{Account, AccountRateLimits, Accounts, BaseUrl, Config, Secret, Timeouts};
 
 use crate::server::MockServer;
@@ -50,11 +52,6 @@ pub(crate) fn confirm() -> TaskStep {
     TaskStep::Confirm { intent: "pi_1".parse().expect("an id"), method, return_url: None }
 }
 
-pub(crate) fn capture() -> TaskStep {
-    let order = OrderId::new(SHARD, 1_763_856_000_000, 2);
-    TaskStep::Capture { intent: "pi_1".parse().expect("an id"), order }
-}
-
 pub(crate) fn config_at(base: &str) -> Config {
     let account = Account {
         name: eu(),
@@ -76,4 +73,19 @@ pub(crate) fn config_at(base: &str) -> Config {
 
 pub(crate) fn config(server: &MockServer) -> Config {
     config_at(&format!("http://{}", server.address))
+}
+
+/// Returns a builder for a client that trusts no certificate.
+pub(crate) fn client_builder() -> reqwest::ClientBuilder {
+    // Fails only if another test has installed it.
+    drop(rustls::crypto::ring::default_provider().install_default());
+    reqwest::Client::builder().tls_certs_only([]).no_proxy()
+}
+
+pub(crate) fn transport(config: &Config) -> Arc<dyn Transport> {
+    HttpTransport::build(client_builder(), config).expect("a transport")
+}
+
+pub(crate) fn provider(config: &Config) -> payment::Provider {
+    payment::Provider::new(transport(config), config)
 }

@@ -1,8 +1,7 @@
-//! Tests of the client, saga and reconciliation against a scripted HTTP server on loopback.
+//! Tests of the client and reconciliation against a scripted HTTP server on loopback.
 
 mod client;
 mod fixtures;
 mod reconcile;
 mod reconcile_verify;
-mod saga;
 mod server;

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use engine::{OrderId, ReservationId};
-use payment::Provider;
 use payment::reconcile::{
     CaptureState, Difference, OrderSource, Period, ReconcileError, Reconciliation, ReservationProgress,
     SaleRecord, reconcile,
@@ -72,7 +71,7 @@ pub(crate) async fn run<S: OrderSource + Sync>(
     responses: Vec<MockResponse>,
 ) -> (Result<Reconciliation, ReconcileError<S::Error>>, Vec<RecordedRequest>) {
     let server = MockServer::start(responses).await;
-    let provider = Provider::new(&fixtures::config(&server)).expect("a provider");
+    let provider = fixtures::provider(&fixtures::config(&server));
     let result = reconcile(&provider, sales.to_vec(), &orders, PERIOD).await;
     provider.shutdown().await;
     (result, server.requests())

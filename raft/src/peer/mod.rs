@@ -29,7 +29,7 @@ pub(crate) mod wire;
 
 pub use counters::{Counters, Direction};
 pub use error::{Error, Refusal};
-pub use incoming::{CallResponder, Handler, IncomingCall, Server, Server as ServerHandle};
+pub use incoming::{CallResponder, Handler, IncomingCall, Server};
 pub use options::Options;
 pub use outgoing::{MatchIndex, Network, NetworkFactory, Peers, RefusedDialTimes};
 pub use registry::{PeerRegistry, RecordError, RegistryReadError};

@@ -11,20 +11,22 @@ use node::Node;
 use node::webhooks::{DeliveryPolicy, Dispatcher, Metrics};
 use outbox::NodeOutbox;
 use prometheus_client::registry::Registry;
+use reqwest::Client;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::Error;
 use crate::config::{Config, WebhookConfig};
-use crate::https::{self, Client};
+use crate::outbound;
 
 /// The consumer that retains events for readers of `/v1/events`, which never acknowledge them.
 const READERS: &str = "readers";
 
 /// Builds the HTTP client for the configured webhooks.
 pub(super) fn client(config: &Config) -> Result<Client, Error> {
-    https::client(config.webhooks.iter().map(|webhook| &webhook.endpoint.url)).map_err(Error::Webhooks)
+    let urls = config.webhooks.iter().map(|webhook| &webhook.endpoint.url);
+    outbound::client(urls, config.outbound.proxy.as_ref()).map_err(Error::Webhooks)
 }
 
 /// The node's event retention and delivery tasks. Stop them with [`EventFeed::shutdown`].

@@ -1,9 +1,9 @@
 //! Metrics of this node's payment saga and provider calls.
 
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
-use payment::saga::{PaymentPhase, SagaExecutor};
+use node::payments::PaymentWorker;
+use payment::saga::PaymentPhase;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::registry::Registry;
@@ -11,22 +11,22 @@ use prometheus_client::registry::Registry;
 use super::writer::{MetricWriter, WriteResult};
 
 /// Registers the saga's metrics.
-pub(in crate::serve) fn register(registry: &mut Registry, saga: &Arc<SagaExecutor>) {
-    registry.register_collector(Box::new(SagaMetrics(Arc::downgrade(saga))));
+pub(in crate::serve) fn register(registry: &mut Registry, worker: &Arc<PaymentWorker>) {
+    registry.register_collector(Box::new(SagaMetrics(Arc::downgrade(worker))));
 }
 
 #[derive(Debug)]
-struct SagaMetrics(Weak<SagaExecutor>);
+struct SagaMetrics(Weak<PaymentWorker>);
 
 impl Collector for SagaMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> WriteResult {
-        let Some(saga) = self.0.upgrade() else { return Ok(()) };
-        write(&mut MetricWriter(&mut encoder), &saga)
+        let Some(worker) = self.0.upgrade() else { return Ok(()) };
+        write(&mut MetricWriter(&mut encoder), &worker)
     }
 }
 
-fn write(writer: &mut MetricWriter<'_, '_>, saga: &SagaExecutor) -> WriteResult {
-    let metrics = saga.metrics();
+fn write(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResult {
+    let (metrics, saga) = (worker.provider_handle.provider.metrics(), worker.saga.stats());
     let calls = metrics
         .calls
         .iter()
@@ -44,17 +44,17 @@ fn write(writer: &mut MetricWriter<'_, '_>, saga: &SagaExecutor) -> WriteResult 
     let help = "Calls queued by the payment provider's rate limit";
     writer.gauges("flashsale_payment_waiting_calls", help, waiting)?;
     let help = "Pending payment tasks of the shards that this node leads";
-    writer.gauge("flashsale_payment_tasks", help, metrics.tasks as u64)?;
-    let age = |phase| metrics.ages.get(&phase).map_or(0.0, Duration::as_secs_f64);
+    writer.gauge("flashsale_payment_tasks", help, saga.tasks as u64)?;
+    let age = |phase| worker.saga.oldest_task_age(phase).as_secs_f64();
     let ages = PaymentPhase::ALL.into_iter().map(|phase| ([("leg", phase.name())], age(phase)));
     let help = "Age of the oldest pending payment task, or 0 if there is none";
     writer.gauges("flashsale_payment_oldest_task_age_seconds", help, ages)?;
     let help = "Succeeded refunds that are rechecked in case the bank returns them";
-    writer.gauge("flashsale_payment_rechecks", help, metrics.rechecks as u64)?;
-    let reports = [("recorded", metrics.reports), ("unrecorded", metrics.failed_reports)];
+    writer.gauge("flashsale_payment_rechecks", help, saga.rechecks as u64)?;
+    let reports = [("recorded", saga.reports), ("unrecorded", saga.failed_reports)];
     let reports = reports.map(|(result, count)| ([("result", result)], count));
     let help = "Results from the payment provider, by whether they were recorded in the log";
     writer.counters("flashsale_payment_reports", help, reports)?;
     let help = "Times that a payment needed an operator's attention";
-    writer.counter("flashsale_payment_troubles", help, metrics.alarms)
+    writer.counter("flashsale_payment_troubles", help, saga.alarms)
 }

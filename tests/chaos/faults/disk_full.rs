@@ -39,7 +39,10 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
     })
     .await;
     let not_ready = cluster.api.client.send(1, &ApiRequest::get("/readyz")).await.expect("node responds");
-    assert!(not_ready.status == 503 && not_ready.body.to_string().contains("no disk space"), "{not_ready:?}");
+    assert!(
+        not_ready.status == 503 && not_ready.body.to_string().contains("free disk space"),
+        "{not_ready:?}"
+    );
     load.wait_for_grants(20).await;
 
     cluster.timeline.record("free space on the disk of 1");

@@ -67,7 +67,7 @@ async fn accepts_pasted_origin_token_with_bom_and_resaved_manifest() {
         .add_env(vec![("FLASHSALE__CORS__ORIGINS".to_owned(), "https://Shop.example/".to_owned())]);
     cluster.start_all().await;
     let url = format!("http://{}/", cluster.ports.http(1));
-    let http = reqwest::Client::builder().no_proxy().build().expect("build HTTP client");
+    let http = cluster::http_client_builder().build().expect("build HTTP client");
     let response =
         http.get(format!("{url}v1/products")).header("Origin", "https://shop.example").send().await;
     assert_eq!(

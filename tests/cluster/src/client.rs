@@ -16,7 +16,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// Returns the builder for every HTTP client of the tests.
 pub fn http_client_builder() -> reqwest::ClientBuilder {
-    reqwest::Client::builder().no_proxy()
+    // Fails only if it is already installed.
+    drop(rustls::crypto::ring::default_provider().install_default());
+    reqwest::Client::builder().tls_certs_only([]).no_proxy()
 }
 
 /// An HTTP request that can be resent unchanged.

@@ -34,6 +34,8 @@ pub struct Settings {
     pub refund_recheck: Option<&'static str>,
     /// URL that receives webhook events.
     pub webhook: Option<String>,
+    /// URL of the outbound proxy.
+    pub proxy: Option<String>,
     /// Ids of nodes that may join later.
     pub spares: &'static [u64],
     /// Whether client and peer connections use TLS.
@@ -57,6 +59,7 @@ impl Default for Settings {
             has_provider: false,
             refund_recheck: None,
             webhook: None,
+            proxy: None,
             spares: &[],
             tls: false,
             share: MachineShare::Half,
@@ -103,13 +106,15 @@ impl Settings {
         let tls = format!("\n[tls]\ndirectory = \"{TLS_DIRECTORY}\"\n");
         let tls = if self.tls { &tls } else { "" };
         let webhook = self.webhook.as_deref().map(webhook_section).unwrap_or_default();
+        let proxy =
+            self.proxy.as_ref().map(|url| format!("\n[outbound]\nproxy = \"{url}\"\n")).unwrap_or_default();
         let nodes: String = nodes.iter().map(|&node| node_section(ports, node)).collect();
         format!(
             "[cluster]\nname = \"{name}\"\n\n\
              [storage]\ndata = \"nodes\"\nsegment_bytes = {segment_bytes}\nsnapshot_log_bytes = {snapshot_log_bytes}\n\n\
              [auth]\nbuyers = \"open\"\n\n\
              [auth.tokens]\nservice = [\"{SERVICE_TOKEN}\"]\nadmin = [\"{ADMIN_TOKEN}\"]\n\n\
-             [limits]\nunlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n{limits}{tls}{payment}{webhook}{nodes}"
+             [limits]\nunlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n{limits}{tls}{payment}{webhook}{proxy}{nodes}"
         )
     }
 }

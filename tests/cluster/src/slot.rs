@@ -1,7 +1,7 @@
 //! Limits how many clusters run at once, so that CPU contention does not make nodes miss election timeouts.
 //!
-//! Two cores have room for two clusters under load, or for four that mostly wait. Running more than two needs
-//! more test threads than the default of one per core: set `RUST_TEST_THREADS=4`.
+//! Two cores have room for two clusters under load, or for four that mostly wait. `.cargo/config.toml` sets the
+//! number of test threads to match.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::time::Duration;

@@ -4,6 +4,7 @@ mod cards;
 mod client;
 mod compensation;
 mod expired_authorizations;
+mod proxy;
 mod reconcile;
 mod refunds;
 mod refused_events;

@@ -78,7 +78,7 @@ impl SimProvider {
 
     /// Creates the provider handle for a node's process. Must be called inside that process's runtime.
     pub(crate) fn provider_handle(&self, liveness: &Arc<Liveness>) -> ProviderHandle {
-        ProviderHandle::with_transport(
+        ProviderHandle::new(
             Arc::new(ProviderTransport::for_process(self.link.clone(), Arc::clone(liveness))),
             &self.config,
         )

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use engine::command::ProviderEvent as NoticeCommand;
+use engine::command::ProviderEvent;
 use engine::{BuyerId, Command, CommandResult, Currency};
 use gateway::port::{
     PaymentAccount, Payments, ProviderAmountLimits, ProviderWebhookError, ProviderWebhookOutcome,
@@ -16,8 +16,9 @@ use payment::webhook::{ProviderEventKind, VerifiedEvent};
 use tracing::{debug, warn};
 
 /// The [`Payments`] implementation backed by this node.
-pub(in crate::serve) struct NodePayments {
+pub(super) struct NodePayments {
     pub(super) node: Arc<Node>,
+    /// `None` disables provider payments.
     pub(super) provider_handle: Option<ProviderHandle>,
 }
 
@@ -35,7 +36,7 @@ impl NodePayments {
         };
         let (intent, refund, kind) = (event.intent, event.operator_refund, event.kind);
         let command =
-            Command::ProviderEvent(NoticeCommand { event: event.event, reservation, intent, refund });
+            Command::ProviderEvent(ProviderEvent { event: event.event, reservation, intent, refund });
         let result =
             self.node.request(reservation.shard(), ShardOp::Command(command, None), deadline.into()).await;
         match result {
@@ -59,15 +60,14 @@ impl Payments for NodePayments {
     }
 
     fn account_for(&self, buyer: &BuyerId) -> Option<PaymentAccount> {
-        let account = self.provider_handle.as_ref()?.provider().accounts().for_buyer(buyer);
+        let account = self.provider_handle.as_ref()?.provider.accounts().for_buyer(buyer);
         let (name, publishable_key) = (account.name.clone(), account.publishable_key.clone());
         Some(PaymentAccount { name, publishable_key })
     }
 
     fn amount_limits(&self, currency: Currency) -> Option<ProviderAmountLimits> {
-        let payment::AmountLimits { min: least, max: most, step } =
-            payment::AmountLimits::for_currency(currency)?;
-        Some(ProviderAmountLimits { min: least, max: most, step })
+        let payment::AmountLimits { min, max, step } = payment::AmountLimits::for_currency(currency)?;
+        Some(ProviderAmountLimits { min, max, step })
     }
 
     async fn receive_webhook(
@@ -79,8 +79,10 @@ impl Payments for NodePayments {
         let Some(provider_handle) = &self.provider_handle else {
             return Err(ProviderWebhookError::NotConfigured);
         };
-        let event =
-            provider_handle.verifier().verify(signature, &body, unix_now_secs()).map_err(|rejected| {
+        let event = provider_handle
+            .verifier
+            .verify(signature, &body, telemetry::wall_clock::now().as_secs())
+            .map_err(|rejected| {
                 // Any client can send invalid events, so log them only at debug level. A metric counts them.
                 debug!("rejected a provider event: {rejected}");
                 ProviderWebhookError::Invalid { reason: rejected.to_string() }
@@ -94,8 +96,4 @@ impl Payments for NodePayments {
             ProviderEventKind::Other => Ok(ProviderWebhookOutcome::Ignored),
         }
     }
-}
-
-fn unix_now_secs() -> u64 {
-    telemetry::wall_clock::now().as_secs()
 }

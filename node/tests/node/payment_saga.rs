@@ -1,12 +1,14 @@
-//! Saga executor tests over HTTP: tasks to reports, leader changes and shutdown.
+//! Tests of the saga actor over HTTP: tasks to reports, leader changes and shutdown.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::types::saga::{ProviderResult, SagaTasks, TaskReport, TaskStep};
-use engine::{LogDuration, LogTime, ShardId};
+use engine::{LogDuration, LogTime, OrderId, ShardId};
+use node::actors::payment_saga::{SagaDeps, SagaHandle};
+use node::payment_tasks::PaymentTaskQueue;
 use payment::Provider;
-use payment::saga::{Journal, ReportError, ReportStatus, RetryPolicy, SagaExecutor};
+use payment::saga::{Journal, ReportError, ReportStatus, RetryPolicy, SagaCore};
 use tokio::sync::mpsc;
 
 use crate::fixtures::{self, SHARD};
@@ -24,22 +26,25 @@ impl Journal for ChannelJournal {
 }
 
 struct SagaHarness {
-    saga: SagaExecutor,
+    saga: SagaHandle,
+    tasks: Arc<PaymentTaskQueue>,
     provider: Arc<Provider>,
     reports: mpsc::Receiver<TaskReport>,
 }
 
 impl SagaHarness {
     fn new(server: &MockServer) -> SagaHarness {
-        let provider = Arc::new(Provider::new(&fixtures::config(server)).expect("a provider"));
+        let provider = Arc::new(fixtures::provider(&fixtures::config(server)));
         let (sender, reports) = mpsc::channel(16);
         let started_at = Instant::now();
         let clock = Arc::new(move |_| {
             LogTime(u64::try_from(started_at.elapsed().as_millis()).expect("a short test"))
         });
         let policy = RetryPolicy { initial_backoff: LogDuration(20), ..RetryPolicy::default() };
-        let saga = SagaExecutor::start(Arc::clone(&provider), ChannelJournal(sender), clock, policy, 42);
-        SagaHarness { saga, provider, reports }
+        let tasks = Arc::<PaymentTaskQueue>::default();
+        let journal = Arc::new(ChannelJournal(sender));
+        let deps = SagaDeps { tasks: Arc::clone(&tasks), provider: Arc::clone(&provider), journal, clock };
+        SagaHarness { saga: SagaHandle::start(SagaCore::new(policy, 42), deps), tasks, provider, reports }
     }
 
     async fn next_result(&mut self) -> ProviderResult {
@@ -48,19 +53,36 @@ impl SagaHarness {
         report.result
     }
 
-    fn set_step(&self, step: Option<TaskStep>) {
-        let tasks = step.map(fixtures::task).into_iter().collect();
-        self.saga.update_tasks(SHARD, vec![SagaTasks { reservation: fixtures::reservation(), tasks }]);
+    fn become_leader(&self, step: TaskStep) {
+        self.tasks.reset(SHARD, [saga_tasks(Some(step))].into_iter());
     }
 
-    async fn shutdown(self) -> payment::metrics::MetricsSnapshot {
+    fn set_step(&self, step: Option<TaskStep>) {
+        self.tasks.update(SHARD, vec![saga_tasks(step)]);
+    }
+
+    async fn shutdown(&self) {
         self.saga.shutdown().await;
         self.provider.shutdown().await;
-        self.saga.metrics()
     }
 }
 
-#[tokio::test]
+fn capture() -> TaskStep {
+    let order = OrderId::new(SHARD, 1_763_856_000_000, 2);
+    TaskStep::Capture { intent: "pi_1".parse().expect("an id"), order }
+}
+
+fn saga_tasks(step: Option<TaskStep>) -> SagaTasks {
+    SagaTasks { reservation: fixtures::reservation(), tasks: step.map(fixtures::task).into_iter().collect() }
+}
+
+async fn wait_until(condition: impl Fn() -> bool) {
+    while !condition() {
+        tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test(flavor = "local")]
 async fn payment_completes_despite_network_faults() {
     let server = MockServer::start(vec![
         MockResponse::ResetAfter,
@@ -74,14 +96,14 @@ async fn payment_completes_despite_network_faults() {
     ])
     .await;
     let mut harness = SagaHarness::new(&server);
-    harness.saga.on_leader_elected(SHARD, vec![fixtures::task(TaskStep::Start)]);
+    harness.become_leader(TaskStep::Start);
     assert_eq!(harness.next_result().await, ProviderResult::Started);
     assert!(server.requests().is_empty(), "nothing is sent before the start is recorded");
     harness.set_step(Some(fixtures::create()));
     assert_eq!(harness.next_result().await, ProviderResult::Created("pi_1".parse().expect("an id")));
     harness.set_step(Some(fixtures::confirm()));
     assert_eq!(harness.next_result().await, ProviderResult::Authorized { capture_before: None });
-    harness.set_step(Some(fixtures::capture()));
+    harness.set_step(Some(capture()));
     assert_eq!(harness.next_result().await, ProviderResult::Captured);
     harness.set_step(None);
     let requests = server.requests();
@@ -89,38 +111,42 @@ async fn payment_completes_despite_network_faults() {
         requests.iter().map(|request| request.key().rsplit(':').nth(1).expect("a step")).collect();
     assert_eq!(keys, ["create", "create", "confirm", "confirm", "confirm", "capture", "capture"]);
     assert_eq!((&requests[0].body, requests[0].key()), (&requests[1].body, requests[1].key()));
-    let metrics = harness.shutdown().await;
+    wait_until(|| harness.saga.stats().reports >= 4).await;
+    harness.shutdown().await;
+    let metrics = harness.provider.metrics();
     assert_eq!(
-        (metrics.reports, metrics.calls_with_result("done"), metrics.calls_with_result("in_use")),
+        (
+            harness.saga.stats().reports,
+            metrics.calls_with_result("done"),
+            metrics.calls_with_result("in_use")
+        ),
         (4, 3, 1)
     );
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "local")]
 async fn new_leader_term_restarts_task_with_same_key() {
     let server =
         MockServer::start(vec![MockResponse::Stall, MockResponse::ok(&fixtures::intent("succeeded"))]).await;
     let mut harness = SagaHarness::new(&server);
-    harness.saga.on_leader_elected(SHARD, vec![fixtures::task(fixtures::capture())]);
-    while server.requests().is_empty() {
-        tokio::task::yield_now().await;
-    }
-    harness.saga.on_leader_lost(SHARD);
-    harness.saga.on_leader_elected(SHARD, vec![fixtures::task(fixtures::capture())]);
+    harness.become_leader(capture());
+    wait_until(|| !server.requests().is_empty()).await;
+    harness.tasks.clear(SHARD);
+    wait_until(|| harness.saga.stats().tasks == 0).await;
+    harness.become_leader(capture());
     assert_eq!(harness.next_result().await, ProviderResult::Captured);
     let requests = server.requests();
     assert_eq!(requests[0].key(), requests[1].key());
     harness.shutdown().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "local")]
 async fn shutdown_completes_while_provider_stalls() {
     let server = MockServer::start(vec![MockResponse::Stall]).await;
     let harness = SagaHarness::new(&server);
-    harness.saga.on_leader_elected(SHARD, vec![fixtures::task(fixtures::capture())]);
-    while server.requests().is_empty() {
-        tokio::task::yield_now().await;
-    }
+    harness.become_leader(capture());
+    wait_until(|| !server.requests().is_empty()).await;
     let result = tokio::time::timeout(Duration::from_secs(10), harness.shutdown()).await;
-    assert_eq!(result.expect("shutdown completes").reports, 0);
+    result.expect("shutdown completes");
+    assert_eq!(harness.saga.stats().reports, 0);
 }

@@ -43,14 +43,14 @@ impl PaymentTaskQueue {
     }
 
     /// Replaces all tasks of `shard`. Called when this node becomes its leader.
-    pub(crate) fn reset(&self, shard: ShardId, tasks: impl Iterator<Item = SagaTasks>) {
+    pub fn reset(&self, shard: ShardId, tasks: impl Iterator<Item = SagaTasks>) {
         let sagas = tasks.map(|saga| (saga.reservation, saga.tasks)).collect();
         self.lock().insert(shard, TaskUpdates { is_reset: true, is_leader: true, sagas });
         self.notify.notify_one();
     }
 
     /// Replaces the tasks of the reservations in `changed`.
-    pub(crate) fn update(&self, shard: ShardId, changed: Vec<SagaTasks>) {
+    pub fn update(&self, shard: ShardId, changed: Vec<SagaTasks>) {
         if changed.is_empty() {
             return;
         }
@@ -63,7 +63,7 @@ impl PaymentTaskQueue {
     }
 
     /// Drops all tasks of `shard`. Called when this node stops leading it.
-    pub(crate) fn clear(&self, shard: ShardId) {
+    pub fn clear(&self, shard: ShardId) {
         self.lock().insert(shard, TaskUpdates { is_reset: true, ..TaskUpdates::default() });
         self.notify.notify_one();
     }

@@ -1,4 +1,4 @@
-//! The actix actor that drains a shard's inbox, runs its core and performs the resulting actions.
+//! The inventory actor, which drains a shard's inbox, runs its core and performs the resulting actions.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -11,21 +11,22 @@ use engine::{ProductId, ShardId};
 use tokio::sync::{oneshot, watch};
 use tracing::{debug, error, warn};
 
-use super::clock::ClockReading;
-use super::clock_poller::ClockPoller;
-use super::core::Core;
-use super::inbox::{Inbox, REQUESTS_PER_TURN, RequestGroup, Work};
-use super::leader_info::LeaderInfo;
-use super::leadership_check::LeadershipCheck;
-use super::message::{Action, Message};
-use super::proposer::{ProposeRequest, Proposer};
-use super::reply::ReplyTo;
-use super::request::LeaderTerm;
-use super::snapshot_trigger::SnapshotTrigger;
-use super::state_machine::Raft;
-use super::stats::ShardStats;
-use crate::payments::PaymentTaskQueue;
+use super::expiry::DeadlineSender;
+use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
+use crate::shard::clock::ClockReading;
+use crate::shard::clock_poller::ClockPoller;
+use crate::shard::core::Core;
+use crate::shard::inbox::{Inbox, REQUESTS_PER_TURN, RequestGroup, Work};
+use crate::shard::leader_info::LeaderInfo;
+use crate::shard::leadership_check::LeadershipCheck;
+use crate::shard::message::{Action, Message};
+use crate::shard::proposer::{ProposeRequest, Proposer};
+use crate::shard::reply::ReplyTo;
+use crate::shard::request::LeaderTerm;
+use crate::shard::snapshot_trigger::SnapshotTrigger;
+use crate::shard::state_machine::Raft;
+use crate::shard::stats::ShardStats;
 
 /// Tick intervals while time-dependent work is pending, and while idle.
 const TICK: Duration = Duration::from_millis(10);
@@ -35,34 +36,31 @@ const CHECK_BACKOFF: Duration = Duration::from_millis(10);
 /// Capacity retained in the action buffer: enough for the replies to a full batch and related actions.
 const ACTIONS_CAPACITY: usize = 2 * COMMANDS_PER_BATCH;
 
-/// Handles that a shard's actor depends on.
-pub struct ActorDeps {
-    /// The shard's id.
-    pub shard: ShardId,
-    /// The actor's inbox.
-    pub inbox: Arc<Inbox>,
+/// Handles that the actor depends on.
+pub(crate) struct InventoryDeps {
+    pub(crate) shard: ShardId,
+    pub(crate) inbox: Arc<Inbox>,
     /// The shard's Raft handle, set once the group is running.
-    pub raft: Arc<OnceLock<Raft>>,
+    pub(crate) raft: Arc<OnceLock<Raft>>,
     /// Client for reading the clocks of other nodes.
-    pub clock_poller: ClockPoller,
+    pub(crate) clock_poller: ClockPoller,
     /// Quorum check that this node is still the leader.
-    pub leadership_check: Arc<LeadershipCheck>,
+    pub(crate) leadership_check: Arc<LeadershipCheck>,
     /// Cache that receives updated products.
-    pub product_cache: Arc<ProductCache>,
+    pub(crate) product_cache: Arc<ProductCache>,
     /// Queue that receives payment tasks while this node leads.
-    pub payment_tasks: Arc<PaymentTaskQueue>,
+    pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     /// Channel that publishes the leader info while this node is ready to serve as leader.
-    pub leader_info: watch::Sender<Option<LeaderInfo>>,
-    /// The shard's metrics.
-    pub stats: Arc<ShardStats>,
-    /// Policy for when to take a snapshot.
-    pub snapshot_trigger: SnapshotTrigger,
+    pub(crate) leader_info: watch::Sender<Option<LeaderInfo>>,
+    pub(crate) deadlines: DeadlineSender,
+    pub(crate) stats: Arc<ShardStats>,
+    pub(crate) snapshot_trigger: SnapshotTrigger,
 }
 
 /// The actor that owns one shard replica.
-pub struct ShardActor {
+pub(crate) struct InventoryActor {
     core: Core<ReplyTo>,
-    deps: ActorDeps,
+    deps: InventoryDeps,
     actions: Vec<Action<ReplyTo>>,
     proposer: Proposer,
     /// The `TICK` timer, which runs only while time-dependent work is pending.
@@ -83,14 +81,21 @@ fn signal_done(done: oneshot::Sender<()>) {
     let _ignored = done.send(());
 }
 
-impl ShardActor {
+impl InventoryActor {
     /// Creates an actor around `core`.
-    pub fn new(core: Core<ReplyTo>, deps: ActorDeps) -> ShardActor {
+    pub(crate) fn new(core: Core<ReplyTo>, deps: InventoryDeps) -> InventoryActor {
         let proposer = Proposer::new(Arc::clone(&deps.raft), Arc::clone(&deps.inbox));
-        ShardActor { core, deps, actions: Vec::new(), proposer, fast_ticks: None, is_run_scheduled: false }
+        InventoryActor {
+            core,
+            deps,
+            actions: Vec::new(),
+            proposer,
+            fast_ticks: None,
+            is_run_scheduled: false,
+        }
     }
 
-    fn run(&mut self, ctx: &mut Context<ShardActor>) {
+    fn run(&mut self, ctx: &mut Context<InventoryActor>) {
         self.deps.inbox.rearm();
         let at = ClockReading::now();
         for work in self.deps.inbox.take_work() {
@@ -99,7 +104,7 @@ impl ShardActor {
         if self.admit(REQUESTS_PER_TURN) && !self.is_run_scheduled {
             // Not a message: actix drains the mailbox before it runs other tasks on this thread.
             self.is_run_scheduled = true;
-            ctx.spawn(wrap_future(tokio::task::yield_now()).map(|(), actor: &mut ShardActor, ctx| {
+            ctx.spawn(wrap_future(tokio::task::yield_now()).map(|(), actor: &mut InventoryActor, ctx| {
                 actor.is_run_scheduled = false;
                 actor.run(ctx);
             }));
@@ -120,7 +125,7 @@ impl ShardActor {
         has_more
     }
 
-    fn on_work(&mut self, ctx: &mut Context<ShardActor>, at: ClockReading, work: Work) {
+    fn on_work(&mut self, ctx: &mut Context<InventoryActor>, at: ClockReading, work: Work) {
         match work {
             Work::Message(message) => self.core.on_message(at, message, &mut self.actions),
             Work::Committed { entries, bytes, done } => {
@@ -157,7 +162,7 @@ impl ShardActor {
     }
 
     /// Counts applied log bytes and triggers a snapshot when one is due.
-    fn maybe_snapshot(&mut self, ctx: &mut Context<ShardActor>, bytes: u64) {
+    fn maybe_snapshot(&mut self, ctx: &mut Context<InventoryActor>, bytes: u64) {
         if !self.deps.snapshot_trigger.record_applied(bytes) {
             return;
         }
@@ -165,7 +170,7 @@ impl ShardActor {
         if let Some(raft) = self.deps.raft.get().cloned() {
             self.deps.snapshot_trigger.reset();
             let snapshot = async move { raft.trigger().snapshot().await };
-            ctx.spawn(wrap_future(snapshot).map(|result, _: &mut ShardActor, _| {
+            ctx.spawn(wrap_future(snapshot).map(|result, _: &mut InventoryActor, _| {
                 if let Err(error) = result {
                     debug!(%error, "snapshot skipped: the shard is shutting down");
                 }
@@ -173,7 +178,7 @@ impl ShardActor {
         }
     }
 
-    fn flush(&mut self, ctx: &mut Context<ShardActor>, at: ClockReading) {
+    fn flush(&mut self, ctx: &mut Context<InventoryActor>, at: ClockReading) {
         self.core.flush(at, &mut self.actions);
         // Publish state before replying. Otherwise a caller could get `NotLeader` and still see this node as
         // leader, or fail to read its own write.
@@ -192,13 +197,13 @@ impl ShardActor {
     }
 
     /// Starts the fast timer only when needed, so that idle replicas do not keep the CPU busy.
-    fn start_fast_ticks(&mut self, ctx: &mut Context<ShardActor>, at: ClockReading) {
+    fn start_fast_ticks(&mut self, ctx: &mut Context<InventoryActor>, at: ClockReading) {
         if self.fast_ticks.is_none() && self.core.needs_fast_ticks(at) {
-            self.fast_ticks = Some(ctx.run_interval(TICK, ShardActor::tick));
+            self.fast_ticks = Some(ctx.run_interval(TICK, InventoryActor::tick));
         }
     }
 
-    fn tick(&mut self, ctx: &mut Context<ShardActor>) {
+    fn tick(&mut self, ctx: &mut Context<InventoryActor>) {
         self.core.on_message(ClockReading::now(), Message::Tick, &mut self.actions);
         self.run(ctx);
         // Stop the timer only on a tick, so that sequential requests do not each restart it.
@@ -209,7 +214,7 @@ impl ShardActor {
         }
     }
 
-    fn perform(&self, ctx: &mut Context<ShardActor>, action: Action<ReplyTo>) {
+    fn perform(&self, ctx: &mut Context<InventoryActor>, action: Action<ReplyTo>) {
         match action {
             Action::Reply(to, reply) => to.send(reply),
             Action::Propose { nonce, leader_term, payload, commands } => {
@@ -227,7 +232,7 @@ impl ShardActor {
         }
     }
 
-    /// Publishes changed products, sales statistics, payment tasks and leader info.
+    /// Publishes changed products, sales statistics, payment tasks, leader info and deadlines.
     fn publish_state(&mut self) {
         let touched = self.core.engine_mut().take_changed_products();
         self.deps.product_cache.update(self.deps.shard, touched).iter().for_each(log_frozen);
@@ -235,6 +240,7 @@ impl ShardActor {
         let changed = self.core.engine_mut().take_changed_tasks();
         let leader_info = self.core.leader_info();
         self.publish_payment_tasks(leader_info.as_ref().map(|leader_info| leader_info.leader_term), changed);
+        self.deps.deadlines.publish(leader_info.as_ref().and_then(|_| self.core.deadlines()));
         self.deps.leader_info.send_if_modified(|published| {
             let changed = *published != leader_info;
             if changed {
@@ -256,7 +262,7 @@ impl ShardActor {
         }
     }
 
-    fn check_leadership(&self, ctx: &mut Context<ShardActor>, round: u64, leader_term: LeaderTerm) {
+    fn check_leadership(&self, ctx: &mut Context<InventoryActor>, round: u64, leader_term: LeaderTerm) {
         let (leadership_check, stats) =
             (Arc::clone(&self.deps.leadership_check), Arc::clone(&self.deps.stats));
         let check = async move {
@@ -268,17 +274,17 @@ impl ShardActor {
             }
             is_leader
         };
-        ctx.spawn(wrap_future(check).map(move |is_leader, actor: &mut ShardActor, ctx| {
+        ctx.spawn(wrap_future(check).map(move |is_leader, actor: &mut InventoryActor, ctx| {
             actor.handle_message(ctx, Message::CheckFinished { round, leader_term, is_leader });
         }));
     }
 
-    fn poll_node_times(&self, ctx: &mut Context<ShardActor>) {
+    fn poll_node_times(&self, ctx: &mut Context<InventoryActor>) {
         let clock_poller = self.deps.clock_poller.clone();
         let at = ClockReading::now();
         let own_time = self.core.node_time(at);
         let poll = async move { clock_poller.poll_quorum(at, own_time).await };
-        ctx.spawn(wrap_future(poll).map(|times, actor: &mut ShardActor, ctx| {
+        ctx.spawn(wrap_future(poll).map(|times, actor: &mut InventoryActor, ctx| {
             if times.is_none() {
                 warn!(shard = %actor.deps.shard, "cannot read the clocks of a quorum of nodes");
             }
@@ -286,27 +292,27 @@ impl ShardActor {
         }));
     }
 
-    fn poll_leader_time(&self, ctx: &mut Context<ShardActor>, leader_term: LeaderTerm) {
+    fn poll_leader_time(&self, ctx: &mut Context<InventoryActor>, leader_term: LeaderTerm) {
         let clock_poller = self.deps.clock_poller.clone();
         let poll = async move { clock_poller.poll_leader(leader_term).await };
-        ctx.spawn(wrap_future(poll).map(move |log_time, actor: &mut ShardActor, ctx| {
+        ctx.spawn(wrap_future(poll).map(move |log_time, actor: &mut InventoryActor, ctx| {
             if let Some(log_time) = log_time {
                 actor.handle_message(ctx, Message::LeaderTime { leader_term, log_time });
             }
         }));
     }
 
-    fn handle_message(&mut self, ctx: &mut Context<ShardActor>, message: Message<ReplyTo>) {
+    fn handle_message(&mut self, ctx: &mut Context<InventoryActor>, message: Message<ReplyTo>) {
         let at = ClockReading::now();
         self.core.on_message(at, message, &mut self.actions);
         self.flush(ctx, at);
     }
 }
 
-impl Actor for ShardActor {
-    type Context = Context<ShardActor>;
+impl Actor for InventoryActor {
+    type Context = Context<InventoryActor>;
 
-    fn started(&mut self, ctx: &mut Context<ShardActor>) {
+    fn started(&mut self, ctx: &mut Context<InventoryActor>) {
         self.deps.product_cache.replace_shard(self.deps.shard, self.core.engine().products());
         #[cfg(feature = "simulation")]
         if let Some(applied) = self.core.applied() {
@@ -319,14 +325,14 @@ impl Actor for ShardActor {
             ctx.spawn(wrap_future(task.run()));
         }
         // Each tick also drains the inbox, in case a push happened before the waker was set.
-        ctx.run_interval(IDLE_TICK, ShardActor::tick);
+        ctx.run_interval(IDLE_TICK, InventoryActor::tick);
     }
 }
 
-impl Handler<Wake> for ShardActor {
+impl Handler<Wake> for InventoryActor {
     type Result = ();
 
-    fn handle(&mut self, _: Wake, ctx: &mut Context<ShardActor>) {
+    fn handle(&mut self, _: Wake, ctx: &mut Context<InventoryActor>) {
         self.run(ctx);
     }
 }

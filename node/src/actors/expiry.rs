@@ -1,0 +1,159 @@
+//! The expiry actor, which decides when a shard's leader must advance log time.
+//!
+//! Holds expire, payments time out and sales open when a replica applies a batch with a late enough timestamp.
+//! A busy shard has such batches anyway. On an idle one, this actor asks the inventory actor for an empty batch.
+
+use std::sync::Arc;
+
+use actix::{Actor, AsyncContext, Context, StreamHandler};
+use engine::{LogDuration, LogTime};
+use futures_util::stream;
+use tokio::sync::watch;
+
+use super::Timer;
+use crate::shard::clock::ClockReading;
+use crate::shard::inbox::{Inbox, Work};
+use crate::shard::leader_info::LeaderInfo;
+use crate::shard::message::{Deadlines, Message};
+
+/// Maximum time without a batch while a deadline is pending. A new leader's clock never starts before the newest
+/// batch, so this bounds how much log time a failover or restart can lose.
+const BATCH_INTERVAL_MAX: LogDuration = LogDuration(1_000);
+/// Minimum time between two requests, so that close deadlines share a batch.
+const REQUEST_INTERVAL_MS: u64 = 10;
+
+/// The result of [`ExpiryCore::poll`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Decision {
+    /// Whether to send [`Message::AdvanceTime`] to the shard.
+    pub should_advance: bool,
+    /// When to poll again.
+    pub poll_after: LogDuration,
+}
+
+/// The expiry actor's decisions, without clocks or I/O.
+#[derive(Debug, Default)]
+pub struct ExpiryCore {
+    /// Earliest time of the next request, as [`ClockReading::boot_ms`].
+    next_request_ms: u64,
+}
+
+impl ExpiryCore {
+    /// Decides whether log time must advance to `now`. A request is repeated until `deadlines` shows its
+    /// effect, because the leader may lose the batch.
+    pub fn poll(&mut self, at: ClockReading, now: LogTime, deadlines: Deadlines) -> Decision {
+        let due = deadlines.next.min(deadlines.applied_time.after(BATCH_INTERVAL_MAX));
+        let wait_ms = due.since(now).0.max(self.next_request_ms.saturating_sub(at.boot_ms));
+        if wait_ms > 0 {
+            return Decision { should_advance: false, poll_after: LogDuration(wait_ms) };
+        }
+        self.next_request_ms = at.boot_ms + REQUEST_INTERVAL_MS;
+        Decision { should_advance: true, poll_after: LogDuration(REQUEST_INTERVAL_MS) }
+    }
+}
+
+/// The inventory actor's end of the channel to the expiry actor, which stops when this is dropped.
+pub(crate) struct DeadlineSender(watch::Sender<Option<Deadlines>>);
+
+impl DeadlineSender {
+    /// Publishes `deadlines`, which is `None` unless this node leads and a deadline is pending. The actor is
+    /// woken only if its timer could be too late, so that ordinary batches cost no wakeup.
+    pub(super) fn publish(&self, deadlines: Option<Deadlines>) {
+        self.0.send_if_modified(|published| {
+            let previous = std::mem::replace(published, deadlines);
+            deadlines.is_some_and(|new| previous.is_none_or(|old| new.next < old.next))
+        });
+    }
+}
+
+/// The expiry actor of one shard replica.
+pub(crate) struct ExpiryActor {
+    core: ExpiryCore,
+    deadlines: watch::Receiver<Option<Deadlines>>,
+    leader_info: watch::Receiver<Option<LeaderInfo>>,
+    inventory: Arc<Inbox>,
+    timer: Timer,
+}
+
+/// Signal that the next deadline has moved closer.
+struct EarlierDeadline;
+
+impl ExpiryActor {
+    /// Creates an actor that sends its requests to `inventory`.
+    pub(crate) fn new(
+        inventory: Arc<Inbox>,
+        leader_info: watch::Receiver<Option<LeaderInfo>>,
+    ) -> (ExpiryActor, DeadlineSender) {
+        let (sender, deadlines) = watch::channel(None);
+        let (core, timer) = Default::default();
+        (ExpiryActor { core, deadlines, leader_info, inventory, timer }, DeadlineSender(sender))
+    }
+
+    fn poll(&mut self, ctx: &mut Context<ExpiryActor>) {
+        let at = ClockReading::now();
+        let now = self.leader_info.borrow().as_ref().map(|leader| leader.clock.now(at));
+        let deadlines = *self.deadlines.borrow();
+        let decision = now.zip(deadlines).map(|(now, deadlines)| self.core.poll(at, now, deadlines));
+        if decision.is_some_and(|decision| decision.should_advance) {
+            self.inventory.push_work(Work::Message(Message::AdvanceTime));
+        }
+        self.timer.reset(ctx, decision.map(|decision| decision.poll_after), ExpiryActor::poll);
+    }
+}
+
+impl Actor for ExpiryActor {
+    type Context = Context<ExpiryActor>;
+
+    fn started(&mut self, ctx: &mut Context<ExpiryActor>) {
+        ctx.add_stream(stream::unfold(self.deadlines.clone(), async |mut deadlines| {
+            deadlines.changed().await.ok().map(|()| (EarlierDeadline, deadlines))
+        }));
+    }
+}
+
+impl StreamHandler<EarlierDeadline> for ExpiryActor {
+    fn handle(&mut self, _: EarlierDeadline, ctx: &mut Context<ExpiryActor>) {
+        self.poll(ctx);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn deadlines(next: u64, applied_time: u64) -> Deadlines {
+        Deadlines { next: LogTime(next), applied_time: LogTime(applied_time) }
+    }
+
+    #[test]
+    fn requests_are_timed_to_the_deadline_and_repeated_until_applied() {
+        let mut core = ExpiryCore::default();
+        let mut poll = |now, deadlines| {
+            let at = ClockReading { boot_ms: now, wall_ms: 0, boot_us: 0 };
+            let decision = core.poll(at, LogTime(now), deadlines);
+            (decision.should_advance, decision.poll_after.0)
+        };
+        assert_eq!(poll(100, deadlines(1_500, 0)), (false, 900), "the batch interval ends first");
+        assert_eq!(poll(1_000, deadlines(1_500, 0)), (true, 10));
+        assert_eq!(poll(1_010, deadlines(1_500, 1_000)), (false, 490), "the deadline comes first");
+        assert_eq!(poll(1_500, deadlines(1_500, 1_000)), (true, 10));
+        assert_eq!(poll(1_504, deadlines(1_500, 1_000)), (false, 6), "too soon to repeat");
+        assert_eq!(poll(1_510, deadlines(1_500, 1_000)), (true, 10), "the batch was not applied");
+    }
+
+    #[test]
+    fn only_an_earlier_deadline_wakes_the_actor() {
+        let (mut actor, sender) = ExpiryActor::new(Arc::default(), watch::channel(None).1);
+        let mut wakes = |deadlines| {
+            sender.publish(deadlines);
+            let has_changed = actor.deadlines.has_changed().expect("the sender exists");
+            assert_eq!(*actor.deadlines.borrow_and_update(), deadlines);
+            has_changed
+        };
+        assert!(wakes(Some(deadlines(500, 0))));
+        assert!(!wakes(Some(deadlines(600, 10))));
+        assert!(wakes(Some(deadlines(550, 20))));
+        assert!(!wakes(None));
+        assert!(wakes(Some(deadlines(900, 30))));
+    }
+}

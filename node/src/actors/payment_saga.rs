@@ -1,0 +1,287 @@
+//! The payment saga actor, which feeds the saga core with the tasks of the shards that this node leads and runs
+//! the provider calls and reports that the core requests.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, AsyncContext, Context, Handler, StreamHandler};
+use engine::saga::SagaTasks;
+use engine::{LogTime, ShardId};
+use futures_util::{StreamExt, stream};
+use payment::Provider;
+use payment::client::CallOutcome;
+use payment::saga::{Action, Journal, OperationId, PaymentPhase, ReportError, ReportStatus, SagaCore};
+use raft::process::{self, abort_on_panic};
+use telemetry::traces::{self, Span};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tracing::warn;
+
+use super::Timer;
+use crate::payment_tasks::{PaymentTaskQueue, TaskUpdates};
+
+/// How long shutdown waits for calls that are in flight.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
+
+/// Returns this node's estimate of a shard's log time. Used only to measure delays and deadlines.
+pub type ShardClock = Arc<dyn Fn(ShardId) -> LogTime + Send + Sync>;
+
+/// Handles that the actor depends on.
+pub struct SagaDeps<J> {
+    /// Source of tasks.
+    pub tasks: Arc<PaymentTaskQueue>,
+    /// Target of calls.
+    pub provider: Arc<Provider>,
+    /// Target of reports.
+    pub journal: Arc<J>,
+    /// Source of time.
+    pub clock: ShardClock,
+}
+
+/// The saga's counters.
+#[derive(Clone, Debug, Default)]
+pub struct SagaStats {
+    /// Number of reports recorded in the log.
+    pub reports: u64,
+    /// Number of failed attempts to record a report.
+    pub failed_reports: u64,
+    /// Number of alarms raised.
+    pub alarms: u64,
+    /// Number of pending tasks.
+    pub tasks: usize,
+    /// Number of succeeded refunds that are being rechecked.
+    pub rechecks: usize,
+    /// Shard and start time of the oldest task in each phase that has one.
+    oldest: BTreeMap<PaymentPhase, (ShardId, LogTime)>,
+}
+
+/// Handle to the actor. It owns the actor and all of its calls and reports until [`SagaHandle::shutdown`].
+pub struct SagaHandle {
+    stats: watch::Receiver<SagaStats>,
+    clock: ShardClock,
+    lifecycle: Lifecycle,
+}
+
+#[derive(Clone, Default)]
+struct Lifecycle {
+    tasks: TaskTracker,
+    /// Stops the actor and the operations that are waiting for a permit.
+    stop: CancellationToken,
+    /// Drops all operations.
+    abort: CancellationToken,
+}
+
+impl SagaHandle {
+    /// Starts the actor on the calling thread.
+    ///
+    /// # Panics
+    /// Panics outside of a `LocalRuntime` or `LocalSet`.
+    pub fn start<J: Journal>(core: SagaCore, deps: SagaDeps<J>) -> SagaHandle {
+        let (sender, stats) = watch::channel(SagaStats::default());
+        let (clock, lifecycle) = (Arc::clone(&deps.clock), Lifecycle::default());
+        lifecycle.tasks.spawn_local(super::run(SagaActor {
+            core,
+            deps,
+            stats: sender,
+            cancellable: BTreeMap::new(),
+            timer: Timer::default(),
+            lifecycle: lifecycle.clone(),
+        }));
+        SagaHandle { stats, clock, lifecycle }
+    }
+
+    /// Returns the current counters.
+    pub fn stats(&self) -> SagaStats {
+        self.stats.borrow().clone()
+    }
+
+    /// Returns the age of the oldest task in `phase`, or zero if there is none.
+    pub fn oldest_task_age(&self, phase: PaymentPhase) -> Duration {
+        let oldest = self.stats.borrow().oldest.get(&phase).copied();
+        Duration::from_millis(oldest.map_or(0, |(shard, since)| (self.clock)(shard).since(since).0))
+    }
+
+    /// Stops making calls, waits up to two seconds for those in flight, and drops the rest. The next leader
+    /// recovers their results.
+    pub async fn shutdown(&self) {
+        let Lifecycle { tasks, stop, abort } = &self.lifecycle;
+        stop.cancel();
+        tasks.close();
+        if timeout(SHUTDOWN_GRACE, tasks.wait()).await.is_err() {
+            abort.cancel();
+            tasks.wait().await;
+        }
+    }
+}
+
+struct SagaActor<J> {
+    core: SagaCore,
+    deps: SagaDeps<J>,
+    stats: watch::Sender<SagaStats>,
+    /// Tokens of the operations in flight. Cancelling has no effect on a call that was already sent.
+    cancellable: BTreeMap<OperationId, CancellationToken>,
+    timer: Timer,
+    lifecycle: Lifecycle,
+}
+
+/// A finished operation. Each operation sends one, which bounds the mailbox.
+struct Completion(OperationId, Outcome);
+
+enum Outcome {
+    StartPermit { is_granted: bool },
+    Call(CallOutcome),
+    Report(Result<ReportStatus, ReportError>),
+}
+
+impl actix::Message for Completion {
+    type Result = ();
+}
+
+impl<J: Journal> SagaActor<J> {
+    /// Performs the core's actions, publishes the counters and sets the timer. Follows every input.
+    fn flush(&mut self, ctx: &mut Context<Self>) {
+        for action in self.core.take_actions() {
+            self.perform(ctx, action);
+        }
+        let core = &self.core;
+        self.stats.send_modify(|stats| {
+            stats.tasks = core.task_count();
+            stats.rechecks = core.recheck_count();
+            let oldest = |phase| Some((phase, core.oldest(phase)?));
+            stats.oldest = PaymentPhase::ALL.into_iter().filter_map(oldest).collect();
+        });
+        let delay = |shard| Some(core.wake_at(shard)?.since((self.deps.clock)(shard)));
+        self.timer.reset(ctx, core.led_shards().filter_map(delay).min(), Self::on_timer);
+    }
+
+    fn on_timer(&mut self, ctx: &mut Context<Self>) {
+        for shard in self.core.led_shards().collect::<Vec<_>>() {
+            self.core.on_timer((self.deps.clock)(shard), shard);
+        }
+        self.flush(ctx);
+    }
+
+    fn perform(&mut self, ctx: &mut Context<Self>, action: Action) {
+        let provider = Arc::clone(&self.deps.provider);
+        match action {
+            Action::AwaitStart(id, account, deadline) => {
+                let (deadline, cancel) = (self.local_deadline(id, deadline), self.cancel_token(id));
+                self.spawn(ctx, id, async move {
+                    let is_granted = provider.wait_to_start(&account, deadline, &cancel).await;
+                    Outcome::StartPermit { is_granted }
+                });
+            }
+            Action::Call(id, call, deadline) => {
+                let (deadline, cancel) = (self.local_deadline(id, deadline), self.cancel_token(id));
+                self.spawn(ctx, id, async move {
+                    // No request triggers this call directly, so its span joins the reservation's trace.
+                    let span = Span::for_entity(id.reservation().0, call.endpoint.name());
+                    Outcome::Call(traces::in_span(span, provider.call(&call, deadline, &cancel)).await)
+                });
+            }
+            Action::Report(id, report) => {
+                let journal = Arc::clone(&self.deps.journal);
+                self.spawn(ctx, id, async move { Outcome::Report(journal.report(id.shard(), report).await) });
+            }
+            Action::Cancel(id) => {
+                if let Some(token) = self.cancellable.remove(&id) {
+                    token.cancel();
+                }
+            }
+            Action::Alarm(alarm) => {
+                self.stats.send_modify(|stats| stats.alarms += 1);
+                if !alarm.is_repeat {
+                    let (reservation, attempt) = (alarm.reservation, alarm.attempt);
+                    warn!(%reservation, attempt, "payment needs attention: {}", alarm.cause);
+                }
+            }
+        }
+    }
+
+    /// Runs `operation` as a tokio task. Thousands may wait for permits, and actix polls all of an actor's own
+    /// futures on every wakeup.
+    fn spawn(
+        &self,
+        ctx: &Context<Self>,
+        id: OperationId,
+        operation: impl Future<Output = Outcome> + Send + 'static,
+    ) {
+        let (actor, abort) = (ctx.address(), self.lifecycle.abort.clone());
+        self.lifecycle.tasks.spawn(abort_on_panic(async move {
+            if let Some(outcome) = abort.run_until_cancelled(operation).await {
+                actor.do_send(Completion(id, outcome));
+            }
+        }));
+    }
+
+    fn cancel_token(&mut self, id: OperationId) -> CancellationToken {
+        let token = self.lifecycle.stop.child_token();
+        self.cancellable.insert(id, token.clone());
+        token
+    }
+
+    /// Converts a deadline in log time to an estimated local instant.
+    fn local_deadline(&self, id: OperationId, deadline: LogTime) -> Option<Instant> {
+        let remaining = Duration::from_millis(deadline.since((self.deps.clock)(id.shard())).0);
+        Instant::now().checked_add(remaining).filter(|_| deadline != LogTime::NEVER)
+    }
+}
+
+impl<J: Journal> Actor for SagaActor<J> {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        let (stop, provider) = (self.lifecycle.stop.clone(), Arc::clone(&self.deps.provider));
+        let stopped = async move {
+            if stop.run_until_cancelled(provider.stopped()).await.is_some() {
+                // Otherwise this node would keep leading its shards while no node processes their payments.
+                process::fail("the payment rate limiter stopped unexpectedly: exiting");
+            }
+        };
+        let updates =
+            stream::unfold(Arc::clone(&self.deps.tasks), async |tasks| Some((tasks.take().await, tasks)));
+        // The actor stops when its stream ends.
+        ctx.add_stream(updates.take_until(stopped));
+    }
+}
+
+impl<J: Journal> StreamHandler<BTreeMap<ShardId, TaskUpdates>> for SagaActor<J> {
+    fn handle(&mut self, updates: BTreeMap<ShardId, TaskUpdates>, ctx: &mut Context<Self>) {
+        for (shard, TaskUpdates { is_reset, is_leader, sagas }) in updates {
+            let now = (self.deps.clock)(shard);
+            if !is_leader {
+                self.core.on_leader_lost(shard);
+            } else if is_reset {
+                self.core.on_leader_elected(now, shard, sagas.into_values().flatten().collect());
+            } else {
+                let saga = |(reservation, tasks)| SagaTasks { reservation, tasks };
+                self.core.update_tasks(now, shard, sagas.into_iter().map(saga).collect());
+            }
+        }
+        self.flush(ctx);
+    }
+}
+
+impl<J: Journal> Handler<Completion> for SagaActor<J> {
+    type Result = ();
+
+    fn handle(&mut self, Completion(id, outcome): Completion, ctx: &mut Context<Self>) {
+        self.cancellable.remove(&id);
+        let now = (self.deps.clock)(id.shard());
+        match outcome {
+            Outcome::StartPermit { is_granted } => self.core.on_start_permit(now, id, is_granted),
+            Outcome::Call(outcome) => self.core.on_call_outcome(now, id, outcome),
+            Outcome::Report(result) => {
+                self.stats.send_modify(|stats| match result {
+                    Ok(_) => stats.reports += 1,
+                    Err(_) => stats.failed_reports += 1,
+                });
+                self.core.on_report_result(now, id, result);
+            }
+        }
+        self.flush(ctx);
+    }
+}

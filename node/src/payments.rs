@@ -1,0 +1,112 @@
+//! Connects a node to the payment provider: admits payments according to the provider's capacity, runs the saga
+//! actor and writes its reports to the shard logs.
+
+use std::fmt;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use engine::saga::TaskReport;
+use engine::{AccountName, Command, CommandResult, LogDuration, LogTime, ShardId, SubmitError};
+use payment::Provider;
+use payment::client::Transport;
+use payment::config::Config;
+use payment::rate_limit::Admission;
+use payment::saga::{Journal, ReportError, ReportStatus, RetryPolicy, SagaCore};
+use payment::webhook::WebhookVerifier;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use crate::Node;
+use crate::actors::payment_saga::{SagaDeps, SagaHandle};
+use crate::shard::payment_admission::{PaymentAdmission, SharedPaymentAdmission};
+use crate::shard::request::ShardOp;
+
+/// Timeout for committing a report. After it, the saga retries if the task is still pending.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The provider client and its settings. It is created before the node starts. Clones share the client.
+#[derive(Clone)]
+pub struct ProviderHandle {
+    /// The rate-limited client.
+    pub provider: Arc<Provider>,
+    /// The verifier for the provider's webhook signatures.
+    pub verifier: WebhookVerifier,
+    retry_policy: RetryPolicy,
+}
+
+impl ProviderHandle {
+    /// Creates a handle that sends requests over `transport`. Must be called within a tokio runtime.
+    pub fn new(transport: Arc<dyn Transport>, config: &Config) -> ProviderHandle {
+        ProviderHandle {
+            provider: Arc::new(Provider::new(transport, config)),
+            verifier: WebhookVerifier::new(config.webhook_secrets.clone()),
+            retry_policy: RetryPolicy::from_config(config),
+        }
+    }
+
+    /// Returns the admission control that shard leaders consult before starting a payment.
+    pub fn admission(&self) -> SharedPaymentAdmission {
+        Arc::new(self.provider.admission())
+    }
+}
+
+impl PaymentAdmission for Admission {
+    fn try_admit(&self, account: &AccountName, timeout: LogDuration) -> bool {
+        Admission::try_admit(self, account, Instant::now() + Duration::from_millis(timeout.0)).is_ok()
+    }
+
+    fn release(&self, account: &AccountName) {
+        Admission::release(self, account);
+    }
+}
+
+/// A node's running payment saga and its provider.
+pub struct PaymentWorker {
+    /// The provider that the saga calls.
+    pub provider_handle: ProviderHandle,
+    /// The saga actor.
+    pub saga: SagaHandle,
+}
+
+impl fmt::Debug for PaymentWorker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PaymentWorker").finish_non_exhaustive()
+    }
+}
+
+impl PaymentWorker {
+    /// Starts executing payment tasks for the shards that `node` leads. Must be called on the node's thread.
+    pub fn start(provider_handle: ProviderHandle, node: &Arc<Node>) -> PaymentWorker {
+        let weak_node = Arc::downgrade(node);
+        let deps = SagaDeps {
+            tasks: Arc::clone(&node.payment_tasks),
+            provider: Arc::clone(&provider_handle.provider),
+            journal: Arc::new(NodeJournal(Arc::downgrade(node))),
+            clock: Arc::new(move |shard| weak_node.upgrade().map_or(LogTime(0), |node| node.log_time(shard))),
+        };
+        let core = SagaCore::new(provider_handle.retry_policy, Uuid::new_v4().as_u64_pair().0);
+        PaymentWorker { provider_handle, saga: SagaHandle::start(core, deps) }
+    }
+
+    /// Stops all work. The next leader picks up any unfinished tasks.
+    pub async fn shutdown(&self) {
+        self.saga.shutdown().await;
+        self.provider_handle.provider.shutdown().await;
+    }
+}
+
+/// Journal that submits reports through this node, as long as the node exists.
+struct NodeJournal(Weak<Node>);
+
+impl Journal for NodeJournal {
+    async fn report(&self, shard: ShardId, report: TaskReport) -> Result<ReportStatus, ReportError> {
+        let node = self.0.upgrade().ok_or(ReportError::NotProposed)?;
+        let deadline = Instant::now() + REPORT_TIMEOUT;
+        match node.request(shard, ShardOp::Command(Command::Report(report), None), deadline).await {
+            Ok(CommandResult::Done { .. }) => Ok(ReportStatus::Accepted),
+            Ok(CommandResult::Refused(_)) => Ok(ReportStatus::Stale),
+            Err(SubmitError::Overloaded | SubmitError::Unavailable) => Err(ReportError::NotProposed),
+            Err(SubmitError::OutcomeUnknown) => Err(ReportError::Unknown),
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! Settings shared by all outbound HTTP clients.
+
+use std::error::Error as StdError;
+use std::sync::Arc;
+
+use http::Uri;
+use payment::client::{HttpTransport, Transport};
+use reqwest::{ClientBuilder, Proxy};
+use rustls::{ClientConfig, RootCertStore};
+
+/// A client could not be built.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error("https:// needs the system's root certificates, but none were found; install ca-certificates")]
+    NoRoots,
+    #[error(transparent)]
+    Build(#[from] reqwest::Error),
+}
+
+/// Loads the system's root certificates. Returns `None` if there are none.
+pub(crate) fn system_roots() -> Option<RootCertStore> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    (!roots.is_empty()).then_some(roots)
+}
+
+/// Returns a TLS configuration that trusts `roots`.
+pub(crate) fn tls_config(roots: RootCertStore) -> ClientConfig {
+    ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default protocol versions")
+        .with_root_certificates(roots)
+        .with_no_client_auth()
+}
+
+/// Returns a builder for a client that ignores proxy environment variables, follows no redirects and does not
+/// retry.
+pub(crate) fn direct(tls: ClientConfig) -> ClientBuilder {
+    ClientBuilder::new()
+        .tls_backend_preconfigured(tls)
+        .no_proxy()
+        .redirect(reqwest::redirect::Policy::none())
+        .retry(reqwest::retry::never())
+}
+
+/// Returns a builder for calls to a service outside the cluster. The system's root certificates are loaded only
+/// if the service `uses_tls`, so that a host without any can still use plain HTTP.
+fn external(uses_tls: bool, proxy: Option<&Proxy>) -> Result<ClientBuilder, Error> {
+    let roots = match (uses_tls, proxy) {
+        (true, _) => system_roots().ok_or(Error::NoRoots)?,
+        // The proxy itself may use TLS.
+        (false, Some(_)) => system_roots().unwrap_or_else(RootCertStore::empty),
+        (false, None) => RootCertStore::empty(),
+    };
+    Ok(proxy.into_iter().cloned().fold(direct(tls_config(roots)), ClientBuilder::proxy))
+}
+
+/// Builds a client for the external services at `urls`.
+pub(crate) fn client<'a>(
+    urls: impl IntoIterator<Item = &'a Uri>,
+    proxy: Option<&Proxy>,
+) -> Result<reqwest::Client, Error> {
+    Ok(external(urls.into_iter().any(|url| url.scheme_str() == Some("https")), proxy)?.build()?)
+}
+
+/// Builds the transport for calls to the payment provider.
+pub(crate) fn provider_transport(
+    config: &payment::config::Config,
+    proxy: Option<&Proxy>,
+) -> Result<Arc<dyn Transport>, Error> {
+    Ok(HttpTransport::build(external(config.base_url.is_encrypted(), proxy)?, config)?)
+}
+
+/// Returns the innermost source of `error`, such as "connection refused".
+pub(crate) fn root_cause<'e>(error: &'e (dyn StdError + 'static)) -> &'e (dyn StdError + 'static) {
+    error.source().map_or(error, root_cause)
+}
