@@ -13,9 +13,8 @@ use engine::{
 };
 use node::shard::clock::{ClockReading, NodeTime};
 use node::shard::core::{Core, Randomness};
-use node::shard::leader_info::ShardSecret;
 use node::shard::message::{Action, CommittedEntry, Message};
-use node::shard::request::{LeaderTerm, Reply, Request, ShardOp};
+use node::shard::request::{LeaderTerm, Reply, Request, ShardOp, ShardSecret};
 use raft::types::{LeaderId, LogId};
 use rustix::time::{ClockId, clock_gettime};
 

@@ -1,13 +1,13 @@
 //! Node configuration.
 
-use raft::disk::{Disk, RealDisk};
-use raft::log::{OnFatal, WriteMode};
-use raft::peer::{Tcp, Tls, Transport};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft::disk::{Disk, RealDisk};
+use raft::log::{OnFatal, WriteMode};
+use raft::peer::{Tcp, Tls, Transport};
 use raft::types::NodeId;
 
 /// Configuration of a node.

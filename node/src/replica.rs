@@ -13,7 +13,6 @@ use raft::types::NodeId;
 use tokio::sync::{oneshot, watch};
 use tokio::task::spawn_local;
 
-use crate::actors;
 use crate::actors::expiry::ExpiryActor;
 use crate::actors::inventory::{InventoryActor, InventoryDeps};
 use crate::audit::pages::AuditPageCache;
@@ -22,14 +21,15 @@ use crate::product_cache::ProductCache;
 use crate::shard::clock_poller::ClockPoller;
 use crate::shard::core::{Core, Randomness};
 use crate::shard::inbox::{Inbox, Work};
-use crate::shard::leader_info::{LeaderInfo, ShardSecret};
+use crate::shard::leader_info::LeaderInfo;
 use crate::shard::leadership_check::LeadershipCheck;
 use crate::shard::payment_admission::SharedPaymentAdmission;
 use crate::shard::reply::ReplyTo;
+use crate::shard::request::ShardSecret;
 use crate::shard::snapshot_trigger::SnapshotTrigger;
 use crate::shard::state_machine::{self, Raft, ShardStateMachine};
 use crate::shard::stats::ShardStats;
-use crate::{Config, Error};
+use crate::{Config, Error, actors};
 
 /// The local replica of one shard.
 pub(crate) struct Replica {

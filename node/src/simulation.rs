@@ -1,4 +1,4 @@
-//! Simulation hooks in addition to those of `raft`: they replace the clock and report replica activity to the
+//! Simulation hooks in addition to those of `raft`: they report replica activity to the
 //! checkers. Disk and network are injected through [`crate::Env`]. Not part of release builds.
 
 use std::cell::RefCell;
@@ -7,7 +7,6 @@ use std::rc::Rc;
 use engine::ShardId;
 use raft::types::LogId;
 
-use crate::shard::clock::ClockReading;
 use crate::shard::hash_history::HashHistory;
 use crate::shard::message::CommittedEntry;
 use crate::shard::reply::ReplyTo;
@@ -15,9 +14,6 @@ use crate::shard::request::Request;
 
 /// The simulated machine that a node runs on.
 pub trait Host: raft::simulation::Host {
-    /// Reads the machine's clocks.
-    fn now(&self) -> ClockReading;
-
     /// Called when a replica receives `requests`, in order.
     fn on_requests(&self, shard: ShardId, requests: &[(Request, ReplyTo)]);
 
@@ -54,7 +50,7 @@ impl Drop for HostGuard {
 }
 
 /// Returns the current thread's host, or `None` outside a simulation.
-pub(crate) fn host() -> Option<Rc<dyn Host>> {
+fn host() -> Option<Rc<dyn Host>> {
     HOST.with_borrow(Clone::clone)
 }
 

@@ -1,4 +1,4 @@
-//! Hooks that replace blocking threads, disk latency and process exit, so that a whole cluster can run on one
+//! Hooks that replace clocks, blocking threads, disk latency and process exit, so that a whole cluster can run on one
 //! thread under virtual time. Not part of release builds.
 
 use std::cell::RefCell;
@@ -7,6 +7,12 @@ use std::time::Duration;
 
 /// The simulated machine that a node runs on.
 pub trait Host {
+    /// Returns the time since the machine booted, in milliseconds.
+    fn boot_ms(&self) -> u64;
+
+    /// Returns the wall clock time, in Unix milliseconds.
+    fn wall_ms(&self) -> u64;
+
     /// Returns the duration of the next blocking task.
     fn blocking_delay(&self) -> Duration;
 
@@ -39,7 +45,7 @@ impl Drop for HostGuard {
 }
 
 /// Returns the current thread's host, or `None` outside a simulation.
-pub(crate) fn host() -> Option<Rc<dyn Host>> {
+pub fn host() -> Option<Rc<dyn Host>> {
     HOST.with_borrow(Clone::clone)
 }
 

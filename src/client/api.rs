@@ -246,6 +246,12 @@ impl Api {
         if let Some(body) = &call.body {
             request = request.json(body);
         }
+        // URL parsing removes `.` and `..` segments, which would address another resource.
+        if call.path.split('/').any(|segment| matches!(segment, "." | "..")) {
+            return Err(Error::Usage(
+                "`.` and `..` cannot be used as ids in a URL; use another id".to_owned(),
+            ));
+        }
         request.build().map_err(|error| Error::Url { url, reason: root_cause(&error) })
     }
 }
@@ -301,5 +307,13 @@ mod tests {
         assert_eq!(resource("/v1/orders/0193"), "order 0193");
         assert_eq!(resource("/v1/cluster"), "/v1/cluster");
         assert_eq!(Call::get("/v1/audit").query("product_id", Some("x")).resource(), "product x");
+    }
+
+    #[test]
+    fn dot_segments_are_refused() {
+        let api = Api::new(&["http://127.0.0.1:1".to_owned()], None, None).expect("a valid URL");
+        let request = |path: &str| api.request(&api.nodes[0], &Call::get(path));
+        assert!(matches!(request("/v1/products/../orders"), Err(Error::Usage(_))));
+        assert!(request("/v1/products/a..b/orders").is_ok());
     }
 }

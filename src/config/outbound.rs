@@ -10,6 +10,10 @@ use super::secret::Secret;
 use super::settings::Settings;
 use super::values::{is_host_name, number, parse_network};
 
+/// Hosts that are always reached directly. Plain HTTP with secrets is allowed for them because it stays on this
+/// machine.
+const LOOPBACK: &str = "localhost,127.0.0.0/8,::1";
+
 /// Settings for calls to the payment provider, webhook endpoints and the CAPTCHA verifier.
 #[derive(Clone)]
 pub(crate) struct OutboundConfig {
@@ -40,7 +44,8 @@ pub(super) fn read(settings: &Settings) -> Result<OutboundConfig, Error> {
         None => return Err(settings.missing("outbound.proxy", "outbound.no_proxy")),
         Some(url) => Some(parse_proxy(url.expose()).ok_or_else(|| settings.invalid("outbound.proxy"))?),
     };
-    Ok(OutboundConfig { proxy: proxy.map(|proxy| proxy.no_proxy(NoProxy::from_string(&no_proxy.join(",")))) })
+    let direct = NoProxy::from_string(&[&[LOOPBACK.to_owned()], &no_proxy[..]].concat().join(","));
+    Ok(OutboundConfig { proxy: proxy.map(|proxy| proxy.no_proxy(direct)) })
 }
 
 fn parse_proxy(text: &str) -> Option<Proxy> {

@@ -45,9 +45,8 @@ use tracing::info;
 use verifier::SiteVerify;
 
 use crate::config::{self, Config, NodeSection as NodeSettings};
-use crate::outbound;
-use crate::signals;
 use crate::tls::NodeCertificates;
+use crate::{outbound, signals};
 
 /// Interval between checks that the list worker has released the node.
 const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);

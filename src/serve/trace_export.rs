@@ -6,10 +6,10 @@ use opentelemetry::{KeyValue, global};
 use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig, WithHttpConfig};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::SdkTracerProvider;
+use rustls::RootCertStore;
 
 use crate::config::Config;
 use crate::outbound;
-use rustls::RootCertStore;
 
 /// Timeout for flushing the remaining spans at shutdown.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);

@@ -81,11 +81,11 @@ impl CaptchaVerifier for SiteVerify {
                 Ok(Ok(is_valid)) => Some(is_valid),
                 Ok(Err(error)) => {
                     let error = outbound::root_cause(&*error);
-                    tracing::warn!(%error, url = %self.url, "CAPTCHA verification request failed");
+                    tracing::warn!(%error, host = self.url.host(), "CAPTCHA verification request failed");
                     None
                 }
                 Err(_) => {
-                    tracing::warn!(url = %self.url, "CAPTCHA verification timed out");
+                    tracing::warn!(host = self.url.host(), "CAPTCHA verification timed out");
                     None
                 }
             }

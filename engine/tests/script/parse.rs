@@ -44,7 +44,7 @@ pub(crate) fn request(line: &str, shard: &Shard, now: LogTime) -> Request {
 
 fn command(verb: &str, words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Command {
     match verb {
-        "found" => Command::InitShard(InitShard { secret: [words.parse("a number"); 16] }),
+        "init" => Command::InitShard(InitShard { secret: [words.parse("a number"); 16] }),
         "activate" => Command::ActivateRules(ActivateRules { version: words.parse("a version") }),
         "put" => put(words, shard, now),
         "subscribe" => Command::Subscribe(words.parse("a consumer")),
@@ -67,7 +67,7 @@ fn command(verb: &str, words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Co
         },
         "pay" => Command::Pay(Box::new(pay(words))),
         "report" => Command::Report(provider::report(words)),
-        "notice" => Command::ProviderEvent(provider::provider_event(words)),
+        "webhook" => Command::ProviderEvent(provider::provider_event(words)),
         "cancel" => {
             let (reservation, buyer) = reservation_and_buyer(words);
             Command::Cancel(Cancel { reservation, buyer })

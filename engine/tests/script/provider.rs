@@ -1,4 +1,4 @@
-//! Parses task reports and provider events: `report r1 try 2 declined no-money`, `notice r1 event evt-1`.
+//! Parses task reports and provider events: `report r1 try 2 declined no-money`, `webhook r1 event evt-1`.
 
 use engine::command::ProviderEvent;
 use engine::saga::{ProviderResult, TaskReport};
@@ -14,7 +14,7 @@ pub(crate) fn report(words: &mut Words<'_>) -> TaskReport {
     while let Some(word) = words.next() {
         match word {
             "try" => attempt = words.parse("a number"),
-            "noticed" => last_seen_event = words.parse("a number"),
+            "seen-event" => last_seen_event = words.parse("a number"),
             _ => match provider_result(word, words) {
                 Some(result) => parsed = Some(result),
                 None => words.option(word),
@@ -27,7 +27,7 @@ pub(crate) fn report(words: &mut Words<'_>) -> TaskReport {
 
 fn provider_result(word: &str, words: &mut Words<'_>) -> Option<ProviderResult> {
     let result = match word {
-        "begun" => ProviderResult::Started,
+        "started" => ProviderResult::Started,
         "created" => ProviderResult::Created(words.parse("an intent")),
         "rejected" => ProviderResult::Rejected(words.parse("a reason")),
         "action" => ProviderResult::ActionRequired(words.parse("an action")),

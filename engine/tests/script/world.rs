@@ -52,7 +52,7 @@ impl World {
         match words.next().unwrap_or_default() {
             "at" => self.now = words.time(),
             "after" => self.now = self.now.after(words.duration()),
-            "unfounded" => self.shard = Shard::new(SHARD),
+            "uninitialized" => self.shard = Shard::new(SHARD),
             "together" => {}
             "tick" => return self.apply(Vec::new(), INITIAL_RULES),
             "snapshot" => {
@@ -74,7 +74,7 @@ impl World {
                 let (order, limit) = (words.order(), words.parse("a page size"));
                 vec![self.show(&Query::Refunds { order, limit, after: words.next().and_then(names::refund) })]
             }
-            "consider" => {
+            "check" => {
                 let (reserve, params) = parse::reserve(words);
                 let attempt = Attempt { reserve: &reserve, has_payment_params: params.is_some() };
                 match shard.check_attempt(attempt, false) {
@@ -85,7 +85,7 @@ impl World {
             "deadline" => vec![shard.next_deadline().map_or("none".into(), clock::format_time)],
             "cap" => vec![clock::format_time(shard.capped_time(self.now, words.parse("a number")))],
             "audit" => audits(words).iter().map(print::audit).collect(),
-            "takings" => {
+            "totals" => {
                 audits(words).iter().flat_map(|audit| &audit.payments.totals).map(print::totals).collect()
             }
             "payments" => self.payments(&words.parse("a product")),

@@ -18,8 +18,7 @@ use super::fields::{
 use super::form::{Field, Form, Object};
 use crate::api_enum::ApiEnum;
 use crate::problem::Problem;
-use crate::schemas;
-use crate::time;
+use crate::{schemas, time};
 
 const HOLD_SECONDS_DEFAULT: u64 = 600;
 const HOLD_SECONDS_MAX: u64 = limits::HOLD_MAX.0 / 1_000;

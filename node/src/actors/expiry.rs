@@ -90,14 +90,15 @@ impl ExpiryActor {
     }
 
     fn poll(&mut self, ctx: &mut Context<ExpiryActor>) {
+        self.timer.clear(ctx);
         let at = ClockReading::now();
-        let now = self.leader_info.borrow().as_ref().map(|leader| leader.clock.now(at));
-        let deadlines = *self.deadlines.borrow();
-        let decision = now.zip(deadlines).map(|(now, deadlines)| self.core.poll(at, now, deadlines));
-        if decision.is_some_and(|decision| decision.should_advance) {
+        let Some(now) = self.leader_info.borrow().as_ref().map(|leader| leader.clock.now(at)) else { return };
+        let Some(deadlines) = *self.deadlines.borrow() else { return };
+        let decision = self.core.poll(at, now, deadlines);
+        if decision.should_advance {
             self.inventory.push_work(Work::Message(Message::AdvanceTime));
         }
-        self.timer.reset(ctx, decision.map(|decision| decision.poll_after), ExpiryActor::poll);
+        self.timer.fire_within(ctx, decision.poll_after, ExpiryActor::poll);
     }
 }
 

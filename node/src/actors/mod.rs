@@ -12,8 +12,15 @@ pub mod expiry;
 pub(crate) mod inventory;
 pub mod payment_saga;
 
+use std::time::Duration;
+
 use actix::{Actor, AsyncContext, Context, SpawnHandle};
+use engine::LogDuration;
 use raft::process::abort_on_panic;
+use tokio::time::Instant;
+
+/// Longest timer. Firing early is harmless, because each actor checks what is due.
+const DELAY_MAX: Duration = Duration::from_secs(3_600);
 
 /// Returns a future that runs `actor` until it stops. Unlike `Actor::start`, it does not swallow a panic.
 pub(crate) fn run<A: Actor<Context = Context<A>>>(actor: A) -> impl Future<Output = ()> {
@@ -22,19 +29,29 @@ pub(crate) fn run<A: Actor<Context = Context<A>>>(actor: A) -> impl Future<Outpu
 
 /// An actor's single timer.
 #[derive(Default)]
-struct Timer(Option<SpawnHandle>);
+struct Timer(Option<(Instant, SpawnHandle)>);
 
 impl Timer {
-    /// Replaces the timer with one that calls `on_timer` after `delay`, or with none.
-    fn reset<A: Actor<Context = Context<A>>>(
+    /// Makes sure that `on_timer` runs after at most `delay`. An earlier timer stays, because actix takes time
+    /// linear in an actor's futures to cancel one.
+    fn fire_within<A: Actor<Context = Context<A>>>(
         &mut self,
         ctx: &mut Context<A>,
-        delay: Option<engine::LogDuration>,
+        delay: LogDuration,
         on_timer: fn(&mut A, &mut Context<A>),
     ) {
-        if let Some(previous) = self.0.take() {
-            ctx.cancel_future(previous);
+        let delay = Duration::from_millis(delay.0).min(DELAY_MAX);
+        let at = Instant::now() + delay;
+        if self.0.is_none_or(|(current, _)| at < current) {
+            self.clear(ctx);
+            self.0 = Some((at, ctx.run_later(delay, on_timer)));
         }
-        self.0 = delay.map(|delay| ctx.run_later(std::time::Duration::from_millis(delay.0), on_timer));
+    }
+
+    /// Cancels the timer. `on_timer` must call this first.
+    fn clear<A: Actor<Context = Context<A>>>(&mut self, ctx: &mut Context<A>) {
+        if let Some((_, handle)) = self.0.take() {
+            ctx.cancel_future(handle);
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext, Context, Handler, StreamHandler};
+use actix::{Actor, AsyncContext, Context, StreamHandler};
 use engine::saga::SagaTasks;
 use engine::{LogTime, ShardId};
 use futures_util::{StreamExt, stream};
@@ -14,7 +14,7 @@ use payment::client::CallOutcome;
 use payment::saga::{Action, Journal, OperationId, PaymentPhase, ReportError, ReportStatus, SagaCore};
 use raft::process::{self, abort_on_panic};
 use telemetry::traces::{self, Span};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -25,6 +25,8 @@ use crate::payment_tasks::{PaymentTaskQueue, TaskUpdates};
 
 /// How long shutdown waits for calls that are in flight.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
+/// Number of finished operations that can be queued for the actor. Further ones wait.
+const COMPLETIONS_MAX: usize = 1_024;
 
 /// Returns this node's estimate of a shard's log time. Used only to measure delays and deadlines.
 pub type ShardClock = Arc<dyn Fn(ShardId) -> LogTime + Send + Sync>;
@@ -82,14 +84,20 @@ impl SagaHandle {
     pub fn start<J: Journal>(core: SagaCore, deps: SagaDeps<J>) -> SagaHandle {
         let (sender, stats) = watch::channel(SagaStats::default());
         let (clock, lifecycle) = (Arc::clone(&deps.clock), Lifecycle::default());
-        lifecycle.tasks.spawn_local(super::run(SagaActor {
+        // A stream instead of the mailbox, which actix drains without yielding the thread to Raft.
+        let (completions, mut completed) = mpsc::channel(COMPLETIONS_MAX);
+        let mut ctx = Context::new();
+        ctx.add_stream(stream::poll_fn(move |task| completed.poll_recv(task)));
+        let actor = SagaActor {
             core,
             deps,
             stats: sender,
             cancellable: BTreeMap::new(),
+            completions,
             timer: Timer::default(),
             lifecycle: lifecycle.clone(),
-        }));
+        };
+        lifecycle.tasks.spawn_local(abort_on_panic(ctx.into_future(actor)));
         SagaHandle { stats, clock, lifecycle }
     }
 
@@ -123,11 +131,12 @@ struct SagaActor<J> {
     stats: watch::Sender<SagaStats>,
     /// Tokens of the operations in flight. Cancelling has no effect on a call that was already sent.
     cancellable: BTreeMap<OperationId, CancellationToken>,
+    completions: mpsc::Sender<Completion>,
     timer: Timer,
     lifecycle: Lifecycle,
 }
 
-/// A finished operation. Each operation sends one, which bounds the mailbox.
+/// A finished operation.
 struct Completion(OperationId, Outcome);
 
 enum Outcome {
@@ -136,15 +145,11 @@ enum Outcome {
     Report(Result<ReportStatus, ReportError>),
 }
 
-impl actix::Message for Completion {
-    type Result = ();
-}
-
 impl<J: Journal> SagaActor<J> {
     /// Performs the core's actions, publishes the counters and sets the timer. Follows every input.
     fn flush(&mut self, ctx: &mut Context<Self>) {
         for action in self.core.take_actions() {
-            self.perform(ctx, action);
+            self.perform(action);
         }
         let core = &self.core;
         self.stats.send_modify(|stats| {
@@ -154,29 +159,32 @@ impl<J: Journal> SagaActor<J> {
             stats.oldest = PaymentPhase::ALL.into_iter().filter_map(oldest).collect();
         });
         let delay = |shard| Some(core.wake_at(shard)?.since((self.deps.clock)(shard)));
-        self.timer.reset(ctx, core.led_shards().filter_map(delay).min(), Self::on_timer);
+        if let Some(delay) = core.led_shards().filter_map(delay).min() {
+            self.timer.fire_within(ctx, delay, Self::on_timer);
+        }
     }
 
     fn on_timer(&mut self, ctx: &mut Context<Self>) {
+        self.timer.clear(ctx);
         for shard in self.core.led_shards().collect::<Vec<_>>() {
             self.core.on_timer((self.deps.clock)(shard), shard);
         }
         self.flush(ctx);
     }
 
-    fn perform(&mut self, ctx: &mut Context<Self>, action: Action) {
+    fn perform(&mut self, action: Action) {
         let provider = Arc::clone(&self.deps.provider);
         match action {
             Action::AwaitStart(id, account, deadline) => {
                 let (deadline, cancel) = (self.local_deadline(id, deadline), self.cancel_token(id));
-                self.spawn(ctx, id, async move {
+                self.spawn(id, async move {
                     let is_granted = provider.wait_to_start(&account, deadline, &cancel).await;
                     Outcome::StartPermit { is_granted }
                 });
             }
             Action::Call(id, call, deadline) => {
                 let (deadline, cancel) = (self.local_deadline(id, deadline), self.cancel_token(id));
-                self.spawn(ctx, id, async move {
+                self.spawn(id, async move {
                     // No request triggers this call directly, so its span joins the reservation's trace.
                     let span = Span::for_entity(id.reservation().0, call.endpoint.name());
                     Outcome::Call(traces::in_span(span, provider.call(&call, deadline, &cancel)).await)
@@ -184,7 +192,7 @@ impl<J: Journal> SagaActor<J> {
             }
             Action::Report(id, report) => {
                 let journal = Arc::clone(&self.deps.journal);
-                self.spawn(ctx, id, async move { Outcome::Report(journal.report(id.shard(), report).await) });
+                self.spawn(id, async move { Outcome::Report(journal.report(id.shard(), report).await) });
             }
             Action::Cancel(id) => {
                 if let Some(token) = self.cancellable.remove(&id) {
@@ -203,16 +211,12 @@ impl<J: Journal> SagaActor<J> {
 
     /// Runs `operation` as a tokio task. Thousands may wait for permits, and actix polls all of an actor's own
     /// futures on every wakeup.
-    fn spawn(
-        &self,
-        ctx: &Context<Self>,
-        id: OperationId,
-        operation: impl Future<Output = Outcome> + Send + 'static,
-    ) {
-        let (actor, abort) = (ctx.address(), self.lifecycle.abort.clone());
+    fn spawn(&self, id: OperationId, operation: impl Future<Output = Outcome> + Send + 'static) {
+        let (completions, abort) = (self.completions.clone(), self.lifecycle.abort.clone());
         self.lifecycle.tasks.spawn(abort_on_panic(async move {
             if let Some(outcome) = abort.run_until_cancelled(operation).await {
-                actor.do_send(Completion(id, outcome));
+                // Fails only if the actor has stopped.
+                drop(completions.send(Completion(id, outcome)).await);
             }
         }));
     }
@@ -243,7 +247,7 @@ impl<J: Journal> Actor for SagaActor<J> {
         };
         let updates =
             stream::unfold(Arc::clone(&self.deps.tasks), async |tasks| Some((tasks.take().await, tasks)));
-        // The actor stops when its stream ends.
+        // The actor stops when this stream ends.
         ctx.add_stream(updates.take_until(stopped));
     }
 }
@@ -265,9 +269,7 @@ impl<J: Journal> StreamHandler<BTreeMap<ShardId, TaskUpdates>> for SagaActor<J> 
     }
 }
 
-impl<J: Journal> Handler<Completion> for SagaActor<J> {
-    type Result = ();
-
+impl<J: Journal> StreamHandler<Completion> for SagaActor<J> {
     fn handle(&mut self, Completion(id, outcome): Completion, ctx: &mut Context<Self>) {
         self.cancellable.remove(&id);
         let now = (self.deps.clock)(id.shard());

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use crate::call;
 use crate::shard::clock::ClockReading;
-use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse, ShardSecret};
-use crate::shard::request::LeaderTerm;
+use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
+use crate::shard::request::{LeaderTerm, ShardSecret};
 
 const FETCH_TIMEOUT: Duration = Duration::from_millis(250);
 

@@ -223,8 +223,8 @@ mod tests {
     use engine::Query;
 
     use super::*;
-    use crate::shard::leader_info::{LeaderInfoResponse, ShardSecret};
-    use crate::shard::request::LeaderTerm;
+    use crate::shard::leader_info::LeaderInfoResponse;
+    use crate::shard::request::{LeaderTerm, ShardSecret};
 
     #[tokio::test]
     async fn retry_keeps_original_send_time() {

@@ -18,8 +18,8 @@ use crate::membership::change::{MembershipChangeRequest, PriorState};
 use crate::membership::status::{PeerShardStatus, PeerStatus, StatusRequest};
 use crate::route::{ForwardRequest, ForwardResponse};
 use crate::shard::clock::{LogTimeEstimate, NodeTime};
-use crate::shard::leader_info::{LeaderInfoResponse, ShardSecret};
-use crate::shard::request::{LeaderTerm, NotExecutedReason, Reply, Request, ShardOp};
+use crate::shard::leader_info::LeaderInfoResponse;
+use crate::shard::request::{LeaderTerm, NotExecutedReason, Reply, Request, ShardOp, ShardSecret};
 use crate::{AuditResult, ReplaceStage, ReplicaReport, call};
 
 const NOW: LogTime = LogTime(1_795_737_600_000);

@@ -23,8 +23,8 @@ impl ClockReading {
     /// Reads both clocks. Costs two vDSO calls.
     pub fn now() -> ClockReading {
         #[cfg(feature = "simulation")]
-        if let Some(host) = crate::simulation::host() {
-            return host.now();
+        if let Some(host) = raft::simulation::host() {
+            return ClockReading { boot_ms: host.boot_ms(), wall_ms: host.wall_ms(), boot_us: boot_us() };
         }
         let boot_us = boot_us();
         let wall_ms = u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX);
@@ -35,8 +35,8 @@ impl ClockReading {
 /// Returns the current [`ClockReading::boot_us`]. Costs one vDSO call.
 pub(super) fn boot_us() -> u64 {
     #[cfg(feature = "simulation")]
-    if let Some(host) = crate::simulation::host() {
-        return host.now().boot_us;
+    if let Some(host) = raft::simulation::host() {
+        return host.boot_ms() * 1_000;
     }
     let time = clock_gettime(ClockId::Boottime);
     u64::try_from(time.tv_sec).unwrap_or(0) * 1_000_000 + u64::try_from(time.tv_nsec).unwrap_or(0) / 1_000

@@ -12,11 +12,11 @@ use super::clock::{ClockReading, LogTimeEstimate, NodeTime};
 use super::hash_history::HashHistory;
 use super::inflight::{PendingProposal, ProposalMeta};
 use super::leader_clock::LeaderClockEstimate;
-use super::leader_info::{LeaderInfo, ShardSecret};
+use super::leader_info::LeaderInfo;
 use super::leader_state::LeaderState;
 use super::message::{Action, CommittedEntry, Context, Deadlines, Message};
 use super::payment_admission::{AdmitAll, SharedPaymentAdmission};
-use super::request::{LeaderTerm, NotExecutedReason, Reply};
+use super::request::{LeaderTerm, NotExecutedReason, Reply, ShardSecret};
 use super::stats::Stage;
 use crate::entry;
 

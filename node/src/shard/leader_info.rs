@@ -1,12 +1,10 @@
 //! The term, clock and secret that a ready leader publishes so that nodes can address requests to it.
 
-use std::fmt;
-
 use bincode::{Decode, Encode};
 use engine::LogTime;
 
 use super::clock::{ClockReading, LogClock};
-use super::request::LeaderTerm;
+use super::request::{LeaderTerm, ShardSecret};
 
 /// Published state of a leader that is ready to serve requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,24 +33,4 @@ pub struct LeaderInfoResponse {
     pub now: LogTime,
     /// The shard's secret, which senders need to fingerprint idempotency keys.
     pub secret: ShardSecret,
-}
-
-/// Key for hashing client-chosen values. Knowing it allows forcing collisions, so `Debug` redacts it.
-#[derive(Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub struct ShardSecret(pub [u8; 16]);
-
-impl fmt::Debug for ShardSecret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("(redacted)")
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn debug_redacts_secret() {
-        assert!(!format!("{:?}", ShardSecret([77; 16])).contains("77"));
-    }
 }

@@ -4,8 +4,6 @@ use bincode::{Decode, Encode};
 use engine::{Command, Fingerprint, IdempotencyScope, LogTime, Query, Refusal, ShardResponse};
 use raft::types::LeaderId;
 
-use super::leader_info::ShardSecret;
-
 /// A leader and its term. A request is valid only in the leader term that it is addressed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct LeaderTerm {
@@ -109,4 +107,24 @@ pub enum NotExecutedReason {
     Overloaded,
     /// A later send of the same key was, or may have been, answered. No send so far has taken effect or will.
     Superseded,
+}
+
+/// Key for hashing client-chosen values. Knowing it allows forcing collisions, so `Debug` redacts it.
+#[derive(Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct ShardSecret(pub [u8; 16]);
+
+impl std::fmt::Debug for ShardSecret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("(redacted)")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn debug_redacts_secret() {
+        assert!(!format!("{:?}", ShardSecret([77; 16])).contains("77"));
+    }
 }

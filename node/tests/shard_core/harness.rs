@@ -14,10 +14,9 @@ use node::actors::expiry::{Decision, ExpiryCore};
 use node::entry::{self, NumberedBatch};
 use node::shard::clock::{ClockReading, NodeTime};
 use node::shard::core::{Core, Randomness};
-use node::shard::leader_info::ShardSecret;
 use node::shard::message::{Action, CommittedEntry, Message};
 use node::shard::payment_admission::SharedPaymentAdmission;
-use node::shard::request::{LeaderTerm, Reply, Request, ShardOp};
+use node::shard::request::{LeaderTerm, Reply, Request, ShardOp, ShardSecret};
 use node::shard::stats::Stage;
 use raft::types::{LeaderId, LogId};
 

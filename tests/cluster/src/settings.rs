@@ -34,7 +34,7 @@ pub struct Settings {
     pub refund_recheck: Option<&'static str>,
     /// URL that receives webhook events.
     pub webhook: Option<String>,
-    /// URL of the outbound proxy.
+    /// URL of the outbound proxy. With it, the provider is `provider.invalid`, because loopback is not proxied.
     pub proxy: Option<String>,
     /// Ids of nodes that may join later.
     pub spares: &'static [u64],
@@ -102,15 +102,16 @@ impl Settings {
     /// Renders `cluster.toml` with `nodes` as the members.
     pub fn to_toml_with_nodes(&self, ports: Ports, nodes: &[u64]) -> String {
         let Settings { name, segment_bytes, snapshot_log_bytes, limits, has_provider, .. } = self;
-        let payment = if *has_provider { payment_section(ports, self.refund_recheck) } else { String::new() };
+        let payment = if *has_provider { payment_section(self, ports) } else { String::new() };
         let tls = format!("\n[tls]\ndirectory = \"{TLS_DIRECTORY}\"\n");
         let tls = if self.tls { &tls } else { "" };
         let webhook = self.webhook.as_deref().map(webhook_section).unwrap_or_default();
         let proxy =
             self.proxy.as_ref().map(|url| format!("\n[outbound]\nproxy = \"{url}\"\n")).unwrap_or_default();
+        let insecure = self.proxy.is_some();
         let nodes: String = nodes.iter().map(|&node| node_section(ports, node)).collect();
         format!(
-            "[cluster]\nname = \"{name}\"\n\n\
+            "[cluster]\nname = \"{name}\"\ninsecure = {insecure}\n\n\
              [storage]\ndata = \"nodes\"\nsegment_bytes = {segment_bytes}\nsnapshot_log_bytes = {snapshot_log_bytes}\n\n\
              [auth]\nbuyers = \"open\"\n\n\
              [auth.tokens]\nservice = [\"{SERVICE_TOKEN}\"]\nadmin = [\"{ADMIN_TOKEN}\"]\n\n\
@@ -127,9 +128,10 @@ pub(crate) const SERVICE_TOKEN: &str = "service-token-of-a-test";
 pub const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 
 /// Returns the `[payment]` configuration section that points the nodes at the simulator.
-fn payment_section(ports: Ports, recheck: Option<&str>) -> String {
-    let mut text = format!("\n[payment]\nbase_url = \"http://{}\"\n", ports.provider());
-    text.extend(recheck.map(|interval| format!("refund_recheck = \"{interval}\"\n")));
+fn payment_section(settings: &Settings, ports: Ports) -> String {
+    let host = if settings.proxy.is_some() { "provider.invalid" } else { "127.0.0.1" };
+    let mut text = format!("\n[payment]\nbase_url = \"http://{host}:{}\"\n", ports.provider().port());
+    text.extend(settings.refund_recheck.map(|interval| format!("refund_recheck = \"{interval}\"\n")));
     for number in 1..=ACCOUNTS {
         let account = Account::numbered(number);
         let (secret, public, file) = (account.secret_key, account.publishable_key, secret_file(number));

@@ -36,7 +36,7 @@ const COMPLETED_AFTER_BACKUP: usize = 6;
 /// Provider call delays. The old cluster outlives a short delay but not a long one, and no cluster waits out
 /// `FOREVER`.
 const SHORT_DELAY: Duration = Duration::from_secs(5);
-const LONG_DELAY: Duration = Duration::from_secs(9);
+const LONG_DELAY: Duration = Duration::from_secs(12);
 const FOREVER: Duration = Duration::from_secs(120);
 
 pub(crate) const PAYMENT_TIMEOUT: Duration = Duration::from_secs(60);

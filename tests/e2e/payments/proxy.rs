@@ -1,47 +1,59 @@
-//! With `outbound.proxy`, provider calls and webhooks go through the proxy.
+//! With `outbound.proxy`, provider calls and webhooks go through the proxy, unless they are to a loopback address.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::Bytes;
-use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::http::{HeaderMap, Method, Uri};
 use cluster::{Card, CardSale, Customer, HoldState, PRODUCT, Settings, until};
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 
-/// Serves `app` on a free port and returns the address.
-async fn serve(app: Router) -> String {
+/// Serves `app` on a free port and returns the port.
+async fn serve(app: Router) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let address = listener.local_addr().expect("an address").to_string();
+    let port = listener.local_addr().expect("an address").port();
     drop(tokio::spawn(axum::serve(listener, app).into_future()));
-    address
+    port
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn provider_calls_and_webhooks_use_the_proxy() {
-    let paths = Arc::<Mutex<Vec<String>>>::default();
-    let (forwarded, client) = (Arc::clone(&paths), cluster::http_client_builder().build().expect("a client"));
+/// Completes one purchase with webhooks to `shop_host`. Returns the hosts that the proxy was asked for.
+async fn proxied_hosts(shop_host: &str) -> Vec<String> {
+    let hosts = Arc::<Mutex<Vec<String>>>::default();
+    let (seen, client) = (Arc::clone(&hosts), cluster::http_client_builder().build().expect("a client"));
     let forward = async move |method: Method, uri: Uri, mut headers: HeaderMap, body: Bytes| {
         // `shop:password` in Base64.
         assert_eq!(headers.remove("proxy-authorization").expect("credentials"), "Basic c2hvcDpwYXNzd29yZA==");
-        let response = client.request(method, uri.to_string()).headers(headers).body(body).send().await;
-        forwarded.lock().expect("lock is not poisoned").push(uri.path().to_owned());
-        axum::http::Response::from(response.expect("the target is reachable"))
+        let host = uri.host().expect("an absolute URL");
+        seen.lock().expect("lock is not poisoned").push(host.to_owned());
+        let request = client.request(method, uri.to_string().replacen(host, "127.0.0.1", 1));
+        axum::http::Response::from(request.headers(headers).body(body).send().await.expect("a response"))
     };
     let proxy = serve(Router::new().fallback(forward)).await;
-    let shop = serve(Router::new().fallback(async || StatusCode::NO_CONTENT)).await;
+    let (delivered, has_delivered) = watch::channel(false);
+    let shop = serve(Router::new().fallback(async move || delivered.send_modify(|flag| *flag = true))).await;
     let settings = Settings {
-        proxy: Some(format!("http://shop:password@{proxy}")),
-        webhook: Some(format!("http://{shop}/events")),
+        proxy: Some(format!("http://shop:password@127.0.0.1:{proxy}")),
+        webhook: Some(format!("http://{shop_host}:{shop}/events")),
         ..Settings::with_provider()
     };
     let sale = CardSale::start_with(settings, 1, |_| String::new()).await;
+    let record = sale.checkout.run(&Customer::new(PRODUCT, 0, &[Card::GOOD]), 0).await;
+    assert!(matches!(record.hold_state, HoldState::Paid { .. }));
+    until("the shop receives a webhook", Duration::from_secs(30), async || *has_delivered.borrow()).await;
+    let mut hosts = hosts.lock().expect("lock is not poisoned").clone();
+    hosts.sort();
+    hosts.dedup();
+    hosts
+}
 
-    let records = sale.checkout.run_all(vec![Customer::new(PRODUCT, 0, &[Card::GOOD])], 1).await;
-    assert!(matches!(records[0].hold_state, HoldState::Paid { .. }));
-    for path in ["/v1/payment_intents", "/events"] {
-        let is_forwarded =
-            async || paths.lock().expect("lock is not poisoned").iter().any(|seen| seen == path);
-        until(&format!("the proxy forwards {path}"), Duration::from_secs(30), is_forwarded).await;
-    }
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn remote_calls_use_the_proxy() {
+    assert_eq!(proxied_hosts("shop.invalid").await, ["provider.invalid", "shop.invalid"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn loopback_calls_are_direct() {
+    assert_eq!(proxied_hosts("127.0.0.1").await, ["provider.invalid"]);
 }

@@ -1,6 +1,6 @@
 //! Runs seeds through the simulation's command line.
 //!
-//! The campaigns run about a quarter of their seeds unless `FLASHSALE_ALL_SEEDS` is set.
+//! The campaigns run about a quarter of their seeds unless `FLASHSALE_FULL=1` is set.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -24,7 +24,7 @@ struct Report {
 
 /// Returns the number of seeds for a campaign.
 fn seed_count(default: u64, full: u64) -> u64 {
-    if std::env::var_os("FLASHSALE_ALL_SEEDS").is_some() { full } else { default }
+    if std::env::var_os("FLASHSALE_FULL").is_some_and(|value| value == "1") { full } else { default }
 }
 
 fn run_simulation(arguments: &[&str]) -> Vec<u8> {

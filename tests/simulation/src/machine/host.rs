@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::ShardId;
-use node::shard::clock::ClockReading;
 use node::shard::message::CommittedEntry;
 use node::shard::reply::ReplyTo;
 use node::shard::request::Request;
@@ -97,6 +96,14 @@ impl SimHost {
 }
 
 impl raft::simulation::Host for SimHost {
+    fn boot_ms(&self) -> u64 {
+        self.clock.now() + self.node * UPTIME_STEP_MS
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.timing.read_wall_clock(EPOCH + self.clock.now())
+    }
+
     fn blocking_delay(&self) -> Duration {
         self.random_duration(BLOCKING_WORK_MS)
     }
@@ -112,12 +119,6 @@ impl raft::simulation::Host for SimHost {
 }
 
 impl node::simulation::Host for SimHost {
-    fn now(&self) -> ClockReading {
-        let boot_ms = self.clock.now() + self.node * UPTIME_STEP_MS;
-        let wall_ms = self.timing.read_wall_clock(EPOCH + self.clock.now());
-        ClockReading { boot_ms, wall_ms, boot_us: boot_ms * 1_000 }
-    }
-
     fn on_requests(&self, shard: ShardId, requests: &[(Request, ReplyTo)]) {
         let requests = requests.iter().map(|(request, _)| request);
         self.checker.borrow_mut().on_requests(self.node, shard, requests);
