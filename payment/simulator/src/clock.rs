@@ -29,7 +29,7 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// Creates a clock that never reads less than `floor`, the latest time in the ledger.
+    /// Creates a clock that never reads less than `floor_ms`, the latest time in the ledger.
     pub(crate) fn new(mode: ClockMode, floor: i64) -> Clock {
         let start_ms = match mode {
             ClockMode::Real => floor,
@@ -65,7 +65,7 @@ impl Clock {
         Some(before + by)
     }
 
-    /// Waits until the clock reaches `at`. With a virtual clock, also returns on any advance.
+    /// Waits until the clock reaches `deadline_ms`. With a virtual clock, also returns on any advance.
     pub(crate) async fn sleep_until(&self, at: Option<i64>) {
         let advanced = self.advanced.notified();
         match (self.mode, at) {

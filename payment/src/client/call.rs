@@ -12,7 +12,7 @@ use super::form::{Form, path_segment};
 /// Version of the request bodies in this module, stored in the metadata of each new intent.
 ///
 /// An idempotency key is bound to its body. If a key was used with an older version, the provider refuses the
-/// newer body; the saga then fetches the object and moves on to the next key.
+/// newer body; the saga then fetches the object and continues with a new key.
 pub const BODY_VERSION: u16 = 2;
 
 /// Maximum number of objects in one page of a list.
@@ -91,8 +91,8 @@ impl Call {
         )
     }
 
-    /// Creates a refund that an operator requested. The key contains the refund id instead of the attempt
-    /// number.
+    /// Creates a refund that an operator requested. Its idempotency key contains the refund id instead of the
+    /// payment attempt number.
     pub fn refund(
         task: &Task,
         refund: engine::RefundId,
@@ -110,10 +110,10 @@ impl Call {
         call
     }
 
-    /// Refunds the remaining amount of an intent.
+    /// Refunds the remaining amount of an intent that was captured but has no order.
     ///
-    /// `earlier_refunds` is the number of existing refunds, which did not return the full amount. It makes
-    /// the key unique to this refund and is the same on every node.
+    /// `earlier_refunds` counts the intent's existing refunds, which failed or were partial. It makes the
+    /// idempotency key unique to this refund and is the same on every node.
     pub fn compensate(task: &Task, intent: &IntentId, earlier_refunds: usize, exhausted_keys: u32) -> Call {
         let form = Form::new()
             .with(&["payment_intent"], intent)
@@ -196,7 +196,7 @@ impl Call {
     }
 }
 
-/// Builds the idempotency key `{account}:{reservation}:{step}:{try}`, at most 128 characters long.
+/// Builds the idempotency key `{account}:{reservation}:{step}:{discriminator}`, at most 128 characters long.
 ///
 /// `exhausted_keys` counts the earlier keys of this step for which the provider only replays a failure; if
 /// nonzero, it is appended. A key is skipped only after such a response, so every run of the task on any node

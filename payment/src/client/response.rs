@@ -104,8 +104,8 @@ impl ErrorResponse<'_> {
         CallOutcome::Refused(RefusedRequest { status, error: failure, param: error.param })
     }
 
-    /// Returns the scope of the rate limit that was hit. Only a lock timeout's 429 lacks the reason header.
-    /// An unknown reason is treated as the widest scope.
+    /// Returns the scope of the rate limit that was hit. The provider omits the reason header only for lock
+    /// timeouts. An unknown reason is treated as an account limit.
     fn rate_limit_scope(&self) -> RateLimitScope {
         match self.header("stripe-rate-limited-reason") {
             Some("endpoint-rate" | "endpoint-concurrency") | None => RateLimitScope::Endpoint,

@@ -8,7 +8,8 @@ use sha2::{Digest, Sha256};
 
 use super::Secret;
 
-/// Maximum number of accounts. With more, the cluster would be the bottleneck.
+/// Maximum number of accounts. With more, the cluster would limit throughput before the provider's rate
+/// limits do.
 const ACCOUNTS_MAX: usize = 64;
 /// Prefixes of the provider's secret keys, restricted keys and webhook secrets.
 const SECRET_PREFIXES: [&str; 3] = ["sk_", "rk_", "whsec_"];
@@ -36,7 +37,7 @@ impl Default for AccountRateLimits {
 /// One of the shop's accounts at the provider.
 #[derive(Clone, Debug)]
 pub struct Account {
-    /// Name in the configuration. Reservations store it, so they survive key rotation.
+    /// Name in the configuration. Reservations store the name, not the API key, so the key can be rotated.
     pub name: AccountName,
     /// API key that authenticates requests.
     pub secret_key: Secret,

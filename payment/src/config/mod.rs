@@ -33,6 +33,6 @@ pub struct Config {
     pub webhook_secrets: Vec<WebhookSecret>,
     /// Request timeouts.
     pub timeouts: Timeouts,
-    /// Interval between polls of a succeeded refund, which the bank may still return.
+    /// Interval between polls of a succeeded refund, which can still fail at the bank.
     pub refund_recheck_interval: Duration,
 }

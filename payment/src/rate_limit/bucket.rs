@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-/// Fraction of the limit that is used, and how late a token may be taken without delaying the next one. The
-/// first compensates for the second: r + 1 tokens span at least r / (0.98 r) s - 20 ms, so no second contains
-/// more than r.
+/// The bucket uses `UTILIZATION` of the limit, and a token taken up to `CATCH_UP_MAX` late does not delay the
+/// next one. The 2% headroom covers the 20 ms of catch-up, so no second exceeds the limit.
 const UTILIZATION: f64 = 0.98;
 const CATCH_UP_MAX: Duration = Duration::from_millis(20);
 /// Factor applied to the rate after a 429 response.

@@ -180,8 +180,9 @@ impl<W> AccountQueue<W> {
     /// Estimates an upper bound, at the current rates, on the time to authorize a payment that arrives at
     /// `now`.
     ///
-    /// All waiters with a deadline go first, because earlier arrivals have earlier deadlines. Waiters without
-    /// one still get their share. Every pending create also needs a confirm.
+    /// All queued calls with a deadline go first, because they arrived earlier and so are due earlier. Calls
+    /// without a deadline still get their share of the account's rate. Every pending create also needs a
+    /// confirm.
     fn estimate_latency(&mut self, now: Duration) -> Duration {
         let expected = self.admitted.count(now) + self.starts.waiting() + self.starts.started(now) + 1;
         let waiting = |endpoint| self.endpoints.queue(endpoint).waiting.len();

@@ -40,7 +40,6 @@ impl<W> EndpointQueue<W> {
 pub(super) struct EndpointQueues<W> {
     pub(super) bucket: TokenBucket,
     queues: [EndpointQueue<W>; Endpoint::COUNT],
-    /// Total number of waiters.
     pub(super) waiting: usize,
     /// Number of waiters that have a deadline.
     pub(super) with_deadline: usize,

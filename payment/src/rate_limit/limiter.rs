@@ -76,7 +76,7 @@ impl CallRateLimiter {
     }
 
     /// Waits until a payment may start, which is when its first call is about to get a permit. Earlier
-    /// deadlines go first. Dropping the future leaves the queue.
+    /// deadlines go first. Dropping the future removes the waiter from the queue.
     ///
     /// # Errors
     /// Returns [`PermitError`] if the queue is full, the account is unknown, or the limiter has shut down.
@@ -88,8 +88,8 @@ impl CallRateLimiter {
         self.wait(account, PermitRequest::Start, deadline).await
     }
 
-    /// Waits for a permit to call `endpoint`. Earlier deadlines go first. Dropping the future leaves the
-    /// queue.
+    /// Waits for a permit to call `endpoint`. Earlier deadlines go first. Dropping the future removes the
+    /// waiter from the queue.
     ///
     /// # Errors
     /// Returns [`PermitError`] if the queue is full, the account is unknown, or the limiter has shut down.

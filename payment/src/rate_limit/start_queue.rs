@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use super::endpoint_queues::QueueKey;
 
-/// How many seconds' worth of payments may start ahead of their first call. This keeps every permit in use
-/// while the log records the starts.
+/// How many seconds before its first call a payment may start. The start must be committed to the log first,
+/// and permits would go unused in the meantime.
 const LOOKAHEAD_SECONDS: f64 = 2.0;
 
-/// Payments waiting to start. The payment window runs from the start, so a payment starts only when its first
+/// Payments waiting to start. A payment's time limit runs from its start, so it starts only when its first
 /// call is about to get a permit.
 #[derive(Debug)]
 pub(super) struct StartQueue<W> {
@@ -62,24 +62,24 @@ impl<W> StartQueue<W> {
     }
 }
 
-/// How long a payment is counted if it neither arrives nor is released. By then, the log write between the
-/// two stages has completed or its outcome is unknown to the proposer.
+/// How long an expected payment is counted if it neither arrives nor is released. By then, the log write that
+/// it waits for has committed or timed out.
 const ENTRY_TTL: Duration = Duration::from_secs(5);
 
-/// Times at which payments passed a stage without having reached the next queue yet, oldest first. Without
-/// this record, every payment in a burst would find the next queue empty.
+/// Payments that were admitted or started but have not joined the next queue yet, stored as timestamps,
+/// oldest first. Without them, every payment in a burst would find that queue empty.
 #[derive(Debug, Default)]
 pub(super) struct ExpectedArrivals(VecDeque<Duration>);
 
 impl ExpectedArrivals {
-    /// Records a payment that passed at `now`.
+    /// Records a payment that was admitted or started at `now`.
     pub(super) fn push(&mut self, now: Duration) {
         self.expire(now);
         self.0.push_back(now);
     }
 
-    /// Records that a payment arrived or was abandoned. Always removes the oldest entry, which errs towards
-    /// counting the others for longer.
+    /// Records that a payment joined the next queue or was abandoned. Always removes the oldest entry, which
+    /// errs towards counting the others for longer.
     pub(super) fn pop(&mut self) {
         self.0.pop_front();
     }

@@ -47,7 +47,7 @@ const CAPTURE_WITHIN: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// Acquires the permits for one order, with the deadlines that the saga uses, and logs when each was granted.
 /// Panics if a permit is late: the confirm must come within the payment window and by `release_by`, when the
-/// units are released.
+/// reserved stock is released.
 async fn run_order(
     limiter: Arc<CallRateLimiter>,
     log: PermitLog,

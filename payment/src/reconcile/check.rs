@@ -28,7 +28,8 @@ pub(super) fn check_sale(
     }
 }
 
-/// Checks an intent that should neither keep nor hold funds, because its order is missing or cancelled.
+/// Checks an intent that should have no captured or authorized funds, because its order is missing or
+/// cancelled.
 pub(super) fn check_orphan(
     account: &AccountName,
     reservation: String,
@@ -68,7 +69,7 @@ fn wrong_refund(sale: &SaleRecord, intent: &Intent, refunds: RefundTotals) -> Op
     })
 }
 
-/// Returns the captured amount, ignoring refunds.
+/// Returns the captured amount, without subtracting refunds.
 fn received(intent: &Intent) -> u64 {
     let is_captured = intent.status == IntentStatus::Succeeded;
     intent.amount_received.or(intent.amount.filter(|_| is_captured)).unwrap_or(0)

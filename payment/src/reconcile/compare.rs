@@ -59,8 +59,8 @@ impl Comparison {
         verified.into_iter().for_each(|difference| self.report.push(difference));
     }
 
-    /// Reports the unmatched sales as missing charges. They need no verification, because the sales were read
-    /// before the ledger.
+    /// Reports the unmatched sales as missing charges. They need no verification: the sales were read before
+    /// the ledger, so their intents already existed.
     pub(super) fn finish(mut self) -> Reconciliation {
         for sale in std::mem::take(&mut self.sales).into_values() {
             if sale.is_in_period && sale.capture != CaptureState::Failed {
@@ -76,7 +76,7 @@ impl Comparison {
 pub(super) enum SuspectedDifference {
     /// The intent does not match its order, which was read earlier.
     Sale(Box<SaleRecord>),
-    /// The intent keeps or holds funds but matches no listed order.
+    /// The intent has captured or authorized funds but matches no listed order.
     Orphan(OrphanIntent),
 }
 
@@ -97,8 +97,8 @@ impl OrphanIntent {
         OrphanIntent { reservation, attempt, order: None }
     }
 
-    /// Returns `None` if `progress` explains the intent: its payment is being made or reversed, or it belongs
-    /// to a valid order. While an attempt is in progress, earlier attempts may still be being reversed.
+    /// Returns `None` if `progress` explains the intent: it belongs to a valid order, to the current payment
+    /// attempt, or to an earlier attempt, whose reversal may still be running.
     pub(super) fn unexplained_by(
         self,
         intent: &Intent,
@@ -258,7 +258,7 @@ mod tests {
         let sold = |n, capture| ReservationProgress::Sold(sale(n, capture, 0));
         for (progress, differs) in [
             (ReservationProgress::InProgress { attempt: 2 }, false),
-            // An earlier attempt may still be being reversed.
+            // The reversal of an earlier payment attempt may still be running.
             (ReservationProgress::InProgress { attempt: 3 }, false),
             (ReservationProgress::InProgress { attempt: 1 }, true),
             (sold(1, CaptureState::Pending), false),

@@ -97,7 +97,7 @@ impl Ledger<'_> {
                     break format!("{}; try again later", retry.reason.name());
                 }
                 CallOutcome::Retry(retry) => sleep(retry.after.unwrap_or(backoff)).await,
-                // A 5xx that the provider says not to retry now.
+                // The provider returned a 5xx with `Stripe-Should-Retry: false`.
                 CallOutcome::KeyExhausted { status } if status >= 500 => {
                     break format!("status {status}; try again later");
                 }

@@ -83,8 +83,8 @@ impl<B: OrderSource> DifferenceVerifier<'_, B> {
         }
     }
 
-    /// Queries the local state before the provider. A reversal that was in progress when the intent was
-    /// listed may have finished since, and the intent must be read after the local state shows that.
+    /// Queries the local state and then fetches the intent again. If the local state shows that a reversal
+    /// has finished since the intent was listed, the later fetch shows it too.
     async fn verify_orphan(
         &self,
         orphan: OrphanIntent,

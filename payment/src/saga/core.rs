@@ -17,7 +17,6 @@ use super::retry_policy::{Jitter, RetryPolicy};
 use super::task_table::{JobId, TaskTable};
 use crate::client::{Call, CallOutcome};
 
-/// Bounds of the reservation id range.
 const RESERVATION_MIN: ReservationId = ReservationId([0; 16]);
 const RESERVATION_MAX: ReservationId = ReservationId([0xff; 16]);
 
@@ -56,8 +55,8 @@ pub enum Action {
     Alarm(Alarm),
 }
 
-/// Saga state for all shards that this node leads. Each shard has its own clock: `now` is always the log time
-/// of the shard concerned.
+/// Saga state for all shards that this node leads. Each shard has its own clock, derived from its log: `now`
+/// is always the time of the shard concerned.
 #[derive(Debug)]
 pub struct SagaCore {
     led_shards: BTreeSet<ShardId>,
@@ -231,8 +230,8 @@ impl SagaCore {
         }
     }
 
-    /// Starts a task. A recheck first waits for a uniformly random delay, so that a leader change or a mass
-    /// refund does not cause a burst of polls.
+    /// Starts a task. A refund recheck first waits for a uniformly random delay, so that a leader change or a
+    /// mass refund does not cause a burst of polls.
     fn start(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry) {
         if !entry.is_recheck() {
             return self.advance(now, job, entry);

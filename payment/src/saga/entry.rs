@@ -19,7 +19,7 @@ pub(super) enum TaskState {
     AwaitingStart { sequence: u64 },
     /// A provider call.
     Calling { sequence: u64, endpoint: Endpoint },
-    /// The report of the first pending result.
+    /// The result of reporting the first entry of `pending_results`.
     Reporting { sequence: u64 },
 }
 
@@ -30,7 +30,7 @@ pub(super) struct TaskEntry {
     pub(super) state: TaskState,
     /// Results that are not yet recorded in the log, in order.
     pub(super) pending_results: VecDeque<ProviderResult>,
-    /// Last result recorded for this job.
+    /// Last result recorded in the log for this payment attempt or refund.
     pub(super) last_recorded: Option<ProviderResult>,
     /// Cause of the last alarm raised.
     pub(super) last_alarm: Option<AlarmCause>,
@@ -69,8 +69,9 @@ impl TaskEntry {
         is_new
     }
 
-    /// Notes that `call` is being sent. Only the first read of a fetch reflects all events seen so far. A
-    /// write does not, because the provider may replay an old response for its key.
+    /// Notes that `call` is being sent. A fetch can take several reads, and it covers the webhook events
+    /// received before the first. A write covers none, because the provider may replay an old response for
+    /// its idempotency key.
     pub(super) fn on_call(&mut self, call: &Call) {
         if call.key().is_none() && !self.progress.is_mid_fetch() {
             self.event_at_fetch = self.event_seen;
@@ -119,8 +120,8 @@ impl TaskEntry {
     }
 
     /// Queues `results` for reporting. While an intent is polled, an intermediate result that is already
-    /// recorded is skipped. If nothing remains and a webhook event is unsettled, queues an "unchanged" result
-    /// to settle it.
+    /// recorded is skipped. If nothing remains but the fetch covers a new webhook event, queues an
+    /// "unchanged" result so that the shard marks the event as handled.
     pub(super) fn queue_results(&mut self, results: Vec<ProviderResult>) {
         let is_poll = matches!(self.task.step, TaskStep::Poll { .. });
         let is_recorded = |result: &ProviderResult| {

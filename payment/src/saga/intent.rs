@@ -56,8 +56,7 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decisi
             if !matches!(code, UNEXPECTED_STATE | EXPIRED | ALREADY_CAPTURED) {
                 handler.alarms.push(AlarmCause::Refused(code.to_owned()));
             }
-            // The provider stores the refusal under this key. If the status allows the step later, it needs a
-            // new key.
+            // The provider stores the refusal under this idempotency key, so a later retry needs a new one.
             handler.progress.exhausted_keys = handler.progress.exhausted_keys.saturating_add(1);
             handler.progress.must_back_off = true;
             handler.fetch_after_refusal(code, code == EXPIRED)

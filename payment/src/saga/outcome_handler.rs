@@ -1,5 +1,4 @@
-//! What handling a call outcome can produce (a decision and alarms), and the steps that intents and refunds
-//! handle alike.
+//! Decisions and alarms that result from a call outcome, and the handling that intents and refunds share.
 
 use std::time::Duration;
 
@@ -46,8 +45,8 @@ impl OutcomeHandler<'_> {
         Decision::Continue
     }
 
-    /// Handles a refused read of a known object. The API key may be wrong, so this says nothing about the
-    /// payment.
+    /// Handles a refused read of an object that is known to exist. The API key may be wrong, so the refusal
+    /// says nothing about the payment.
     pub(super) fn on_fetch_refused(&mut self, code: &str) -> Decision {
         self.alarms.push(AlarmCause::Refused(code.to_owned()));
         self.progress.invalidate_fetch();

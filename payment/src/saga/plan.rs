@@ -26,11 +26,11 @@ pub(super) enum NextStep {
 pub(super) fn next(task: &Task, progress: &TaskProgress, now: LogTime) -> NextStep {
     let (is_late, exhausted_keys) = (now >= task.due, progress.exhausted_keys);
     match &task.step {
-        // Past the deadline, the state machine abandons the attempt, so starting it is pointless.
+        // The engine abandons a payment attempt at its deadline, so starting it now is pointless.
         TaskStep::Start if is_late => NextStep::PollLater,
         TaskStep::Start => NextStep::AwaitStart,
-        // The key may have expired. Any intent created under it was never confirmed, so the attempt can be
-        // rejected safely.
+        // The idempotency key may have expired. Any intent created under it was never confirmed, so the
+        // payment attempt can be rejected safely.
         TaskStep::Create { .. } if keys_may_have_expired(task, now) => {
             NextStep::Report(ProviderResult::Rejected(sanitize::decline_code("try_too_old")))
         }
@@ -63,8 +63,7 @@ pub(super) fn next(task: &Task, progress: &TaskProgress, now: LogTime) -> NextSt
         | TaskStep::Recheck { provider_refund: made, .. } => {
             NextStep::Call(Call::get_refund(&task.account, made))
         }
-        // Always list first: a failed refund is followed by another, whose key depends on the number of
-        // earlier refunds.
+        // Always list the refunds first, because the idempotency key of a new one depends on how many exist.
         TaskStep::Compensate { intent, provider_refund: None } if progress.fetch != FetchState::Fresh => {
             list_refunds(task, intent, progress)
         }

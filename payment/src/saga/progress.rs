@@ -1,4 +1,4 @@
-//! Volatile progress of one task. It lasts for one leader term; a new leader rebuilds it from the provider's
+//! In-memory progress of one task. It lasts for one leader term; a new leader rebuilds it from the provider's
 //! responses.
 
 use engine::types::saga::Task;

@@ -1,4 +1,5 @@
-//! Handles the outcomes of calls for refunds and compensations.
+//! Handles the outcomes of refund calls. A refund is either requested by an operator or a compensation, which
+//! returns funds that were captured without an order.
 
 use engine::RefundId;
 use engine::types::saga::{ProviderResult, TaskStep};
@@ -11,13 +12,14 @@ use crate::client::{Intent, IntentStatus, Page, Refund, RefundState};
 
 /// Sanity limit on the number of refunds of one intent.
 const REFUNDS_MAX: usize = 1_000;
-/// The intent was not found. This points to a wrong API key and says nothing about the refund.
+/// The intent was not found. This suggests a wrong API key and says nothing about the refund.
 const RESOURCE_MISSING: &str = "resource_missing";
 const ALREADY_REFUNDED: &str = "charge_already_refunded";
-/// flashsale's own failure code for a compensation whose tracked refund succeeded while others failed.
+/// flashsale's own failure code for a compensation whose recorded refund succeeded, but whose refunds
+/// together do not cover the captured amount.
 const INCOMPLETE: &str = "refund_incomplete";
 
-/// Kind of refund that a task pursues, and whether it has been created at the provider.
+/// Kind of refund that a task performs. `is_recorded` is whether the shard has the provider's refund id.
 enum RefundGoal {
     Compensation { created: bool },
     Refund { id: RefundId, created: bool },
@@ -54,7 +56,7 @@ fn on_partial_refund(handler: &mut OutcomeHandler<'_>, created: bool, refund: &R
     }
 }
 
-/// Reports the state of a refund that represents the task's whole goal.
+/// Reports the status of a refund that alone decides the task's result.
 fn report_refund(handler: &mut OutcomeHandler<'_>, goal: &RefundGoal, refund: &Refund) -> Decision {
     if let RefundState::Unknown(status) = &refund.status {
         handler.alarms.push(AlarmCause::UnknownStatus(status.clone()));
@@ -155,9 +157,9 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> De
     }
 }
 
-/// Handles a compensation that existing refunds do not cover. If the state already tracks a refund, reports a
-/// failure so that it allows a new one. Otherwise creates another refund, with a backoff that grows with the
-/// number of earlier ones.
+/// Handles a compensation that existing refunds do not cover. If the shard has recorded a refund, reports it
+/// as failed so that the shard allows another. Otherwise creates another refund, with a backoff that grows
+/// with the number of earlier ones.
 fn on_incomplete(handler: &mut OutcomeHandler<'_>, created: bool) -> Decision {
     if created {
         return Decision::Report(vec![fail(handler, &RefundGoal::Compensation { created }, INCOMPLETE)]);
@@ -197,8 +199,8 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decisi
         handler.alarms.push(AlarmCause::Refused(code.to_owned()));
     }
     if !created {
-        // The provider stores the refusal under this key. List the refunds, then use the next key if one is
-        // still needed.
+        // The provider stores the refusal under this idempotency key. List the refunds, then use the next key
+        // if a refund is still needed.
         handler.progress.exhausted_keys = handler.progress.exhausted_keys.saturating_add(1);
         handler.progress.require_fetch();
     }

@@ -62,7 +62,7 @@ impl RetryPolicy {
         exponential(self.initial_backoff, failures.saturating_sub(1), cap)
     }
 
-    /// Returns the interval between poll number `polls` and the next, counted from 0.
+    /// Returns the interval before the next poll, after `polls` earlier ones.
     pub(super) fn poll_interval(&self, task: &Task, polls: u32) -> LogDuration {
         let cap = match task.step {
             TaskStep::Recheck { .. } => return self.recheck_interval,

@@ -9,8 +9,8 @@ use engine::{LogTime, RefundId, ReservationId, ShardId};
 use super::entry::TaskEntry;
 use super::phase::PaymentPhase;
 
-/// Identifies a payment attempt or a refund across its successive tasks. A reservation can have several at
-/// once: a declined attempt is cancelled while the next one runs.
+/// Identifies a payment attempt or a refund across its successive tasks. A reservation can have several jobs
+/// at once: a declined attempt is cancelled while the next one runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct JobId {
     pub(super) shard: ShardId,

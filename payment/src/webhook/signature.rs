@@ -52,7 +52,7 @@ impl Signature {
     }
 }
 
-/// Decodes `text`. Returns `None` unless it is valid hex for exactly `N` bytes.
+/// Returns `None` unless `text` is valid hex for exactly `N` bytes.
 fn decode<const N: usize>(text: &str) -> Option<[u8; N]> {
     let digits = text.as_bytes();
     if digits.len() != 2 * N {

@@ -6,7 +6,7 @@ use crate::object::ApiError;
 use crate::render::Renderer;
 use crate::store::Transaction;
 
-/// The intent that an operation concerns. Fault rules match on its order number.
+/// The intent that an operation concerns. Fault rules match on its sequence number, `order`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TargetIntent {
     /// An intent that the operation creates and, if `confirms` is set, also confirms.

@@ -94,7 +94,6 @@ fn not_found_error() -> ApiError {
     }
 }
 
-/// Renders the page on which the cardholder completes or fails authentication.
 fn challenge(intent: &Intent) -> String {
     // No escaping is needed: the simulator generates both the amount text and the id.
     let amount = format_amount(intent.amount, &intent.currency);
@@ -106,7 +105,6 @@ fn challenge(intent: &Intent) -> String {
     ))
 }
 
-/// Renders the page shown after authentication.
 fn done(intent: &Intent) -> String {
     html(&format!(
         "<h1>Done</h1><p>The payment status is <code>{}</code>. You can close this window.</p>",

@@ -1,4 +1,5 @@
-//! Scripted fault injection. Rules select requests by order number, step, count and probability.
+//! Scripted fault injection. Rules select requests by intent (`order`, its sequence number), API call
+//! (`step`), count and probability.
 //!
 //! A [`FaultScript`] is parsed from TOML, and [`FaultInjector`] holds its rules and their counters. The same
 //! seed and the same sequence of requests produce the same faults.

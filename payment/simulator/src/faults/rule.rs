@@ -46,7 +46,7 @@ pub(crate) struct RequestInfo {
     pub(crate) step: ApiStep,
     /// Whether the request creates and confirms an intent, and so matches both steps.
     pub(crate) confirms: bool,
-    /// Order number of the target intent or, for a new intent, the reserved number.
+    /// Sequence number of the target intent or, for a new intent, the number reserved for it.
     pub(crate) order: Option<u64>,
     /// Whether the response is an idempotent replay.
     pub(crate) is_replay: bool,

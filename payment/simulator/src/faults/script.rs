@@ -87,7 +87,7 @@ impl FaultScript {
         Ok(FaultScript { seed: file.seed, rules: rules.collect::<Result<_, _>>()? })
     }
 
-    /// Starts running the script. `default_seed` applies if the script has no seed.
+    /// Converts the script to an injector. `default_seed` applies if the script has no seed.
     pub(crate) fn into_injector(self, default_seed: u64) -> FaultInjector {
         FaultInjector { seed: self.seed.unwrap_or(default_seed), rules: self.rules }
     }

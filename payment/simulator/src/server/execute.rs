@@ -43,7 +43,8 @@ impl Drop for InFlightGuard {
     }
 }
 
-/// Checks the idempotency key, reserves an order number for a new intent and selects the fault to inject.
+/// Checks the idempotency key, reserves the order (sequence) number of a new intent and selects the fault to
+/// inject.
 pub(super) fn admit(
     provider: &Arc<Provider>,
     parsed: ParsedRequest,

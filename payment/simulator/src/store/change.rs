@@ -31,7 +31,7 @@ pub(crate) struct LedgerEntry {
     pub(crate) at: i64,
     /// Last serial number issued.
     pub(crate) serial: u64,
-    /// Highest order number reserved.
+    /// Highest intent sequence number reserved.
     pub(crate) orders: u64,
     pub(crate) changes: Vec<Change>,
 }

@@ -41,7 +41,7 @@ impl OrderNumbers {
         self.reserved.remove(&number);
     }
 
-    /// Ends a reservation. The number becomes available again unless it was assigned.
+    /// Releases a reserved number. It becomes available again unless it was assigned.
     pub(crate) fn release(&mut self, number: u64) {
         if self.reserved.remove(&number) {
             self.free.insert(number);

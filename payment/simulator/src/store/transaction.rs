@@ -32,7 +32,7 @@ pub(crate) struct TransactionContext {
     /// Request id, if an API request started the transaction.
     pub(crate) request_id: Option<String>,
     pub(crate) idempotency_key: Option<String>,
-    /// Order number reserved for the intent that the request creates.
+    /// Sequence number reserved for the intent that the request creates.
     pub(crate) order: Option<u64>,
     /// Outcome forced by a fault.
     pub(crate) outcome_override: Option<OutcomeOverride>,

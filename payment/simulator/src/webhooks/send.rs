@@ -116,8 +116,8 @@ impl WebhookRequest {
     }
 }
 
-/// Returns the `Stripe-Signature` header for `body`, sent at Unix time `seconds`: one HMAC-SHA256 of the
-/// timestamp and body per secret.
+/// Returns the `Stripe-Signature` header: one HMAC-SHA256 of `timestamp` (Unix seconds) and `body` per
+/// secret.
 fn signature_header(secrets: &[&SigningSecret], seconds: i64, body: &str) -> String {
     let mut header = format!("t={seconds}");
     for secret in secrets {

@@ -52,8 +52,7 @@ impl Scenario {
         self.leaders = vec![last];
     }
 
-    /// Runs one action of the leader at index `leader`, or advances time if it has none. `deliver` controls
-    /// whether the leader receives the result.
+    /// Runs one action of the leader at index `leader`, or advances time if it has none.
     fn step(&mut self, leader: usize, fault: Fault, deliver: bool) {
         let (core, actions) = &mut self.leaders[leader];
         actions.extend(core.take_actions());

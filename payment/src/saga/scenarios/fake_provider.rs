@@ -135,7 +135,6 @@ impl FakeProvider {
         json!({"id": format!("re_{index}"), "status": self.refunds[index].1, "amount": PRICE})
     }
 
-    /// Returns the number of charges that were captured and not refunded.
     pub(super) fn kept(&self) -> usize {
         let is_refunded = |index: usize| {
             self.refunds.iter().any(|(intent, status)| *intent == index && *status == "succeeded")
@@ -145,7 +144,6 @@ impl FakeProvider {
             .count()
     }
 
-    /// Returns the number of uncaptured authorizations.
     pub(super) fn held(&self) -> usize {
         self.intents.iter().filter(|status| **status == "requires_capture").count()
     }

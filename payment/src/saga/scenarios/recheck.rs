@@ -1,5 +1,5 @@
-//! Recheck scenarios: a succeeded refund is polled periodically, because the bank may return it and the
-//! webhook event may be lost.
+//! Recheck scenarios: a succeeded refund is polled periodically, because it can still fail at the bank and
+//! the webhook event may be lost.
 
 use engine::types::saga::{ProviderResult, Task};
 use engine::{LogDuration, LogTime};

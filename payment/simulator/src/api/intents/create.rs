@@ -32,7 +32,7 @@ pub(in crate::api) fn create(_: String, mut fields: Fields) -> Result<Operation,
     let amount = fields.integer_min("amount", 1)?.ok_or_else(|| fields.missing_error("amount"))?;
     let currency = read_currency(&mut fields)?.ok_or_else(|| fields.missing_error("currency"))?;
     check_amount(amount, &currency)?;
-    // `manual` requires a second confirmation after an action, which the simulator does not need to support.
+    // The simulator does not support `manual`, which requires a second confirmation after 3-D Secure.
     fields.one_of("confirmation_method", &["automatic"])?;
     let confirm = fields.boolean("confirm")?.unwrap_or(false);
     let (confirmation, first_present) = ConfirmParams::read(&mut fields)?;
