@@ -89,8 +89,8 @@ fn measure(report: &Report, options: Options, payment: PaymentMode, kinds: &[Com
     }
 }
 
-/// Applies one batch of `kind`, starting at reservation `first`. `salt` keeps the keys of different kinds
-/// distinct.
+/// Applies one batch of `kind`, starting at reservation `first`. `key_salt` keeps the idempotency keys of
+/// different kinds distinct.
 fn run(shop: &mut Shop, kind: &CommandKind, first: u64, salt: Option<u64>) -> Timing {
     shop.now.0 += 1;
     let proposals = (first..first + BATCH).map(|number| Proposal {

@@ -10,7 +10,7 @@ mod harness;
 use allocation_counter::measure;
 use harness::{BATCH, Buyers, DAY, Options, Report, Shop};
 
-/// The number of sizes sampled within one doubling.
+/// The number of shard sizes sampled between `base` and twice `base`.
 const STEPS: u64 = 8;
 
 fn main() {

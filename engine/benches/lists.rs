@@ -12,7 +12,6 @@ use harness::{BATCH, Buyers, DAY, Options, ROUNDS, Report, Shop, Timing};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The number of batches between index updates.
 const BATCHES: u64 = 20;
 const PAGES: u64 = 100;
 

@@ -1,8 +1,8 @@
-//! Measures the cost of refusing an attempt on a sold-out product.
+//! Measures the cost of refusing a reservation request for a sold-out product.
 //!
-//! The leader checks each attempt before proposing it (`Shard::check_attempt`), so nearly all attempts in a
+//! The leader checks each request before proposing it (`Shard::check_attempt`), so nearly all requests in a
 //! flash sale end there. The check is measured for new and known buyers, with 10^3 and 10^6 live holds. The
-//! last case applies a whole batch, as happens when the stock runs out after the attempts were proposed.
+//! last case applies a whole batch, as happens when the stock runs out after the requests were proposed.
 
 mod harness;
 
@@ -43,15 +43,15 @@ fn sold_out(live: u64) -> Shop {
     shop
 }
 
-/// Times the check of one batch. The batch is built just before, so it is as warm in the cache as a decoded
-/// one.
+/// Times the check of one batch. The batch is built just before, so it is in the CPU cache, as a freshly
+/// decoded one would be.
 fn time_batch(shop: &mut Shop, buyers: Buyers) -> Timing {
     let commands = shop.attempts(BATCH, buyers, false).proposals.into_iter().map(|proposal| proposal.command);
     let commands: Vec<Command> = commands.collect();
     Timing::measure(|| commands.chunks(PREFETCH_WINDOW).for_each(|attempts| check(shop, attempts))).0
 }
 
-/// Prefetches and checks the attempts, as the leader does with its queue.
+/// Prefetches and checks the reservation requests, as the leader does with its queue.
 fn check(shop: &Shop, attempts: &[Command]) {
     shop.shard.prefetch(attempts.iter().map(|command| (command, None)));
     for attempt in attempts.iter().filter_map(Command::attempt) {

@@ -1,6 +1,6 @@
 //! Measures the cost of a reservation as the number of live holds grows.
 //!
-//! A shard with 10^3, 10^5 or 10^7 live holds applies batches of 1,000 attempts from new or known buyers,
+//! A shard with 10^3, 10^5 or 10^7 live holds applies batches of 1,000 requests from new or known buyers,
 //! with and without idempotency keys. A round adds at most 5% to the holds, except at 10^3, where it adds one
 //! batch. The last two cases measure the cost of retaining events for an outbox consumer.
 

@@ -56,7 +56,7 @@ pub(crate) fn check(shard: &Shard) {
     assert_eq!(loader.finish().expect("a fresh snapshot should load").hash(), shard.hash());
 }
 
-/// Encodes chunks in the format that [`snapshot`] reads.
+/// Encodes chunks in the format that [`load_snapshot`] reads.
 pub(crate) fn framed(chunks: &[Vec<u8>]) -> Vec<u8> {
     let frame = |chunk: &Vec<u8>| {
         let len = u16::try_from(chunk.len()).unwrap_or(u16::MAX);

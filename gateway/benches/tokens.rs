@@ -1,7 +1,7 @@
 //! Measures the cost of verifying a buyer's JWT, uncached and cached.
 //!
-//! Prints the CPU time per token in microseconds for each algorithm. For comparison, a refused attempt costs
-//! about 15 µs in total. Run with `cargo bench -p gateway --bench tokens`.
+//! Prints the CPU time per token in microseconds for each algorithm. For comparison, refusing a reservation
+//! request costs about 15 µs in total. Run with `cargo bench -p gateway --bench tokens`.
 
 #![allow(clippy::print_stdout, clippy::unwrap_used, dead_code, missing_docs)]
 

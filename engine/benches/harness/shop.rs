@@ -1,4 +1,4 @@
-//! A shard fixture with a few products, and generators for batches of attempts.
+//! A shard fixture with a few products, and generators for batches of reservation requests ("attempts").
 
 use engine::command::{InitShard, PutProduct, Reserve};
 use engine::{
@@ -13,10 +13,10 @@ pub(crate) const DAY: LogDuration = LogDuration::from_secs(86_400);
 const START: u64 = 1_795_737_600_000;
 const PRODUCTS: u64 = 8;
 
-/// The buyers that make the attempts.
+/// The buyers that send the reservation requests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Buyers {
-    /// A new buyer for each attempt.
+    /// A new buyer for each request.
     New,
     /// A random choice among this many existing buyers.
     Known(u64),
@@ -76,7 +76,7 @@ impl Shop {
         Batch { now: self.now, rules: INITIAL_RULES, proposals }
     }
 
-    /// Builds a batch of the next `count` attempts, each with an idempotency key if `keyed`.
+    /// Builds a batch of the next `count` reservation requests, optionally with idempotency keys.
     pub(crate) fn attempts(&mut self, count: u64, buyers: Buyers, keyed: bool) -> Batch {
         let numbers = self.next_number..self.next_number + count;
         self.next_number = numbers.end;
@@ -120,15 +120,15 @@ impl Shop {
         timing
     }
 
-    /// Advances time by one millisecond and applies `count` attempts. The batch is built just before, so it is
-    /// as warm in the cache as a decoded one.
+    /// Advances time by one millisecond and applies `count` reservation requests. The batch is built just
+    /// before, so it is in the CPU cache, as a freshly decoded one would be.
     pub(crate) fn reserve(&mut self, count: u64, buyers: Buyers, keyed: bool) -> Timing {
         self.now.0 += 1;
         let batch = self.attempts(count, buyers, keyed);
         self.apply_all(&batch)
     }
 
-    /// Reserves one unit per new buyer until `live` attempts have been made.
+    /// Reserves one unit per new buyer until the shop has made `live` reservations in total.
     pub(crate) fn fill(&mut self, live: u64, keyed: bool) {
         while self.next_number < live {
             self.reserve(BATCH.min(live - self.next_number), Buyers::New, keyed);

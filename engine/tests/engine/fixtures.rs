@@ -60,7 +60,7 @@ pub(crate) fn put_product(product: &str, description: Description) -> Command {
     Command::PutProduct(Box::new(PutProduct { product: text(product), description, if_revision: None }))
 }
 
-/// An attempt to reserve one unit, with reservation and order `number`.
+/// A request to reserve one unit. Its reservation and order ids derive from `number`.
 pub(crate) fn one_unit(number: u64, product: &str, buyer: &str) -> Reserve {
     Reserve {
         reservation: reservation_id(number),

@@ -45,8 +45,8 @@ fn snapshot_loader_never_panics() {
     });
 }
 
-/// The decoder's allocation limits must accept valid input even in the worst case: the smallest commands, in
-/// batches just below and above each limit's maximum input length.
+/// The decoder picks its allocation limit by input length. Valid input must decode even in the worst case:
+/// batches of the smallest command, just below and above each length at which the limit changes.
 #[test]
 fn smallest_commands_decode_at_any_batch_length() {
     let smallest = Proposal { not_after: LogTime(0), ..Proposal::new(Command::ResumeProduct(text("x"))) };
@@ -101,7 +101,7 @@ fn batches() -> Vec<Vec<u8>> {
     singles.chain([batch(Vec::new()), batch(all.clone())]).collect()
 }
 
-/// Commands that use every field and variant added by rules 2.
+/// Commands that use every field and variant added in rules version 2.
 fn catalog() -> Vec<Command> {
     let metadata = Metadata::new([("city".to_owned(), "Köln".to_owned())].into()).expect("metadata");
     let (sku, description, image_url) =

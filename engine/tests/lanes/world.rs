@@ -40,8 +40,8 @@ pub(crate) struct BuyerPlan {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum BuyerState {
     New,
-    /// The home lane had too few units. `min_available` is the lowest total over all lanes at any instant
-    /// since.
+    /// The home lane had too few units. `min_available` is the lowest total availability of all lanes since
+    /// the request began.
     Rebalancing {
         rebalancer: Rebalancer,
         min_available: u64,

@@ -141,7 +141,7 @@ fn adjust(words: &mut Words<'_>) -> AdjustStock {
     adjust
 }
 
-/// Parses a reservation attempt, and its payment if it has one.
+/// Parses a reservation request, and its payment if it has one.
 pub(crate) fn reserve(words: &mut Words<'_>) -> (Reserve, Option<PaymentParams>) {
     let product = words.parse::<ProductId>("a product");
     let reservation = names::reservation("r0").expect("a name");

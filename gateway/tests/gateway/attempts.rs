@@ -101,7 +101,7 @@ async fn refusals_include_limit_and_availability() {
     shop.put_product("phone", json!({ "stock": 2, "max_per_buyer": 5 })).await.assert_status(200);
     let sold_out = shop.attempt("phone", "b-2", "k", 2).await.assert_problem(409, "sold_out");
     assert_eq!((&sold_out["available"], &sold_out["may_return"]), (&json!(1), &json!(true)));
-    // Same `detail` as the previous response, but a different `available` or `may_return`.
+    // Refusals with the same `detail` text must still have their own `available` and `may_return`.
     shop.create_product("three", json!({ "stock": 3, "max_per_buyer": 5 })).await;
     shop.create_product("two", json!({ "stock": 2, "max_per_buyer": 5 })).await;
     shop.reserve("three", "b-1").await;

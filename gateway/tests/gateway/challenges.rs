@@ -52,7 +52,8 @@ async fn product_can_always_require_challenge() {
     duplicate.assert_invalid(&["twice"]);
 }
 
-/// CAPTCHA service that accepts each token starting with `good` once, and fails to verify `lost`.
+/// CAPTCHA service that accepts each token starting with `good` once, and is unreachable for the token
+/// `lost`.
 #[derive(Debug, Default)]
 struct FakeCaptcha(Mutex<BTreeSet<String>>);
 
@@ -90,7 +91,7 @@ async fn captcha_token_is_verified_externally() {
     assert_eq!(
         attempt("k-2", "good too").await.assert_problem(403, "limit_reached")["limit"],
         1,
-        "the attempt passes the challenge and reaches the engine"
+        "the request passes the challenge and reaches the engine"
     );
 }
 
@@ -120,5 +121,5 @@ async fn difficulty_grows_with_attempts() {
         let response = shop.attempt("phone", "b-1", "k", 1).await;
         costs.extend(response.json()["challenge"]["parameters"]["cost"].as_u64());
     }
-    assert_eq!(costs, [200, 400, 400, 800, 800], "the cost doubles when the number of attempts doubles");
+    assert_eq!(costs, [200, 400, 400, 800, 800], "the cost doubles when the number of requests doubles");
 }

@@ -18,7 +18,7 @@ fn shop_with(cors: Cors, in_flight_max: usize) -> Fixture {
     Fixture::new(Config { cors, in_flight_max, ..config(BuyerAuth::Service) })
 }
 
-/// Sends the preflight request for an attempt from `origin`.
+/// Sends the preflight for a reservation request from `origin`.
 async fn preflight(shop: &Fixture, origin: &str) -> TestResponse {
     let request = TestRequest::new(&shop.app, Method::OPTIONS, "/v1/products/phone/reservations");
     let request = request.header("Origin", origin).header("Access-Control-Request-Method", "POST");

@@ -193,7 +193,8 @@ async fn invalid_json_flood_is_rejected() {
     server.stop().await;
 }
 
-/// Builds an attempt followed by a second one, which is executed only if the server misjudges the framing.
+/// Builds a reservation request followed by a second one, which is executed only if the server misjudges
+/// where the first one ends.
 fn smuggled(headers: &str, body: &str) -> String {
     format!("{}{headers}\r\n{body}{}", raw_attempt_head("b-1"), raw_attempt("smuggled"))
 }

@@ -217,7 +217,7 @@ async fn attempts_are_shed_when_queue_delay_is_high() {
     shop.attempt("phone", "b-64", "k", 1).await.assert_status(201);
 }
 
-/// Returns a gateway whose only in-flight slot is held by an attempt that waits at the gate.
+/// Returns a gateway whose only in-flight slot is held by a reservation request that is blocked at the gate.
 async fn shop_at_in_flight_limit() -> (Fixture, Arc<Gate>, JoinHandle<TestResponse>) {
     let shop = Fixture::new(Config { in_flight_max: 1, ..config(BuyerAuth::Open) }).with_phone().await;
     let gate = Gate::new();

@@ -25,7 +25,7 @@ fn operations(document: &Value) -> Vec<(String, &Value)> {
     operations.collect()
 }
 
-/// Appends to `found` the value of every field called `name`, at any depth.
+/// Appends to `values` the value of every field called `name`, at any depth.
 fn collect_fields<'d>(value: &'d Value, name: &str, found: &mut Vec<&'d Value>) {
     match value {
         Value::Object(members) => {

@@ -121,8 +121,8 @@ async fn stream_url_authorizes_without_headers() {
     let first = stream.next().await.expect("at least one event");
     assert_eq!((stream.status, &first.data["id"]), (200, &response.json()["id"]));
 
-    // The URL's ticket may have expired by the time a browser reconnects, so the ticket sent as the first
-    // event's id is accepted too.
+    // The ticket (the access token in the URL) may have expired by the time a browser reconnects. The first
+    // event's id is a fresh ticket, which is accepted in `Last-Event-ID`.
     let fresh_header = format!("Last-Event-ID: {}\r\n", first.id.expect("ticket is present"));
     let (path, ticket) = url.split_once('=').expect("ticket is present");
     let invalid_url = format!("{path}=x{ticket}");

@@ -46,7 +46,7 @@ impl fmt::Display for Model {
     }
 }
 
-/// A shard's state after each step. Recovery must not return a state before index `acknowledged`.
+/// A shard's state after each step. Recovery must not return a state older than `states[acknowledged]`.
 #[derive(Default)]
 struct History {
     states: Vec<Model>,
@@ -60,7 +60,8 @@ impl History {
         self.states.last().cloned().unwrap_or_default()
     }
 
-    /// Records one step, preceded by the commit index if that has changed.
+    /// Records the state after one step. If the commit index has changed, first records a state with only
+    /// that change.
     fn step(&mut self, change: impl FnOnce(&mut Model)) {
         let mut state = self.current();
         if self.states.is_empty() {
@@ -233,8 +234,8 @@ impl Run {
         }
     }
 
-    /// Records that closing writes each shard's commit index. The step is not acknowledged, because a failed
-    /// log skips it.
+    /// Records that closing writes each shard's commit index. The step is not acknowledged, because a log
+    /// that has failed writes nothing on close.
     fn record_close(&mut self) {
         for history in self.shards.values_mut() {
             history.step(|_| {});

@@ -115,7 +115,7 @@ async fn recycling_needs_no_free_space() {
             append(&mut one, entries(1, index..index + 1, 5000)).await.unwrap();
             one.purge(id(1, index)).await.unwrap();
             if index == 50 {
-                // Leave space only for the existing segments and one that may be being allocated.
+                // Leave space only for the existing segments and one whose allocation may be in progress.
                 disk.set_capacity(Some(4 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
             }
         }

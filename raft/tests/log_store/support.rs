@@ -41,7 +41,7 @@ pub(crate) fn options(write_mode: WriteMode) -> Options {
     Options { segment_bytes: SEGMENT, cache_bytes: 1 << 20, write_mode, on_fatal, ..Options::default() }
 }
 
-/// Stalls all syncs until dropped. The guard keeps a failing test from hanging when it closes the log.
+/// Stalls all syncs until dropped, so that a test that panics does not hang while closing the log.
 pub(crate) struct StalledSyncs(SimDisk);
 
 pub(crate) fn stall_syncs(disk: &SimDisk) -> StalledSyncs {
@@ -67,7 +67,7 @@ pub(crate) fn open_with(disk: &SimDisk, options: Options) -> Result<Log, Error> 
     Log::open(disk.process(), &dir(), options)
 }
 
-/// Opens a log on a new simulated disk, and returns both with the log of shard 1.
+/// Opens a log on a new simulated disk. Returns the disk, the log and its handle for shard 1.
 pub(crate) fn new_log(options: Options) -> (SimDisk, Log, ShardLog) {
     let disk = SimDisk::new();
     let log = open_with(&disk, options).unwrap();

@@ -68,8 +68,9 @@ fn commit_only_append() -> AppendEntriesRequest<Types> {
     AppendEntriesRequest { leader_commit: Some(log_id(0)), ..append(1..1, 0) }
 }
 
-/// openraft would count the first response as acknowledging the second append too, and so as proof of
-/// leadership at the time the second was sent.
+/// When two appends in flight end at the same entry, the first response must be held back. openraft would
+/// count it as acknowledging the second append too, and so as proof of leadership at the time the second was
+/// sent.
 #[tokio::test]
 async fn response_waits_for_later_append_with_same_last_entry() {
     let pair = Pair::start().await;
@@ -132,7 +133,7 @@ async fn deferred_commit_is_sent_after_earlier_response() {
 #[tokio::test]
 async fn appends_to_follower_outside_quorum_are_delayed() {
     let pair = Pair::start().await;
-    // The shard id is odd, so node 3 precedes the follower in the failover order.
+    // The shard id is odd, so node 3 precedes the follower in the failover order and completes the quorum.
     let members = [LEADER, FOLLOWER, FOLLOWER + 1].map(|node| (node, String::new()));
     let membership = SharedMembership::new(Members::from_config(members.into()));
     let mut network = NetworkFactory::<MemorySnapshot>::new(pair.peers.clone(), SHARD, membership)

@@ -108,7 +108,7 @@ async fn append_stream_backs_off_while_node_is_down_then_recovers() {
     let elapsed = started_at.elapsed();
     assert!(
         elapsed >= Duration::from_millis(300) && elapsed < Duration::from_secs(2),
-        "four attempts took {elapsed:?}"
+        "opening four streams took {elapsed:?}"
     );
     let vote = network.vote(VoteRequest::new(Vote::new(TERM, LEADER), None), rpc_option()).await;
     assert!(matches!(vote, Err(RPCError::Unreachable(_))), "other requests fail immediately");

@@ -83,7 +83,7 @@ impl PreviousViews {
             let view = shop.order_view(id);
             let response = shard.query(&Query::Order(id, Some(view.buyer.clone())));
             check_eq("order", &Ok(ShardResponse::Order(Box::new(view.clone()))), &response)?;
-            // An order without its own SKU follows the product's, which is not an order event.
+            // An order without a SKU shows its product's SKU. A change to that produces no order event.
             let before =
                 self.orders.get(&id).map(|before| OrderView { sku: view.sku.clone(), ..before.clone() });
             if before.as_ref() != Some(&view) {

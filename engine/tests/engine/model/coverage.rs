@@ -13,7 +13,7 @@ pub(crate) struct Coverage {
     /// The number of random commands, excluding each case's setup.
     pub(crate) commands: u64,
     pub(crate) counts: BTreeMap<String, u64>,
-    /// The transition table cell (stage and result) of the report being applied.
+    /// The payment stage and provider result of the report being applied, as a coverage label.
     cell: Option<String>,
 }
 

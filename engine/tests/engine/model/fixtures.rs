@@ -16,7 +16,8 @@ pub(crate) const FIRST_MOVE_ID: u64 = 100;
 
 /// The products created by the setup.
 pub(crate) const ON_SALE: [u8; 5] = [0, 1, 2, 3, 4];
-/// Extra products for `Setup::LargeGroup`, enough to make a buyer's usage counters switch representation.
+/// Extra products for `Setup::LargeGroup`. The engine stores a buyer's per-product counts differently above
+/// eight products.
 pub(crate) const LARGE_GROUP: std::ops::Range<u8> = 6..18;
 
 pub(crate) fn product(number: u8) -> ProductId {

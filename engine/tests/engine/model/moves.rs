@@ -49,7 +49,7 @@ pub(crate) enum Due {
     Purge,
 }
 
-/// An idempotency key in the command's own scope, or in a scope shared by all commands.
+/// An idempotency key, scoped to the command's caller and route (`Own`) or shared by all commands.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Key {
     Own(u8),
@@ -84,19 +84,19 @@ pub(crate) enum Caller {
 pub(crate) enum Action {
     InitShard,
     Activate(u16),
-    /// Changes a product. The flag, if set, says whether the required revision is the current one.
+    /// Changes a product. If the flag is set, the put requires the current revision (true) or a wrong one.
     Put(u8, Change, Option<bool>),
     Pause(u8),
     Resume(u8),
     Archive(u8),
     Adjust(u8, i64),
-    /// Like `Put`, with numbered details (0 is none) and a pause flag.
+    /// Like `Put`, plus the number of the details fixture (0 is none) and a pause flag.
     Save(u8, Change, Option<bool>, u8, Option<bool>),
-    /// The flag says whether the required revision is the current one.
+    /// The flag says whether the command requires the current revision or a wrong one.
     Status(u8, StatusChange, bool),
-    /// Changes a product's group: the pause flag, and the window in milliseconds from now.
+    /// Changes a product's group: the pause flag, and the opening and closing times in milliseconds from now.
     Group(u8, Option<bool>, Option<i64>, Option<Option<i64>>),
-    /// The flags say whether the required sold count and revision are the current ones.
+    /// The flags, if set, say whether the sold-count and revision preconditions match.
     Stock(u8, StockChange, Option<bool>, Option<bool>),
     Reserve(ReserveSpec),
     Cancel(Pick, Caller),
@@ -105,8 +105,8 @@ pub(crate) enum Action {
     Confirm(Pick, Caller, Id, u8, PaidAmount),
     Pay(Pick, Caller, Id, u8),
     Refund(Pick, Id, Amount, bool),
-    /// Reports on a payment attempt: the last one, or the given index modulo their count (7 selects a
-    /// nonexistent attempt). The `u64` is the last provider event seen.
+    /// Reports on a payment attempt, by default the last. An index wraps around, except that 7 selects a
+    /// nonexistent attempt. The `u64` is the last provider event seen.
     Report(Pick, Option<u8>, u64, ResultChoice),
     /// Reports on a refund. The flag says whether the report names the right payment attempt.
     ReportRefund(Pick, u8, bool),
@@ -126,11 +126,11 @@ pub(crate) struct ReserveSpec {
     pub(crate) purchase: bool,
     pub(crate) card: Option<u8>,
     pub(crate) reference: bool,
-    /// Numbered metadata; 0 is none.
+    /// The number of metadata entries.
     pub(crate) metadata: u8,
 }
 
-/// A change to a product's description.
+/// A change to a product's sale terms.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Change {
     Nothing,

@@ -50,7 +50,8 @@ fn advances(payment: &PaymentAttempt, result: &ProviderResult) -> bool {
     }
 }
 
-/// Returns the candidate results. The first one that advances an attempt is always the success path.
+/// Returns the candidate results, ordered so that the first one that advances a payment attempt leads towards
+/// success.
 fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderResult> {
     let intent = format!("pi-{}-{attempt}", number(reservation.random()));
     vec![

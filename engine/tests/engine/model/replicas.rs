@@ -52,8 +52,8 @@ impl Replicas {
         check_eq("hash after separate and combined batches", &self.first.hash(), &self.second.hash())
     }
 
-    /// Checks that the first replica survives a snapshot round trip. If `replace` is set, continues with the
-    /// loaded copy.
+    /// Checks that the first replica survives a snapshot round trip. If `keep_loaded` is set, continues with
+    /// the loaded copy.
     pub(crate) fn reload(&mut self, replace: bool) -> CheckResult {
         let loaded = load(SHARD, self.first.snapshot().chunks());
         let loaded = loaded.map_err(|error| format!("failed to load a snapshot: {error}"))?;

@@ -302,7 +302,6 @@ fn revision_of(product: &str, is_current: bool, shop: &Shop) -> u64 {
     shop.products.get(product).map_or(0, |existing| existing.revision) + u64::from(!is_current)
 }
 
-/// Returns a product's initial description.
 pub(crate) fn initial_description(product: &str) -> Description {
     Description {
         max_per_buyer_in_group: product.starts_with("shoe").then_some(6),

@@ -57,7 +57,7 @@ fn done_summary(done: &Done) -> String {
     }
 }
 
-/// Formats a product's description, omitting a default window and lane count.
+/// Formats sale terms, omitting the opening time, closing time and lane count if they are the defaults.
 fn description(terms: &Description) -> String {
     let mut text = format!("{} for {}, by {:?}", terms.stock, terms.price, terms.payment);
     text.push_str(&format!(

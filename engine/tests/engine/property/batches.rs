@@ -116,7 +116,8 @@ fn pay() -> impl Strategy<Value = Command> {
     })
 }
 
-/// Generates any report at any time, weighted towards the first attempt and the success path.
+/// Generates reports regardless of the payment's stage, weighted towards the first payment attempt and the
+/// success path.
 fn report() -> impl Strategy<Value = Command> {
     let code = || text("no");
     let provider_refund = || text("re-1");

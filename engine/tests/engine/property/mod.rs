@@ -67,7 +67,7 @@ proptest! {
         lists.check(&loaded.shard)?;
     }
 
-    /// The leader's check before proposing an attempt predicts the outcome of applying it.
+    /// The leader's check before proposing a reservation request predicts the outcome of applying it.
     #[test]
     fn admission_predicts_apply(batches in batches(80)) {
         let mut replica = Replica::new();

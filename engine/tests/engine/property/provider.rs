@@ -26,8 +26,7 @@ pub(crate) struct FakeProvider {
 }
 
 impl FakeProvider {
-    /// Executes a task and returns the executor's report. `roll` selects the result, and 0 always selects
-    /// success.
+    /// Executes a task and returns the executor's report. The random `roll` selects the result; 0 is success.
     pub(crate) fn execute(&mut self, task: &Task, roll: u8) -> TaskReport {
         let result = match &task.step {
             TaskStep::Start => ProviderResult::Started,
@@ -140,7 +139,7 @@ impl FakeProvider {
         }
     }
 
-    /// Cancels the intent, unless `roll` simulates a manual capture just before.
+    /// Cancels the intent, unless `roll` simulates that an operator captured it just before.
     fn cancel(&mut self, id: &IntentId, roll: u8) -> ProviderResult {
         let intent = self.intent(id);
         *intent = match *intent {

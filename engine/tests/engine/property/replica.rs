@@ -50,8 +50,8 @@ impl Replica {
         apply(&mut self.shard, now, requests.iter().map(proposal))
     }
 
-    /// Returns the result of the leader's check before proposing. Returns `None` if the request is not an
-    /// attempt, has a known key or is past its deadline.
+    /// Returns the result of the leader's check before proposing. Returns `None` if the command is not a
+    /// reservation request, has a known idempotency key or is past its deadline.
     pub(crate) fn predict(&self, request: &Request) -> Option<Result<(), Refusal>> {
         let attempt = request.command.attempt()?;
         let key = proposal(request).key;

@@ -22,7 +22,8 @@ pub(crate) enum Action {
     Cancel(u64),
     Refund(u64, u64, Option<u64>, bool),
     ProviderEvent(u64, u8),
-    /// Executes a pending task with the given roll. The flag says whether its report is delivered.
+    /// Executes a pending task. The `u8` selects the result, and the flag says whether the report is
+    /// delivered.
     Execute(usize, u8, bool),
     /// Like `Execute`, but for any task that was ever pending, as a stale executor would.
     ExecuteStale(usize, u8, bool),

@@ -27,7 +27,7 @@ pub(crate) const SHARDS: u16 = 3;
 /// Secret that every shard is initialized with.
 const SECRET: [u8; 16] = [7; 16];
 
-/// A gateway with a [`FakeBackend`] behind every port.
+/// A gateway that uses a [`FakeBackend`] for all four backend traits.
 pub(crate) type FakeGateway = Gateway<FakeBackend, FakeBackend, FakeBackend, FakeBackend>;
 
 /// Implementation of all backend traits.

@@ -1,4 +1,4 @@
-//! Reservation attempts, with or without a payment.
+//! Reservation requests ("attempts"), with or without a payment.
 
 use engine::command::Reserve;
 use engine::view::ReservationStatus;
@@ -10,7 +10,7 @@ use super::refusals::Refusals;
 use super::shop::Shop;
 
 impl Shop {
-    /// Collects every refusal that applies to a reservation attempt.
+    /// Collects every refusal that applies to a reservation request.
     pub(crate) fn check_attempt(
         &self,
         reserve: &Reserve,

@@ -18,8 +18,8 @@ impl Shop {
         records.count() < KEYS_PER_BUYER
     }
 
-    /// Records a result under its key, unless the buyer is at the key limit. Commands that end or confirm a
-    /// hold are executed even then.
+    /// Records a result under its key. If the buyer is at the key limit, the result is not recorded: commands
+    /// that end or confirm a hold still execute at the limit.
     pub(crate) fn record_result(
         &mut self,
         scope: &IdempotencyScope,

@@ -2,8 +2,8 @@
 //!
 //! It follows `docs/api.md` and the documentation of the engine's public types, and shares only those types
 //! with the engine. It caches nothing: stock, allowances and refunded amounts are recounted on every use,
-//! deadlines are found by a full scan, and a refusal is chosen from all that apply. It is slow so that it can
-//! be obviously correct.
+//! deadlines are found by a full scan, and a refusal is chosen from all that apply. It trades speed for
+//! obvious correctness.
 
 mod attempts;
 mod dispatch;

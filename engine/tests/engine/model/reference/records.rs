@@ -15,7 +15,7 @@ pub(crate) const DAY: u64 = 24 * 3_600_000;
 pub(crate) const PAYMENT_GRACE: u64 = 15 * 60_000;
 /// How long a payment may take after its first request to the provider.
 pub(crate) const PAYMENT_WINDOW: u64 = 120_000;
-/// How long a succeeded compensating refund is rechecked.
+/// How long a succeeded compensating refund is polled, in case the bank returns it.
 pub(crate) const REFUND_RECHECK_PERIOD: u64 = 30 * DAY;
 
 pub(crate) fn add_millis(at: LogTime, millis: u64) -> LogTime {
@@ -162,7 +162,8 @@ pub(crate) struct PaymentAttempt {
     pub(crate) compensation: Option<ProviderRefundId>,
     /// The time at which the compensating refund succeeded.
     pub(crate) compensated_at: LogTime,
-    /// The number of provider events received, and how many of them a reported poll has covered.
+    /// The number of provider events received, and how many of them had arrived before the last reported
+    /// poll.
     pub(crate) events_received: u64,
     pub(crate) events_polled: u64,
 }

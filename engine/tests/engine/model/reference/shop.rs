@@ -11,7 +11,7 @@ use super::records::{IdempotencyRecord, Order, Product, Refund, Reservation};
 #[derive(Default)]
 pub(crate) struct Shop {
     pub(crate) is_initialized: bool,
-    /// Whether rules 2 are active.
+    /// Whether rules version 2 is active.
     pub(crate) is_upgraded: bool,
     pub(crate) now: LogTime,
     pub(crate) products: BTreeMap<ProductId, Product>,

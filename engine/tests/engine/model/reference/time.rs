@@ -90,8 +90,8 @@ fn may_change(payment: &PaymentAttempt, now: LogTime) -> bool {
     }
 }
 
-/// Times out the last attempt. Without an intent it is dead. With one it is cancelling, or unsettled at the
-/// final deadline.
+/// Times out the last payment attempt. Without an intent it becomes `Closed`. With one it becomes
+/// `Cancelling`, or `Unsettled` at the final deadline.
 fn time_out(last: &mut PaymentAttempt, is_final: bool) {
     let next_stage = if is_final { Stage::Unsettled } else { Stage::Cancelling };
     if last.stage.is_active() {
