@@ -26,8 +26,8 @@ pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
     Ok(tokio::task::spawn_blocking(work).await?)
 }
 
-/// Locks `mutex` even if it is poisoned. The panic is reported by its own thread, and other callers must still
-/// get responses.
+/// Locks `mutex` even if it is poisoned. The thread that panicked reports the panic, and other threads must
+/// still be able to reply to their callers.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

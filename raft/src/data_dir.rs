@@ -199,8 +199,8 @@ impl DivergenceMarker {
         &self.dir
     }
 
-    /// Writes the marker without syncing, because the process must exit immediately. The write survives the
-    /// exit, and after a power loss the divergence is detected again.
+    /// Writes the marker without syncing, because the process must exit immediately. If a power loss discards
+    /// the marker, the node detects the divergence again after it restarts.
     pub fn write(&self, reason: &str) {
         let path = self.dir.join(DIVERGED);
         let written = self.disk.create(&path).and_then(|file| file.write_at(0, reason.as_bytes()));
@@ -213,7 +213,6 @@ impl DivergenceMarker {
     }
 }
 
-/// Returns the reason stored in the divergence marker, if there is one.
 fn read_divergence_reason(disk: &dyn Disk, dir: &Path) -> Result<Option<String>, Error> {
     let path = dir.join(DIVERGED);
     let file = match disk.open(&path) {

@@ -10,8 +10,8 @@ use crate::log;
 use crate::peer::stream::{FrameReader, Hello, HelloRejection};
 use crate::peer::{Counters, Options, Refusal, wire};
 
-/// Splits `bytes` into peer frames and tries every decoder on each. `count_calls` does that for the caller's RPCs.
-/// Returns the number of successful decodes.
+/// Splits `bytes` into peer frames, tries every decoder on each body and returns the number of successes.
+/// `count_calls` tries the decoders of the application's RPCs on one body.
 pub fn stream(bytes: &[u8], count_calls: impl Fn(&[u8]) -> usize) -> usize {
     let bytes_max = Options::new("fuzzed", 1).frame_bytes_max;
     let mut reader = FrameReader::new(bytes, bytes_max, Arc::new(Counters::default()));

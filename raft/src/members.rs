@@ -1,4 +1,5 @@
-//! Membership of a shard's Raft group, taken from its log or, until the log has one, from the configuration.
+//! Membership of a shard's Raft group. It comes from the configuration until the log contains a membership
+//! entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 

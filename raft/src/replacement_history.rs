@@ -1,8 +1,8 @@
 //! Grow-only history of node replacements and retired node ids.
 //!
 //! Every node stores its copy durably, and copies are merged by set union. A node and its successive
-//! replacements form a *lineage*. One node of each lineage votes in each shard, so the lineage and the
-//! shard's members determine which node to remove.
+//! replacements form a *lineage*. Each shard has one voter from each lineage, so the node to remove from a
+//! shard is its member from the new node's lineage.
 
 use std::collections::BTreeSet;
 
@@ -106,8 +106,8 @@ impl ReplacementHistory {
         if let Some(by) = self.successor(new) {
             return Err(ReplacementConflict::NewIsBeingReplaced { new, by });
         }
-        // Ignore the pairs that introduce `new`. If it is recorded as replacing two unrelated nodes, they
-        // would merge both lineages and hide the conflict.
+        // Ignore the pairs in which `new` is the replacement. If it is recorded as replacing two unrelated
+        // nodes, those pairs would join the two lineages and hide the conflict.
         let other_pairs = self.pairs.iter().copied().filter(|(_, added)| *added != new).collect();
         let lineage = ReplacementHistory { pairs: other_pairs, retired: BTreeSet::new() }.lineage(old);
         if let Some(&(other_old, _)) =
@@ -117,7 +117,7 @@ impl ReplacementHistory {
         }
         let mut lineage = self.clone().merge(&ReplacementHistory::from_pair(old, new)).lineage(old);
         lineage.remove(&new);
-        // Another node without a successor is the current or pending end of the lineage.
+        // Any other node that has no successor has already replaced `old`, or is replacing it.
         let rival = lineage.iter().copied().find(|&node| node != old && self.successor(node).is_none());
         match rival {
             Some(by) if self.retired.contains(&old) => {

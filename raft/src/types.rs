@@ -10,7 +10,8 @@ use bytes::Bytes;
 pub type NodeId = u64;
 
 openraft::declare_raft_types!(
-    /// Types of a shard's Raft group. Leader ids are `(term, node)`, so a log id names its proposer.
+    /// Types of a shard's Raft group. Leader ids are `(term, node)`, so a log id identifies the node that
+    /// proposed the entry.
     pub Types:
         D = Payload,
         R = (),

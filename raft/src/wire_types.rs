@@ -73,7 +73,7 @@ pub(crate) type RaftMembership = openraft::Membership<NodeId, BasicNode>;
 /// The voters of a group and the addresses of all members.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Membership {
-    /// Voter sets. A joint configuration has more than one.
+    /// There are two during joint consensus.
     voters: Vec<BTreeSet<NodeId>>,
     /// Addresses of voters and learners.
     addresses: BTreeMap<NodeId, String>,

@@ -21,8 +21,7 @@ const UNTHROTTLED_WRITE_BYTES: u32 = 256 << 10;
 /// Number of bytes zero-filled between syncs.
 const SYNC_EVERY_BYTES: u32 = 4 << 20;
 
-/// Creates and removes segment files. Its methods block, some for as long as a throttled write of a whole
-/// segment takes.
+/// Creates and removes segment files. Its methods block, at worst for a throttled write of a whole segment.
 pub(super) struct SegmentAllocator {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
@@ -73,8 +72,8 @@ impl SegmentAllocator {
         &self.throttle_bypass
     }
 
-    /// Returns `true` if an allocation that failed for lack of space is worth retrying. A futile attempt
-    /// would fill all remaining space before it fails.
+    /// Returns `true` if an allocation that failed for lack of space is worth retrying. Retrying without
+    /// enough space would briefly fill the disk again.
     pub(super) fn may_have_space(&self) -> bool {
         self.spare.is_some()
             || self.unrecorded.is_some()
@@ -167,8 +166,8 @@ impl SegmentAllocator {
     }
 }
 
-/// Returns the size of the next write. It ends on a multiple of the chunk size, so no sync boundary is
-/// skipped when throttling stops partway through.
+/// Returns the size of the next write. Each write ends on a multiple of the chunk size, so that `written`
+/// still lands on every multiple of `SYNC_EVERY_BYTES` when the chunk size changes.
 fn next_write_len(written: u32, is_throttled: bool) -> u32 {
     let chunk_len = if is_throttled { WRITE_CHUNK_BYTES } else { UNTHROTTLED_WRITE_BYTES };
     chunk_len - written % chunk_len

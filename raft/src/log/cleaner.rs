@@ -13,8 +13,8 @@ use crate::types::Entry;
 
 /// Minimum number of segments at which cleaning is worthwhile.
 const SEGMENTS_MIN: usize = 4;
-/// Bytes that cleaning may add to a frame, on top of half the frame's own size. This bounds the added latency
-/// and still frees segments faster than they fill.
+/// Cleaning may grow a frame by half its size plus this many bytes. That bounds the added latency and still
+/// frees segments faster than they fill.
 const FRAME_BUDGET_BYTES: usize = 128 << 10;
 
 impl Writer {

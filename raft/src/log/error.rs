@@ -102,7 +102,8 @@ impl Error {
         matches!(self, Error::Io { source, .. } if is_out_of_space(source))
     }
 
-    /// Returns `true` if a retry may succeed. Disk space can be freed, but a failed sync is never retried.
+    /// Returns `true` for file system errors such as a full disk, which may clear. A failed sync is never
+    /// retried.
     pub(super) fn is_retryable(&self) -> bool {
         matches!(self, Error::Io { .. })
     }

@@ -13,7 +13,6 @@ const MAGIC: u32 = u32::from_le_bytes(*b"FRAM");
 pub(super) struct Header {
     /// Frame sequence number. Increases by one per frame, across segments.
     pub(super) sequence: u64,
-    /// Number of records.
     pub(super) records: u32,
     /// Total size of the records, excluding padding.
     pub(super) body_bytes: u32,
@@ -23,8 +22,8 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// Decodes a header. Returns `None` unless `bytes` starts with a valid header for the segment with this
-    /// `seed`.
+    /// Decodes a header. Returns `None` unless `bytes` starts with a header that is valid under `seed`, the
+    /// segment's checksum seed.
     pub(super) fn decode(bytes: &[u8], seed: u32) -> Option<Header> {
         let bytes: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
         let read_u32 =

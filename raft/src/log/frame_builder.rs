@@ -29,7 +29,7 @@ pub(super) struct FrameBuilder {
 pub(super) struct Placement {
     pub(super) shard: Arc<Shard>,
     pub(super) index: u64,
-    /// The append id of a new entry, or `None` for a relocated one.
+    /// For a new entry, the id returned by [`super::shard::State::append`]. `None` for a relocated entry.
     pub(super) append_id: Option<u64>,
     pub(super) offset: u32,
     pub(super) bytes: u32,
@@ -55,7 +55,7 @@ impl FrameBuilder {
         self.records += 1;
     }
 
-    /// Removes the last record. `len` is the frame's size before that record was added.
+    /// Removes the last record by truncating the frame to its size before that record.
     pub(super) fn remove_last(&mut self, len: usize) {
         self.buffer.truncate(len);
         self.records -= 1;

@@ -31,7 +31,6 @@ pub(super) struct SegmentHighWaterMark {
 struct Slot {
     /// Update counter. The slot with the higher generation is current.
     generation: u64,
-    /// Number of the newest segment.
     newest: u64,
 }
 
@@ -59,7 +58,8 @@ impl Slot {
 }
 
 impl SegmentHighWaterMark {
-    /// Opens or creates the high-water mark. `newest` is the newest segment on disk, or 0 if there is none.
+    /// Opens or creates the high-water mark. `newest_on_disk` is a segment number, or 0 if there are no
+    /// segments.
     ///
     /// # Errors
     /// Fails if a recorded segment is missing, if the file is corrupt, or on an I/O error.
@@ -105,7 +105,7 @@ impl SegmentHighWaterMark {
         Ok(SegmentHighWaterMark { path, file, latest })
     }
 
-    /// Durably records `newest` as the newest segment. Costs one sync and needs no additional disk space.
+    /// Durably updates the mark. Costs one sync and needs no additional disk space.
     pub(super) fn write(&mut self, newest: u64) -> Result<(), Error> {
         let next = Slot { generation: self.latest.generation + 1, newest };
         self.file.write_at(next.offset(), &next.encode()).map_err(Error::io("write", &self.path))?;

@@ -96,8 +96,8 @@ impl Log {
 
     /// Subscribes to the error that currently prevents allocating the next segment, if any.
     ///
-    /// While it is set, up to about one segment of space remains and allocation is retried every second. The
-    /// log fails if that space runs out.
+    /// While there is an error, allocation is retried every second and writes continue in the current
+    /// segment. The log fails if that segment fills up.
     pub fn allocation_error(&self) -> watch::Receiver<Option<Arc<str>>> {
         self.driver.shared.allocation_error()
     }

@@ -5,7 +5,7 @@
 //! frame, syncs it, and only then runs the callbacks (group commit). Segments are preallocated and recycled.
 //!
 //! The log fails to open if any synced data is unreadable. Recovery discards only a torn final frame, which
-//! was never acknowledged. After a clean shutdown, even that is treated as corruption.
+//! was never acknowledged. After a clean shutdown, a torn frame is treated as corruption too.
 //!
 //! - `segment`, `frame`, `record`: the on-disk format, from outermost to innermost.
 //! - `extent`, `view`: the state that results from applying records.

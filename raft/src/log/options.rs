@@ -12,8 +12,8 @@ use crate::process;
 pub struct Options {
     /// Segment file size: a multiple of 4 KiB, from 64 KiB to 1 GiB. Default: 64 MiB.
     ///
-    /// Existing segments keep their size. The directory holds two or three segments in addition to those in
-    /// use.
+    /// Existing segments keep their size. Besides the segments in use, the directory holds two or three
+    /// preallocated or spare ones.
     pub segment_bytes: u32,
     /// Size of the in-memory cache of recent entries, across all shards. Default: 64 MiB.
     pub cache_bytes: usize,

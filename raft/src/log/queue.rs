@@ -12,7 +12,7 @@ use super::shard::Shard;
 use crate::blocking::lock;
 use crate::types::Types;
 
-/// A record to write. The last record of each call carries the caller's waiter.
+/// A record to write. If a call queues several records, only the last one has a waiter.
 pub(super) struct Request {
     pub(super) shard: Arc<Shard>,
     pub(super) record: Record,
@@ -21,8 +21,8 @@ pub(super) struct Request {
     pub(super) waiter: Option<Waiter>,
 }
 
-/// A caller's sync callback and the queue capacity that is released with it. The callback always runs, even
-/// if the writer panics.
+/// A callback to run once a record is synced, and the queue capacity to release at that point. The callback
+/// always runs, even if the writer panics.
 pub(super) struct Waiter {
     callback: Option<IOFlushed<Types>>,
     _permit: OwnedSemaphorePermit,

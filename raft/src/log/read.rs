@@ -43,7 +43,7 @@ pub(super) fn one(shard: ShardId, index: u64, location: &Location) -> io::Result
     decode(shard, index, location, &bytes)
 }
 
-/// Returns `true` if `location` can be read in the same call as `run`.
+/// Returns `true` if `location` is close enough to the entries in `run` for one read to cover them all.
 fn can_coalesce(run: &[(u64, Location)], location: &Location) -> bool {
     let (Some((_, first)), Some((_, last))) = (run.first(), run.last()) else { return true };
     let gap = location.offset.checked_sub(last.offset + last.bytes);

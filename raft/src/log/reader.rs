@@ -111,7 +111,7 @@ impl RaftLogReader<Types> for ShardLog {
         Box::pin(batches.map_ok(|entries| stream::iter(entries.into_iter().map(Ok))).try_flatten())
     }
 
-    /// Reads no entries, because the extent records the leader of each one.
+    /// Needs no I/O, because the shard's in-memory state records the leader of each entry.
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> io::Result<Vec<LogId>> {
         let (first, last) = (*range.start(), *range.end());
         Ok(self.shard.state().extent.last_of_each_leader(first.index, last.index))

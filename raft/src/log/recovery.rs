@@ -24,8 +24,8 @@ pub(super) struct Recovered {
     pub(super) offset: u32,
     /// The last frame, or `None` for a new log.
     pub(super) end: Option<LogEnd>,
-    /// Segment and offset of a torn frame after `end`. Nothing has been written since it was torn, because
-    /// the next frame would have overwritten it or reused its sequence number.
+    /// Segment number and offset of a torn frame after `end`. It must be the last write, because any later
+    /// frame would have overwritten it or reused its sequence number.
     pub(super) torn: Option<(u64, u32)>,
 }
 
@@ -89,10 +89,11 @@ impl Scanner<'_> {
         self.check_nothing_follows(segment, bytes, self.offset)
     }
 
-    /// Checks that no later frame exists at or after `from`, and records a torn frame at `from`.
+    /// Checks that no frame at or after offset `from` has a higher sequence number than expected. If a header
+    /// with the expected number is at `from`, records it as a torn frame.
     ///
-    /// Frame n + 1 is written only after frame n is synced, so a later frame means that synced data was lost.
-    /// A valid header is sufficient evidence, because its body may be corrupt too.
+    /// Frame n + 1 is written only after frame n is synced, so a higher number means that synced data was
+    /// lost. Only headers are checked, because the body of that frame may be corrupt too.
     fn check_nothing_follows(&mut self, segment: &Segment, bytes: &Bytes, from: u32) -> Result<(), Error> {
         let torn = bytes.get(from as usize..).and_then(|bytes| frame::Header::decode(bytes, segment.seed));
         if torn.is_some_and(|header| header.sequence == self.expected_sequence()) {
@@ -124,8 +125,8 @@ impl Scanner<'_> {
         self.segments[self.index].corrupt(self.offset, reason)
     }
 
-    /// Checks that the log ends before the segment at `index`: neither it nor any later segment may contain a
-    /// later frame.
+    /// Checks that the log ends before the segment at `index`: no frame in it or in a newer segment may have
+    /// a higher sequence number than expected.
     fn check_ends_before(&mut self, index: usize) -> Result<(), Error> {
         let nothing_read = self.replay.next_sequence.is_none();
         if nothing_read && self.segments[0].number != 1 {
@@ -135,7 +136,7 @@ impl Scanner<'_> {
             let bytes = read_from_device(segment)?;
             let found = self.first_later_frame(segment, &bytes, PAGE_BYTES);
             if current == index && found.is_some_and(|(offset, _)| offset != PAGE_BYTES) {
-                // The segment has later frames but not its first, so report the corruption in this segment.
+                // Only the start of this segment is unreadable, so blame it instead of the previous segment.
                 (self.index, self.offset) = (index, PAGE_BYTES);
             }
             self.check_nothing_follows(segment, &bytes, PAGE_BYTES)?;

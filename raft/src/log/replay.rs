@@ -89,8 +89,8 @@ impl Replay {
         if frame.header.opens_segment { self.views.keys().copied().collect() } else { BTreeSet::new() }
     }
 
-    /// Initializes a shard from a checkpoint in the oldest segment. Any later checkpoint must match the state
-    /// replayed so far.
+    /// Initializes a shard from a checkpoint in the oldest segment, or checks a later checkpoint against the
+    /// state replayed so far.
     fn apply_checkpoint(&mut self, shard: ShardId, checkpoint_view: ShardView) -> Result<(), String> {
         if self.next_sequence.is_none() {
             let entry_index = EntryIndex::unlocated(&checkpoint_view);
@@ -139,8 +139,8 @@ impl Replay {
 }
 
 impl EntryIndex {
-    /// Creates unknown locations for a checkpoint's extent. Relocation records later in the log must fill
-    /// them in.
+    /// Creates an empty slot for each entry that precedes a checkpoint. Later records must relocate or remove
+    /// those entries.
     fn unlocated(view: &ShardView) -> EntryIndex {
         let mut entry_index = EntryIndex { first: view.extent.first, locations: VecDeque::new() };
         entry_index.resize_to(view);

@@ -1,8 +1,8 @@
 //! Provides the writer with its next segment, allocated either by a background thread or on demand.
 //!
-//! The thread allocates the next segment while the current one is being written. If the disk is full, the
-//! unused part of the current segment gives the node time to react; the faster allocation is relative to log
-//! writes, the larger that part. Meanwhile the thread publishes the error and keeps retrying.
+//! The thread allocates the next segment while the current one is being written. If the disk is full, it
+//! publishes the error and keeps retrying. The node then has time to react until the current segment fills
+//! up.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -112,7 +112,8 @@ impl SegmentPool {
             Source::Caller(allocator) => allocator.allocate(),
             Source::Thread { requests, allocated, .. } => match allocated.try_recv() {
                 Err(TryRecvError::Empty) => {
-                    // If the thread has exited, it has reported the cause, and `recv` fails.
+                    // A failed send means that the thread has exited and reported the cause. `recv` then
+                    // fails too.
                     let _thread_exited =
                         requests.as_ref().map(|requests| requests.send(AllocatorRequest::AllocateNow));
                     allocated.recv().unwrap_or_else(|_| Err(Error::ThreadExited { path: self.dir.clone() }))
@@ -142,7 +143,8 @@ impl SegmentPool {
 
     fn request(&self, request: AllocatorRequest) {
         if let Source::Thread { requests: Some(requests), .. } = &self.source {
-            // If the thread has exited, it has reported the cause, and `receive` fails.
+            // A failed send means that the thread has exited and reported the cause. `receive` then fails
+            // too.
             let _thread_exited = requests.send(request);
         }
     }

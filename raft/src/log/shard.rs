@@ -141,7 +141,8 @@ impl State {
     }
 
     /// Records that the entry at `index` was copied to `location`. Does nothing if the entry has been
-    /// removed: any replacement is written after the copy, so it is still queued.
+    /// removed. A new entry at the same index is unaffected: it is written after the copy, so it is still
+    /// queued.
     pub(super) fn mark_relocated(&mut self, index: u64, location: Location) {
         if let Some(slot @ Slot::Stored(_)) = self.slot_mut(index) {
             *slot = Slot::Stored(location);
@@ -172,8 +173,8 @@ impl State {
         }
     }
 
-    /// Looks up the entry at `index` if it is stored in segment `number`. Returns `None` if it was removed or
-    /// replaced by an entry that is still queued.
+    /// Looks up the entry at `index` if it is stored in the given segment. Returns `None` if it was removed
+    /// or replaced by an entry that is still queued.
     pub(super) fn find_in_segment(&self, index: u64, number: u64) -> Option<EntrySource> {
         match self.slot(index)? {
             Slot::Stored(location) if location.segment.number == number => self.find(index),

@@ -42,9 +42,9 @@ impl ShardLog {
 
     /// Atomically updates the shard and queues `record`, preceded by the commit index if that has changed.
     ///
-    /// The commit index needs no sync of its own: it is only a hint of how many synced entries can be
-    /// reapplied at startup. It must stay in order with the shard's other records, or recovery could
-    /// associate it with the wrong entries.
+    /// The commit index is never synced separately, because it only tells the node how many entries it can
+    /// reapply at startup. It must stay in order with the shard's other records, or recovery could associate
+    /// it with the wrong entries.
     fn update(&self, waiter: Waiter, record: Record, update: impl FnOnce(&mut State)) {
         self.driver.shared.update(&self.shard, |state| {
             update(state);

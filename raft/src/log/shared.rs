@@ -74,7 +74,7 @@ impl Shared {
         }
     }
 
-    /// Queues the commit index of every shard that has not yet written it with another record.
+    /// Queues the commit index of every shard in which it has changed since it was last queued.
     pub(super) fn queue_committed(&self) {
         for shard in lock(&self.shards).values() {
             let mut state = shard.state();
@@ -113,7 +113,6 @@ impl Shared {
         self.allocation_error.subscribe()
     }
 
-    /// Returns `true` if [`Shared::fail`] has been called.
     pub(super) fn has_failed(&self) -> bool {
         self.failed.load(Relaxed)
     }

@@ -79,8 +79,8 @@ impl CleanShutdownMarker {
         CleanShutdownMarker { disk, dir: dir.to_owned() }
     }
 
-    /// Checks the recovered end of the log, `found`, against the marker, if there is one. `torn` is the
-    /// segment and offset of an incomplete frame after that end.
+    /// Checks the recovered end of the log, `actual`, against the marker, if there is one. `torn_at` is the
+    /// segment number and offset of an incomplete frame after that end.
     ///
     /// # Errors
     /// Fails if the log does not end where it did at shutdown, or if the marker is corrupt.

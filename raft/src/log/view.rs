@@ -14,8 +14,8 @@ pub(super) struct ShardView {
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     pub(super) extent: Extent,
-    /// The segments that hold the entries of `extent`, ordered by index. Replaying an incomplete log leaves
-    /// gaps.
+    /// The segments that hold the entries of `extent`, ordered by entry index. During replay, entries from
+    /// freed segments have no span until their relocated copies are reached.
     pub(super) spans: VecDeque<SegmentSpan>,
 }
 

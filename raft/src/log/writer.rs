@@ -146,8 +146,8 @@ impl Writer {
 
     fn rotate(&mut self) -> Result<(), Error> {
         if self.offset == PAGE_BYTES {
-            // The segment is already empty. The entry size limit guarantees that any entry fits after
-            // checkpoints of the allowed size.
+            // The segment is empty, so a new one would not help. Any entry fits after checkpoints of the
+            // allowed size, so the checkpoints must be too large.
             return Err(Error::CheckpointTooLarge { shards: self.views.len(), bytes: self.builder.len() });
         }
         let segment = self.pool.next()?;
@@ -236,8 +236,8 @@ impl Writer {
         }
     }
 
-    /// Frees the oldest segments that hold no live entries. The records that made them obsolete are synced,
-    /// so recovery will never need them.
+    /// Frees the oldest segments that hold no live entries. Recovery will never need them, because the
+    /// records that removed or relocated their entries are synced.
     fn free_segments(&mut self) -> Result<(), Error> {
         let current = self.current().number;
         let needed = self.views.values().filter_map(ShardView::oldest_segment).min().unwrap_or(current);

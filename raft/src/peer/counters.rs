@@ -65,17 +65,18 @@ impl Counters {
         self.calls[usize::from(kind.0)].load(Ordering::Relaxed)
     }
 
-    /// Returns the number of connections that completed the hello.
+    /// Returns the number of connections that completed the hello exchange.
     pub fn connected(&self) -> u64 {
         self.connected.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of connections that closed after the hello.
+    /// Returns the number of established connections that have closed.
     pub fn disconnected(&self) -> u64 {
         self.disconnected.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of failed dials, or of incoming connections rejected before or during the hello.
+    /// Returns the number of failed dials, or of incoming connections that were rejected before they were
+    /// established.
     pub fn connect_failures(&self) -> u64 {
         self.connect_failures.load(Ordering::Relaxed)
     }

@@ -1,4 +1,4 @@
-//! Peer transport: one multiplexed, pipelined connection per ordered pair of nodes.
+//! Peer transport: one multiplexed, pipelined connection in each direction between two nodes.
 //!
 //! - `stream/`: framing, the hello exchange and in-flight limits.
 //! - `wire/`: encoding of openraft's messages.
@@ -11,8 +11,8 @@
 //! has a deadline, and [`Error::is_outcome_unknown`] indicates whether a failed request may have taken
 //! effect.
 //!
-//! A [`Transport`] provides the byte streams. Mutual TLS wraps them before the hello, and everything above it
-//! is generic over `AsyncRead` and `AsyncWrite`.
+//! A [`Transport`] provides the byte streams, which mutual TLS wraps if it is enabled. The hello exchange and
+//! all later traffic are generic over `AsyncRead` and `AsyncWrite`.
 
 mod counters;
 mod error;
@@ -38,6 +38,7 @@ pub use stream::FrameKind;
 pub use tls::{Credentials, Tls};
 pub use transport::{Listener, Stream, Tcp, Transport};
 
-/// Identifies an application-level RPC. Other modules define the values; the transport only carries them.
+/// Type of a *call*, an application-level RPC. The application defines the values; the transport only carries
+/// them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallKind(pub u8);

@@ -13,7 +13,7 @@ pub struct Options {
     pub cluster: String,
     /// This node's id.
     pub node: NodeId,
-    /// Data directory instance ids of this node and its peers.
+    /// Records which data directory each peer uses, to reject a peer that has lost its data.
     pub registry: PeerRegistry,
     /// Source of connections. Defaults to TCP.
     pub transport: Arc<dyn Transport>,
@@ -21,7 +21,7 @@ pub struct Options {
     pub tls: Option<Tls>,
     /// Maximum frame size in bytes, checked before allocating. At least 64 KiB.
     pub frame_bytes_max: usize,
-    /// Timeout for connection setup in either direction, including the TLS handshake and the hello.
+    /// Timeout for connection setup in either direction, including the TLS handshake and the hello exchange.
     pub connect_timeout: Duration,
     /// Maximum backoff between connection attempts.
     pub backoff_max: Duration,
@@ -38,11 +38,11 @@ pub struct Options {
     pub appends_in_flight_max: usize,
     /// Maximum in-flight appends and snapshot chunks per connection.
     pub raft_requests_max: usize,
-    /// Maximum bytes of in-flight appends and snapshot chunks per connection. At least one frame.
+    /// Maximum bytes of in-flight appends and snapshot chunks per connection. At least `frame_bytes_max`.
     pub raft_bytes_max: usize,
-    /// Maximum in-flight calls per connection.
+    /// Maximum in-flight calls (application-level RPCs) per connection.
     pub calls_max: usize,
-    /// Maximum bytes of in-flight calls per connection. At least one frame.
+    /// Maximum bytes of in-flight calls per connection. At least `frame_bytes_max`.
     pub call_bytes_max: usize,
     /// Maximum in-flight votes, pre-votes, heartbeats and leadership transfers per connection.
     pub urgent_max: usize,
@@ -56,7 +56,7 @@ pub struct Options {
     pub snapshots_max: usize,
     /// Maximum incoming connections in total.
     pub connections_max: usize,
-    /// Maximum incoming connections per source address that have not completed the hello.
+    /// Maximum incoming connections per source address that have not completed the hello exchange.
     pub pending_handshakes_max: usize,
 }
 

@@ -1,12 +1,12 @@
-//! Durable registry of each peer's data directory instance id.
+//! Durable registry of each peer's instance id, the random id of its data directory.
 //!
 //! A node that lost its data may have forgotten a vote or an entry that counted towards a quorum. If it
 //! rejoined under its old id, acknowledged writes could be lost and two leaders could be elected in one term.
 //! Each node therefore records a peer's instance id before their first exchange, and rejects that node id
 //! from any other data directory.
 //!
-//! The registry also records each replacement before its first step, and the retired ids afterwards. A
-//! retired id is never accepted again.
+//! The registry also records each node replacement before it starts, and the replaced node's id once it
+//! completes. Such a retired id is never accepted again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -24,7 +24,7 @@ use crate::types::NodeId;
 
 const MAGIC: [u8; 8] = *b"FLASHMET";
 const FILE_NAME: &str = "acquaintances";
-/// Maximum number of registered peers. Larger than any cluster, yet small enough to keep the file small.
+/// Maximum number of registered peers. It exceeds any real cluster and keeps the file within its size limit.
 const PEERS_MAX: usize = 1_000;
 /// Maximum number of records in the replacement history. A replacement adds two: the pair when it starts and
 /// the retired id when it completes.
@@ -299,11 +299,11 @@ mod tests {
         assert_eq!(registry.replacements(), ReplacementHistory::from_pair(3, 4));
         registry.record(start_of(3, 4)).await.expect("repeating it is allowed");
         registry.record(start_of(4, 5)).await.expect("node 5 replaces both");
-        registry.register(3, 30).await.expect("an outgoing node is not retired yet");
+        registry.register(3, 30).await.expect("a node that is being replaced is not retired yet");
     }
 
-    /// Two replacements with the same new node start concurrently on different members. In every
-    /// interleaving, the new node records one first, and only that one is recorded anywhere.
+    /// Two replacements with the same new node start concurrently on different members. Each goes to the new
+    /// node first, so in every interleaving only the one that it accepts is recorded anywhere.
     #[tokio::test]
     async fn race_for_one_new_node_has_one_winner() {
         for order in 0_u32..1 << 6 {

@@ -1,5 +1,5 @@
-//! Samples of the transport's and openraft's messages. The `node` crate adds its RPCs and compares all of them
-//! with their released encoding.
+//! Samples of the transport's and openraft's messages. A test in the `node` crate adds samples of its RPCs
+//! and checks all encodings against a golden file.
 
 mod messages;
 mod sample;

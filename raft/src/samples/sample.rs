@@ -67,7 +67,7 @@ impl Sample {
         Sample::new(FrameKind::Call, name, message, encode, decode)
     }
 
-    /// Creates a sample whose body is only `prefix`.
+    /// Creates a sample with a literal body.
     pub fn raw(kind: FrameKind, name: &'static str, prefix: &'static [u8]) -> Sample {
         Sample::new(kind, name, Bytes::from_static(prefix), |body| smallvec![body.clone()], Bytes::clone)
     }

@@ -49,8 +49,8 @@ impl SnapshotFile {
         self.len() == 0
     }
 
-    /// Reads up to `max` bytes of content at `offset` with blocking I/O. Returns fewer only at the end of the
-    /// content.
+    /// Reads up to `bytes_max` bytes of content at `offset` with blocking I/O. Returns fewer only at the end
+    /// of the content.
     ///
     /// Reads and verifies whole 64 KiB chunks, so reading multiples of that size is most efficient.
     ///
@@ -78,8 +78,8 @@ impl SnapshotFile {
         self.inner.chunks_offset + stored + FOOTER_BYTES as u64
     }
 
-    /// Reads up to `max` raw bytes of the file at `offset` with blocking I/O. Returns fewer only at the end
-    /// of the file.
+    /// Reads up to `bytes_max` raw bytes of the file at `offset` with blocking I/O. Returns fewer only at the
+    /// end of the file.
     ///
     /// The bytes are not verified. A copy made from them is verified when it is opened.
     pub fn read_raw_at(&self, offset: u64, max: usize) -> Result<Bytes, Error> {

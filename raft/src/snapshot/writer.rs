@@ -29,7 +29,7 @@ pub struct SnapshotWriter {
     meta: SnapshotMeta,
     header_crc: u32,
     chunks_offset: u64,
-    /// Bytes written to the file so far. `buffer` holds the bytes that follow.
+    /// Bytes written to the file so far, excluding `buffer`.
     written: u64,
     buffer: Vec<u8>,
     /// Running checksum of the current chunk.
@@ -128,8 +128,8 @@ impl SnapshotWriter {
         self.checksum = layout::chunk_checksum(self.header_crc, chunks, &[]);
     }
 
-    /// Writes buffered data in multiples of 64 KiB and keeps the remainder. Frequent flushes lower
-    /// throughput, but each write delays other disk I/O less.
+    /// Writes buffered data in multiples of 64 KiB and keeps the remainder. Calling this often lowers
+    /// throughput, but the smaller writes delay other disk I/O less.
     ///
     /// # Errors
     /// See [`SnapshotWriter::write`].

@@ -20,7 +20,8 @@ use crate::blocking::lock;
 #[derive(Clone, Default)]
 pub struct SimDisk {
     shared: Arc<Shared>,
-    /// The boot that this handle belongs to, or `None` if the handle stays valid across reboots.
+    /// The value of the boot counter for which this handle is valid, or `None` if it stays valid across
+    /// reboots.
     boot: Option<u64>,
 }
 

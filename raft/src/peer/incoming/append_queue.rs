@@ -101,7 +101,7 @@ enum PipelineExit {
 }
 
 impl Pipeline {
-    /// Submits an append to openraft. The channel has capacity, as at most `QUEUE_MAX` are in flight.
+    /// Submits an append to openraft. The channel is never full, because at most `QUEUE_MAX` are in flight.
     fn submit(&mut self, incoming: IncomingAppend) {
         let IncomingAppend { append, responder, .. } = incoming;
         match self.input.try_send(append) {

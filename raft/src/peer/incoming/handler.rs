@@ -37,7 +37,7 @@ pub trait Handler: Send + Sync + 'static {
     fn raft(&self, shard: u16) -> Option<Raft<Types, Self::Machine>>;
 
     /// Returns this node's latest vote in `shard`, even if no peer has seen it yet. The outer `None` means
-    /// that the shard is not hosted here. Must be cheap: it runs on the connection's reader.
+    /// that the shard is not hosted here. Must be cheap: it runs in the connection's read loop.
     fn vote(&self, shard: u16) -> Option<Option<Vote>>;
 
     /// Creates the sink for an incoming snapshot of `shard`. An aborted transfer drops the sink.
@@ -49,7 +49,7 @@ pub trait Handler: Send + Sync + 'static {
 
     /// Handles a call without spawning a task, or returns it to be run by [`Handler::call`].
     ///
-    /// Must be fast: it runs on the connection's reader. An implementation that keeps the responder must
+    /// Must be fast: it runs in the connection's read loop. An implementation that keeps the responder must
     /// enforce the caller's deadline.
     fn call_inline(
         &self,

@@ -53,7 +53,8 @@ impl Drop for HandshakePermit {
     }
 }
 
-/// Maps an address to its source. IPv6 addresses are grouped by /64, which one host typically controls.
+/// Returns the key under which `address` is counted. IPv6 addresses are grouped by /64, which one host
+/// typically controls.
 fn source_of(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),

@@ -33,7 +33,7 @@ pub(super) enum TransferPart {
     End,
 }
 
-/// Timeouts of a transfer.
+/// Conditions that abort a transfer.
 #[derive(Debug, Clone)]
 pub(super) struct TransferLimits {
     /// Timeout for the next part.

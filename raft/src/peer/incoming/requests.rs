@@ -1,4 +1,4 @@
-//! Independent requests, each executed by its own task.
+//! Heartbeats, votes, leadership transfers and calls. Each runs in its own task, in no particular order.
 
 use std::sync::Arc;
 use std::time::Duration;

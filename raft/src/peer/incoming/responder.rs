@@ -23,7 +23,8 @@ pub(super) struct Responder {
     sink: Arc<ResponseSink>,
     priority: Priority,
     request_id: u64,
-    /// Released before the response is sent, so that the caller's next request finds free budget.
+    /// The request's share of the in-flight limit. Released before the response is sent, so that the caller's
+    /// next request is not refused as busy.
     permit: Option<BudgetPermit>,
     responded: bool,
 }

@@ -32,7 +32,7 @@ pub struct Server {
     accept_task: JoinHandle<()>,
 }
 
-/// An incoming connection that has completed the hello.
+/// An incoming connection that has completed the hello exchange.
 type Accepted = Established<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
 
 /// State shared by the accept loop and its connections.
@@ -44,7 +44,7 @@ struct Acceptor<H> {
     connections: Arc<Semaphore>,
     pending_handshakes: PendingHandshakes,
     tasks: TaskTracker,
-    /// Limits warnings that any remote host can trigger.
+    /// Rate limit for warnings that any remote host can trigger.
     log_limiter: LogLimiter,
 }
 

@@ -68,8 +68,7 @@ struct Session<H> {
     append_queues: HashMap<u16, AppendQueue>,
     /// Transfers by the id of the request that started them.
     snapshots: HashMap<u64, IncomingSnapshot>,
-    /// All tasks of this connection except snapshot transfers. Aborted when the connection closes. Inline
-    /// calls have no task.
+    /// All tasks of this connection except snapshot transfers. Aborted when the connection closes.
     tasks: JoinSet<()>,
     /// Snapshot transfer tasks. Stopped through `closed`, because a disk write cannot be aborted.
     snapshot_tasks: TaskTracker,
@@ -121,7 +120,8 @@ where
 }
 
 impl<H: Handler> Session<H> {
-    /// Reaps one finished task and all others that are ready, since tasks are also spawned in bursts.
+    /// Logs the failures of `finished` and of all other completed tasks. Tasks are spawned in bursts, so
+    /// reaping one at a time would fall behind.
     fn reap(&mut self, finished: Result<(), JoinError>) {
         let others = iter::from_fn(|| self.tasks.try_join_next());
         for error in iter::once(finished).chain(others).filter_map(Result::err) {
@@ -129,7 +129,7 @@ impl<H: Handler> Session<H> {
         }
     }
 
-    /// Dispatches the frames that are already buffered, without polling the timer and tasks for each one.
+    /// Dispatches the frames that are already buffered, without returning to the `select!` for each one.
     fn dispatch_buffered<R: AsyncRead + Unpin>(
         &mut self,
         reader: &mut FrameReader<R>,

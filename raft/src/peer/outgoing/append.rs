@@ -32,8 +32,8 @@ pub(super) struct Follower {
 }
 
 impl SentAppend {
-    /// Drops the entries that do not fit in a frame, which openraft allows. The flag is `true` if all entries
-    /// fit.
+    /// Drops the entries of `append` that do not fit in a frame, which openraft allows. Also returns whether
+    /// all entries fit.
     ///
     /// # Errors
     /// Returns [`Error::TooLarge`] if the first entry does not fit.

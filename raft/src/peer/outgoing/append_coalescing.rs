@@ -11,14 +11,15 @@ use crate::types::{LogId, NodeId, Types};
 /// Delay for messages that no client waits for. Coalescing pays off because a message costs both sides about
 /// the same regardless of size.
 ///
-/// This applies to commit-only appends, since the leader responds to clients and a new leader determines the
-/// commit index anyway, and to entries for a follower that is not needed for the quorum.
+/// Two kinds of append are delayed: entries for a follower that the quorum does not need, and appends that
+/// only carry a commit index. Clients do not wait for the latter, because the leader itself replies to them.
 pub(super) const COALESCE_DELAY: Duration = Duration::from_millis(5);
 
-/// Returns whether `append` only carries a commit index, follows `sent_up_to` and can be delayed.
+/// Returns whether `append` can be delayed because it has no entries and directly follows `sent_up_to`.
 ///
-/// openraft counts the response to the previous append, sent at `in_flight_since`, as acknowledging this one
-/// too, and as proof of leadership when it issued this one. That is off by at most `COALESCE_DELAY`.
+/// openraft treats the response to the previous append, sent at `last_sent_at`, as a response to this one
+/// too. It then overestimates how recently the follower confirmed the leader, so the two appends must be less
+/// than `COALESCE_DELAY` apart.
 pub(super) fn can_defer_commit(
     append: &AppendEntriesRequest<Types>,
     sent_up_to: Option<LogId>,
@@ -34,8 +35,8 @@ pub(super) fn can_defer_commit(
 /// it has been sent all committed entries. openraft reads the log only when polled for the next append, so
 /// the delayed entries form one batch.
 ///
-/// The first failover candidates, which form a quorum with the leader, are never delayed, because a node that
-/// lacks entries cannot be elected.
+/// The followers that come first in the failover order and form a quorum with the leader are never delayed,
+/// because a node that lacks entries cannot be elected.
 pub(super) fn can_delay_entries(append: &AppendEntriesRequest<Types>, follower: &Follower) -> bool {
     let leader = append.vote.leader_id;
     let Some((acked, committed)) = follower.match_index.get(leader).zip(append.leader_commit) else {

@@ -17,7 +17,8 @@ use crate::peer::stream::body_bytes;
 use crate::peer::{Error, FrameKind, Options, Peers, wire};
 use crate::types::{LogId, Types};
 
-/// Opens a stream. Waits up to `backoff_max` if the follower is down, as openraft would retry at once.
+/// Opens a replication stream. If the follower is down, waits up to `backoff_max` before failing, because
+/// openraft retries immediately.
 pub(super) async fn open<'s, I, E>(
     peers: &Peers,
     follower: Follower,
@@ -56,14 +57,14 @@ struct AppendStream<I> {
     in_flight_bytes: usize,
     /// Last log id of the most recently sent append.
     sent_up_to: Option<LogId>,
-    /// A commit-only append, and the time until which it waits for entries to carry the commit index instead.
+    /// An append that only carries a commit index, and the time at which to send it. It is dropped if another
+    /// append is sent first.
     deferred: Option<(AppendEntriesRequest<Types>, Instant)>,
     follower: Follower,
     /// Lets the follower identify the appends to refuse after one fails.
     stream_id: u64,
     /// Time until which further entries are delayed for batching.
     batch_until: Option<Instant>,
-    /// Time of the last response.
     last_response_at: Instant,
     /// A send error, reported after the responses to earlier appends.
     send_failure: Option<SendFailure>,
@@ -149,13 +150,13 @@ where
     }
 
     /// Returns whether openraft would also count `response` as acknowledging the next append, which is still
-    /// in flight or failed to send.
+    /// in flight or failed to send. The caller then skips the response, which is safe because the next one
+    /// covers it.
     ///
     /// openraft matches responses by last log id only (0.10.0-alpha.37, `InflightAppendQueue::drain_acked`),
-    /// and a commit-only append has the same id as its predecessor. It treats the send time as proof of
-    /// leadership, so a response from before a partition would keep a leader without a quorum sending
-    /// heartbeats. Skipping the response is safe because the next one subsumes it. A deferred append follows
-    /// too closely to matter; see [`can_defer_commit`].
+    /// and an append without entries has the same id as its predecessor. openraft would conclude that the
+    /// follower confirmed the leader when the later append was sent, so a partitioned leader would keep
+    /// sending heartbeats. For a deferred append, that error is negligible; see [`can_defer_commit`].
     fn would_also_ack_next(&self, response: &AppendResult) -> bool {
         let Ok(Ok(matching)) = response else { return false };
         let next = self.in_flight.front().map(|next| next.append.last);

@@ -1,4 +1,4 @@
-//! Opens a peer connection: connect, TLS handshake, then hello.
+//! Opens a peer connection: connect, TLS handshake, then hello exchange.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ impl DialError {
     }
 }
 
-/// An outgoing connection that has completed the hello.
+/// An outgoing connection that has completed the hello exchange.
 pub(super) type Dialled = Established<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
 
 /// Connects to `node` at `address` within `Options::connect_timeout`.

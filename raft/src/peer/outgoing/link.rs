@@ -91,7 +91,7 @@ impl Link {
         reason
     }
 
-    /// Fails all pending requests. Used when the connection is no longer being run.
+    /// Fails all pending requests. Call this after cancelling [`Link::run`].
     pub(super) fn close(&self, reason: &str) {
         self.pending.close(reason.into());
     }

@@ -17,7 +17,6 @@ pub struct MatchIndex(Mutex<Option<Ack>>);
 struct Ack {
     leader: LeaderId,
     index: u64,
-    /// Whether a log loss has already been logged.
     loss_logged: bool,
 }
 
@@ -27,12 +26,12 @@ impl MatchIndex {
         lock(&self.0).filter(|ack| ack.leader == leader).map(|ack| ack.index)
     }
 
-    /// Returns the latest leader term with an acknowledgement, and its match index.
+    /// Returns the latest leader that the follower has acknowledged, and the match index under that leader.
     pub fn last(&self) -> Option<(LeaderId, u64)> {
         lock(&self.0).map(|ack| (ack.leader, ack.index))
     }
 
-    /// Records that the follower acknowledged up to `matching` to `leader`.
+    /// Records that the follower's log matches that of `leader` up to `matching`.
     pub(super) fn record(&self, leader: LeaderId, matching: LogId) {
         let mut ack = lock(&self.0);
         match &mut *ack {
@@ -43,8 +42,8 @@ impl MatchIndex {
         }
     }
 
-    /// Checks a conflict at `missing` against `acked_before`, the match index when the append was sent.
-    /// Returns an error if the follower lost an acknowledged entry, and logs it once.
+    /// Checks a follower's report that it lacks the entry `missing`. `acked_before` is its match index when
+    /// the append was sent. If it had acknowledged that entry, returns an error and logs it once.
     pub(super) fn check_conflict(
         &self,
         (node, shard): (NodeId, u16),

@@ -7,7 +7,8 @@ use tokio::time::Instant;
 use crate::peer::log_limiter::LogLimiter;
 use crate::types::NodeId;
 
-/// Minimum interval between messages about a changed reason, so that alternating ones cannot flood the log.
+/// Minimum interval between messages about a new failure reason, so that alternating reasons cannot flood the
+/// log.
 const REASON_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The last logged reachability of a peer.

@@ -1,4 +1,4 @@
-//! A peer's address and its connection, which is maintained from the first request on.
+//! A peer's address and its connection, which is opened by the first request and then kept alive.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,10 +16,11 @@ use crate::peer::counters::increment;
 use crate::peer::{Counters, Error, Options};
 use crate::types::NodeId;
 
-/// Initial backoff between the starts of connection attempts. Doubles up to `Options::backoff_max`. A
-/// connection that outlasted it is redialled at once, which reveals whether the peer still listens.
+/// Initial backoff, which doubles up to `Options::backoff_max`. It is measured from the start of the previous
+/// dial, so a connection that lasted longer is redialled immediately. That quickly reveals whether the peer's
+/// process is gone.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
-/// A connection that closes sooner than this counts as a failed attempt.
+/// A connection that closes sooner than this does not reset the backoff.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
 
 /// Time of the last refused connection for each node. A refusal indicates that the process is gone: a

@@ -38,13 +38,13 @@ struct Inner {
     next_stream_id: AtomicU64,
     stop: CancellationToken,
     tasks: TaskTracker,
-    /// Runtime for all connection tasks. The first request may come from another thread that is busy serving
-    /// clients.
+    /// Runtime for all connection tasks. Otherwise a task would run on the thread that sends the first
+    /// request, which may be busy serving clients.
     runtime: Handle,
 }
 
 impl Peers {
-    /// Creates a pool without connecting. Addresses are `host:port` and are resolved on each attempt.
+    /// Creates a pool without connecting. Addresses are `host:port` and are resolved on each dial.
     ///
     /// # Panics
     /// Panics outside of a Tokio runtime.

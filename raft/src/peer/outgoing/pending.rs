@@ -22,7 +22,8 @@ pub(super) struct PendingRequests {
 
 #[derive(Debug)]
 enum State {
-    /// Uses a fixed hasher: on close, waiters wake in table order, which simulations must reproduce.
+    /// `waiters` has a fixed hash seed: closing wakes them in iteration order, which must be reproducible in
+    /// simulations.
     Open {
         next_id: u64,
         waiters: HashMap<u64, ResponseWaiter, FixedState>,

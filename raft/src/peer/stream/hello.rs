@@ -19,7 +19,7 @@ use crate::types::NodeId;
 
 /// Identifies the peer protocol.
 const MAGIC: [u8; 8] = *b"flashpee";
-/// Version of the protocol after the hello. A newer release may fall back to it for older peers.
+/// Protocol version, sent in the hello. A newer release may fall back to this version for older peers.
 const PROTOCOL_VERSION: u16 = 1;
 /// Maximum size of a hello frame, in bytes.
 const HELLO_BYTES_MAX: usize = 1024;
@@ -68,7 +68,7 @@ pub(crate) enum HelloError {
     Registry(#[from] RegisterError),
 }
 
-/// A connection that has completed the hello.
+/// A connection that has completed the hello exchange.
 #[derive(Debug)]
 pub(crate) struct Established<R, W> {
     /// The node at the other end.
@@ -77,7 +77,7 @@ pub(crate) struct Established<R, W> {
     pub(crate) writer: W,
 }
 
-/// Performs the hello with node `to` on an outgoing connection.
+/// Performs the hello exchange with node `to` on an outgoing connection.
 pub(crate) async fn send_hello<R, W>(
     mut reader: FrameReader<R>,
     mut writer: W,

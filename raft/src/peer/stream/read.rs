@@ -114,7 +114,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok(Frame { header, body: body.freeze() })
     }
 
-    /// Doubles the buffer, which reaches a large frame in few steps without trusting its declared length.
+    /// Grows the buffer if it is nearly full. Beyond the minimum growth it at most doubles, so a false frame
+    /// length cannot force a large allocation.
     fn reserve(&mut self, missing: usize) {
         let spare = self.buffer.capacity() - self.buffer.len();
         if spare < missing.min(READ_BYTES / 16) || spare == 0 {

@@ -33,7 +33,7 @@ pub(crate) struct SendQueueReceiver {
     bulk: mpsc::Receiver<OutgoingFrame>,
 }
 
-/// Creates a queue with the given capacities in frames. The senders' budgets bound the bytes.
+/// Creates a queue with the given capacities in frames. Its size in bytes is bounded by the in-flight limits.
 pub(crate) fn send_queue(urgent_max: usize, bulk_max: usize) -> (SendQueue, SendQueueReceiver) {
     let (urgent, urgent_rx) = mpsc::channel(urgent_max);
     let (bulk, bulk_rx) = mpsc::channel(bulk_max);
@@ -53,7 +53,8 @@ impl SendQueue {
         self.queue(priority).send(frame).await.map_err(|_| Closed)
     }
 
-    /// Queues a frame without waiting, or returns it if there is no capacity. Never overtakes a waiter.
+    /// Queues a frame without waiting, or returns it if there is no capacity. Never overtakes a waiting
+    /// [`SendQueue::send`].
     pub(crate) fn try_send(&self, priority: Priority, frame: OutgoingFrame) -> Result<(), OutgoingFrame> {
         self.queue(priority).try_send(frame).map_err(TrySendError::into_inner)
     }

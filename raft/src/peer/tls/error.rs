@@ -4,7 +4,8 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-/// Error in a TLS handshake. Messages are stable across attempts, so that an outage is logged only once.
+/// Error in a TLS handshake. The same cause always gives the same message, so that an outage is logged only
+/// once.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
     #[error("the peer presented no certificate")]

@@ -21,8 +21,8 @@ use super::{Credentials, HandshakeError};
 use crate::peer::Stream;
 use crate::types::NodeId;
 
-/// ALPN protocol id. A node may use the same certificate for HTTP clients, so this prevents redirecting a
-/// connection between the two listeners.
+/// ALPN protocol id. A node's HTTP listener may use the same certificate, so this prevents an attacker from
+/// redirecting a connection from one listener to the other.
 const ALPN_PROTOCOL: &[u8] = b"flashsale-peer";
 /// Time and byte limits for draining a connection after a failed handshake.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
@@ -129,7 +129,7 @@ fn split_stream(encrypted: impl AsyncRead + AsyncWrite + Send + 'static) -> Stre
     Stream { reader: Box::new(reader), writer: Box::new(writer) }
 }
 
-/// Time source for certificate validity: the node's shared wall clock.
+/// Checks certificate validity against the same wall clock as the rest of the node.
 #[derive(Debug)]
 struct WallClock;
 

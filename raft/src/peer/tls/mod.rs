@@ -3,7 +3,7 @@
 //! - [`Credentials`]: a node's certificate, key and trusted CAs.
 //! - [`Tls`]: the client and server handshakes, over any transport.
 //! - `verifier.rs`: the node identity in a certificate, and its verification.
-//! - `error.rs`: handshake errors, with messages that are stable across attempts.
+//! - `error.rs`: handshake errors.
 
 mod credentials;
 mod error;

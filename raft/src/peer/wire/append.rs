@@ -61,7 +61,7 @@ pub(crate) enum AppendResponse {
     HigherVote(Vote),
 }
 
-/// Returns how many of `entries` fit in a body of `bytes_max` bytes, which may be zero.
+/// Returns how many leading `entries` fit in a body of `bytes_max` bytes. The result may be zero.
 pub(crate) fn entries_that_fit(entries: &[types::Entry], bytes_max: usize) -> usize {
     let mut header = FIXED_HEADER_BYTES;
     let mut payloads = 0;

@@ -66,7 +66,7 @@ impl From<VoteResponse> for openraft::raft::VoteResponse<Types> {
     }
 }
 
-/// Announces a leadership transfer to `to`, which needs the log up to `last`.
+/// Announces a leadership transfer to node `to`, which must have the log up to `last_log_id`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct TransferLeader {
     pub(crate) from: Vote,
