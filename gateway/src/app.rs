@@ -54,8 +54,8 @@ pub(crate) struct AppState {
     pub(crate) streams: Arc<dyn StreamPublisher>,
 }
 
-/// Extra in-flight slots reserved for operators, so that a sale can be paused under overload. The margin is
-/// large because requests that are about to be shed also count briefly.
+/// Extra in-flight slots reserved for operators, so that they can pause a sale under overload. The margin is
+/// large because requests that are about to be shed also hold a slot briefly.
 const OPERATOR_HEADROOM: i64 = 1_000;
 
 impl App {
@@ -110,12 +110,11 @@ impl App {
         self.respond_checked(Ok(()), peer, request)
     }
 
-    /// Like [`App::respond`], but takes the result of validating the request head and responds with its
-    /// error, if any.
+    /// Like [`App::respond`], but responds with the error in `head_check`, if there is one.
     ///
     /// Not an `async fn`, whose future would hold two copies of the request. For the same reason it avoids an
-    /// `async` block that awaits a future created outside the block. Every attempt touches this memory, so
-    /// its size matters.
+    /// `async` block that awaits a future created outside the block. Every reservation request creates this
+    /// future, so its size matters.
     pub(crate) fn respond_checked<B: RequestBody>(
         self,
         head: Result<(), Problem>,
@@ -158,8 +157,8 @@ impl App {
         async move {
             let path = request.uri().path();
             let admitted = match self.0.limiter.as_ref().filter(|_| !is_probe(path)) {
-                // Probes are never traced and only operators use the admin listener, so both count as
-                // trusted.
+                // Probes and the admin listener. Both count as trusted: probes are never traced, and only
+                // operators use that listener.
                 None => Ok(Admitted { has_token: true, ..Admitted::default() }),
                 Some(limiter) if is_provider_webhook(path) => {
                     Ok(limiter.admit_webhook(peer, request.headers()))
@@ -243,8 +242,8 @@ impl App {
     }
 }
 
-/// Makes `/docs/` the same route as `/docs`. `/metrics` is excluded because proxies block it by its exact
-/// path.
+/// Makes `/docs/` the same route as `/docs`. `/metrics/` is not trimmed, because it would bypass a proxy rule
+/// that blocks exactly `/metrics`.
 fn trim_trailing_slash(uri: &mut http::Uri) {
     let Some(path) = uri.path().strip_suffix('/').filter(|path| !matches!(*path, "" | "/metrics")) else {
         return;
@@ -282,8 +281,8 @@ fn span(request: &Request, is_trusted: bool) -> Option<Span> {
     Some(span)
 }
 
-/// Returns the path of the resource that the request created. Later work on that resource, on any node, is
-/// logged and traced under its id.
+/// Returns the path of the resource that the request created. Logging it links the request to later work on
+/// that resource, which is logged under the resource's id.
 fn created_location(response: &Response) -> Option<&str> {
     response.headers().get(LOCATION)?.to_str().ok()
 }

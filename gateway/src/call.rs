@@ -15,7 +15,7 @@ use crate::limits::ClientAddr;
 use crate::list::ListQuery;
 use crate::problem::Problem;
 
-/// An API request with its deadline, which starts when the `Call` is created.
+/// An API request and its deadline. The timeout starts when the `Call` is created.
 pub(crate) struct Call {
     pub(crate) headers: HeaderMap,
     pub(crate) deadline: Instant,

@@ -30,7 +30,7 @@ pub struct Config {
     pub body_bytes_max: usize,
     /// Rate and connection limits.
     pub limits: Limits,
-    /// Conditions under which an attempt requires a solved challenge.
+    /// Conditions under which a reservation request requires a solved anti-bot challenge.
     pub challenges: ChallengeConfig,
     /// Listener that serves the operator routes and metrics.
     pub operator_routes: OperatorRoutes,

@@ -143,8 +143,8 @@ impl<P: Ports> Context<P> {
         }
     }
 
-    /// Waits until this node has applied every change acknowledged so far, on the shard of `product` or else
-    /// on all shards. Requires a role because it costs a quorum round per shard.
+    /// Waits until this node has applied every change acknowledged so far on the shard of `product`, or on
+    /// all shards if it is `None`. Requires the viewer role, because it costs a quorum round trip per shard.
     pub(crate) async fn catch_up(
         &self,
         headers: &HeaderMap,
@@ -170,8 +170,8 @@ impl<P: Ports> Context<P> {
         self.tickets.signer(time::now())
     }
 
-    /// Caches the key that signs the shard's stream tickets, and returns whether it is available. Call this
-    /// before rendering an object of the shard, so that its `stream_url` can be signed.
+    /// Caches the shard's key for signing stream URLs, and returns whether the key is available. Call this
+    /// before rendering a product or reservation, or its `stream_url` may be null.
     pub(crate) async fn load_ticket_key(&self, shard: ShardId) -> bool {
         if self.tickets.has_key(shard) {
             return true;
@@ -184,7 +184,7 @@ impl<P: Ports> Context<P> {
     }
 }
 
-/// Awaits a backend call until [`GRACE`] after the deadline. Returns `None` on timeout.
+/// Awaits a backend call until [`DEADLINE_GRACE`] after the deadline. Returns `None` on timeout.
 ///
 /// Not an `async fn`: the generated future would hold two copies of `future`.
 pub(crate) fn with_deadline<F: Future>(

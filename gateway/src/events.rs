@@ -7,15 +7,15 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::codec;
 
-/// Identifies a cluster's event history. It differs after a restore or a new bootstrap.
+/// Identifies a cluster's event history. It changes when the cluster is restored from a backup or re-created.
 pub(crate) type HistoryId = [u8; 8];
 
 /// A position in the events of every shard. Encodes to one to five bytes per shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EventCursor {
-    /// The history that the sequences refer to. In another history, they may denote other events.
+    /// The history that `sequences` refers to. In another history, the same numbers may denote other events.
     pub(crate) history: HistoryId,
-    /// Sequence of the last event returned from each shard, indexed by shard.
+    /// Sequence number of the last event returned from each shard, indexed by shard.
     pub(crate) sequences: Vec<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Query parameters and pagination of list endpoints.
+//! Query string parsing, and pagination of list endpoints.
 
 use std::borrow::Cow;
 use std::str::FromStr;

@@ -128,13 +128,13 @@ impl Metrics {
         metrics
     }
 
-    /// Counts a granted attempt or its replay.
+    /// Counts a successful reservation request or its replay.
     pub(crate) fn granted(&self, replayed: bool) {
         let counter = if replayed { &self.attempts.replayed } else { &self.attempts.granted };
         counter.inc();
     }
 
-    /// Counts a refused or failed attempt.
+    /// Counts a refused or failed reservation request.
     pub(crate) fn refused(&self, code: Code) {
         self.attempts.refused(code).inc();
     }
@@ -143,17 +143,15 @@ impl Metrics {
         self.handshakes_failed.get_or_create(&ReasonLabels { reason }).inc();
     }
 
-    /// Counts a connection closed because the client was too slow. `with` names the stage that timed out.
+    /// Counts a connection closed because the client timed out in `stage`.
     pub(crate) fn slow_client(&self, with: &'static str) {
         self.connections_slow.get_or_create(&SlowClientLabels { with }).inc();
     }
 
-    /// Counts a provider webhook by outcome.
     pub(crate) fn webhook(&self, outcome: &'static str) {
         self.webhooks.get_or_create(&OutcomeLabels { outcome }).inc();
     }
 
-    /// Counts a challenge by outcome.
     pub(crate) fn challenge(&self, outcome: &'static str) {
         self.challenges.get_or_create(&OutcomeLabels { outcome }).inc();
     }
@@ -217,8 +215,8 @@ impl RouteMetrics {
     }
 }
 
-/// One counter per attempt outcome. Most attempts are refused, so refusal counters are indexed by code
-/// instead of looked up by label.
+/// One counter per outcome of a reservation request. Most requests are refused, so refusal counters are
+/// indexed by code instead of looked up by label.
 #[derive(Clone, Debug)]
 struct OutcomeCounters {
     granted: Counter,

@@ -5,9 +5,8 @@ use engine::{Description, PaymentMode, limits};
 use crate::port::{Payments, ProviderAmountLimits};
 use crate::problem::Problem;
 
-/// Checks that the provider can charge for every purchase of `product`. A buyer can buy one unit, so the
-/// minimum charge applies to the unit price. A buyer can also buy up to the limit at once, so the maximum
-/// applies to that total.
+/// Checks that the provider can charge for every purchase that `terms` allows. Its minimum charge applies to
+/// the price of one unit, and its maximum to the price of the most units that a buyer can buy at once.
 pub(crate) fn check(payments: &impl Payments, product: &Description) -> Result<(), Problem> {
     if product.payment != PaymentMode::Provider {
         return Ok(());

@@ -1,4 +1,4 @@
-//! The payment method fields of a purchase, which also form the body of `POST …/payment`.
+//! The payment method fields of `POST …/purchases` and `POST …/payment`.
 
 use axum::http::Uri;
 use engine::{PaymentMethod, ReturnUrl};
@@ -28,8 +28,8 @@ impl Card {
     }
 }
 
-/// Returns whether `url` is an HTTP or HTTPS URL with a host and, if it has one, a valid port. URLs with
-/// credentials are rejected so that these never reach the payment provider.
+/// Returns whether `url` is an HTTP or HTTPS URL with a host and, if it has one, a valid port. Rejects URLs
+/// with credentials, so that credentials never reach the payment provider.
 pub(super) fn is_http_url(url: &str) -> bool {
     let Ok(uri) = url.parse::<Uri>() else { return false };
     let (Some(scheme), Some(authority)) = (uri.scheme_str(), uri.authority()) else { return false };

@@ -22,7 +22,7 @@ pub(super) fn validate_metadata(form: Option<MetadataForm>) -> Result<Metadata, 
     let Some(form) = form else { return Ok(Metadata::default()) };
     let new =
         |entries| Metadata::new(entries).map_err(|error| Problem::invalid(format!("`metadata`: {error}")));
-    // An omitted key must still be a valid key.
+    // Validate the keys of `null` values too, although they are not stored.
     for (key, _) in form.iter().filter(|(_, value)| value.is_none()) {
         new(BTreeMap::from([(key.clone(), String::new())]))?;
     }

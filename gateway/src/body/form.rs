@@ -69,8 +69,8 @@ pub(crate) fn parse<T: Form>(bytes: &[u8]) -> Result<T, Problem> {
     }
 }
 
-/// Builds the problem for a parse error. Parses the body again with path tracking, so that valid requests do
-/// not pay for it.
+/// Builds the problem for a parse error. Parses the body a second time to find the field's path, because
+/// tracking paths in the first pass would slow down valid requests.
 fn to_problem<T: Form>(bytes: &[u8], error: &serde_json::Error) -> Problem {
     if bytes.is_empty() {
         return Problem::invalid("the request body is empty; it must be a JSON object");

@@ -87,7 +87,7 @@ pub(crate) struct ProductForm {
     created_at: Option<IgnoredAny>,
 }
 
-/// A validated product. For the details, `None` keeps the stored value.
+/// A validated product. In each optional field, `None` keeps the stored value.
 #[derive(Clone)]
 pub(crate) struct ProductInput {
     pub(crate) description: Description,
@@ -153,7 +153,8 @@ impl Form for ProductForm {
 }
 
 impl ProductForm {
-    /// Refuses the JSON of another product, which would overwrite this one's name, price and SKU.
+    /// Rejects a body whose `id` names another product, because it would overwrite this product's name, price
+    /// and SKU.
     pub(crate) fn check_id(self, id: &str) -> Result<ProductForm, Problem> {
         if self.id.as_ref().is_some_and(|own| own != id) {
             return Err(Problem::invalid(

@@ -1,4 +1,5 @@
-//! The body of `PATCH /v1/products/{id}`: a JSON merge patch, validated as the `PUT` that it results in.
+//! The body of `PATCH /v1/products/{id}`: a JSON merge patch. The patched product is validated like a `PUT`
+//! body.
 
 use serde::Deserialize;
 use serde_json::{Map, Value};

@@ -1,4 +1,4 @@
-//! Enforces challenges on the attempts that require one.
+//! Enforces challenges on the reservation requests that require one.
 
 use std::sync::Arc;
 
@@ -44,10 +44,10 @@ impl Challenger {
         }
     }
 
-    /// Checks the attempt's solution, if the attempt requires one.
+    /// Checks the request's solution, if the request requires one.
     ///
-    /// `suspicion_level` is the number of bursts, rounded up, by which the caller exceeds the suspicious
-    /// rate. The work doubles each time the level doubles.
+    /// `suspicion_level` is 0 while the caller stays within `suspicious_rate`, and rises the further the
+    /// caller exceeds it. The work doubles each time the level doubles.
     pub(crate) async fn enforce<S: Sale>(
         &self,
         sale: &S,
@@ -125,10 +125,10 @@ impl Challenger {
     }
 }
 
-/// Rules for which attempts require a solved challenge.
+/// Conditions under which a reservation request requires a solved challenge.
 #[derive(Clone, Debug, Default)]
 pub struct ChallengeConfig {
-    /// Attempt rate above which a buyer or client address is challenged.
+    /// Rate of reservation requests above which a buyer or client address is challenged.
     pub suspicious: Option<Rate>,
     /// Products that always require a challenge. A group name matches all products of the group.
     pub always: Vec<String>,
@@ -137,7 +137,7 @@ pub struct ChallengeConfig {
 }
 
 impl ChallengeConfig {
-    /// Returns whether every attempt at `product` requires a challenge.
+    /// Returns whether every request to reserve `product` requires a challenge.
     fn is_always_required(&self, product: &ProductId) -> bool {
         self.always.iter().any(|name| **name == **product || name == product.group())
     }

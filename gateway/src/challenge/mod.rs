@@ -1,7 +1,7 @@
 //! Anti-bot challenges for suspicious clients: work that is cheap for one browser and expensive at scale.
 //!
 //! A challenge is an ALTCHA v2 proof of work, signed with a secret that all nodes share. Challenges are
-//! stateless: the signature covers the attempt (route, buyer, product and idempotency key) and the expiry
+//! stateless: the signature covers the request (route, buyer, product and idempotency key) and the expiry
 //! time. Any node can therefore verify another node's challenge, and replaying a solution yields only the one
 //! reservation or purchase it was issued for.
 //!

@@ -14,8 +14,8 @@ use crate::time;
 
 /// Challenge lifetime: long enough for a slow phone to solve it and then retry for a while.
 const TTL_SECS: i64 = 600;
-/// Each try computes an iterated hash and succeeds if the result starts with `PREFIX`. Solving takes 256
-/// tries on average; verifying takes one.
+/// The solver computes iterated hashes until one starts with `PREFIX`. Solving takes 256 tries on average;
+/// verifying takes one.
 const ALGORITHM: &str = "SHA-256";
 const PREFIX: &str = "00";
 /// Hash iterations per try at difficulty 0, which makes 51,200 hashes per solution on average.
@@ -58,8 +58,8 @@ impl ProofOfWork {
         challenge.expect("the algorithm is supported and the prefix is hexadecimal")
     }
 
-    /// Verifies a `Challenge-Solution` header value. Also accepts the previous difficulty, because further
-    /// attempts from the same buyer or address can raise it while the client is solving.
+    /// Verifies a `Challenge-Solution` header value. Also accepts a solution one step below `difficulty`,
+    /// because other requests from the same buyer or address can raise it while the client is solving.
     pub(crate) fn verify(
         &self,
         solution: &[u8],

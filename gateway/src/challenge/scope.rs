@@ -1,4 +1,4 @@
-//! The attempt that a challenge is bound to.
+//! The reservation request that a challenge is bound to.
 
 use engine::{BuyerId, ProductId};
 use sha2::{Digest, Sha256};
@@ -6,7 +6,7 @@ use uuid::{Builder, Uuid};
 
 use crate::idempotency::IdempotencyKey;
 
-/// Identity of an attempt across retries. A solution is valid only within its scope.
+/// Identifies a reservation request and its retries. A solution is valid only within its scope.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChallengeScope<'a> {
     /// Included because idempotency keys are scoped by route.
@@ -17,12 +17,12 @@ pub(crate) struct ChallengeScope<'a> {
 }
 
 impl ChallengeScope<'_> {
-    /// Returns an id for this attempt that is the same on every node.
+    /// Returns an id for this scope that is the same on every node.
     pub(super) fn id(self) -> Uuid {
         self.id_with_token(b"")
     }
 
-    /// Returns an id for the combination of this attempt and a CAPTCHA token.
+    /// Returns an id for the combination of this scope and a CAPTCHA token.
     pub(super) fn id_with_token(self, token: &[u8]) -> Uuid {
         let parts: [&str; 4] = [self.route, self.buyer, self.product, self.key.as_str()];
         // No part can contain a newline, so the encoding is unambiguous.

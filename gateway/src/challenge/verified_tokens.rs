@@ -11,7 +11,7 @@ use crate::limits::{KeyHasher, RateTable};
 /// Same lifetime as a proof-of-work solution.
 const TTL: Duration = Duration::from_mins(10);
 
-/// Node-local set of attempts whose token was verified recently.
+/// Node-local set of the requests whose CAPTCHA token was verified recently.
 pub(super) struct VerifiedTokens {
     expiries: RateTable,
     hasher: KeyHasher,
@@ -29,7 +29,7 @@ impl Default for VerifiedTokens {
 }
 
 impl VerifiedTokens {
-    /// Returns whether `id`, which identifies an attempt and its token, was verified recently.
+    /// Returns whether `id`, which identifies a request and its token, was verified recently.
     pub(super) fn contains(&self, id: Uuid) -> bool {
         self.contains_at(self.started_at.elapsed(), id)
     }

@@ -61,7 +61,7 @@ impl Authenticator {
         &self.buyers
     }
 
-    /// Returns the buyer of an attempt: the caller, or the buyer that a service acts for.
+    /// Returns the buyer that a request is for: the caller, or the buyer that a service acts for.
     pub(crate) fn authorize_buyer(&self, headers: &HeaderMap) -> Result<BuyerId, Problem> {
         let caller = self.caller(headers)?;
         match (caller.role, caller.buyer) {
@@ -83,8 +83,8 @@ impl Authenticator {
         }
     }
 
-    /// Authorizes releasing a hold. Returns the buyer that must own it, or `None` if a service may release
-    /// any hold.
+    /// Authorizes cancelling a reservation. Returns the buyer that must own it, or `None` if the caller is a
+    /// service that may cancel any reservation.
     pub(crate) fn authorize_release(&self, headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
         let Caller { role, buyer } = self.caller(headers)?;
         match (role, buyer) {
@@ -95,7 +95,7 @@ impl Authenticator {
         }
     }
 
-    /// Authorizes reading the catalog. This requires credentials unless buyers are `open`.
+    /// Authorizes reading products and stock. Requires credentials, except with [`BuyerAuth::Open`].
     pub(crate) fn authorize_catalog_read(&self, headers: &HeaderMap) -> Result<(), Problem> {
         match (&self.buyers, self.caller(headers)?) {
             (BuyerAuth::Service | BuyerAuth::Jwt(_), Caller { role: None, buyer: None }) => {
@@ -127,7 +127,7 @@ impl Authenticator {
         role.map(|_| ()).ok_or_else(|| unauthenticated("a token with the viewer role is required"))
     }
 
-    /// Returns whether `role` may act on behalf of a buyer. With `open` buyers, every role may.
+    /// Returns whether `role` may act on behalf of a buyer. With [`BuyerAuth::Open`], every role may.
     fn can_act_as_buyer(&self, role: Role) -> bool {
         matches!(self.buyers, BuyerAuth::Open) || role >= Role::Service
     }
@@ -136,7 +136,7 @@ impl Authenticator {
         // Parse `Buyer-Id` first: a malformed header takes precedence over bad credentials.
         let claimed_buyer = buyer_id(headers)?;
         let Some(value) = single(headers, &header::AUTHORIZATION, "Bearer and one token")? else {
-            // An unauthenticated `Buyer-Id` counts only with `open` buyers.
+            // Only `BuyerAuth::Open` trusts a `Buyer-Id` without a token.
             let buyer = claimed_buyer.filter(|_| matches!(self.buyers, BuyerAuth::Open));
             return Ok(Caller { role: None, buyer });
         };

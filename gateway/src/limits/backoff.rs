@@ -24,15 +24,15 @@ pub(crate) struct AdaptiveBackoff {
 }
 
 impl AdaptiveBackoff {
-    /// Creates a backoff for limits where a rejection uses none of the scarce resource: stream slots,
-    /// connections, a rate or shard time.
+    /// Creates a backoff for a resource that rejections do not consume, such as stream slots, connections,
+    /// rate limit tokens or a shard's processing time.
     pub(crate) fn new() -> AdaptiveBackoff {
         AdaptiveBackoff::with_ratio(4)
     }
 
-    /// Creates a backoff that allows fewer rejections, for when the node's CPU is scarce. Even a minimal
-    /// response is costly then, because it includes the connection handling. See docs/performance.md for the
-    /// effect under overload.
+    /// Creates a backoff that allows fewer rejections, for when the node is short of CPU. Rejections consume
+    /// CPU too, because each needs connection handling. See docs/performance.md for the effect under
+    /// overload.
     pub(crate) fn strict() -> AdaptiveBackoff {
         AdaptiveBackoff::with_ratio(16)
     }

@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use axum::http::{HeaderMap, HeaderName};
 
 /// Header in which trusted proxies report the client address. Only the configured one is read, because a
-/// proxy passes the other through unchanged.
+/// proxy passes the other through unchanged, so a client could forge it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ForwardedHeader {
     /// `X-Forwarded-For`.

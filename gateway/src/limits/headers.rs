@@ -7,7 +7,8 @@ use super::rate::Rate;
 const RATELIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
 const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
 
-/// Resolution of the reported remaining quota. With a larger burst, the value is rounded down.
+/// Maximum number of steps in which the remaining quota is reported. With a larger burst, the quota is
+/// rounded down to a step.
 const STEPS_MAX: u32 = 256;
 
 /// A rate limit as advertised to clients.
@@ -15,7 +16,6 @@ const STEPS_MAX: u32 = 256;
 pub(crate) struct RateLimitPolicy {
     name: &'static str,
     burst: u32,
-    /// Time to refill one token.
     window_secs: u64,
     policy: HeaderValue,
     /// `RateLimit` values, indexed by step.

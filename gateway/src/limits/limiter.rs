@@ -34,7 +34,7 @@ const WEBHOOKS_PER_CLIENT: usize = 64;
 pub struct Limits {
     /// Request rate per IPv4 address or IPv6 /64.
     pub per_ip: Option<Rate>,
-    /// Attempt rate per buyer.
+    /// Rate of reservation requests per buyer.
     pub per_buyer: Option<Rate>,
     /// Total request rate of this node.
     pub global: Option<Rate>,
@@ -44,7 +44,7 @@ pub struct Limits {
     pub unlimited: Vec<IpNet>,
     /// Proxies trusted to report the client address.
     pub proxies: TrustedProxies,
-    /// Shard queue delay above which new attempts are shed.
+    /// Shard queue delay above which new reservation requests are shed.
     pub queue_delay: Duration,
 }
 
@@ -92,12 +92,14 @@ pub(crate) struct Admitted<'l> {
     pub(crate) client: Option<IpAddr>,
     /// Remaining per-address quota, if that limit applies.
     pub(crate) quota: Option<RemainingQuota<'l>>,
-    /// Whether the request carries an API token.
+    /// Whether the caller may ask for the request to be traced. On a rate-limited listener, this requires an
+    /// API token.
     pub(crate) has_token: bool,
 }
 
 impl Limiter {
-    /// Creates the limiter. Attempts above `suspicious_rate` raise the caller's suspicion level.
+    /// Creates the limiter. Reservation requests above `suspicious_rate` raise the caller's suspicion level,
+    /// which triggers anti-bot challenges.
     pub(crate) fn new(
         limits: Limits,
         suspicious_rate: Option<Rate>,
@@ -116,7 +118,7 @@ impl Limiter {
             connections: PerClientLimit::new(limits.connections_per_ip),
             unused_connections: limits.per_ip.map(SuspicionTracker::short_lived),
             connections_refused: metrics.refused_by(CONNECTIONS),
-            // Multiplexing streams on one connection must not allow more than separate connections would.
+            // A client must not get more streams by multiplexing than by opening separate connections.
             streams: PerClientLimit::new(limits.connections_per_ip),
             webhooks: PerClientLimit::new(WEBHOOKS_PER_CLIENT),
             shedder: LoadShedder::new(shards, limits.queue_delay),
@@ -205,14 +207,15 @@ impl Limiter {
         self.per_buyer.as_ref().map(|buckets| buckets.take(buyer)).transpose()
     }
 
-    /// Records an attempt and returns the higher of the buyer's and the client's suspicion levels.
+    /// Records a reservation request and returns the higher of the buyer's and the client's suspicion levels.
     pub(crate) fn record_attempt(&self, buyer: Option<&BuyerId>, client: Option<IpAddr>) -> u32 {
         let Some(suspicion) = &self.suspicion else { return 0 };
         let buyer_level = buyer.map_or(0, |buyer| suspicion.record(buyer));
         buyer_level.max(client.map_or(0, |client| suspicion.record(&client)))
     }
 
-    /// Checks that `shard` would accept an attempt now, so that it can be shed before its body is read.
+    /// Checks that `shard` has capacity now, so that a reservation request can be shed before its body is
+    /// read.
     pub(crate) fn check_shard_capacity(
         &self,
         shard: ShardId,
@@ -221,7 +224,8 @@ impl Limiter {
         self.shedder.check(shard, queue_delay).map_err(|secs| self.shed(secs))
     }
 
-    /// Acquires a permit to send an attempt to `shard`. `queue_delay` returns the shard's recent queue delay.
+    /// Acquires a permit to send a reservation request to `shard`. `queue_delay` returns the shard's recent
+    /// queue delay.
     pub(crate) fn acquire_shard(
         &self,
         shard: ShardId,

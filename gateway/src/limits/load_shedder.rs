@@ -1,4 +1,4 @@
-//! Sheds new attempts when a shard's queue delay stays above a target.
+//! Sheds new reservation requests when a shard's queue delay stays above a target.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -8,16 +8,16 @@ use engine::ShardId;
 
 use super::backoff::{AdaptiveBackoff, PeriodicTimer};
 
-/// Minimum concurrency limit, which admits enough attempts to detect recovery.
+/// Minimum concurrency limit, which admits enough requests to detect recovery.
 const LIMIT_MIN: usize = 64;
 const UNLIMITED: usize = usize::MAX;
 
 /// Adaptive concurrency limit per shard.
 ///
 /// There is no limit while the queue delay is within the target. Above it, the limit is the number of
-/// attempts that the shard serves in the target time. By Little's law the delay is proportional to the
-/// in-flight count, which is known immediately, whereas an attempt's delay is only known afterwards. The
-/// limit is lifted once the delay is within the target and less than half of the limit is in use.
+/// requests that the shard serves in the target time. By Little's law the delay is proportional to the
+/// in-flight count, which is known immediately, whereas a request's delay is only known afterwards. The limit
+/// is lifted once the delay is within the target and less than half of the limit is in use.
 pub(crate) struct LoadShedder {
     target: Duration,
     shards: Box<[ShardLimit]>,
@@ -26,13 +26,13 @@ pub(crate) struct LoadShedder {
 struct ShardLimit {
     in_flight: AtomicUsize,
     limit: AtomicUsize,
-    /// Attempts completed since the last adjustment.
+    /// Requests completed since the last adjustment.
     served: AtomicUsize,
     timer: PeriodicTimer,
     backoff: AdaptiveBackoff,
 }
 
-/// Permit for one in-flight attempt, released on drop.
+/// Permit for one in-flight request, released on drop.
 pub(crate) struct ShardPermit<'v>(&'v ShardLimit);
 
 impl Drop for ShardPermit<'_> {
@@ -44,12 +44,12 @@ impl Drop for ShardPermit<'_> {
 }
 
 impl LoadShedder {
-    /// Creates a shedder. `target` must be well above the commit latency, which attempts incur at any load.
+    /// Creates a shedder. `target` must be well above the commit latency, which requests incur at any load.
     pub(super) fn new(shards: u16, target: Duration) -> LoadShedder {
         LoadShedder { target, shards: (0..shards.max(1)).map(|_| ShardLimit::new()).collect() }
     }
 
-    /// Admits an attempt to `shard`, or returns the retry delay in seconds. `queue_delay` returns the shard's
+    /// Admits a request to `shard`, or returns the retry delay in seconds. `queue_delay` returns the shard's
     /// recent queue delay.
     pub(super) fn try_acquire(
         &self,
@@ -69,7 +69,7 @@ impl LoadShedder {
         if is_full { Err(state.backoff.reject()) } else { Ok(()) }
     }
 
-    /// Records that `shard` rejected an admitted attempt as overloaded, and returns the retry delay in
+    /// Records that `shard` rejected an admitted request as overloaded, and returns the retry delay in
     /// seconds.
     pub(super) fn reject(&self, shard: ShardId) -> u64 {
         self.for_shard(shard).backoff.reject()
@@ -109,8 +109,8 @@ impl ShardLimit {
     }
 
     fn is_full_at(&self, now: Duration, target: Duration, queue_delay: impl FnOnce() -> Duration) -> bool {
-        // Adjust every two target periods, so that a period spans several proposals and the last adjustment
-        // has time to take effect.
+        // Adjust at intervals of twice the target delay, so that an interval spans several Raft proposals and
+        // the last adjustment has time to take effect.
         if self.timer.try_fire(now, target * 2).is_some() {
             self.adjust(queue_delay() > target);
         }
@@ -144,7 +144,7 @@ mod tests {
         longest_wait: Duration,
     }
 
-    /// Simulates `secs` seconds from `start_secs` of a shard that serves 20 attempts per millisecond.
+    /// Simulates a shard that serves 20 requests per millisecond, for `secs` seconds from `start_secs`.
     fn simulate(shedder: &LoadShedder, start_secs: u64, secs: u64, arrivals_per_ms: usize) -> Stats {
         let (mut stats, mut queue, mut queue_delay) = (Stats::default(), VecDeque::new(), Duration::ZERO);
         for millis in 0..secs * 1_000 {

@@ -1,11 +1,11 @@
 //! Rate limits, connection limits and load shedding.
 //!
-//! A request passes the checks in this order, cheapest first, each before more of the request is read:
+//! The checks run cheapest first, so that a request is rejected after reading as little of it as possible:
 //!
 //! 1. Open connections per client ([`per_client`]).
 //! 2. Request rate per client ([`buckets`]; [`proxies`] resolves the client address).
 //! 3. Global request rate.
-//! 4. Attempt rate per buyer.
+//! 4. Rate of reservation requests per buyer.
 //! 5. Queue delay at the target shard ([`load_shedder`]).
 
 mod backoff;

@@ -8,19 +8,19 @@ use governor::nanos::Nanos;
 use super::rate::Rate;
 use super::table::{KeyHasher, RateTable};
 
-/// Default cap on the tracked backlog, in bursts.
+/// Default cap on a bucket's content, as a multiple of the burst size.
 const BURSTS_MAX: u64 = 16;
 
-/// Leaky-bucket counter per buyer or client address. Unlike a token bucket it also counts rejected attempts,
-/// so the suspicion level keeps rising while the caller persists. It decays at the normal rate.
+/// One leaky bucket per buyer or client address, which drains at the normal rate. Unlike a token bucket, it
+/// also counts rejected requests, so the suspicion level keeps rising while the caller persists.
 pub(super) struct SuspicionTracker {
     drain_times: RateTable,
     hasher: KeyHasher,
     started_at: Instant,
-    /// Nanoseconds in which one attempt drains. `window` is the same for a full burst.
+    /// Time for one request to drain from a bucket. `burst_nanos` is the time for a full burst.
     period: u64,
     window: u64,
-    /// Cap on the tracked backlog, in bursts.
+    /// Cap on a bucket's content, as a multiple of the burst size.
     bursts_max: u64,
 }
 
@@ -38,13 +38,14 @@ impl SuspicionTracker {
         }
     }
 
-    /// Creates a tracker that returns to normal within one burst window after the caller stops.
+    /// Creates a tracker that forgets quickly: once a caller stops, its level returns to 0 within the time
+    /// that one burst takes to drain.
     pub(super) fn short_lived(normal_rate: Rate) -> SuspicionTracker {
         SuspicionTracker { bursts_max: 2, ..SuspicionTracker::new(normal_rate) }
     }
 
-    /// Records an attempt and returns the suspicion level: 0 within the normal rate, plus one for each
-    /// started burst beyond it.
+    /// Records a request and returns the suspicion level: the number of requests beyond the normal rate,
+    /// divided by the burst size and rounded up.
     pub(super) fn record(&self, key: &impl Hash) -> u32 {
         self.record_at(self.now(), key)
     }
@@ -97,7 +98,7 @@ mod tests {
     fn level_grows_up_to_cap() {
         let suspicion = SuspicionTracker::new("100/m".parse().expect("a rate"));
         let after = |from: u64, secs: u64| {
-            // 1,000 attempts per minute.
+            // 1,000 requests per minute.
             let attempts = secs * 1_000 / 60;
             (0..attempts).fold(None, |_, n| Some(suspicion.record_at(from + n * SECOND * 60 / 1_000, &1)))
         };

@@ -20,7 +20,7 @@ pub(crate) enum Access {
     Visitor,
     /// A buyer.
     Buyer,
-    /// A buyer, who sees only their own objects, or a role token, which sees all.
+    /// A buyer, who sees only their own objects, or an API token, which sees all.
     Reader,
     /// A buyer, or a service token acting for any buyer.
     BuyerOrService,

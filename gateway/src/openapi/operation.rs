@@ -257,7 +257,7 @@ impl Operation {
     }
 }
 
-/// Describes each field of a request body that has no description with the text of its validation error.
+/// Gives each undocumented field of a request body the text of its validation error as its description.
 fn describe_fields(mut schema: RefOr<Schema>, expected: fn(&str) -> &'static str) -> RefOr<Schema> {
     if let RefOr::T(Schema::Object(object)) = &mut schema {
         for (name, property) in &mut object.properties {

@@ -40,8 +40,8 @@ pub trait Operations: Send + Sync + 'static {
     /// Audits one product, or all products, on every replica.
     fn audit(&self, product: Option<ProductId>) -> impl Future<Output = AuditReport> + Send;
 
-    /// Checks that this node can route attempts and is not draining. The error is the reason why it is not
-    /// ready.
+    /// Checks that this node can route reservation requests and is not draining. The error is the reason why
+    /// it is not ready.
     fn ready(&self) -> Result<(), String>;
 }
 

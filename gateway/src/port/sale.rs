@@ -30,8 +30,8 @@ pub trait Sale: Send + Sync + 'static {
     /// Returns the number of shards in the cluster.
     fn shards(&self) -> u16;
 
-    /// Proposes a command and waits for its result. Retries with the same key after an unknown outcome, until
-    /// the deadline.
+    /// Proposes a command and waits for its result. After an unknown outcome, retries with the same
+    /// idempotency key until the deadline.
     fn submit(
         &self,
         submission: Submission,
@@ -49,8 +49,8 @@ pub trait Sale: Send + Sync + 'static {
     /// node does not know it yet.
     fn secret(&self) -> impl Future<Output = Option<String>> + Send;
 
-    /// Returns the minimum time that attempts recently spent queued at `shard`, as far as this node knows, or
-    /// zero if there were none. Costs a few atomic loads.
+    /// Returns the minimum time that reservation requests recently spent queued at `shard`, as far as this
+    /// node knows, or zero if there were none. Costs a few atomic loads.
     fn queue_delay(&self, shard: ShardId) -> Duration;
 
     /// Returns a product from this node's cache, which can be about a second out of date. Costs one map
@@ -65,8 +65,8 @@ pub trait Sale: Send + Sync + 'static {
         limit: usize,
     ) -> Vec<Arc<ProductView>>;
 
-    /// Waits until this node's products and lists include the shard's event `sequence`. Returns `None` if
-    /// the node stops.
+    /// Waits until this node's product cache and lists reflect the shard's events up to `sequence`. Returns
+    /// `None` if the node stops.
     fn catch_up(&self, shard: ShardId, sequence: u64) -> impl Future<Output = Option<()>> + Send;
 
     /// Waits until something has changed on this node since the previous call. Supports only one consumer,
@@ -85,8 +85,8 @@ pub trait Sale: Send + Sync + 'static {
         limit: usize,
     ) -> impl Future<Output = Result<EventPage, ReadEventsError>> + Send;
 
-    /// Returns the key that signs a shard's stream tickets. It is the same on every node and never changes.
-    /// Returns `None` if this node does not know it yet.
+    /// Returns the key that signs the tickets in a shard's stream URLs. It is the same on every node and
+    /// never changes. Returns `None` if this node does not know it yet.
     fn ticket_key(&self, shard: ShardId) -> impl Future<Output = Option<[u8; 32]>> + Send;
 }
 

@@ -13,7 +13,7 @@ pub trait CaptchaVerifier: fmt::Debug + Send + Sync + 'static {
     /// Returns the public site key that the browser widget needs.
     fn site_key(&self) -> &str;
 
-    /// Verifies `token`. The service may accept a token only once per `attempt`, an id that is the same on
-    /// every node that receives this attempt with this token.
+    /// Verifies `token`. The service accepts a token only once, but may repeat its result for the same
+    /// `idempotency_key`. Every node derives the same key for a request and its token.
     fn verify<'a>(&'a self, token: &'a str, attempt: Uuid) -> VerifyFuture<'a>;
 }

@@ -23,7 +23,7 @@ pub enum Code {
     IdempotencyKeyReused,
     /// The product's revision or sold count does not match the request's condition.
     PreconditionFailed,
-    /// The attempt requires a solved challenge.
+    /// The reservation request requires a solved anti-bot challenge.
     ChallengeRequired,
     /// `opens_at` is in the future.
     SaleNotStarted,
@@ -31,7 +31,7 @@ pub enum Code {
     SalePaused,
     /// `closes_at` has passed, or the product is archived.
     SaleEnded,
-    /// The attempt would exceed the per-buyer limit.
+    /// The request would exceed the per-buyer limit.
     LimitReached,
     /// Fewer units are available than requested.
     SoldOut,

@@ -12,8 +12,7 @@ use crate::json::Timestamp;
 use crate::port::{ListsUnavailable, SubmitError};
 use crate::time;
 
-/// A fixed value, because idempotency records expire one by one and the gateway cannot tell when the next one
-/// will.
+/// A fixed delay, because the gateway cannot tell when the next stored idempotency key will expire.
 const TOO_MANY_KEYS_RETRY_AFTER_SECS: u64 = 60;
 
 impl From<Refusal> for Problem {
@@ -124,7 +123,7 @@ fn conflict(status: ConflictState) -> Problem {
         ConflictState::Order(status) => ("order", status.api_name()),
         ConflictState::PaymentAttemptsExhausted => return too_many_payment_attempts(),
         ConflictState::PaymentModeMismatch(status, payment) => return wrong_payment_mode(status, payment),
-        // Transfers between lanes are internal, so clients should never see this error.
+        // Only internal stock transfers between shards cause this, so clients should never see it.
         ConflictState::TransferMismatch { newest } => {
             let detail = format!("the latest transfer between these two lanes is number {newest}");
             return Problem::new(Code::Conflict, detail);

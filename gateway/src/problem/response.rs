@@ -132,8 +132,8 @@ impl Problem {
         self.code
     }
 
-    /// Serializes the problem. This cannot fail, and if it did, the response would still have the right
-    /// status.
+    /// Serializes the problem, or reuses the cached `sold_out` body. Serialization cannot fail, so an error
+    /// only leaves the body empty.
     fn body(&self) -> Bytes {
         let serialize = || {
             let json = to_json_bytes(self);

@@ -1,4 +1,4 @@
-//! Code shared by reservations and purchases: admitting and submitting an attempt, and building its response.
+//! Admits, submits and responds to attempts, which are requests to reserve or purchase units.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -52,7 +52,7 @@ pub(super) fn operation(path: &'static str, id: &'static str, summary: &'static 
 pub(super) struct AdmissionGuard<'c> {
     /// The product's shard.
     pub(super) shard: ShardId,
-    /// How many times over the usual attempt rate the buyer or client address has recently been.
+    /// How far the buyer or client address has recently exceeded the normal request rate; 0 if it has not.
     pub(super) suspicion: u32,
     quota: Option<RemainingQuota<'c>>,
 }
@@ -99,7 +99,7 @@ pub(super) struct Attempt {
 
 /// The intended result of an attempt.
 pub(super) enum AttemptKind {
-    /// A hold.
+    /// A reservation that holds the units until the buyer pays.
     Hold,
     /// An immediate order without a payment.
     Order,

@@ -144,7 +144,7 @@ async fn snapshot<P: Ports>(
     Ok(response)
 }
 
-/// Returns the metrics to a caller with any role token.
+/// Returns the metrics to a caller with any API token.
 async fn metrics<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
     context.identity.authorize_viewer(&call.headers)?;
     render_metrics(&context.registry)

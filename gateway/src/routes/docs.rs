@@ -30,7 +30,7 @@ impl Docs {
     }
 }
 
-/// Returns the routes of the pages. Unlike all others, they have no latency metrics.
+/// Returns the routes of the pages. Unlike all other routes, they have no latency metrics.
 pub(super) fn routes() -> [(Operation, MethodRouter<Docs>); 3] {
     const JSON: &str = "application/json";
     const HTML: &str = "text/html";

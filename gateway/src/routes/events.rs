@@ -58,7 +58,7 @@ fn merge(pages: Vec<(ShardId, EventPage)>, history: HistoryId, limit: usize) -> 
         .into_iter()
         .flat_map(|(shard, events)| events.events.into_iter().map(move |event| (shard, event)))
         .collect();
-    // Log time is monotonic within a shard, so sorting by it preserves each shard's order.
+    // Timestamps never decrease within a shard, so sorting by them preserves each shard's order.
     page.sort_by_key(|(shard, event)| (event.at, *shard, event.sequence));
     let has_more = page.len() > limit;
     page.truncate(limit);

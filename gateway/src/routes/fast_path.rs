@@ -1,5 +1,5 @@
 //! Serves reservation requests without the axum router. Matching one of about fifty routes and storing its
-//! path parameters costs about 5% of an attempt's time.
+//! path parameters would cost about 5% of such a request's time.
 
 use std::net::IpAddr;
 use std::pin::Pin;

@@ -130,7 +130,7 @@ impl ListItem for OrderView {
     }
 }
 
-/// Lists the calling buyer's objects, or those of all buyers for a role token without `Buyer-Id`.
+/// Lists the calling buyer's objects, or those of all buyers for an API token without `Buyer-Id`.
 pub(super) async fn for_buyer<T: ListItem, P: Ports>(
     State(context): State<Context<P>>,
     call: Call,

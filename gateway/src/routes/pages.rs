@@ -35,7 +35,7 @@ async fn alive() -> &'static str {
     "ok"
 }
 
-/// Succeeds if this node can route attempts and is not draining.
+/// Succeeds if this node can route reservation requests and is not draining.
 async fn ready<P: Ports>(State(context): State<Context<P>>) -> Response {
     let ready = match context.drain.is_draining() {
         true => Err("this node is draining".to_owned()),

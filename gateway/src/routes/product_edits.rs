@@ -91,7 +91,7 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
     );
 }
 
-/// Creates a product or replaces its sale terms. Details that the request omits are kept.
+/// Creates a product or replaces its sale terms. An omitted SKU, description, image or metadata is kept.
 async fn replace<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<ProductId>,
@@ -103,7 +103,7 @@ async fn replace<P: Ports>(
     let revision = form.revision;
     let input = form.validate()?;
     let precondition = match (Precondition::from_headers(&call.headers)?, revision) {
-        // A product that is sent back must not undo the edits made since it was retrieved.
+        // The body was copied from a response, so it must not undo edits made since that revision.
         (Precondition::None, Some(revision)) => Precondition::OneOf(vec![revision]),
         (precondition, _) => precondition,
     };
@@ -203,7 +203,7 @@ async fn compare_and_swap<P: Ports>(
     Err(SubmitError::Unavailable.into())
 }
 
-/// Builds the command. Uses the one from rules version 1 if it is sufficient, so that the edit also works
+/// Builds the write command. Prefers the older `PutProduct` if it is sufficient, because that also works
 /// during a rolling upgrade.
 fn command(
     id: &ProductId,

@@ -51,7 +51,7 @@ pub(super) enum RouteGroup {
 }
 
 impl RouteSet {
-    /// If another listener serves `group`, returns the detail of the 404 response that names it.
+    /// If only the other listener serves `group`, returns a 404 message that names that listener.
     fn served_elsewhere(self, group: RouteGroup) -> Option<&'static str> {
         match (self, group) {
             (RouteSet::Public, RouteGroup::Operator) => {

@@ -108,7 +108,7 @@ async fn accept(listener: &TcpListener, app: &App, stop: &CancellationToken, con
     }
 }
 
-/// Applies the global and per-client connection limits, given `open` existing connections.
+/// Applies the global and per-client connection limits.
 fn admit(app: &App, open: usize, backoff: &AdaptiveBackoff, peer: IpAddr) -> Result<ClientPermit, Problem> {
     if open >= app.connection_config().connections_max {
         app.metrics().connections_refused.inc();

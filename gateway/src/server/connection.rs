@@ -92,7 +92,7 @@ impl Connection {
         };
         match handshake {
             Ok(stream) if is_http2(&stream) => self.serve_http2(stream).await,
-            // With TLS, a disconnected stream client is only detected by the next two heartbeats.
+            // With TLS, a stream's client is detected as disconnected only after two more heartbeats.
             Ok(stream) => self.serve_http1(TokioIo::new(stream), &StreamingFlag::default()).await,
             Err(error) => {
                 self.app.metrics().handshake_failed(error.reason());

@@ -19,11 +19,11 @@ impl StreamingFlag {
     }
 }
 
-/// Socket that treats EOF as a disconnect while a stream is being sent.
+/// Socket that treats EOF as a disconnect while an event stream is being sent.
 ///
-/// A client may half-close after its request and still read the response, so EOF is normally ignored.
-/// Browsers also close streams this way, but hyper would only notice on its second write after that. On an
-/// idle stream, the slot would stay occupied for up to 30 seconds.
+/// A client may half-close after its request and still read the response, so EOF is normally ignored. But EOF
+/// is also how a browser closes a stream, and hyper would only notice on its second write after that. An idle
+/// stream would keep its slot for up to 30 seconds.
 pub(super) struct DisconnectDetector {
     stream: TcpStream,
     streaming: StreamingFlag,

@@ -20,7 +20,8 @@ pub(super) fn configure(stream: &TcpStream, send_timeout: Duration) -> io::Resul
     stream.set_nodelay(true)
 }
 
-/// Disables Nagle's algorithm only. Other platforms are for development and get neither bound.
+/// Only disables Nagle's algorithm. Other platforms are for development, and get no send timeout or limit on
+/// unsent data.
 #[cfg(not(target_os = "linux"))]
 pub(super) fn configure(stream: &TcpStream, _: Duration) -> io::Result<()> {
     stream.set_nodelay(true)

@@ -12,8 +12,9 @@ use axum::response::Response;
 use bytes::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
-/// Tracker of the unsent responses on one connection. Responses created in the same period share an epoch,
-/// and each holds a reference to it until it is fully sent.
+/// Tracker of the unsent responses on one connection. Responses created in the same timeout period share an
+/// `Epoch`, and hold a reference to it until they are fully sent. A reference to an old epoch therefore means
+/// a stalled response.
 #[derive(Default)]
 pub(super) struct UnreadResponses(Mutex<Epoch>);
 

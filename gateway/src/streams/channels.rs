@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
-/// Map of watch channels, each holding the latest `V` for a `K`.
+/// Map of watch channels, each holding the latest `V` for a `K`. Holds `None` once closed.
 pub(super) struct WatchMap<K, V>(Arc<Mutex<Option<Senders<K, V>>>>);
 
 type Senders<K, V> = HashMap<K, watch::Sender<V>>;

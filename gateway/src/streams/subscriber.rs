@@ -13,8 +13,8 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::slot::StreamSlot;
 
-/// Id of a stream's final event. A reconnecting browser sends it as `Last-Event-ID`, and the response stops
-/// further reconnects.
+/// Id of a stream's final event. If a browser reconnects with this `Last-Event-ID`, the server tells it to
+/// stop reconnecting.
 pub(crate) const FINAL_EVENT_ID: &str = "end";
 /// SSE comment that keeps proxies and clients from timing out an idle stream.
 const HEARTBEAT: Bytes = Bytes::from_static(b":\n\n");
@@ -50,7 +50,8 @@ pub(crate) struct Subscriber<S> {
 }
 
 impl<S: StreamSource> Subscriber<S> {
-    /// Creates a stream that starts with `first`. The client can reconnect with `ticket`.
+    /// Creates a stream that starts with `first`. `ticket` is sent as the event id, so that the browser
+    /// presents it when it reconnects.
     pub(crate) fn new(slot: StreamSlot, source: S, first: &Bytes, ticket: Option<&str>) -> Subscriber<S> {
         let retry_ms = rand::random_range(RETRY_MS);
         let mut heartbeat = tokio::time::interval_at(Instant::now() + HEARTBEAT_INTERVAL, HEARTBEAT_INTERVAL);

@@ -16,11 +16,11 @@ use crate::view::Audience;
 
 /// Maximum lifetime of a ticket in a URL. It is short because URLs end up in logs.
 const URL_TICKET_TTL: LogDuration = LogDuration::from_secs(60);
-/// The expiry advances in steps from the resource's creation time, so that a response replayed soon
-/// afterwards is identical.
+/// A URL ticket's expiry advances in steps of this size from the resource's creation time, so that a response
+/// replayed within one step is identical.
 const EXPIRY_STEP: LogDuration = LogDuration::from_secs(10);
-/// Lifetime of a resume ticket. It can be long because the ticket never appears in a URL and is only sent on
-/// an authorized stream.
+/// Lifetime of a ticket for reconnecting. It can be long because the ticket never appears in a URL and is
+/// only sent on an authorized stream.
 const RESUME_TICKET_TTL: LogDuration = LogDuration::from_secs(24 * 3_600);
 /// HMAC-SHA256 truncated to 128 bits.
 const SIGNATURE_BYTES: usize = 16;

@@ -39,7 +39,8 @@ enum PayloadJson<'a> {
 }
 
 impl<'a> EventJson<'a> {
-    /// Renders an event for an observer. Stream URLs are omitted so that the output is always the same.
+    /// Renders an event for [`Audience::Observer`]. Stream URLs are omitted so that the output is always the
+    /// same.
     pub(crate) fn new(shard: ShardId, event: &'a Event) -> EventJson<'a> {
         let signer = &UrlSigner::NONE;
         let payload = match &event.payload {
@@ -67,8 +68,8 @@ struct DeliveryJson<'a> {
     data: Vec<EventJson<'a>>,
 }
 
-/// Serializes a webhook body with `events` of `shard`, oldest first, and the timestamp `at`. `missed` is the
-/// number of earlier events that the receiver will never get.
+/// Serializes a webhook body with `events` of `shard`, oldest first. `missed` is the number of earlier events
+/// that the receiver will never get.
 pub fn webhook_body(shard: ShardId, events: &[&Event], missed: u64, at: LogTime) -> Vec<u8> {
     let data = events.iter().map(|event| EventJson::new(shard, event)).collect();
     let delivery = DeliveryJson { kind: "events", timestamp: Timestamp(at), missed, data };

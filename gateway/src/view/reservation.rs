@@ -131,8 +131,8 @@ fn provider_payment(payment: &PaymentView, audience: Audience) -> PaymentJson<'_
     }
 }
 
-/// Returns the provider's `next_action` JSON. It is enough to continue the payment, so only the buyer gets
-/// all of it; observers get its `type`.
+/// Returns the provider's `next_action` JSON. Anyone who has it can continue the payment, so only the buyer
+/// gets all of it; observers get its `type`.
 fn next_action(action: &str, audience: Audience) -> Option<Value> {
     let action: Value = serde_json::from_str(action).ok()?;
     Some(match audience {

@@ -59,8 +59,8 @@ impl KeyFile {
         has_changed.then(|| self.parse(text))
     }
 
-    /// Converts a JWKS or PEM file to UTF-8 without byte order marks. Concatenated files have a mark in front of each
-    /// part, where it would hide that part's key.
+    /// Converts a JWKS or PEM file to UTF-8 and removes all byte order marks. Concatenated files can have one
+    /// before each part, which would make the parser skip that part's key.
     pub fn decode(bytes: &[u8]) -> Vec<u8> {
         let utf16 = |unit: fn([u8; 2]) -> u16| {
             String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
