@@ -1,13 +1,14 @@
-//! Derives product ids. An id depends only on its own article and variant, never on other products in the file.
+//! Derives product ids. An id depends only on its own article and variant, never on other products in the
+//! file.
 //!
-//! Variants without a SKU are found again by id, so the derivation must not change between releases.
+//! A later import matches variants without a SKU by id, so the derivation must not change between releases.
 
 use sha2::{Digest, Sha256};
 
 const ID_MAX: usize = 64;
 const GROUP_MAX: usize = 44;
 
-/// `article` for a product without variants, otherwise `article.variant`.
+/// Returns `article` for a product without variants, otherwise `article.variant`.
 pub(crate) fn derive(article: &str, variant: &[&str]) -> String {
     // A group's hash must be unique in the catalog, a variant's only within its group.
     let group = segment(&[article], GROUP_MAX, 6);
@@ -22,7 +23,8 @@ pub(crate) fn group(id: &str) -> &str {
     id.split_once('.').map_or(id, |(group, _)| group)
 }
 
-/// Keeps URL-safe text as it is. Other text becomes a slug, with a hash that preserves the distinctions the slug loses.
+/// Keeps URL-safe text as it is. Other text becomes a slug plus a hash, so that different texts get different
+/// ids.
 fn segment(parts: &[&str], length_max: usize, hash_bytes: usize) -> String {
     let is_safe = |c: char| c.is_ascii_alphanumeric() || c == '-' || (c == '_' && parts.len() == 1);
     let joined = parts.join("_");

@@ -15,7 +15,7 @@ use crate::report::FieldError;
 use crate::row::Kind;
 use crate::{Layout, html, money, text, time};
 
-/// What a file says about one product.
+/// One product as parsed from a file.
 #[derive(Debug)]
 pub(crate) struct Item {
     pub(crate) row: usize,
@@ -23,7 +23,7 @@ pub(crate) struct Item {
     pub(crate) id: String,
     pub(crate) id_is_explicit: bool,
     pub(crate) sku: Option<String>,
-    /// An object with the fields that go to the API as they are.
+    /// A JSON object with the fields that are sent to the API unchanged.
     pub(crate) fields: Value,
     pub(crate) price: Option<PriceText>,
     pub(crate) currency: Option<String>,
@@ -34,7 +34,7 @@ pub(crate) struct Item {
     pub(crate) warnings: Vec<&'static str>,
 }
 
-/// An unconverted price. Its currency, and so its exponent, may come from the existing product.
+/// A price not yet converted to minor units, because its currency may come from the existing product.
 #[derive(Debug)]
 pub(crate) struct PriceText {
     pub(crate) field: &'static str,
@@ -204,7 +204,7 @@ fn sku(text: &str) -> Result<String, String> {
     checked::<engine::Sku>(text)
 }
 
-/// Whether any column takes the product off sale. `None` if the row does not say.
+/// Returns whether any column takes the product off sale, or `None` if those columns are all empty.
 fn paused(record: &Record<'_>) -> Result<Option<bool>, FieldError> {
     let unpublished = |text: &str| match text.to_lowercase().as_str() {
         "active" | "published" | "publish" | "open" | "scheduled" | "sold_out" | "closed" => Ok(false),
@@ -242,7 +242,7 @@ fn image(record: &Record<'_>, warnings: &mut Vec<&'static str>) -> Result<Option
     match image_url(list[..end.unwrap_or(list.len())].trim()) {
         Ok(url) => Ok(Some(url)),
         Err(error) if record.layout == Layout::Plain => Err(("image_url", error)),
-        // Exports can name files on the shop's own disk.
+        // A shop's export may refer to files on its own disk.
         Err(_) => {
             warnings.push("the image is not imported because it is not an http(s) URL");
             Ok(None)
@@ -250,7 +250,7 @@ fn image(record: &Record<'_>, warnings: &mut Vec<&'static str>) -> Result<Option
     }
 }
 
-/// The server requires http(s), a host, a valid port and no credentials.
+/// Applies the server's rules: http(s), a host, a valid port and no credentials.
 fn image_url(text: &str) -> Result<String, String> {
     let uri = text.replace(|c: char| !c.is_ascii_graphic(), "_").parse::<http::Uri>().unwrap_or_default();
     let is_plain_host = uri.authority().is_some_and(|authority| {

@@ -22,7 +22,7 @@ pub enum Layout {
 }
 
 impl Layout {
-    /// The layout's fields with their headers.
+    /// Iterates over the layout's fields, each with the headers accepted for it.
     pub(crate) fn aliases(self) -> impl Iterator<Item = &'static (&'static str, &'static [&'static str])> {
         let specific = match self {
             Layout::Plain => PLAIN,
@@ -109,7 +109,7 @@ pub(crate) fn split_suffix(header: &str) -> (&str, &str) {
     (name, suffix.trim_end_matches([')', ']']).trim())
 }
 
-/// The layout that `row` is a header of.
+/// Returns the layout if `row` is the header row of a supported one.
 pub(crate) fn detect(row: &Row) -> Option<Layout> {
     let names: HashSet<_> = row.cells.iter().map(|cell| normalize(split_suffix(&cell.text).0)).collect();
     let has = |any: &[&str]| any.iter().any(|name| names.contains(*name));
@@ -128,7 +128,7 @@ pub(crate) fn detect(row: &Row) -> Option<Layout> {
     }
 }
 
-/// The key in `metadata.color`, `metadata:color` or `metadata[color]`.
+/// Extracts the key from `metadata.color`, `metadata:color` or `metadata[color]`.
 pub(crate) fn metadata_key(header: &str) -> Option<&str> {
     let (prefix, key) = header.split_once(['.', ':', '['])?;
     prefix.trim().eq_ignore_ascii_case("metadata").then(|| key.trim_end_matches(']').trim())

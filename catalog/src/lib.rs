@@ -1,7 +1,10 @@
 //! Reads product catalogs and plans their import.
 //!
-//! [`Catalog::parse`] turns the bytes of a file into items. [`Catalog::plan`] validates them against a cluster's products and
-//! returns the API requests to send. Neither step does I/O or reads a clock.
+//! [`Catalog::parse`] turns the bytes of a file into items. [`Catalog::plan`] validates them against a
+//! cluster's products and returns the API requests to send. Neither step does I/O or reads a clock.
+//!
+//! An *article* is a shop's parent product. Each of its *variants*, such as a size, is imported as one
+//! product.
 
 mod html;
 mod id;
@@ -33,7 +36,7 @@ pub const FILE_BYTES_MAX: usize = 128 << 20;
 pub const ROWS_MAX: usize = 250_000;
 /// The most filled cells accepted.
 const CELLS_MAX: usize = 10_000_000;
-/// The most bytes a file may expand to through compression, shared strings or text that variants inherit.
+/// Maximum size of a file after decompressing it, resolving XLSX shared strings or copying text to variants.
 const EXPANDED_BYTES_MAX: usize = 512 << 20;
 
 /// What a file's stock column means for products that already exist.
@@ -45,7 +48,7 @@ pub enum StockIs {
     OnHand,
 }
 
-/// How to read a file, and defaults for what it lacks.
+/// Settings for reading a file, and defaults for missing values.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// The currency of rows that have none.
@@ -58,7 +61,7 @@ pub struct Options {
     pub opens_at: Option<Timestamp>,
     /// The zone of times without a UTC offset.
     pub timezone: Option<TimeZone>,
-    /// `None` leaves the stock of existing products unchanged.
+    /// The meaning of the stock column for existing products. `None` leaves their stock unchanged.
     pub stock_is: Option<StockIs>,
     /// `.` or `,`; needed only if a number is ambiguous.
     pub decimal_separator: Option<char>,

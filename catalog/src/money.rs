@@ -83,7 +83,7 @@ pub(crate) fn split(price: &str) -> (&str, [&str; 2]) {
         rest = rest.strip_prefix('.').unwrap_or(rest);
     }
     let (number, after) = rest.split_at(rest.rfind(|c: char| c.is_ascii_digit()).map_or(0, |last| last + 1));
-    // `19,-` is a whole amount.
+    // The dash in `19,-` stands for zero cents.
     let after = [",-", ".-", ",–", ".–"].iter().find_map(|dash| after.strip_prefix(dash)).unwrap_or(after);
     (number.trim(), [before.trim(), after.trim()])
 }

@@ -4,7 +4,7 @@
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Separator {
     Unknown,
-    /// Used by all unambiguous prices in the file. It only decides numbers such as `1,299`.
+    /// Used by all unambiguous prices in the file. Consulted only for ambiguous numbers such as `1,299`.
     Inferred(char),
     /// Given by the user or by the cell's type.
     Fixed(char),
@@ -32,7 +32,7 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: Separator) -> Result
     let (whole, fraction) = point.and_then(|point| digits.rsplit_once(point)).unwrap_or((digits, ""));
     let is_grouping = |c: char| Some(c) != point && (c.is_whitespace() || ".,'’".contains(c));
     let groups: Vec<&str> = whole.split(is_grouping).collect();
-    // Inner groups have two digits in India.
+    // Indian notation has two-digit inner groups: `1,29,900`.
     if let [first, inner @ .., last] = &groups[..]
         && !(is_leading_group(first)
             && inner.iter().all(|group| matches!(group.len(), 2 | 3))
@@ -63,7 +63,7 @@ pub(crate) fn infer<'a>(numbers: impl Iterator<Item = &'a str>) -> Separator {
     }
 }
 
-/// The last point or comma, unless it is repeated.
+/// Returns the last point or comma, unless that character occurs more than once.
 fn decimal_mark(text: &str) -> Option<char> {
     text.chars().rfind(|c| matches!(c, '.' | ',')).filter(|&mark| text.matches(mark).count() == 1)
 }

@@ -1,4 +1,4 @@
-//! Matches items with existing products, and rejects beforehand what the server would reject.
+//! Matches items with existing products, and rejects in advance the rows that the server would reject.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -19,7 +19,8 @@ pub struct Cluster<'a> {
     pub products: &'a [Product],
     /// The number of shards, which limits the number of products.
     pub shards: NonZeroU16,
-    /// The payment provider's limits for each currency it supports. `None` if no provider is configured.
+    /// Looks up the payment provider's limits for a currency, if it supports that currency. `None` if no
+    /// provider is configured.
     pub provider: Option<fn(&str) -> Option<ChargeLimits>>,
 }
 
@@ -35,7 +36,7 @@ pub struct ChargeLimits {
 }
 
 impl Catalog {
-    /// Works out the requests that bring `cluster` in line with the file.
+    /// Computes the requests that make `cluster` match the file.
     pub fn plan(self, cluster: Cluster<'_>) -> Plan {
         let Catalog { items, mut report, options, now } = self;
         let mut planner = Planner::new(cluster, &options, format!("{now:.3}"));
@@ -82,7 +83,7 @@ struct Planner<'a> {
     by_sku: HashMap<Cow<'a, str>, Vec<&'a Product>>,
     /// For each group, whether any of its products is on sale.
     on_sale: HashMap<&'a str, bool>,
-    /// Existing and planned products.
+    /// The number of existing and planned products on each shard.
     per_shard: HashMap<ShardId, usize>,
 }
 
@@ -117,7 +118,8 @@ impl<'a> Planner<'a> {
         *count
     }
 
-    /// The existing product that an item refers to: by its `id` column, else by SKU, else by its derived id.
+    /// Finds the existing product that an item refers to: by its `id` column, else by SKU, else by its
+    /// derived id.
     fn find(&self, item: &Item) -> Result<Option<&'a Product>, FieldError> {
         let by_id = self.by_id.get(item.id.as_str()).copied();
         let by_sku = item.sku.as_deref().and_then(|sku| self.by_sku.get(sku)).map_or(&[][..], Vec::as_slice);
@@ -144,7 +146,7 @@ impl<'a> Planner<'a> {
                     );
                     Err(("sku", message))
                 }
-                // The SKU merely looks like this product's id.
+                // The id derived from the SKU collides with the id of an unrelated product.
                 Some(Product { id, sku: None, name, .. })
                     if !item.id_is_explicit
                         && item.sku.is_some()
@@ -155,7 +157,8 @@ impl<'a> Planner<'a> {
                     );
                     Err(("sku", message))
                 }
-                // An archived product must not go on sale again under a derived id.
+                // Match an archived product with this SKU, so that the import does not put it on sale again
+                // under a new id.
                 None if !item.id_is_explicit => Ok(by_sku.first().copied()),
                 _ => Ok(by_id),
             },
@@ -267,7 +270,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// The fields that the file gives, with the price converted and the metadata merged.
+    /// Builds the request body from the item's fields, converting the price and merging the metadata.
     fn body(&self, item: &mut Item, existing: Option<&Product>) -> Result<Value, FieldError> {
         let mut body = item.fields.take();
         if let Some(price) = self.price(item, existing.map(|product| &product.price.currency))? {

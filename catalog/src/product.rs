@@ -78,7 +78,8 @@ impl fmt::Display for Change {
     }
 }
 
-/// The writable fields of `new` that differ from the product `old`. `new` is a product or a request body.
+/// Returns the writable fields of `new` that differ from the product `old`. `new` is a product or a request
+/// body.
 pub fn changes(old: &Value, new: &Value) -> Vec<Change> {
     let paused = Value::Bool(old["status"] == "paused");
     let fields = new.as_object().into_iter().flatten();

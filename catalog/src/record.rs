@@ -8,7 +8,7 @@ use crate::report::FieldError;
 use crate::row::{Cell, Kind, Row, Sheet};
 use crate::{Error, Layout, Options, Report};
 
-/// Where a sheet has each field.
+/// The column of each field in a sheet.
 #[derive(Default)]
 pub(crate) struct Columns<'a> {
     pub(crate) headers: BTreeMap<&'static str, &'a Cell>,
@@ -31,7 +31,7 @@ impl<'a> Columns<'a> {
             }
         }
         for &(field, aliases) in report.layout.aliases() {
-            // A whole header takes precedence over one with a suffix.
+            // An exact header match takes precedence over a match without the suffix, as in `Price (EUR)`.
             for (form, alias) in
                 [0, 1].into_iter().flat_map(|form| aliases.iter().map(move |alias| (form, alias)))
             {
@@ -70,10 +70,11 @@ impl<'a> Columns<'a> {
         row.cell(self.headers.get(field)?.column)
     }
 
-    /// A field's text, without the apostrophe or `="..."` that protects it from a spreadsheet's conversions.
+    /// Returns a field's text, without the leading `'` or the `="..."` that stops spreadsheets from
+    /// reformatting it.
     pub(crate) fn text(&self, row: &'a Row, field: &str) -> Option<&'a str> {
         let text = &*self.cell(row, field)?.text;
-        // A name can really start with an apostrophe: '90s Tee.
+        // In prose, a leading apostrophe may be part of the text: '90s Tee.
         let is_prose = matches!(field, "name" | "description" | "option1" | "option2" | "option3");
         let unquoted =
             text.strip_prefix('\'').filter(|rest| !is_prose || rest.starts_with(['=', '+', '-', '@']));
@@ -82,7 +83,7 @@ impl<'a> Columns<'a> {
     }
 }
 
-/// Fields that a variant takes from its article's row if its own cell is empty.
+/// Fields that a variant inherits from the row of its article (parent product) if its own cell is empty.
 const INHERITED: [&str; 11] = [
     "name",
     "description",

@@ -47,7 +47,7 @@ pub struct Issue {
     pub message: String,
 }
 
-/// What the user needs to know about a file.
+/// The detected format of a file, its invalid rows and its warnings.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     /// The detected layout.
@@ -89,7 +89,7 @@ pub struct Plan {
     pub products: Vec<Step>,
 }
 
-/// What to do for one row.
+/// The planned action for one row.
 #[derive(Debug, Serialize)]
 pub struct Step {
     /// The row in the file.

@@ -1,4 +1,4 @@
-//! Rows of cells: the form in which every file format is read.
+//! Rows of cells: the common representation of all file formats.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -24,7 +24,7 @@ pub(crate) struct Row {
     pub(crate) number: usize,
     /// Only the filled cells, so that memory does not depend on a sheet's dimensions.
     pub(crate) cells: Vec<Cell>,
-    /// Why the cells cannot be trusted.
+    /// The error message, if the row is malformed.
     pub(crate) defect: Option<String>,
 }
 

@@ -1,5 +1,5 @@
 //! Turns the rows of a sheet into items, following the conventions of the shop that exported it: which rows
-//! are products, and how variants relate to articles.
+//! are products, and which article (parent product) each variant belongs to.
 
 use std::collections::HashMap;
 
@@ -34,7 +34,7 @@ pub(crate) fn read(
     link_articles(&mut records);
     check_inherited_size(&records)?;
 
-    // Invalid rows count too: fixing one must not change which product a SKU refers to.
+    // Include invalid rows, so that fixing one later cannot change which product a SKU refers to.
     let mut rows_by_sku: HashMap<&str, Vec<usize>> = HashMap::new();
     for record in records.iter().filter(|record| !is_parent(record)) {
         if let Some(sku) = record.text("sku") {
@@ -74,7 +74,7 @@ pub(crate) fn read(
     Ok(items)
 }
 
-/// Every variant gets a copy of its article's text.
+/// Limits the memory used for inherited text, because every variant gets a copy of its article's cells.
 fn check_inherited_size(records: &[Record<'_>]) -> Result<(), Error> {
     let mut cells = records.iter().filter_map(|record| record.article).flat_map(|row| &row.cells);
     cells
@@ -154,7 +154,7 @@ fn shopify(record: &Record<'_>) -> Result<Option<Item>, FieldError> {
     let handle = record.text("group").ok_or_else(|| missing("group"))?;
     let mut options: Vec<_> =
         ["option1", "option2", "option3"].iter().filter_map(|field| record.text(field)).collect();
-    // Each further image of an article has a row of its own.
+    // Shopify exports each additional image as a row without product data.
     if options.is_empty()
         && ["name", "sku", "price", "stock"]
             .iter()
@@ -188,12 +188,12 @@ fn has_type(record: &Record<'_>, wanted: &str) -> bool {
         .is_some_and(|types| types.split(',').any(|word| word.trim().eq_ignore_ascii_case(wanted)))
 }
 
-/// Whether this is a WooCommerce row that only describes its variations.
+/// Returns whether this is a WooCommerce variable product, which is only the parent of its variations.
 fn is_parent(record: &Record<'_>) -> bool {
     has_type(record, "variable")
 }
 
-/// The two ways in which the `Parent` column can refer to this row.
+/// Returns the two values by which the `Parent` column can refer to this row: its SKU and its post id.
 fn woocommerce_keys(record: &Record<'_>) -> [Option<String>; 2] {
     [record.text("sku").map(str::to_owned), record.text("post_id").map(|id| format!("id:{id}"))]
 }
@@ -207,7 +207,7 @@ fn woocommerce(record: &Record<'_>, now: Timestamp) -> Result<Item, FieldError> 
         Some(parent) => id::derive(parent, &[&key(record)?]),
         None => id::derive(&key(record)?, &[]),
     };
-    // A default from --stock could sell more units than the variations share.
+    // Applying the --stock default to each variation could oversell the stock that they share.
     if record.text("stock") == Some("parent") {
         let message = "variations cannot share their parent's stock; enter a quantity for each".to_owned();
         return Err(("stock", message));

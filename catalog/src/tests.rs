@@ -21,7 +21,7 @@ fn euros() -> Options {
     }
 }
 
-/// The serialized plan, as of 2030-06-15.
+/// Returns the plan as JSON, with the current time fixed at 2030-06-15.
 fn try_plan(file: impl AsRef<[u8]>, options: Options, products: &[Product]) -> Result<Value, Error> {
     let provider =
         |currency: &str| (currency != "kpw").then_some(ChargeLimits { min: 50, max: 99_999_999, step: 1 });
@@ -33,7 +33,7 @@ fn plan(file: impl AsRef<[u8]>) -> Value {
     try_plan(file, euros(), &[]).expect("a readable file")
 }
 
-/// One value of each step.
+/// Collects the value at the JSON `pointer` from each step of the plan.
 fn column(plan: &Value, pointer: &str) -> Value {
     plan["products"].as_array().expect("steps").iter().map(|step| json!(step.pointer(pointer))).collect()
 }

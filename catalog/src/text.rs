@@ -1,4 +1,4 @@
-//! Reads text files as editors and shells save them, and normalizes text.
+//! Reads UTF-8 and UTF-16 text files, and normalizes text.
 
 use std::borrow::Cow;
 use std::io;
@@ -6,7 +6,7 @@ use std::path::Path;
 
 use encoding_rs::UTF_8;
 
-/// Reads a file or pipe as UTF-8, or as UTF-16 if it starts with that byte order mark. Drops the mark.
+/// Reads a file or pipe as UTF-8, or as UTF-16 if it starts with a UTF-16 byte order mark. Drops the mark.
 pub fn read(path: &Path) -> io::Result<String> {
     match UTF_8.decode(&std::fs::read(path)?) {
         (text, _, false) => Ok(text.into_owned()),

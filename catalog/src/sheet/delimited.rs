@@ -4,7 +4,7 @@ use super::{Builder, HEADER_WITHIN};
 use crate::Error;
 use crate::row::{Kind, Sheet};
 
-/// Uses the first separator under which the file has a header.
+/// Tries each separator, and uses the first with which a header row is recognized.
 pub(super) fn read(text: &str) -> Result<Sheet, Error> {
     let text = text.replace("\r\r\n", "\n").replace("\r\n", "\n").replace('\r', "\n");
     for separator in *b",;\t|" {
@@ -41,7 +41,8 @@ fn parse(bytes: &[u8], separator: u8) -> Result<Option<Sheet>, Error> {
     }
     let Some(mut sheet) = builder.take_sheet() else { return Ok(None) };
     let expected = widths[&sheet.header.number];
-    // Some programs end every row but the header with a separator, and some omit trailing empty cells.
+    // Tolerate programs that add a trailing separator to every row except the header, or omit trailing empty
+    // cells.
     let all_wider = sheet.rows.iter().all(|row| widths[&row.number] > expected);
     let narrower = sheet.rows.iter().filter(|row| widths[&row.number] < expected).count();
     let last = sheet.rows.last().map(|row| row.number).filter(|_| narrower == 1 && !bytes.ends_with(b"\n"));
@@ -60,8 +61,13 @@ fn parse(bytes: &[u8], separator: u8) -> Result<Option<Sheet>, Error> {
     Ok(Some(sheet))
 }
 
-/// Covers three gaps in the `csv` crate. It does not recognize a quote after padding, as in Vendure's files. It skips empty
-/// lines, which shifts row numbers. And it lets an unclosed quote consume the following rows; the first such row is returned.
+/// Works around three limitations of the `csv` crate:
+///
+/// - It does not recognize a quote after padding, as in Vendure's files.
+/// - It skips empty lines, which shifts row numbers.
+/// - It lets an unclosed quote consume the following rows.
+///
+/// Returns the fixed input and the number of the first row with an unclosed quote.
 fn normalize(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
     #[derive(Clone, Copy, PartialEq)]
     enum State {

@@ -55,7 +55,8 @@ fn add(
     row: usize,
     mut object: Object,
 ) -> Result<(), Error> {
-    // The API's form of a price is in minor units. Tools such as pandas write whole numbers as `1999.0`.
+    // A price object, as the API uses, is in minor units. Tools such as pandas write whole numbers as
+    // `1999.0`.
     if let Some(amount) = object.get_mut("price").and_then(|price| price.get_mut("amount"))
         && let Some(Ok(whole)) = amount.to_string().strip_suffix(".0").map(str::parse::<u64>)
     {

@@ -78,7 +78,8 @@ impl Builder {
         Ok(())
     }
 
-    /// Takes the rows from the header on, without repeats of the header. `None` if there is no header.
+    /// Takes the collected rows, dropping those above the header and repeated headers. `None` if there is no
+    /// header.
     fn take_sheet(&mut self) -> Option<Sheet> {
         let mut rows = std::mem::take(&mut self.rows);
         let is_header = |row: &Row| row.cells.len() <= COLUMNS_MAX && layout::detect(row).is_some();
@@ -122,7 +123,8 @@ fn detect_encoding(bytes: &[u8]) -> &'static Encoding {
         [0, _, ..] => return UTF_16BE,
         _ => {}
     }
-    // UTF-8 with a few damaged bytes must fail to decode. A code page would accept it and garble every other accent.
+    // Treat UTF-8 with a few damaged bytes as UTF-8, so that decoding fails. A legacy code page would accept
+    // it and garble all non-ASCII characters.
     let (valid, invalid) = bytes.utf8_chunks().fold((0, 0), |(valid, invalid), chunk| {
         (valid + chunk.valid().chars().filter(|c| !c.is_ascii()).count(), invalid + chunk.invalid().len())
     });

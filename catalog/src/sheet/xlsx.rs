@@ -47,7 +47,7 @@ pub(super) fn read(bytes: &[u8], wanted: Option<&str>) -> Result<Sheet, Error> {
     found.map(|(_, sheet)| sheet).ok_or(Error::NoHeader)
 }
 
-/// Decompresses every entry without keeping it, because the sizes that an archive declares can be false.
+/// Measures the size by decompressing every entry, because the sizes that an archive declares can be false.
 fn check_size(bytes: &[u8], mut budget: u64) -> Result<(), Error> {
     let mut archive = zip::ZipArchive::new(Cursor::new(bytes)).map_err(unreadable)?;
     for index in 0..archive.len() {

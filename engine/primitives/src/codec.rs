@@ -1,9 +1,9 @@
 //! The binary encoding of all stored and transmitted values.
 //!
 //! A value is one format byte followed by its bincode 2 encoding (little endian, variable-length integers).
-//! Released bytes stay readable: new enum variants go at the end, and new struct fields are wrapped in
-//! [`Extension`]. Any other layout change needs a new format byte and a decoder for the old one.
-//! `tests/samples` has bytes of every format.
+//! Data written by a released version must stay readable: new enum variants go at the end, and new struct
+//! fields are wrapped in [`Extension`]. Any other layout change needs a new format byte and a decoder for the
+//! old one. `tests/samples` has examples of every format.
 
 use std::ops::Deref;
 

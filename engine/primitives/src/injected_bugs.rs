@@ -22,7 +22,7 @@ pub enum Bug {
     UnitsTwice,
     /// Snapshots omit the idempotency records.
     KeysNotInSnapshot,
-    /// Attempts within a batch are proposed newest first.
+    /// Reservation requests within a batch are proposed newest first.
     NewestFirst,
     /// Every provider call uses a new idempotency key, including retries.
     FreshKeys,

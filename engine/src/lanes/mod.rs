@@ -1,4 +1,5 @@
-//! Cross-shard lane logic: assigning buyers to lanes, the sold-out check, and rebalancing.
+//! Lanes partition a product's stock across shards. This module assigns buyers to lanes, checks whether a
+//! product is sold out, and rebalances units.
 //!
 //! This module is pure. Each shard owns its lane's state and transfer steps ([`crate::types::lane`]).
 //! [`Rebalancer`] tells its caller what to read or propose next and consumes the results. The caller may

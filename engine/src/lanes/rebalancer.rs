@@ -12,10 +12,11 @@ pub enum RebalanceAction {
     Read(u16),
     /// Propose the command at this lane until its outcome is known, then call [`Rebalancer::on_outcome`].
     Propose(u16, Command),
-    /// The home lane had enough units when it was last read: retry the attempt.
+    /// The home lane had enough units when it was last read: retry the reservation request.
     Available,
-    /// Refuse the attempt: at some instant since the rebalancer started, all lanes together had too few
-    /// units. This holds for every attempt of at least this quantity that was waiting at the start.
+    /// Refuse the reservation request: at some instant since the rebalancer started, all lanes together had
+    /// too few units. The same is true for every request of at least this quantity that was waiting at the
+    /// start.
     SoldOut {
         /// An upper bound on the units available at that instant.
         available: u64,
@@ -24,8 +25,8 @@ pub enum RebalanceAction {
     },
 }
 
-/// Finds units for the attempts waiting at one lane. One rebalancer serves all attempts of at least its
-/// quantity.
+/// Finds units for the reservation requests waiting at one lane, the home lane. One rebalancer serves all
+/// requests of at least its quantity.
 ///
 /// Concurrent rebalancers are safe, but two for different lanes could livelock by taking the same units from
 /// each other. Run one at a time per product, for example on the leader of its lane 0.
@@ -133,13 +134,14 @@ impl Rebalancer {
         }
     }
 
-    /// Chooses a transfer when other lanes or transfers have enough units. In-transit transfers complete
-    /// first, whatever their destination. Otherwise the lane with the most units sends what is needed or half
-    /// its stock, whichever is more, so that later attempts also find units.
+    /// Chooses a transfer, given that enough units are in other lanes or in transit. Unfinished transfers
+    /// complete first, whatever their destination. Otherwise the lane with the most units sends what is
+    /// needed or half its stock, whichever is more, so that later requests also find units.
     fn plan_transfer(&self, needed: u64, views: &[LaneView]) -> Phase {
         let pairs = views.iter().flat_map(|from| (0..).zip(&from.neighbours).map(move |peer| (from, peer)));
         let in_transit = pairs.filter(|(_, (_, neighbour))| neighbour.in_transit > 0);
-        // Prefer transfers to the home lane: each one blocks further transfers from its source.
+        // Prefer transfers to the home lane: until one is settled, its source cannot send another to that
+        // lane.
         if let Some((from, (to, neighbour))) = in_transit.min_by_key(|(_, (to, _))| *to != self.home) {
             let (number, units) = (neighbour.sent, neighbour.in_transit);
             return Phase::Transfer(self.transfer(from.lane, to, number, units), TransferStep::Receive);

@@ -55,7 +55,7 @@ impl Index {
     ) -> impl Iterator<Item = impl Iterator<Item = Entry> + use<'a, T>> + use<'a, T> {
         let hashed = |text: &str| vec![short_hash(hashing::of_text(&state.hash_key(), text))];
         let (entries, owners) = match filter {
-            // The buyer comes first, so that a buyer's request never scans the records of others.
+            // Prefer the buyer index, so that a buyer's request never scans the records of others.
             Filter { buyer: Some(buyer), .. } => (&self.by_buyer, hashed(buyer)),
             Filter { reference: Some(reference), .. } => (&self.by_reference, hashed(reference)),
             Filter { product: Some(id), .. } => {
@@ -119,7 +119,8 @@ fn short_hash(hash: u64) -> u32 {
     (hash >> 32) as u32
 }
 
-/// The key of a run of entries: one status of one product, buyer or reference.
+/// The key shared by all entries with the same status and owner. The owner is a product slot, or the hash of
+/// a buyer or reference.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Bucket(u32);
 

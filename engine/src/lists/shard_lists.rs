@@ -26,7 +26,7 @@ pub struct ShardLists {
 
 impl ShardLists {
     /// Indexes a snapshot. Cost: up to a microsecond and 50 to 100 bytes per reservation or order. The lists
-    /// keep the snapshot alive, so the shard copies each of its pages on the next write to it.
+    /// keep the snapshot alive, so the shard must copy each shared page the next time it writes to it.
     pub fn new(state: StateSnapshot) -> ShardLists {
         let state = state.for_lists();
         let reservations = Index::new::<Reservation>(&state);

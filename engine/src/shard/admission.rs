@@ -1,4 +1,4 @@
-//! Read-only checks that the leader runs before proposing. They share their rules with apply.
+//! Read-only checks that the leader runs before proposing a command. They use the same code as apply.
 
 use super::Shard;
 use super::commands::attempt::{self, Availability};
@@ -12,19 +12,19 @@ use crate::types::{AccountName, Done, Fingerprint, LogDuration, LogTime, Query, 
 
 impl Shard {
     /// Looks up an idempotency key. Returns the original result, or [`Refusal::KeyReused`] if the key was
-    /// used for a different request. In apply, that refusal ranks below invalid fields and unknown objects.
-    /// The leader may return it immediately, because it is equally valid.
+    /// used for a different request. Apply would first refuse invalid fields and unknown objects, but the
+    /// leader may return `KeyReused` immediately, because either refusal is correct.
     pub fn lookup_key(&self, key: &Fingerprint) -> Option<Result<Done, Refusal>> {
         let record = self.idempotency.find(&key.scope)?;
         let is_same_request = record.key.request == key.request;
         Some(if is_same_request { Ok(self.replay(record)) } else { Err(Refusal::KeyReused) })
     }
 
-    /// Checks a reservation attempt against the applied state and returns the remaining stock and quota.
-    /// `has_key` means that the attempt has an idempotency key that is not recorded yet.
+    /// Checks a reservation request against the applied state and returns the remaining stock and quota.
+    /// `has_key` means that the request has an idempotency key that is not recorded yet.
     ///
     /// # Errors
-    /// Returns the refusal that the attempt would get even if all in-flight proposals failed.
+    /// Returns the refusal that the request would get even if all in-flight proposals failed.
     pub fn check_attempt<'a>(
         &self,
         attempt: impl Into<Attempt<'a>>,
@@ -44,15 +44,17 @@ impl Shard {
         if has_key && keys >= KEYS_PER_BUYER { Err(Refusal::TooManyKeys) } else { Ok(()) }
     }
 
-    /// Returns the next time at which a hold or payment times out, or a sale opens or closes. Retention sets
-    /// no deadline, so an idle shard has none: expired records are purged by the next batch.
+    /// Returns the next time at which a hold or payment times out, or a sale opens or closes. The end of a
+    /// retention period is not a deadline: the next batch purges expired records, so an idle shard need not
+    /// wake up.
     pub fn next_deadline(&self) -> Option<LogTime> {
         let (timer, window) = (self.timers.first(), self.products.next_window());
         timer.into_iter().chain(window).min()
     }
 
-    /// Returns the latest time up to `now` to which the shard can advance while about `max` timers of each
-    /// kind fire. At least one instant is always included. Cost: O(max), or O(1) if nothing is due.
+    /// Returns the latest time up to `now` to which the shard can advance without firing much more than `max`
+    /// timers of each kind. Timers with the same deadline always fire together. Cost: O(max), or O(1) if
+    /// nothing is due.
     pub fn capped_time(&self, now: LogTime, max: usize) -> LogTime {
         let is_due = |&(at, _): &(LogTime, usize)| at <= now;
         let holds = cap(self.timers.instants().take_while(is_due), max);
@@ -99,8 +101,8 @@ impl Shard {
 
     /// Returns the account of the payment that `command` would start, and the time left to complete it.
     ///
-    /// Returns `None` for other commands, for purchases that would be refused and for reservations that are not
-    /// held. The leader refuses those without reserving provider capacity or asking the client to retry.
+    /// Returns `None` for other commands, for purchases that would be refused and for reservations that are
+    /// not held. These start no payment, so the leader skips its check of the provider's capacity.
     pub fn payment_window<'c>(
         &self,
         command: &'c Command,

@@ -25,7 +25,7 @@ impl Shard {
         }
     }
 
-    /// Drops the tasks whose recheck period has ended.
+    /// Stops polling the succeeded refunds whose recheck period has ended.
     fn expire_rechecks(&mut self) {
         while let Some(reservation) = self.pending_tasks.pop_expired(self.now) {
             if let Some(saga) = self.sagas.find(reservation) {
@@ -62,7 +62,7 @@ impl Shard {
         self.timers.retained().take(PREFETCH_WINDOW).take_while(is_due).collect()
     }
 
-    /// Removes a reservation, or retains it for another day if its saga is still open.
+    /// Removes a reservation, or retains it for another day if its saga still has a task.
     fn purge_reservation(&mut self, slot: Slot) {
         let saga = self.sagas.find(self.reservations.at(slot).id);
         if saga.is_none_or(|saga| !saga.is_open(self.now)) {

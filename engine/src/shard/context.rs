@@ -14,7 +14,7 @@ pub(crate) struct ApplyContext<'a> {
     pub(crate) key: Option<Fingerprint>,
     /// Whether the key was already used for a different request.
     pub(crate) is_key_reused: bool,
-    /// The keyed hash of the attempt's buyer, if prefetching already computed it.
+    /// The keyed hash of a reservation request's buyer, if prefetching already computed it.
     pub(crate) buyer_hash: Option<u64>,
     /// The number of reservation events emitted so far.
     pub(crate) reservation_events: u32,
@@ -69,7 +69,7 @@ impl<'a> ApplyContext<'a> {
         }
     }
 
-    /// Refuses a new key if the buyer has reached the key limit. Commands that a buyer can repeat
+    /// Refuses a new idempotency key if the buyer has reached the key limit. Commands that a buyer can repeat
     /// indefinitely check this. Commands that end or complete a hold do not.
     pub(crate) fn check_buyer_key_limit(&self, buyer: Option<Slot>) -> Result<(), Refusal> {
         self.shard.check_buyer_key_limit(self.key.is_some(), buyer)

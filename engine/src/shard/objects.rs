@@ -66,7 +66,7 @@ impl Shard {
         }
     }
 
-    /// Updates the pending task index for a saga, including the times at which its rechecks expire.
+    /// Updates the pending task index for a saga, including when to stop polling its succeeded refunds.
     fn schedule_saga(&mut self, reservation: ReservationId) {
         let Some(saga) = self.sagas.find(reservation) else { return };
         self.pending_tasks.update_saga(reservation, saga.is_open(self.now));

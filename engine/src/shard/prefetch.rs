@@ -16,7 +16,7 @@ use crate::types::{Done, Fingerprint, Outcome, ReservationId};
 const PREFETCH_BUYERS_MIN: usize = 16_384;
 
 type Slots = SmallVec<[Slot; PREFETCH_WINDOW]>;
-/// The keyed buyer hash of each prefetched attempt, in command order.
+/// The keyed buyer hash of each prefetched command that is a reservation request, in command order.
 pub(super) type BuyerHashes = [Option<u64>; PREFETCH_WINDOW];
 
 impl Shard {
@@ -43,7 +43,7 @@ impl Shard {
         for (hash, command) in hashes.iter_mut().zip(commands.clone()) {
             *hash = command.attempt().map(|attempt| hashing::of_text(secret, &attempt.reserve.buyer));
         }
-        // Each pass is almost only loads, so the CPU can run ahead and overlap many cache misses.
+        // Each pass consists almost entirely of memory loads, so the CPU can overlap many cache misses.
         let buyers = hashes.iter().flatten().copied();
         self.buyers.prefetch(buyers.clone());
         self.reservations.prefetch(

@@ -97,7 +97,7 @@ impl StateSnapshot {
     }
 }
 
-/// Splits the records of one kind into sections of `pages` pages each.
+/// Splits the records of one kind into sections of `pages_per_section` pages each.
 fn sections<T, Row, F: Fn(&RankMaps, &T) -> Row>(
     records: PagesSnapshot<T>,
     pages: usize,

@@ -77,10 +77,7 @@ impl Loader {
         }
     }
 
-    /// Verifies the loaded state and returns the shard. This sorts the reservations by age.
-    ///
-    /// # Errors
-    /// Returns an [`Error`] if data is missing or the state hash does not match.
+    /// Verifies the loaded state and returns the shard. This sorts all reservations, so it costs O(n log n).
     pub fn finish(mut self) -> Result<Shard, Error> {
         let end = self.end.take().ok_or(Error::OutOfOrder)?;
         if end.counts != self.counts() {
@@ -137,7 +134,7 @@ impl Loader {
         }
     }
 
-    /// Returns whether exactly the multi-lane products have lane state.
+    /// Returns whether every multi-lane product has lane state, and no other product does.
     fn are_lanes_complete(&self) -> bool {
         let mut products = self.shard.products.in_order();
         products.all(|product| (product.description.lanes > 1) == product.lane.is_some())

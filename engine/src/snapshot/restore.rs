@@ -93,7 +93,7 @@ impl Loader {
         check_in_range(row.product, self.shard.products.len())?;
         check_in_range(row.buyer, self.shard.buyers.len())?;
         check_absent(self.shard.orders.find(row.id))?;
-        // Share the product's allocation, as the order did before the snapshot.
+        // Reuse the product's SKU string if it is equal, to avoid one allocation per order.
         let current = &self.shard.products.at(row.product).details.sku;
         let sku = if *row.sku == *current { current.clone() } else { row.sku.0 };
         let slot = self.shard.add_order(Order {
@@ -121,8 +121,8 @@ impl Loader {
         Ok(())
     }
 
-    /// Links an order to its reservation. An order outlives its reservation, so a reservation that is newer
-    /// than the order merely reuses the id and is not linked.
+    /// Links an order to its reservation. An order outlives its reservation, so a newer reservation may have
+    /// reused the id. That one is not linked.
     fn link_order(&mut self, id: ReservationId, order: Slot) {
         let Some(slot) = self.shard.reservations.find(id) else { return };
         let reservation = self.shard.reservations.at(slot);

@@ -39,7 +39,7 @@ impl Annotations {
         }
     }
 
-    /// Empty metadata adds nothing, which keeps the hashes of format 1.
+    /// Empty metadata is not mixed in, so that hashes stay the same as in releases without metadata.
     pub(crate) fn digest(&self, mix: Mixer) -> Mixer {
         let mix = mix.text(self.reference().map(|reference| &**reference));
         let Some(Stored::WithMetadata(both)) = self.0.as_deref() else { return mix };

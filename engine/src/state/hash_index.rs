@@ -45,7 +45,8 @@ impl HashIndex {
             count += 1;
         }
         while count > 0 {
-            // Only loads here: the CPU overlaps the cache misses within its next 200 or so instructions.
+            // This loop only loads, so that the CPU overlaps the cache misses. It looks about 200
+            // instructions ahead.
             black_box(
                 runs[..count].iter().filter_map(|run| run.first()).fold(0, |all, bucket| all | bucket.len),
             );
@@ -182,7 +183,7 @@ impl Bucket {
             (0..BUCKET_WIDTH)
                 .fold(0_u32, |equal, position| equal | u32::from(self.tags[position] == tag) << position)
         };
-        // Fast path: new buyers, keys and ids have no match, which a few SIMD instructions detect.
+        // Fast path: a lookup of a new buyer, key or id matches no tag, which a few SIMD instructions detect.
         let has_match = self.tags.iter().fold(false, |has_match, &other| has_match | (other == tag));
         let mut remaining = if has_match { equal() & ((1 << self.len) - 1) } else { 0 };
         std::iter::from_fn(move || {

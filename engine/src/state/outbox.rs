@@ -17,8 +17,7 @@ use crate::types::{ConsumerName, Event};
 /// The capacity of a page. Page boundaries are replicated state, so changing this or the next constant needs
 /// a new rules version.
 const PAGE_BYTES: usize = 32 << 10;
-/// Space reserved for a page's last event. Few events are longer, and an overflow reallocates the page at
-/// twice the size.
+/// The space reserved for a page's last event. A longer event, which is rare, doubles the page's allocation.
 const LAST_EVENT_BYTES: usize = 1 << 10;
 
 /// A run of consecutive encoded events.

@@ -6,14 +6,15 @@ use std::ops::Bound;
 use super::Slot;
 use crate::types::{LogTime, ReservationId};
 
-/// The open sagas and refunds, by reservation.
+/// The open sagas and refunds (those with a pending task), by reservation.
 #[derive(Default)]
 pub(crate) struct PendingTaskIndex {
     /// Reservations with at least one open payment attempt.
     sagas: BTreeSet<ReservationId>,
     /// Open provider refunds. They can outlive their reservation.
     refunds: BTreeMap<ReservationId, BTreeSet<Slot>>,
-    /// The times at which rechecks expire. Entries may be stale, so callers must consult the record.
+    /// The times at which to stop polling succeeded refunds. Entries may be stale, so callers must consult
+    /// the record.
     expiries: BTreeSet<(LogTime, ReservationId)>,
     /// Reservations that changed since the last [`PendingTaskIndex::take_changed`].
     changed: BTreeSet<ReservationId>,
@@ -42,7 +43,7 @@ impl PendingTaskIndex {
         self.changed.insert(reservation);
     }
 
-    /// Records that a recheck for `reservation` expires at `at`.
+    /// Records that polling of a succeeded refund of `reservation` ends at `at`.
     pub(crate) fn add_expiry(&mut self, reservation: ReservationId, at: LogTime) {
         self.expiries.insert((at, reservation));
     }

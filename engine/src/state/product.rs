@@ -29,7 +29,7 @@ pub(crate) struct Product {
     pub(crate) group: u32,
     /// The keyed hash of the id.
     pub(crate) hash: u64,
-    /// The cached digest of the id, description and details, which rarely change.
+    /// The cached digest of the id, sale terms and details, which rarely change.
     pub(crate) description_digest: u64,
     /// The lane state of a multi-lane product. Boxed because most products have none.
     pub(crate) lane: Option<Box<Lane>>,

@@ -7,7 +7,7 @@ use bincode::{Decode, Encode};
 
 use crate::types::limits::SEEN_EVENTS_MAX;
 
-/// The numbers of received and polled events for one provider object.
+/// Counts the events received for one provider object, and how many of them a poll has covered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ProviderEventCounter {
     received: u64,
@@ -24,7 +24,7 @@ impl ProviderEventCounter {
         self.polled = self.polled.max(last_seen.min(self.received));
     }
 
-    /// Returns the number of the latest event if no poll has followed it.
+    /// Returns the latest event's number if no poll has covered it yet.
     pub(crate) fn pending(self) -> Option<u64> {
         (self.received > self.polled).then_some(self.received)
     }

@@ -62,8 +62,8 @@ impl Refund {
         self.provider.as_ref().map_or(RefundStatus::Succeeded, |provider| provider.status)
     }
 
-    /// Returns the time until which the refund has a task, given that the payment is captured. Only the
-    /// recheck of a succeeded refund has a finite end.
+    /// Returns the time until which the refund has a task, assuming that the payment is captured. It is
+    /// `NEVER` except for a succeeded refund, which is rechecked for a limited period.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         let provider = self.provider.as_ref()?;
         match provider.status {

@@ -13,8 +13,8 @@ use crate::types::{BuyerId, Currency, LogDuration, LogTime, Money, OrderId, Prod
 #[derive(Clone)]
 pub(crate) struct Reservation {
     pub(crate) id: ReservationId,
-    /// While the reservation is live: the sequence of its creation event, which orders reservations of the
-    /// same instant. Once it is final: the end of its retention.
+    /// While the reservation is live: the sequence of its creation event, which orders reservations created
+    /// at the same time. Once it is final: the end of its retention.
     pub(crate) sequence_or_expiry: u64,
     pub(crate) created_at: LogTime,
     /// The total price, in minor units.
@@ -36,12 +36,12 @@ impl Reservation {
         self.created_at.after(LogDuration(u64::from(self.hold)))
     }
 
-    /// Returns the deadline for confirming an external payment, whenever it started.
+    /// Returns the deadline for confirming an external payment, regardless of when the payment started.
     pub(crate) fn confirm_by(&self) -> LogTime {
         self.expires_at().after(EXTERNAL_GRACE)
     }
 
-    /// Returns the final deadline of a provider payment, whenever it started.
+    /// Returns the time at which the units are released even if a provider payment is still in progress.
     pub(crate) fn release_by(&self) -> LogTime {
         self.expires_at().after(PROVIDER_GRACE)
     }

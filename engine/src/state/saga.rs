@@ -35,7 +35,7 @@ pub(crate) enum Stage {
     Authorized,
     /// The amount was captured for the order.
     Captured,
-    /// Irrevocable: the intent is being cancelled, and the reservation waits for that.
+    /// Irrevocable: the intent is being cancelled, and the reservation stays `Paying` until that is done.
     Cancelling,
     /// The card was declined. The intent is being cancelled in the background.
     Declined,
@@ -59,8 +59,8 @@ pub(crate) struct PaymentAttempt {
     pub(crate) requested_at: LogTime,
     /// The time just before the first request.
     pub(crate) started_at: Option<LogTime>,
-    /// The earliest time at which the provider may have seen the current operation. After a compensation, the
-    /// time at which it succeeded.
+    /// The earliest time at which the provider may have seen the current operation. Once a compensating
+    /// refund has succeeded, the time of that success.
     pub(crate) since: LogTime,
     pub(crate) stage: Stage,
     pub(crate) intent: Option<IntentId>,
@@ -110,7 +110,8 @@ impl PaymentAttempt {
         matches!(self.stage, Queued | Started | Created | Processing | RequiresAction(_))
     }
 
-    /// Returns the time until which the attempt has a task. It is finite only for a recheck.
+    /// Returns the time until which the attempt has a task. It is `NEVER` except for a succeeded compensating
+    /// refund, which is rechecked for a limited period.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         match self.stage {
             Stage::Captured => None,
@@ -219,7 +220,8 @@ impl Saga {
         Some(self.attempts.last()?.view(self.last_attempt(), release_by, is_paying))
     }
 
-    /// Returns a view of the last attempt as it was when the reservation left payment, ignoring later stages.
+    /// Returns a view of the last attempt as it was when the reservation stopped being `Paying`, ignoring
+    /// later stages.
     pub(crate) fn view_after_failure(&self, release_by: LogTime) -> Option<PaymentView> {
         let view = self.view(release_by, ReservationStatus::Held)?;
         Some(PaymentView { status: PaymentStatus::Declined, ..view })

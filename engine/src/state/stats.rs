@@ -22,7 +22,7 @@ struct TrackedStats {
 }
 
 impl StatsByProduct {
-    /// Counts a status change. `from` is `None` for a new reservation, and `to` for a purged one.
+    /// Counts a status change. `from` is `None` for a new reservation, and `to` is `None` for a purged one.
     pub(crate) fn move_reservation(
         &mut self,
         product: Slot,

@@ -30,7 +30,7 @@ impl Default for Timers {
 }
 
 impl Timers {
-    /// Sets a live reservation's timer to `at`.
+    /// Arms a live reservation's timer.
     pub(crate) fn arm(&mut self, at: LogTime, slot: Slot) {
         // Fast path: holds on one product have the same duration, so most share the latest deadline.
         let mut last = self.deadlines.last_entry().filter(|last| *last.key() == at);
@@ -55,7 +55,8 @@ impl Timers {
         }
     }
 
-    /// Checks that the reservation has a timer at `at`, as far as that is possible without scanning the list.
+    /// Checks that the reservation has a timer at `deadline`, as far as that is possible without scanning the
+    /// list.
     pub(crate) fn check(&self, at: LogTime, slot: Slot) -> Result<(), InvariantViolation> {
         let armed = self.lists.contains(slot) && self.deadlines.contains_key(&at);
         if armed { Ok(()) } else { Err(InvariantViolation) }
@@ -70,13 +71,13 @@ impl Timers {
         self.deadlines.first_key_value().map(|(&at, _)| at)
     }
 
-    /// Iterates over the reservations with deadline `at`.
+    /// Iterates over the reservations with this deadline.
     pub(crate) fn at(&self, at: LogTime) -> impl Iterator<Item = Slot> {
         let first = self.deadlines.get(&at).map_or(NO_SLOT, |bucket| bucket.first);
         self.lists.iter(first)
     }
 
-    /// Removes all remaining timers at `at`.
+    /// Removes all remaining timers with this deadline.
     pub(crate) fn clear(&mut self, at: LogTime) {
         let Some(mut bucket) = self.deadlines.remove(&at) else { return };
         while bucket.first != NO_SLOT {

@@ -9,8 +9,9 @@ use super::command::Command;
 use super::idempotency::Fingerprint;
 use super::time::LogTime;
 
-/// The newest rules version that this build supports. Each batch is applied under the version in
-/// [`Batch::rules`], so the behaviour of a released version must never change.
+/// The newest rules version that this build supports. A rules version fixes which commands exist and how they
+/// are applied. Each batch is applied under the version in [`Batch::rules`], so the behaviour of a released
+/// version must never change.
 pub const RULES: u16 = 2;
 
 /// The rules version of a new shard, until [`Command::ActivateRules`] raises it.
@@ -30,8 +31,8 @@ pub struct Batch {
 /// The smallest encoded proposal: the command's tag, one byte of content, no key, and a deadline.
 const PROPOSAL_BYTES_MIN: usize = 4;
 
-/// Not derived: many tiny commands need more memory per input byte than the codec lets a `Vec` claim. The count is checked
-/// against the remaining input instead.
+/// Not derived: a batch of many tiny commands would exceed the codec's allocation limit, which is relative to
+/// the input size. The count is checked against the remaining input instead.
 impl<C> Decode<C> for Batch {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Batch, DecodeError> {
         let (now, rules, count) = <(LogTime, u16, usize)>::decode(decoder)?;

@@ -18,9 +18,9 @@ use crate::codec::Extension;
 /// A command proposed to a shard. Variant order is part of the persistent format: add new variants at the
 /// end.
 ///
-/// A new command, a new value or an [`Extension`] field needs a new rules version ([`RULES`](crate::RULES)),
-/// declared in [`Command::rules`]. Otherwise an older replica would fail to decode it during a rolling
-/// upgrade.
+/// A new command, a new value or an [`Extension`] field needs a new rules version
+/// ([`MAX_RULES`](crate::MAX_RULES)), declared in [`Command::required_rules`]. Otherwise an older replica
+/// would fail to decode it during a rolling upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
     /// Initializes an empty shard.
@@ -29,9 +29,9 @@ pub enum Command {
     ActivateRules(ActivateRules),
     /// Creates or updates a product.
     PutProduct(Box<PutProduct>),
-    /// Refuses reservation attempts until the product is resumed.
+    /// Refuses reservation requests until the product is resumed.
     PauseProduct(ProductId),
-    /// Accepts reservation attempts again.
+    /// Accepts reservation requests again.
     ResumeProduct(ProductId),
     /// Takes a product off sale permanently.
     ArchiveProduct(ProductId),
@@ -81,7 +81,7 @@ pub enum Command {
     ChangeStock(Box<ChangeStock>),
 }
 
-/// A reservation attempt, standalone or as the first half of a purchase.
+/// A reservation request, standalone or as the first half of a purchase. "Attempt" does not imply a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attempt<'a> {
     /// The requested reservation.
@@ -191,7 +191,7 @@ pub struct ChangeStock {
     pub change: StockChange,
     /// The operator's reason.
     pub reason: Reason,
-    /// The required number of sold units.
+    /// If set, the command is refused unless exactly this many units are sold.
     pub expected_sold: Option<u64>,
     /// The required revision of the product.
     pub if_revision: Option<u64>,
@@ -314,7 +314,8 @@ pub struct Refund {
     pub order: OrderId,
     /// The amount in minor units of the order's currency. `None` refunds the remainder.
     pub amount: Option<u64>,
-    /// Whether the order's units go back on sale. Allowed only if this refund completes the order's amount.
+    /// Whether the order's units go back on sale. Allowed only if this refund covers the whole remaining
+    /// amount.
     pub restock: bool,
 }
 
@@ -334,7 +335,7 @@ pub struct Pay {
 /// Holds units and starts a provider payment, or orders immediately if no payment is needed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Purchase {
-    /// The reservation. Its `purchase` flag is ignored.
+    /// The reservation. Its `order_immediately` flag is ignored.
     pub reserve: Reserve,
     /// The buyer's payment parameters.
     pub params: PaymentParams,

@@ -1,7 +1,7 @@
 //! Lanes: partitions of a product's stock on different shards, and transfers between them.
 //!
-//! Each buyer uses one lane, so limits, keys and quantities stay on one shard, and units move to the lane
-//! that needs them. A transfer has three steps: [`Command::SendUnits`] at the source,
+//! Each buyer uses one lane, so the buyer's limits, idempotency keys and units stay on one shard. Units move
+//! to the lane that needs them. A transfer has three steps: [`Command::SendUnits`] at the source,
 //! [`Command::ReceiveUnits`] at the destination, and [`Command::SettleUnits`] at the source. At most one
 //! transfer is in flight from one lane to another, and its number makes each step idempotent.
 //!
@@ -34,7 +34,7 @@ pub struct Transfer {
 pub struct Neighbour {
     /// The number of the last transfer sent to the other lane.
     pub sent: u64,
-    /// The units of that transfer until it is settled. They count as available at the destination.
+    /// The units of that transfer, or 0 once it is settled. They count as available at the destination.
     pub in_transit: u64,
     /// The number of the last transfer received from the other lane.
     pub received: u64,

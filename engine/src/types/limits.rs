@@ -4,7 +4,7 @@ use super::time::LogDuration;
 
 /// Maximum stock of one product.
 pub const STOCK_MAX: u64 = 1_000_000_000;
-/// Maximum units in one attempt.
+/// Maximum units in one reservation request.
 pub const QUANTITY_MAX: u32 = 1_000_000;
 /// Maximum unit price, in minor units. With [`QUANTITY_MAX`], a total stays exact as a JSON number (2^53).
 pub const AMOUNT_MAX: u64 = 5_000_000_000;
@@ -12,7 +12,8 @@ pub const AMOUNT_MAX: u64 = 5_000_000_000;
 pub const HOLD_MAX: LogDuration = LogDuration::from_secs(86_400);
 /// Time after a hold expires during which an external payment in progress can still be confirmed.
 pub const EXTERNAL_GRACE: LogDuration = LogDuration::from_secs(15 * 60);
-/// The grace period for provider payments. When it ends, the units are released unconditionally.
+/// Time after a hold expires during which a provider payment can still complete. Then the units are released
+/// unconditionally.
 pub const PROVIDER_GRACE: LogDuration = EXTERNAL_GRACE;
 /// Time allowed for a provider payment, measured from its first request.
 pub const PAYMENT_WINDOW: LogDuration = LogDuration::from_secs(120);
@@ -21,12 +22,13 @@ pub const PAYMENT_ATTEMPTS_MAX: u8 = 3;
 /// Number of provider event ids kept per saga or refund to detect duplicates. A duplicate of an evicted event
 /// only costs one extra poll.
 pub const SEEN_EVENTS_MAX: usize = 16;
-/// Period during which a succeeded refund is rechecked and a compensated payment is retained. A bank may
-/// return a refund weeks after it succeeded.
+/// Period during which a succeeded refund, including a compensating one, is still polled. A bank may return a
+/// refund weeks after it succeeded.
 pub const REFUND_RECHECK_PERIOD: LogDuration = LogDuration::from_secs(30 * 24 * 3600);
 /// Retention period of idempotency records and final reservations.
 pub const RETENTION: LogDuration = LogDuration::from_secs(24 * 3600);
-/// Maximum idempotency records per buyer. None is evicted early, so further keys get `rate_limited`.
+/// Maximum idempotency records per buyer. Records are never evicted early, so requests with further keys get
+/// `rate_limited`.
 pub const KEYS_PER_BUYER: u32 = 1_000;
 /// Maximum idempotency records per shard for all operators together.
 pub const OPERATOR_KEYS_PER_SHARD: u32 = 100_000;

@@ -10,15 +10,17 @@ use super::text::{AccountName, rules_for_id};
 /// How the leader and the router treat a command.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Policy<'a> {
-    /// The units that the command reserves. The leader checks them before it proposes the command.
+    /// The reservation request in the command, if any. The leader checks stock and limits before it proposes
+    /// the command.
     pub attempt: Option<Attempt<'a>>,
     /// The object that must exist. If it does not, the leader refuses the command without a log entry, so that
     /// made-up ids cannot fill the log.
     pub target: Option<Target>,
     /// The provider payment that the command starts, which needs capacity at the provider.
     pub payment: Option<PaymentStart<'a>>,
-    /// Whether the command is safe to retry without an idempotency key: it returns the same result when
-    /// repeated, or is checked against the state. A delayed product put, for example, could overwrite a newer one.
+    /// Whether a retry without an idempotency key is safe: repeating the command returns the same result, or
+    /// the shard rejects it as stale. `PutProduct` is not safe: a delayed retry could overwrite a newer
+    /// version.
     pub is_idempotent: bool,
 }
 

@@ -78,7 +78,7 @@ impl ProductFilter {
 pub enum ProductStatus {
     /// Before `opens_at`.
     Scheduled,
-    /// Accepting attempts.
+    /// Accepting reservation requests.
     Open,
     /// No units are currently available.
     SoldOut,

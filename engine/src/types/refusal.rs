@@ -37,7 +37,7 @@ pub enum Refusal {
     SalePaused,
     /// After `closes_at`, or archived.
     SaleEnded,
-    /// The attempt would exceed the per-buyer limit.
+    /// The reservation request would exceed the per-buyer limit.
     LimitReached {
         /// The limit.
         limit: u32,
@@ -65,8 +65,8 @@ pub enum Refusal {
     },
     /// The hold expired before this command.
     ReservationExpired,
-    /// The number of sold units is not the expected one. Ranks directly after [`Refusal::RevisionMismatch`]; it is declared
-    /// last to keep the encoding of the other variants.
+    /// The number of sold units is not the expected one. In precedence it directly follows
+    /// [`Refusal::RevisionMismatch`], but it is declared last to keep the encoding of the other variants.
     SoldMismatch {
         /// The actual number.
         sold: u64,
@@ -123,7 +123,7 @@ pub enum Field {
     },
     /// The payment's currency.
     Currency,
-    /// The restock flag: allowed only if the refund completes the order's amount.
+    /// The restock flag: allowed only if the refund covers the whole remaining amount.
     Restock,
     /// The rules version: supported, and not lower than the current one.
     Rules,

@@ -46,8 +46,8 @@ pub struct Task {
     pub since: LogTime,
     /// The deadline. The earliest runs first, and [`LogTime::NEVER`] means retry indefinitely.
     pub due: LogTime,
-    /// The number of the latest provider event that no poll has followed yet. If set, poll the object
-    /// immediately and return the number in [`TaskReport::last_seen_event`].
+    /// The number of the latest webhook event, if no poll has covered it yet. If set, poll the intent or
+    /// refund immediately and return the number in [`TaskReport::last_seen_event`].
     pub pending_event: Option<u64>,
     /// The operation.
     pub step: TaskStep,
@@ -56,7 +56,8 @@ pub struct Task {
 /// The provider operation that a [`Task`] requires.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum TaskStep {
-    /// Report [`ProviderResult::Started`] before the first request, because `pay_by` counts from it.
+    /// Report [`ProviderResult::Started`] before the first request, because the authorization deadline counts
+    /// from that report.
     Start,
     /// Create the intent, with manual capture.
     Create {
@@ -91,7 +92,7 @@ pub enum TaskStep {
     },
     /// Refund an intent that was captured although it should have been cancelled. Before creating a refund,
     /// check whether the provider already has one that did not fail. After a failed refund, the next task has
-    /// a later `since`.
+    /// a later `step_started_at`.
     Compensate {
         /// The intent.
         intent: IntentId,
@@ -135,7 +136,8 @@ pub struct TaskReport {
     pub reservation: ReservationId,
     /// The payment attempt number.
     pub attempt: u8,
-    /// The last provider event known when the request was sent, or 0. Events up to it are handled.
+    /// The number of the latest webhook event known when the request was sent, or 0. Events up to it count as
+    /// handled.
     pub last_seen_event: u64,
     /// The observed result.
     pub result: ProviderResult,

@@ -308,7 +308,7 @@ impl GroupId {
     }
 }
 
-/// The id of the product that is named like its group.
+/// Returns the product id that equals the group id.
 impl From<&GroupId> for ProductId {
     fn from(group: &GroupId) -> ProductId {
         ProductId(group.0.clone())

@@ -19,7 +19,7 @@ pub struct ProductView {
     pub description: Description,
     /// The catalog data.
     pub details: Extension<Details>,
-    /// The revision of the description and details, starting at 1.
+    /// The revision of the sale terms and details, starting at 1.
     pub revision: u64,
     /// The sale status.
     pub status: ProductStatus,

@@ -1,4 +1,4 @@
-//! Admission rules for reservation attempts, shared by apply and the leader's check before proposing.
+//! Admission rules for reservation requests, shared by apply and the leader's check before proposing.
 
 use crate::shard::Shard;
 use crate::state::{Slot, hashing};
@@ -13,7 +13,7 @@ pub(in crate::shard) struct BuyerLookup {
     pub(in crate::shard) slot: Option<Slot>,
 }
 
-/// Looks up the attempt's buyer. `hash` is the keyed hash of the buyer's id, if already computed.
+/// Looks up the request's buyer. `hash` is the keyed hash of the buyer's id, if already computed.
 pub(in crate::shard) fn find_buyer(
     shard: &Shard,
     secret: &[u8; 16],
@@ -29,7 +29,7 @@ pub(in crate::shard) fn find_buyer(
     BuyerLookup { hash, slot: shard.buyers.find(hash, &command.buyer) }
 }
 
-/// Validates the attempt and looks up its product. These refusals rank above those of [`admit`].
+/// Validates the request and looks up its product. These refusals take precedence over those of [`admit`].
 pub(in crate::shard) fn find_product(
     shard: &Shard,
     secret: &[u8; 16],
@@ -83,7 +83,7 @@ fn check_window(shard: &Shard, product: Slot) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Returns the buyer's remaining quota for the product, or refuses if the attempt exceeds it.
+/// Returns the buyer's remaining quota for the product, or refuses if the request exceeds it.
 fn allowance(shard: &Shard, command: &Reserve, product: Slot, buyer: BuyerLookup) -> Result<u64, Refusal> {
     let limit = shard.products.at(product).description.max_per_buyer;
     let usage_key = shard.usage_key(product);
@@ -137,7 +137,7 @@ fn check_state(shard: &Shard, attempt: &Attempt<'_>, product: Slot) -> Result<()
     if becomes_order { super::order::check_id_unused(shard, command.order) } else { Ok(()) }
 }
 
-/// The stock and quota left in the applied state, before the attempt is counted.
+/// The stock and quota left in the applied state, before the reservation request is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Availability {
     /// The available units of the product.
@@ -146,13 +146,13 @@ pub struct Availability {
     pub allowance: u64,
     /// The units that the buyer may still reserve across the group, if the group is limited.
     pub group_allowance: Option<u64>,
-    /// The units that the attempt takes if it succeeds.
+    /// The units that the request takes if it succeeds.
     pub claim: Claim,
 }
 
-/// The units that an attempt takes from the product's stock and from the buyer's quotas. Each is identified
-/// by a hash, and clients cannot make the buyer hashes collide. The hashes are valid until the shard is
-/// reloaded from a snapshot.
+/// The units that a reservation request takes from the product's stock and from the buyer's quotas. The stock
+/// and each quota are identified by a hash, and clients cannot make the buyer hashes collide. The hashes are
+/// valid until the shard is reloaded from a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
     /// The number of units.
@@ -161,9 +161,9 @@ pub struct Claim {
     pub product: u64,
     /// The hash of the product and the buyer.
     pub buyer: u64,
-    /// The hash of the group and the buyer, if the product has a group limit. Attempts at the group's
-    /// unlimited products carry no group claim, so an admitted attempt may still be refused when it is
-    /// applied.
+    /// The hash of the group and the buyer, if the product has a group limit. Requests for products of the
+    /// group without that limit have no group claim but still count towards it, so a request that the leader
+    /// admitted may be refused when it is applied.
     pub group: Option<u64>,
 }
 

@@ -3,7 +3,8 @@
 use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
 use crate::types::command::InitShard;
 
-/// Keeps the first secret. A later leader that proposes another one reads the actual secret from the state.
+/// Only the first secret is stored. A later leader may propose another, so leaders must read the secret from
+/// the state.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &InitShard) -> HandlerResult {
     ctx.check_operator_key_limit()?;
     ctx.check_key_unused()?;

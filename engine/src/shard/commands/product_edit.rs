@@ -23,7 +23,8 @@ pub(super) fn check_revision(
     }
 }
 
-/// Updates a product and emits one event, unless nothing differs. `None` keeps a value. Returns whether it changed.
+/// Updates a product and emits one event, unless nothing differs. `None` keeps the current value. Returns
+/// whether the product changed.
 pub(super) fn edit(
     ctx: &mut ApplyContext<'_>,
     slot: Slot,

@@ -81,7 +81,7 @@ fn update(
     done(ctx, slot, false)
 }
 
-/// Validates a description's fields, in the order of [`Field`].
+/// Validates the sale terms, in the order of [`Field`].
 fn validate(description: &Description, lane: Option<u16>) -> Result<(), Refusal> {
     let Description {
         price,
@@ -109,7 +109,8 @@ fn validate(description: &Description, lane: Option<u16>) -> Result<(), Refusal>
     }
 }
 
-/// Requires one lane for a whole product, and several for a product that is created lane by lane.
+/// A plain put (`lane` is `None`) requires exactly one lane. A put of one lane requires several, and an index
+/// in range.
 fn are_lanes_valid(lanes: u16, lane: Option<u16>) -> bool {
     match lane {
         None => lanes == 1,

@@ -40,8 +40,8 @@ pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> Handle
         return mismatch(from.received);
     }
     let stock = ctx.shard.products.at(slot).stock;
-    // A product's whole stock fits in one lane. This only fails for a transfer that was never sent, or after
-    // an adjustment pushed the product over the limit.
+    // The stock limit applies per lane, and a product's initial stock is within it. So this only fails for a
+    // transfer that was never sent, or after adjustments pushed the product's total over the limit.
     if transfer.units > STOCK_MAX.saturating_sub(stock.total) {
         return Err(Refusal::Invalid(Field::Delta));
     }

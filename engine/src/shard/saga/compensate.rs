@@ -23,9 +23,9 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Completes a compensation. The report has no refund id and may refer to an earlier refund that was
-    /// since returned. It is therefore accepted only once the current refund is recorded, and that refund is
-    /// rechecked.
+    /// Completes a compensation. The report has no refund id, so it may refer to an earlier refund that the
+    /// bank has since returned. It is therefore accepted only once the current refund's id is recorded, so
+    /// that a recheck can verify that refund.
     pub(super) fn on_compensated(&mut self, slot: Slot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         match payment.stage {
@@ -44,9 +44,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Requests another refund. `since` increases so that it gets a new idempotency key. The report has no
-    /// refund id and may be stale, so the worker first checks whether the provider has a refund that did not
-    /// fail.
+    /// Requests another refund. `step_started_at` is part of the provider's idempotency key, so it must
+    /// increase. The report has no refund id and may be stale, so the next task first checks whether the
+    /// provider has a refund that did not fail.
     pub(super) fn on_compensation_failed(&mut self, slot: Slot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         let was_returned = payment.stage == Stage::Dead && payment.compensation.is_some();

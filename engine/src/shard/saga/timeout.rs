@@ -7,8 +7,8 @@ use crate::types::LogTime;
 use crate::types::view::{PaymentError, ReservationStatus};
 
 impl ApplyContext<'_> {
-    /// Handles a live reservation's timer, which was due at `at` and is already disarmed. Returns `false` if
-    /// no provider payment is in progress, in which case the caller expires the hold.
+    /// Handles a live reservation's timer, which was due at `due_at` and is already disarmed. Returns `false`
+    /// if no provider payment is in progress, in which case the caller expires the hold.
     pub(in crate::shard) fn on_timeout(
         &mut self,
         at: LogTime,
@@ -51,8 +51,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Moves an active attempt to `undo`, or to `Dead` if it has no intent. A cancelling attempt also moves to
-/// `undo`. A compensation continues unchanged.
+/// Moves an active or cancelling attempt to `cleanup_stage`, or an active one without an intent to `Closed`.
+/// A compensation continues unchanged.
 fn time_out(payment: &mut PaymentAttempt, undo: Stage) {
     if payment.is_active() {
         let stage = if payment.intent.is_some() { undo } else { Stage::Dead };

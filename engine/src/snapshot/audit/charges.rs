@@ -143,7 +143,7 @@ fn charge_mismatches(
     checks.into_iter().filter_map(|(has_failed, kind)| has_failed.then_some(kind))
 }
 
-/// Returns whether a charge's capture status matches its payment attempt. Closed sagas are purged, so a
+/// Returns whether a charge's capture status matches its payment attempt. Finished sagas are purged, so a
 /// missing saga is valid unless the capture is pending.
 fn capture_matches_saga(charge: &Charge, saga: Option<&Saga>) -> bool {
     let Some(saga) = saga else { return charge.capture != CaptureStatus::Pending };

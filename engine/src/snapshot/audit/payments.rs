@@ -116,7 +116,7 @@ impl PaymentTotals {
         }
     }
 
-    /// Adds these totals to `all`, which has one entry per currency, sorted by currency.
+    /// Adds these totals to `sums`, which has one entry per currency, sorted by currency.
     fn add_to(&self, all: &mut Vec<PaymentTotals>) {
         match all.binary_search_by_key(&self.currency, |totals| totals.currency) {
             Ok(index) => all[index].add(self),
