@@ -60,8 +60,8 @@ where
         .with_target(false)
         .with_threads(false)
         .with_tracked_inactivity(false);
-    // Each layer has its own filter, so `RUST_LOG` does not affect export, and neither sees the other's data.
-    // Without the level hints, disabled log statements would lose their cheapest check.
+    // Each layer has its own filter: `RUST_LOG` does not affect the export, and exported spans are not
+    // logged. The level hints let `tracing` skip a disabled log statement with one cheap check.
     let only_spans = filter_fn(|site| site.target() == traces::TARGET).with_max_level_hint(Level::INFO);
     let except_spans = filter_fn(|site| site.target() != traces::TARGET).with_max_level_hint(Level::TRACE);
     let logs = logs.with_filter(filter.and(except_spans));
@@ -81,8 +81,8 @@ impl Tracer for GlobalTracer {
 
 /// An event formatter that appends the current request id and trace id.
 ///
-/// A span per request would do the same, but would slow down every refused attempt, even one that logs
-/// nothing.
+/// A span per request would do the same, but would add a cost to every refused reservation request, even one
+/// that logs nothing.
 struct WithRequestIds<L> {
     inner: L,
     format: Format,

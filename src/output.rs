@@ -1,7 +1,7 @@
 //! Terminal output: results go to stdout, everything else to stderr.
 //!
 //! Buyers and catalog files supply much of the text, so characters that a terminal would act on are escaped
-//! here. The escapes are JSON's, so printed JSON keeps its values.
+//! here. The escapes use JSON syntax, so escaped JSON still parses to the same values.
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};

@@ -167,7 +167,7 @@ fn params(request: &IssueRequest<'_>, node: &NodeSection) -> Result<CertificateP
     Ok(params)
 }
 
-/// Created and existing files.
+/// The files that [`issue`] created or kept.
 #[derive(Debug, Serialize)]
 pub(crate) struct IssueReport {
     cluster: String,

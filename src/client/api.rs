@@ -38,7 +38,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub(crate) struct Api {
     nodes: Vec<Uri>,
-    /// The node that responded last. Calls start there, so that a hung node delays only the first of many.
+    /// Index of the node that responded last. Calls start there, so that a hung node delays only the first
+    /// call of a series.
     preferred: AtomicUsize,
     token: Option<HeaderValue>,
     tls: Arc<ClientConfig>,
@@ -284,8 +285,7 @@ fn parse_url(text: &str) -> Result<Uri, Error> {
     if url.authority().is_some_and(|authority| authority.as_str().contains('@')) {
         return Err(invalid("credentials in the URL are not supported"));
     }
-    // Commands append their own paths. A path here is most likely their prefix, which would then appear
-    // twice.
+    // Commands append their own paths. A path here is most likely `/v1`, which would then appear twice.
     if url.path() != "/" || url.query().is_some() || text.contains('#') {
         return Err(invalid("a path, query or fragment after the port is not supported"));
     }

@@ -52,7 +52,8 @@ async fn check(target: &Target) -> Result<(), Error> {
     if shards.is_empty() { Ok(()) } else { Err(Error::NoQuorum { shards: shards.join(", ") }) }
 }
 
-/// Queries all nodes and prefers one that sees every quorum: an isolated node sees none, even while the others serve.
+/// Queries all nodes and prefers a status in which every shard has a leader. An isolated node sees no
+/// leaders, even while the others are serving requests.
 async fn best_view(target: &Target) -> Result<(String, ClusterStatus), Error> {
     let nodes = target.nodes()?;
     let mut views: FuturesUnordered<_> = nodes

@@ -127,7 +127,8 @@ struct GroupResult {
 }
 
 impl Selection {
-    /// Posts `action` to the group or product. A single product has no `/schedule` route, so a `body` is sent as a patch.
+    /// Posts to the path suffix `action`, such as `/pause`, of the group or product. A single product has no
+    /// `/schedule` route, so its `body` is sent with PATCH instead.
     async fn send(self, action: &str, body: Option<Value>) -> Result<(), Error> {
         let Selection { precondition, target, .. } = self;
         let id = self.id.unwrap_or_default();
@@ -194,7 +195,8 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
     }
 }
 
-/// Returns the spelling of `sku` to search for. Imports store Unicode NFC, while the API stores what it is given.
+/// Returns the Unicode form of `sku` to search for: as given if a product has it, otherwise NFC. Imports
+/// normalize SKUs to NFC, while the API stores them unchanged.
 async fn stored_sku(target: &Target, sku: String) -> Result<String, Error> {
     let normalized = catalog::text::nfc(&sku).into_owned();
     if normalized == sku {

@@ -51,7 +51,7 @@ impl Target {
         }
     }
 
-    /// Sends a request and prints the response: raw with `--json`, otherwise formatted by `show`.
+    /// Sends a request and prints the response: raw with `--json`, otherwise formatted by `render`.
     pub(super) async fn call_and_print<T: serde::de::DeserializeOwned>(
         &self,
         call: Call,

@@ -29,7 +29,7 @@ pub(crate) enum BuyerAuthConfig {
     /// The `Buyer-Id` header together with a service token.
     #[default]
     Service,
-    /// The buyer's own JWT, or as with `Service`.
+    /// The buyer's own JWT. The `Service` method is accepted too.
     Jwt(Box<JwtConfig>),
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct LimitsConfig {
     /// Rate limits and per-client limits.
     #[serde(skip)]
     pub(crate) rate_limits: Limits,
-    /// Rules for which attempts require a challenge.
+    /// Determines which reservation requests must pass a bot challenge.
     #[serde(skip)]
     pub(crate) challenges: ChallengeConfig,
     /// External CAPTCHA service to use instead of the proof of work.
@@ -61,7 +61,7 @@ pub(crate) struct CaptchaConfig {
     pub(crate) secret: Secret,
 }
 
-/// The settings that the gateway's types hold.
+/// The `[limits]` settings that go into the gateway's `Limits` and `ChallengeConfig`.
 #[derive(Deserialize)]
 struct GatewayLimits {
     #[serde(deserialize_with = "rate")]

@@ -60,7 +60,8 @@ pub(crate) struct ClusterSection {
     pub(crate) election_timeout_min: Duration,
     #[serde(deserialize_with = "duration::<_, 20, 60_000>")]
     pub(crate) election_timeout_max: Duration,
-    /// Allows `open` buyers and unencrypted peer traffic on non-loopback addresses.
+    /// Allows unauthenticated buyers, unencrypted peer traffic and a plain HTTP payment provider on
+    /// non-loopback addresses.
     pub(crate) insecure: bool,
     /// Retains recent events for `GET /v1/events`.
     pub(crate) keep_events: bool,

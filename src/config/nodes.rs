@@ -32,7 +32,7 @@ pub(crate) struct ListenerConfig {
 }
 
 impl NodeSection {
-    /// Returns the node's endpoints with their section names.
+    /// Returns the node's listeners with their section names.
     pub(crate) fn endpoints(&self) -> impl Iterator<Item = (&'static str, &ListenerConfig)> {
         let admin = self.admin.as_ref().map(|admin| ("admin", admin));
         let peer = self.peer.as_ref().map(|peer| ("peer", peer));

@@ -1,4 +1,4 @@
-//! The table of all settings. It has what serde cannot list: keys, defaults and descriptions of accepted values.
+//! The table of all settings: their keys, defaults and accepted values, which serde cannot enumerate.
 
 use serde_json::Value as Json;
 
@@ -81,7 +81,7 @@ pub(super) const TLS_KEY: &str = "node-{node}.key";
 pub(super) struct SectionList {
     /// Dotted path in the file.
     pub(super) path: &'static str,
-    /// The setting that identifies an item.
+    /// The key of the setting that identifies an item.
     pub(super) name: &'static str,
     pub(super) expected: &'static str,
 }

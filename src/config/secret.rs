@@ -71,13 +71,14 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Reads a variable that may have been set with `$(cat FILE)`.
+/// Reads an environment variable, which may have been set with `$(cat FILE)`.
 pub(crate) fn env_var(name: &str) -> Option<String> {
     std::env::var_os(name).as_deref().map(decode)
 }
 
-/// Drops the byte order mark and carriage return of a Windows file. Shells drop NUL bytes, so ASCII from a UTF-16 file
-/// arrives intact after its mark.
+/// Converts a variable's value to a string, dropping the byte order mark and line ending that a Windows file
+/// leaves in it. Shells drop NUL bytes, so ASCII text from a UTF-16 file arrives as plain ASCII after the
+/// mark.
 pub(super) fn decode(value: &OsStr) -> String {
     const MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
     let bytes = value.as_encoded_bytes();

@@ -12,7 +12,7 @@ use super::schema::{self, Kind, SectionList};
 use super::secret::{self, Secret};
 use super::values;
 
-/// Stands in an error message for a value that may be a secret.
+/// Placeholder in error messages for a value that may be a secret.
 pub(super) const HIDDEN: &str = "the given value";
 
 /// Merged settings from the file and the environment.
@@ -94,7 +94,7 @@ impl Settings {
     pub(super) fn describe(&self, key: &str) -> Option<String> {
         let (kind, (value, _)) = (schema::find(key)?.kind, self.entries.get(key)?);
         Some(match kind {
-            // The URL may not parse, so any `@` may follow a password.
+            // The URL may be malformed, so assume that any `@` marks credentials.
             Kind::Url if value.as_str()?.contains('@') => "a URL with credentials".to_owned(),
             Kind::PublicKey => HIDDEN.to_owned(),
             Kind::Secrets if value.as_array()?.is_empty() => "an empty list".to_owned(),
@@ -125,7 +125,7 @@ impl Settings {
     }
 }
 
-/// Replaces literal secrets and URLs with credentials.
+/// Masks literal secrets, and URLs that contain credentials.
 pub(super) fn mask(kind: Kind, value: &Json) -> Json {
     match (kind, value) {
         (Kind::Secret, Json::String(text)) => Secret::mask(text).into(),

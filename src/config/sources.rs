@@ -36,7 +36,7 @@ pub(super) fn read(path: &Path) -> Result<Settings, Error> {
     Ok(settings)
 }
 
-/// Overrides a setting if the variable has the prefix.
+/// Overrides a setting if the variable's name starts with `ENV_PREFIX`.
 fn apply_variable(name: &str, text: &str, settings: &mut Settings) -> Result<(), Error> {
     let Some(key) = name.strip_prefix(ENV_PREFIX) else { return Ok(()) };
     let (key, origin) = (key.to_ascii_lowercase().replace("__", "."), Origin::Env(name.to_owned()));
@@ -67,7 +67,8 @@ fn apply_variable(name: &str, text: &str, settings: &mut Settings) -> Result<(),
     Ok(())
 }
 
-/// Names a character in the line at `offset` that looks like TOML syntax but is not. Web pages and word processors add these.
+/// Returns a hint if the line at `offset` has a non-breaking space or typographic quotes, which often come
+/// from text pasted from a web page or word processor.
 fn pasted_character(text: &str, offset: usize) -> Option<&'static str> {
     let start = text.get(..offset)?.rfind('\n').map_or(0, |newline| newline + 1);
     text[start..].lines().next()?.chars().find_map(|character| match character {
@@ -137,7 +138,7 @@ impl File<'_> {
 
     fn wrong_type(&self, start: usize, key: &str, value: &DeValue<'_>, expected: &str) -> Error {
         let got = describe(value);
-        // An `@` may follow the password in a URL.
+        // The value may be a URL with credentials.
         let is_secret = got.contains('@') || (schema::may_hold_secrets(key) && convert(value).is_some());
         self.invalid(start, key, if is_secret { HIDDEN.to_owned() } else { got }, expected)
     }

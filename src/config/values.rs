@@ -9,7 +9,8 @@ use ipnet::IpNet;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
-/// Deserializes a raw value and converts it. The schema, not the error, describes the accepted values.
+/// Deserializes a raw value and converts it. The error is generic; `config::schema` describes the accepted
+/// values.
 pub(super) fn convert<'de, D: Deserializer<'de>, Raw: Deserialize<'de>, T>(
     input: D,
     convert: impl FnOnce(Raw) -> Option<T>,

@@ -29,7 +29,8 @@ pub(super) fn collect(config: &Config, nodes: &[&NodeSection]) -> Vec<String> {
 
 fn single_node(config: &Config) -> Vec<String> {
     let [node] = config.nodes.as_slice() else { return Vec::new() };
-    // A single node has no peers to report an existing cluster, so under a new id it would silently start empty.
+    // A single node has no peers from which to learn of an existing cluster, so if its id changes, it
+    // silently starts empty. Look for another node's data directory next to its own.
     let siblings =
         node.data.parent().and_then(|parent| parent.read_dir().ok()).into_iter().flatten().flatten();
     let unused = siblings

@@ -17,12 +17,12 @@ const RAMP_SECONDS: f64 = 0.6;
 const PEAK_RATE: f64 = 60_000.0;
 /// Duration of the warm-up if no leader is killed.
 const WARM_UP: Duration = Duration::from_millis(500);
-/// Maximum duration of the warm-up while waiting for the kill.
+/// Maximum duration of the warm-up while waiting for the leader to be killed.
 const WARM_UP_MAX: Duration = Duration::from_secs(10);
 /// Interval between checks for available units, once only the waitlist is left.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Maximum attempts waiting for a connection. Arrivals slow down while the queue is full.
+/// Maximum reservation requests waiting for a connection. Arrivals slow down while the queue is full.
 const QUEUE_MAX: usize = 256;
 
 /// Sends buyers until the stock is sold, no buyers are left or the sale times out.
@@ -61,8 +61,8 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
 
 /// Returns whether the warm-up continues.
 ///
-/// It lasts until the kill, so that the kill happens with units available, holds active and payments in
-/// progress. It also ends after a timeout, or when the stock is nearly gone.
+/// It lasts until the leader is killed, so that the kill happens with units available, holds active and
+/// payments in progress. It also ends after a timeout, or when the stock is nearly gone.
 fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant) -> bool {
     let timeout = if plan.kill { WARM_UP_MAX } else { WARM_UP };
     let has_stock = generator.progress.available(generator.workload.stock) * 5 > i64::from(plan.stock);
@@ -89,7 +89,7 @@ async fn send_returning_buyers(generator: &Rc<LoadGenerator>, started_at: Instan
     }
 }
 
-/// Returns the number of free slots in the attempt queue.
+/// Returns the number of free slots in the queue of reservation requests.
 fn free_slots(generator: &LoadGenerator) -> usize {
     QUEUE_MAX.saturating_sub(generator.attempt_pool.waiting())
 }

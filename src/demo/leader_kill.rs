@@ -44,8 +44,8 @@ pub(super) async fn kill_and_restart(
     Ok(Some(leader))
 }
 
-/// Returns whether a third of the stock is granted, over a fifth is available, and some but not all holds are
-/// being paid for.
+/// Returns whether at least a third of the stock has been granted, more than a fifth is available, and some
+/// but not all holds are being paid for.
 fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
     let stock = i64::from(plan.stock);
     let (granted, paying) = (progress.granted.get(), progress.paying.get());

@@ -89,7 +89,7 @@ impl DemoPlan {
     pub(super) const HOLD: Duration = Duration::from_secs(3);
     /// The provider's rate limits are raised so that one account can process all payments in this time.
     const PAYMENT_WINDOW_SECS: u32 = 60;
-    /// Maximum attempts in flight across all nodes.
+    /// Maximum reservation requests in flight across all nodes.
     const CONCURRENCY: usize = 192;
     /// Timeout for the whole sale.
     pub(super) const SALE_TIMEOUT: Duration = Duration::from_secs(120);

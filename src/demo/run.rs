@@ -105,7 +105,8 @@ async fn open_sale(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), Error>
     Ok(())
 }
 
-/// Runs the load generator on its own thread, and the leader kill and progress bar on this one.
+/// Runs the load generator on its own thread, while this thread kills the leader and draws the progress bar.
+/// Returns the statistics and the killed node's id.
 async fn sell(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,

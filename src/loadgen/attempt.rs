@@ -1,4 +1,4 @@
-//! Sends a reservation attempt and records its result.
+//! Sends an attempt (a reservation request) and records its result.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -10,7 +10,7 @@ use super::failover::{RetryOutcome, RetryTimeout};
 use super::generator::LoadGenerator;
 use super::workload::BuyerBehavior;
 
-/// Spawns a task that sends the visit's reservation attempt.
+/// Spawns a task that sends the visit's reservation request.
 pub(crate) fn spawn_attempt(generator: &Rc<LoadGenerator>, visit: Visit) {
     generator.task_started();
     let generator = Rc::clone(generator);
@@ -23,7 +23,7 @@ pub(crate) fn spawn_attempt(generator: &Rc<LoadGenerator>, visit: Visit) {
     });
 }
 
-/// Records an attempt that the load generator dropped because its own queue was full.
+/// Records a reservation request that the load generator dropped because its own queue was full.
 pub(crate) fn record_not_sent(generator: &LoadGenerator) {
     generator.progress.attempts.add(1);
     generator.stats.borrow_mut().attempts += 1;
@@ -69,7 +69,7 @@ fn on_refused(generator: &LoadGenerator, code: &str) {
     generator.stats.borrow_mut().record_refusal(code);
 }
 
-/// Adds the buyer to the waitlist, unless the list is full or the buyer has no returns left.
+/// Adds the buyer to the waitlist, unless the list is full or the buyer has used all repeat visits.
 fn join_waitlist(generator: &LoadGenerator, visit: Visit) {
     let capacity = usize::try_from(generator.workload.stock).unwrap_or(usize::MAX).saturating_mul(4);
     let mut waitlist = generator.waitlist.borrow_mut();

@@ -4,18 +4,17 @@ use std::time::{Duration, Instant};
 
 use super::workload::{BuyerBehavior, Workload};
 
-/// One visit of a buyer, which makes one reservation attempt.
+/// One visit of a buyer, which makes one reservation request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Visit {
     /// The buyer's number.
     pub(super) buyer: u64,
-    /// The number of earlier visits by this buyer.
     pub(super) returns: u64,
     /// The scheduled send time. If set, latency is measured from here instead of from the first send.
     pub(super) scheduled_at: Option<Instant>,
 }
 
-/// The maximum number of times that a buyer returns.
+/// The maximum number of visits after a buyer's first.
 const RETURNS_MAX: u64 = 8;
 /// The percentage of `BuyerBehavior::Pay` buyers whose first card is declined.
 const DECLINED_PERCENT: u64 = 5;
@@ -44,7 +43,7 @@ impl Visit {
         Visit { buyer, returns, scheduled_at: Some(scheduled_at) }
     }
 
-    /// Returns the buyer's next visit, or `None` after `RETURNS_MAX` returns.
+    /// Returns the buyer's next visit, or `None` after `REVISITS_MAX` repeat visits.
     pub(super) fn next_visit(self) -> Option<Visit> {
         (self.returns < RETURNS_MAX).then_some(Visit { returns: self.returns + 1, ..self })
     }
@@ -75,7 +74,7 @@ impl Visit {
         format!("{}-{}", workload.buyer_prefix, self.buyer)
     }
 
-    /// Returns the idempotency key of this visit's attempt.
+    /// Returns the idempotency key of this visit's reservation request.
     pub(super) fn idempotency_key(self) -> String {
         format!("visit-{}-{}", self.buyer, self.returns)
     }

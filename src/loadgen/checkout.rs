@@ -13,7 +13,7 @@ use super::request::{RawRequest, RequestFactory};
 use super::stats::{HoldOutcome, HoldRecord};
 use super::workload::BuyerBehavior;
 
-/// Extra wait after an abandoned hold's duration, because log time can lag the wall clock.
+/// Extra wait after an abandoned hold's duration, because the shard's clock can lag the wall clock.
 const EXPIRY_MARGIN: Duration = Duration::from_millis(200);
 /// Interval between polls of the payment's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(60);

@@ -44,9 +44,9 @@ pub(super) struct RetryOutcome {
 /// The state of a request whose retries timed out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RetryTimeout {
-    /// No send took effect.
+    /// The request definitely had no effect.
     NotExecuted,
-    /// A send may have taken effect.
+    /// The request may have taken effect.
     Unknown,
 }
 

@@ -21,7 +21,7 @@ use super::stats::ClientStats;
 use super::workload::Workload;
 use crate::client::Endpoint;
 
-/// Maximum concurrent checkout requests (pay, poll, cancel), separate from the limit on attempts.
+/// Maximum concurrent checkout requests (pay, poll, cancel), separate from the limit on reservation requests.
 const CHECKOUT_CONCURRENCY: usize = 48;
 /// Checkout queue length above which new arrivals are paused.
 const CHECKOUT_QUEUE_MAX: usize = 200;
@@ -30,7 +30,7 @@ const CHECKOUT_QUEUE_MAX: usize = 200;
 pub(crate) struct LoadGenerator {
     pub(crate) workload: Workload,
     pub(super) requests: RequestFactory,
-    /// Clients for reservation attempts.
+    /// Clients for reservation requests.
     pub(crate) attempt_pool: ClientPool,
     /// Clients for paying, polling and cancelling holds.
     pub(super) checkout_pool: ClientPool,
@@ -40,7 +40,7 @@ pub(crate) struct LoadGenerator {
     pub(crate) outage: Arc<Outage>,
     /// Buyers who will try again if units become available.
     pub(crate) waitlist: RefCell<VecDeque<Visit>>,
-    /// The number of unfinished attempts and holds.
+    /// The number of unfinished reservation requests and holds.
     in_flight: Cell<usize>,
     /// Cancelled once all buyers have arrived.
     pub(crate) arrivals_done: CancellationToken,
@@ -107,17 +107,17 @@ async fn run(config: LoadConfig, drive: impl AsyncFnOnce(&Rc<LoadGenerator>)) ->
 }
 
 impl LoadGenerator {
-    /// Counts an attempt or hold as in flight.
+    /// Counts a reservation request or hold as in flight.
     pub(super) fn task_started(&self) {
         self.in_flight.set(self.in_flight.get() + 1);
     }
 
-    /// Counts an attempt or hold as finished.
+    /// Counts a reservation request or hold as finished.
     pub(super) fn task_finished(&self) {
         self.in_flight.set(self.in_flight.get().saturating_sub(1));
     }
 
-    /// Returns whether no attempt or hold is in flight.
+    /// Returns whether no reservation request or hold is in flight.
     pub(crate) fn is_idle(&self) -> bool {
         self.in_flight.get() == 0
     }

@@ -1,5 +1,7 @@
 //! HTTP load generator that simulates buyers, shared by `flashsale demo` and `flashsale rehearse`.
 //!
+//! An attempt is one reservation request, including its retries.
+//!
 //! The [`generator`] runs on its own thread, and the caller supplies the arrival schedule. [`attempt`]
 //! requests a reservation, and [`checkout`] follows a granted hold to its end. Afterwards, [`verification`]
 //! compares the acknowledged results with the cluster's state, and [`report`] formats the outcome.

@@ -50,7 +50,7 @@ impl Outage {
         self.recovered_at.get().is_some()
     }
 
-    /// Returns whether an attempt overlapped the outage or the `WARM_UP` period after it.
+    /// Returns whether a request overlapped the outage or the `WARM_UP` period after it.
     pub(crate) fn overlaps(&self, sent_at: Instant, done_at: Instant) -> bool {
         let is_after = self.recovered_at.get().is_some_and(|recovered_at| sent_at > *recovered_at + WARM_UP);
         self.started_before(done_at) && !is_after

@@ -13,7 +13,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// The progress of a run, as observed by its clients.
 #[derive(Debug, Default)]
 pub(crate) struct LoadProgress {
-    /// Completed attempts.
+    /// Completed reservation requests.
     pub(crate) attempts: SharedCounter,
     pub(crate) refused: SharedCounter,
     pub(crate) granted: SharedCounter,

@@ -41,10 +41,10 @@ pub(crate) struct LoadReport {
     attempts_per_second: u64,
     attempts_in_best_second: u64,
     latency_ms: Latency,
-    /// Attempts included in the latencies.
+    /// Reservation requests included in the latencies.
     measured: u64,
-    /// Attempts excluded from the latencies: those between the kill and one second after the new leader's
-    /// first response.
+    /// Reservation requests excluded from the latencies: those between the kill and one second after the new
+    /// leader's first response.
     excluded: u64,
     audit: VerificationReport,
 }
@@ -71,7 +71,8 @@ pub(crate) struct RunConditions {
     pub(crate) killed_node: Option<u64>,
 }
 
-/// Latencies in milliseconds, from an attempt's scheduled time or first send to its definite response.
+/// Latencies in milliseconds, from a reservation request's scheduled time or first send to its definite
+/// response.
 #[derive(Debug, Serialize)]
 struct Latency {
     p50: f64,

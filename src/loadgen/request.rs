@@ -48,7 +48,7 @@ impl RequestFactory {
         RawRequest { request_line, rest }
     }
 
-    /// Builds a reservation attempt for one unit.
+    /// Builds a reservation request for one unit.
     pub(super) fn attempt(&self, visit: Visit, buyer: &str) -> RawRequest {
         let headers = format!("idempotency-key: {}\r\n{JSON_CONTENT_TYPE}", visit.idempotency_key());
         self.build("POST", &self.reservations_path, buyer, &headers, "{\"quantity\":1}")
@@ -59,7 +59,7 @@ impl RequestFactory {
         self.build("DELETE", &format!("/v1/reservations/{reservation}"), buyer, "", "")
     }
 
-    /// Builds the `number`-th payment request for a reservation.
+    /// Builds a payment request for a reservation. Each `try_number` has its own idempotency key.
     pub(super) fn pay(
         &self,
         visit: Visit,

@@ -16,20 +16,19 @@ pub(crate) struct ClientStats {
     pub(super) attempts: u64,
     pub(super) grants_before_kill: u64,
     pub(super) grants_after_kill: u64,
-    /// Attempts completed in each second since the start.
+    /// Reservation requests completed in each second since the start.
     attempts_by_second: Vec<u64>,
     /// Refusal counts by problem code.
     pub(super) refused: BTreeMap<String, u64>,
     pub(super) unknown: u64,
-    /// Attempt latencies in microseconds.
+    /// Latencies of reservation requests in microseconds.
     pub(super) latency: Histogram<u64>,
     pub(super) excluded: u64,
     pub(super) holds: Vec<HoldRecord>,
-    /// The number of declined cards.
     pub(super) declined: u64,
     /// The start of the run.
     pub(crate) started_at: Instant,
-    /// The attempt count and time at the end of the arrival phase.
+    /// The number of reservation requests and the time at the end of the arrival phase.
     pub(super) arrivals_end: Option<(u64, Instant)>,
     /// The end of the run.
     pub(super) finished_at: Instant,
@@ -55,7 +54,7 @@ impl ClientStats {
         }
     }
 
-    /// Counts a completed attempt, and records its latency unless it overlapped the outage.
+    /// Counts a completed reservation request, and records its latency unless it overlapped the outage.
     pub(super) fn record_attempt(&mut self, sent_at: Instant, done_at: Instant, outage: &Outage) {
         self.attempts += 1;
         self.count_second(done_at);
@@ -73,7 +72,7 @@ impl ClientStats {
         self.attempts_by_second[second] += 1;
     }
 
-    /// Returns the highest number of attempts completed in one second.
+    /// Returns the highest number of reservation requests completed in one second.
     pub(super) fn peak_rate(&self) -> u64 {
         self.attempts_by_second.iter().copied().max().unwrap_or(0)
     }
@@ -97,8 +96,8 @@ impl ClientStats {
         self.arrivals_end = Some((self.attempts, Instant::now()));
     }
 
-    /// Returns the attempt count and duration of the arrival phase. Later attempts by returning buyers are
-    /// excluded.
+    /// Returns the number of reservation requests and the duration of the arrival phase. Later requests by
+    /// returning buyers are excluded.
     pub(super) fn arrival_phase(&self) -> (u64, Duration) {
         let (attempts, finished_at) = self.arrivals_end.unwrap_or((self.attempts, self.finished_at));
         (attempts, finished_at - self.started_at)

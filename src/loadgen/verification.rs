@@ -18,7 +18,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The number of holds fetched concurrently.
 const HOLD_CHECK_CONCURRENCY: usize = 32;
 
-/// A node to verify.
+/// A node's name and a client for that node alone.
 #[derive(Clone, Debug)]
 pub(crate) struct VerifiedNode {
     /// The name used in messages.
@@ -52,8 +52,8 @@ impl VerificationReport {
     }
 }
 
-/// Verifies every reachable node, giving lagging ones time to catch up. With `sold_out`, also requires one
-/// order per unit.
+/// Verifies every reachable node, giving lagging ones time to catch up. With `expect_sold_out`, also requires
+/// one order per unit.
 pub(crate) async fn verify(
     workload: &Workload,
     nodes: &[VerifiedNode],
@@ -164,8 +164,8 @@ async fn check_hold(api: &Api, hold: &HoldRecord) -> Result<Option<String>, Erro
     }))
 }
 
-/// Checks that no acknowledged order is missing, no buyer exceeds the limit and, with `sold_out`, there is
-/// one order per unit.
+/// Checks that no acknowledged order is missing, no buyer exceeds the limit and, with `expect_sold_out`,
+/// there is one order per unit.
 fn check_orders(workload: &Workload, orders: &[Order], holds: &[HoldRecord], sold_out: bool) -> Vec<String> {
     let mut violations = Vec::new();
     if sold_out && orders.len() as u64 != workload.stock {

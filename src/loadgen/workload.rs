@@ -10,7 +10,6 @@ pub(crate) struct Workload {
     pub(crate) product: String,
     /// Units available at the start.
     pub(crate) stock: u64,
-    /// The duration of a hold.
     pub(crate) hold: Duration,
     /// The limit on units per buyer.
     pub(crate) per_buyer: u64,
@@ -21,7 +20,7 @@ pub(crate) struct Workload {
     pub(crate) token: Option<Secret>,
     /// The seed for the buyers' random choices.
     pub(crate) seed: u64,
-    /// Maximum attempts in flight across all nodes.
+    /// Maximum reservation requests in flight across all nodes.
     pub(crate) concurrency: usize,
 }
 
@@ -36,10 +35,10 @@ impl Workload {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BuyerBehavior {
     /// Some buyers abandon their hold, some cancel it, and some cards are declined. Buyers retry on 429 and
-    /// 503, and return if sold-out units may become available.
+    /// 503, and come back after `sold_out` if units may become available again.
     Realistic,
-    /// Buyers make one attempt and pay for any hold.
+    /// Buyers send one reservation request and pay for any hold.
     Pay,
-    /// Buyers make one attempt, keep any hold until all buyers have arrived, and then cancel it.
+    /// Buyers send one reservation request, keep any hold until all buyers have arrived, and then cancel it.
     HoldOnly,
 }

@@ -11,7 +11,7 @@ use crate::output;
 /// How long after the planned end the copy closes, in case this process dies before it can archive it.
 const CLOSE_MARGIN: Duration = Duration::from_secs(600);
 
-/// An open product with the price, stock and limits of another.
+/// A product that is on sale immediately, with the price, stock and limits of another.
 pub(super) struct ProductCopy {
     /// The copy's id. It has no dot, so the copy is its own group and shares no buyer limit with the
     /// original.
@@ -33,7 +33,7 @@ impl ProductCopy {
             return Err(Error::NotPayable { product: product.to_owned(), payment: payment.to_owned() });
         }
         let closes_at = SystemTime::now() + duration + CLOSE_MARGIN;
-        // No sku or metadata: a warehouse must not mistake the copy for the article.
+        // No SKU or metadata, so that a warehouse cannot mistake the copy for the real product.
         let body = json!({
             "name": "Rehearsal (not for sale)",
             "price": original["price"],

@@ -17,7 +17,7 @@ use crate::loadgen::{
 use crate::output;
 use crate::signals::Signals;
 
-/// Maximum attempts in flight. Each needs a connection, and the open file limit is often 1,024.
+/// Maximum reservation requests in flight. Each needs a connection, and the open file limit is often 1,024.
 const CONCURRENCY: usize = 500;
 /// How long pending captures may take to finish after the test.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -26,11 +26,11 @@ const LAG_WARNING_MS: i64 = 50;
 
 /// Load-tests a product on a running cluster and prints a report.
 ///
-/// Attempts are sent at a fixed rate, without waiting for earlier responses, and latency is measured from
-/// each attempt's scheduled time. Attempts refused as overloaded or rate_limited are not retried. Without
-/// --pay, holds are kept until all buyers have arrived and then cancelled, which restores the stock. With
-/// --pay, units are sold using the payment provider's test cards: use --copy, or a product created for the
-/// test.
+/// Attempts (reservation requests) are sent at a fixed rate, without waiting for earlier responses, and
+/// latency is measured from each attempt's scheduled time. Attempts refused as overloaded or rate_limited are
+/// not retried. Without --pay, holds are kept until all buyers have arrived and then cancelled, which
+/// restores the stock. With --pay, units are sold using the payment provider's test cards: use --copy, or a
+/// product created for the test.
 ///
 /// Buyer ids have the form rehearsal-NUMBER-NUMBER. FLASHSALE_TOKEN is used for the final audit, and as the
 /// service token if `auth.buyers = "service"`.
@@ -83,7 +83,8 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
         copy = ProductCopy::plan(&api, &args.product, Duration::from_secs(args.duration), args.pay) => copy?,
         () = signals.recv() => return Err(Error::Interrupted),
     };
-    // A signal does not cancel this request, which could otherwise take effect after the one that archives the copy.
+    // Do not cancel this request on a signal: it could still take effect after the request that archives the
+    // copy.
     let result = match copy.create(&api).await {
         Ok(()) => rehearse(args, &copy.id, &api, &mut signals).await,
         Err(refused @ client::Error::Refused { status: 400..500, .. }) => return Err(refused.into()),
@@ -121,7 +122,8 @@ async fn rehearse(args: &Args, product: &str, api: &Api, signals: &mut Signals) 
     }
 }
 
-/// Checks the product and credentials up front, so that a mistake fails once instead of on every attempt.
+/// Checks the product and credentials up front, so that a mistake fails once instead of on every reservation
+/// request.
 async fn prepare(args: &Args, id: &str, api: &Api, buyer_api: &Api) -> Result<Workload, Error> {
     let product: Product = api.call(Call::get(client::product_path(id, ""))).await?.json()?;
     if product.payment == "none" {

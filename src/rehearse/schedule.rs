@@ -1,4 +1,5 @@
-//! An open-loop arrival schedule: attempts start at a fixed rate, regardless of earlier responses.
+//! An open-loop arrival schedule: attempts (reservation requests) start at a fixed rate, regardless of
+//! earlier responses.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -10,7 +11,7 @@ use crate::loadgen::{LoadGenerator, Visit, record_not_sent, spawn_attempt};
 
 /// Interval between batches of arrivals.
 const TICK: Duration = Duration::from_millis(1);
-/// Maximum attempts waiting for a connection, which take about 100 MB.
+/// Maximum reservation requests waiting for a connection. That many use about 100 MB of memory.
 const WAITING_MAX: usize = 100_000;
 
 /// A fixed-rate schedule of attempts.

@@ -20,17 +20,17 @@ use crate::config::StorageConfig;
 const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
 const NEVER: &str = "-1";
 /// One block size per mimalloc size class (small, medium, large, huge). Each class allocates from its own
-/// regions and fills the current one first, so prefaulting a single size would leave the first holds in
-/// untouched regions.
+/// regions and fills the current one first. If only one size were prefaulted, a sale's first reservations
+/// would still allocate from untouched regions.
 const BLOCK_BYTES: [usize; 4] = [4 << 10, 32 << 10, 256 << 10, 2 << 20];
-/// Headroom subtracted from rlimits, which count reserved address space. The allocator reserves this much at
+/// Subtracted from rlimits, because they count reserved address space and the allocator reserves this much at
 /// a time.
 const ADDRESS_HEADROOM: u64 = 1 << 30;
 
-/// Re-executes the process with purging disabled, if `config` enables prefaulting.
+/// If `config` enables prefaulting, re-executes the process so that mimalloc never returns memory to the OS.
 ///
 /// Call this before consuming any input that can be read only once, such as a secret in a pipe. Configuration
-/// errors are ignored here and reported by the full load.
+/// errors are ignored here and reported when the whole configuration is loaded.
 pub(crate) fn prepare_prefault(config: &Path) {
     let is_enabled =
         || config.is_file() && StorageConfig::load(config).is_ok_and(|storage| storage.prefault_bytes > 0);
@@ -40,8 +40,8 @@ pub(crate) fn prepare_prefault(config: &Path) {
     }
 }
 
-/// Calls `exec` with the original path and arguments, which preserves the process name and any explicit
-/// loader.
+/// Calls `exec` with the original path and arguments. This preserves the process name, and the dynamic loader
+/// if it was invoked explicitly.
 fn reexec() -> io::Result<Infallible> {
     let cmdline = fs::read("/proc/self/cmdline")?;
     let mut args =
@@ -52,8 +52,8 @@ fn reexec() -> io::Result<Infallible> {
     Err(Command::new(program).arg0(name).args(args).env(PURGE_DELAY, NEVER).exec())
 }
 
-/// Touches about `requested` bytes, subject to the memory limit, and frees them to the allocator. Gigabytes
-/// take seconds. Cancel safe.
+/// Writes to about `requested` bytes, subject to the memory limit, and then frees them for the allocator to
+/// reuse. Takes seconds for gigabytes. Cancel safe.
 pub(super) async fn prefault(requested: u64) {
     if requested == 0 {
         return;
@@ -109,7 +109,8 @@ fn memory_limit() -> u64 {
         .fold(physical, u64::min)
 }
 
-/// Returns the lowest memory limit of the cgroups in `groups`, in cgroups(7) format, and of their ancestors.
+/// Returns the lowest memory limit of the cgroups and their ancestors. `cgroups` has the format of
+/// `/proc/self/cgroup`.
 fn cgroup_limit(groups: &str, root: &Path) -> Option<u64> {
     let line_limit = |line: &str| {
         let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
@@ -128,9 +129,9 @@ fn cgroup_limit(groups: &str, root: &Path) -> Option<u64> {
 
 /// Disables transparent huge pages for future page faults. Prefaulted huge pages are kept.
 ///
-/// Faulting in a huge page costs as much as 512 small ones, and can stall a batch for 4.5 ms if the host must
-/// find the memory first. A shard gains little from huge pages, because it waits on cache misses more than on
-/// TLB misses; see `docs/performance.md`.
+/// Faulting in a huge page costs as much as 512 small ones, and can stall a batch of commands for 4.5 ms if
+/// the VM's host must allocate the memory first. A shard gains little from huge pages, because it waits on
+/// cache misses more than on TLB misses; see `docs/performance.md`.
 pub(super) fn disable_huge_pages() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {

@@ -22,10 +22,11 @@ use tokio::sync::Semaphore;
 
 use super::audit;
 
-/// Maximum polls for the replicas to share a log index, while a lagging one catches up.
+/// Maximum polls while waiting for a lagging replica to reach a log index that all replicas have a state hash
+/// for.
 const POLLS_MAX: u32 = 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum full recounts per audit.
+/// Maximum number of times that one audit recounts a shard's state.
 const RECOUNTS_MAX: u32 = 3;
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -166,9 +167,9 @@ impl Operations for NodeOperations {
         if !self.node.can_reach_quorum() {
             return Err("this node cannot reach a quorum".into());
         }
-        // After a process pause, requests are backdated, and newly elected leaders reject those older than
-        // their term. This check applies only at startup: an overloaded machine pauses often, and must not
-        // stay unready.
+        // After a process pause, requests are treated as having arrived when the pause began, and a leader
+        // elected since then rejects them. Check this only at startup: an overloaded machine pauses often,
+        // and must not stay unready.
         if !self.was_ready.load(Ordering::Acquire) && self.node.was_recently_paused() {
             return Err("this node paused during startup and will be ready in a second".into());
         }

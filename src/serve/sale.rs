@@ -87,7 +87,8 @@ impl Sale for NodeSale {
     ) -> Result<EventPage, ReadEventsError> {
         let read = self.node.inspect(shard, move |engine| EventPage::read(engine, cursor, limit)).await;
         if cursor == EventPosition::Newest {
-            // A consumer that starts here reads earlier state from the lists, so they must include it.
+            // A consumer that skips to the newest event gets the earlier state from the reservation and order
+            // lists, so those must be up to date.
             self.lists.invalidate();
         }
         read.unwrap_or(Err(ReadEventsError::Unavailable))

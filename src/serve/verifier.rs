@@ -137,7 +137,7 @@ mod tests {
         let [one, other] = [1, 2].map(Uuid::from_u128);
         assert_eq!(verifier.verify("good & well", one).await, Some(true));
         assert_eq!(verifier.verify("good & well", one).await, Some(true), "retry");
-        assert_eq!(verifier.verify("good & well", other).await, Some(false), "different attempt");
+        assert_eq!(verifier.verify("good & well", other).await, Some(false), "different idempotency key");
         assert_eq!(verifier.verify("bad", one).await, Some(false));
         server.abort();
         drop(server.await);

@@ -119,7 +119,7 @@ impl LocalCluster {
                 let _ = node.wait().await;
             }
         }
-        // Every acknowledged request is already in the ledger.
+        // The simulator has already written every request that it acknowledged to its ledger.
         self.provider.shutdown().await;
         killed
     }

@@ -12,7 +12,7 @@ use crate::config::{CLUSTER_SIZES, Secret};
 /// The size of a new local cluster, unless `--nodes` is given.
 pub(crate) const DEFAULT_NODES: u64 = 3;
 
-/// `DATA`, `LOGS` and `FILES` list every top-level entry that `up` writes. Nothing else is ever deleted.
+/// `DIRS`, `LOGS` and `FILES` list every top-level entry that `up` writes. Nothing else is ever deleted.
 const DATA: [&str; 9] =
     ["node-1", "node-2", "node-3", "node-4", "node-5", "node-6", "node-7", "provider", CERTIFICATES];
 const LOGS: [&str; 7] =
@@ -57,7 +57,7 @@ impl ClusterDir {
         Ok(directory)
     }
 
-    /// Returns the number of nodes to run. Existing data determines it.
+    /// Returns the number of nodes to run. If the directory has node data, `requested` must match it.
     pub(super) fn nodes(&self, requested: Option<u64>) -> Result<u64, Error> {
         let highest = (1..=LOGS.len() as u64).rfind(|node| self.file(&format!("node-{node}")).exists());
         let stored = highest.and_then(|highest| CLUSTER_SIZES.into_iter().find(|&size| size >= highest));

@@ -14,7 +14,6 @@ const PROVIDER_OFFSET: u16 = 2_000;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ports {
     http: u16,
-    /// The number of nodes.
     pub(super) nodes: u64,
 }
 
@@ -22,8 +21,8 @@ impl Ports {
     /// The highest first HTTP port that leaves space for the offsets.
     pub(crate) const HTTP_MAX: u16 = u16::MAX - PROVIDER_OFFSET;
 
-    /// Returns the ports starting at `http`, after checking that all are free. Picks free ports if `http` is
-    /// 0.
+    /// Returns the ports starting at `first_http`, after checking that all are free. Picks free ports if
+    /// `first_http` is 0.
     pub(crate) fn starting_at(http: u16, nodes: u64) -> Result<Ports, Error> {
         if http == 0 {
             return Ports::any(nodes);

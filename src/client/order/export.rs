@@ -65,7 +65,8 @@ struct Export {
 }
 
 impl Export {
-    /// A mistyped group would otherwise look like a sale without orders.
+    /// Fails if the selected group has no products. A mistyped group would otherwise look like a sale without
+    /// orders.
     async fn check_group(&self) -> Result<(), Error> {
         let Some(group) = &self.filter.group else { return Ok(()) };
         let call = Call::get("/v1/products").query("group", Some(group)).query("consistent", Some("true"));
@@ -84,7 +85,8 @@ impl Export {
     }
 
     async fn csv(&self, mut options: sheet::Options, zone: Option<TimeZone>) -> Result<u64, Error> {
-        // The header comes first but depends on all orders. Reading them twice avoids storing them.
+        // The header row is written first, but its metadata columns depend on all orders. Reading the orders
+        // twice avoids holding them in memory.
         if options.metadata_keys.is_empty() {
             let mut counts = KeyCounts::default();
             self.for_each(|order, _, _| {
@@ -107,7 +109,8 @@ impl Export {
         &self,
         mut visit: impl FnMut(OrderDetails, Timestamp, Value) -> io::Result<()>,
     ) -> Result<u64, Error> {
-        // Every page is consistent, because a failover may move the export to a node that lags.
+        // Request a consistent read for every page, because a failover may move the export to a node that
+        // lags.
         let mut pages = Pages::new(&self.api, self.filter.call().query("consistent", Some("true")));
         let mut count = 0;
         while let Some(page) = pages.next::<OrderDetails>().await? {
@@ -117,7 +120,7 @@ impl Export {
                     reason: format!("created_at: {error}"),
                 };
                 let created: Timestamp = details.order.created_at.parse().map_err(invalid)?;
-                // The list is sorted by creation time.
+                // The list is sorted newest first, so all remaining orders are older.
                 if self.since.is_some_and(|since| created < since) {
                     return Ok(count);
                 }

@@ -88,7 +88,8 @@ impl Pages<'_> {
         items.collect::<Result<_, _>>().map(Some).map_err(|error| invalid(error.to_string()))
     }
 
-    /// Viewer tokens are rate-limited by address, and a long list exceeds the default limit.
+    /// Sends `call`, retrying on 429. Viewer tokens are rate-limited by IP address, and a long list exceeds
+    /// the default limit.
     async fn fetch(&self, call: Call) -> Result<Reply, Error> {
         for _ in 0..RATE_LIMIT_RETRIES {
             match self.api.call(call.clone()).await {

@@ -72,7 +72,8 @@ impl KeyCounts {
         }
     }
 
-    /// Most frequent first, so that stray keys do not separate the shop's own columns. Ties are sorted by name.
+    /// Returns the keys by descending count, then by name, so that rare keys come after the shop's regular
+    /// ones.
     pub(super) fn most_frequent(self) -> Vec<String> {
         let mut counts: Vec<_> = self.0.into_iter().collect();
         counts.sort_by_key(|&(_, count)| Reverse(count));
@@ -143,7 +144,8 @@ impl<W: Write> Sheet<W> {
     }
 }
 
-/// Puts an apostrophe before text that a spreadsheet could evaluate, even after trimming it or folding full-width signs.
+/// Prefixes an apostrophe to text that a spreadsheet could evaluate as a formula. Some spreadsheets first
+/// trim the text or convert full-width signs to ASCII.
 fn cell(text: &str, is_terminal: bool) -> String {
     let trimmed = text.trim_start_matches(|c: char| c.is_whitespace() || c.is_control() || c == '\u{feff}');
     let is_formula = trimmed.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);

@@ -63,7 +63,7 @@ pub(crate) struct Precondition {
 impl Precondition {
     pub(super) fn apply(&self, call: Call) -> Call {
         match &self.if_match {
-            // Anything but a number is an ETag already, or a mistake that the server reports.
+            // Any other value is either an ETag already, or a mistake that the server reports.
             Some(revision) if revision.parse::<u64>().is_ok() => {
                 call.header("If-Match", format!("\"{revision}\""))
             }
@@ -76,7 +76,7 @@ impl Precondition {
 pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     let mut body = body(&args.fields, args.file.as_deref())?;
     let shown = body.clone();
-    // Released servers reject the read-only fields that `product show --json` prints.
+    // Older servers reject the read-only fields that `product show --json` prints.
     if let Some(members) = body.as_object_mut() {
         members.retain(|name, _| !product::READ_ONLY.contains(&name.as_str()));
     }
@@ -96,8 +96,8 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     write(&args.target, &args.id, call).await
 }
 
-/// Makes the put of a `product show --json` file conditional, so that it cannot overwrite another product or undo
-/// a later edit.
+/// Adds a precondition to a PUT whose `input` is the output of `product show --json`, so that it cannot
+/// overwrite another product or undo a later edit.
 async fn guard_shown(args: &PutArgs, shown: &Value, call: Call) -> Result<Call, Error> {
     let id = &args.id;
     let has_flag = args.precondition.if_match.is_some();

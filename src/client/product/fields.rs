@@ -102,7 +102,7 @@ impl Fields {
         self.schedule.apply(&mut body)?;
         for field in self.clear.iter().filter_map(Clearable::to_possible_value) {
             let flag = field.get_name();
-            // Indexing for a write inserts the null.
+            // Mutable indexing inserts a null for a missing key, and that null is what clears the field.
             if !body[flag.replace('-', "_")].take().is_null() {
                 return Err(Error::Usage(format!(
                     "--{flag} conflicts with --clear {flag}; pass one of them"
@@ -114,7 +114,8 @@ impl Fields {
 }
 
 impl Schedule {
-    /// Adds the flags' times to the object `body`, and converts its times to UTC.
+    /// Sets `opens_at` and `closes_at` in `body` to UTC times. A flag overrides a time that is already in
+    /// `body`.
     pub(super) fn apply(&self, body: &mut Value) -> Result<(), Error> {
         for (field, flag, unset) in
             [("opens_at", &self.opens_at, "now"), ("closes_at", &self.closes_at, "never")]

@@ -74,10 +74,10 @@ async fn get_optional<T: serde::de::DeserializeOwned>(api: &Api, path: String) -
     }
 }
 
-/// Lists the provider-paid orders created at or after `from`, newest first.
+/// Lists the provider-paid orders created at or after `read_from`, newest first. Times are in Unix seconds.
 ///
-/// An order created before `since` may have a payment older than `from`, so its payment is not required to be
-/// in the ledger period.
+/// An order created before `check_from` may have a payment older than `read_from`, so that payment is allowed
+/// to be missing from the part of the ledger that is read.
 pub(super) async fn list_sales(api: &Api, from: u64, since: u64) -> Result<Vec<SaleRecord>, Error> {
     let (mut sales, mut after) = (Vec::new(), None);
     loop {

@@ -21,7 +21,7 @@ pub(super) fn show(result: &Reconciliation, currencies: &HashMap<String, String>
     lines.join("\n")
 }
 
-/// Formats an amount that is written as in the JSON report: `500 usd`.
+/// Reformats an amount from the form in the JSON report, `500 usd`, to `5.00 USD`.
 fn display_text(money: &str) -> String {
     let parsed =
         money.split_once(' ').and_then(|(amount, currency)| Some(display(amount.parse().ok()?, currency)));

@@ -16,8 +16,8 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const SYNC_INTERVAL: Duration = Duration::from_secs(60);
 /// Delay after a failed sync.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// How long an unconfigured consumer keeps its cursor. Nodes have different configurations during a rolling
-/// restart.
+/// How long a consumer that is missing from this node's configuration keeps its cursor. During a rolling
+/// restart, other nodes may already have it in theirs.
 const REMOVAL_GRACE: Duration = Duration::from_secs(3_600);
 
 /// The configured consumers, and the time at which each unconfigured one was first seen.

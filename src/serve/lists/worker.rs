@@ -97,8 +97,7 @@ impl ListWorker {
         let mut cached = std::mem::take(&mut self.shards).into_iter();
         let mut shards = Vec::new();
         for snapshot in snapshots? {
-            // Millions of records take seconds. The node can stop in the meantime, and then the work is
-            // abandoned.
+            // Indexing millions of records takes seconds, so give up if the node has stopped in the meantime.
             if self.node.strong_count() == 0 {
                 return None;
             }

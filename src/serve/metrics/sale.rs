@@ -13,7 +13,7 @@ use super::writer::{MetricWriter, WriteResult};
 
 /// Maximum products with their own label per node.
 const LABELED_MAX: usize = 100;
-/// Products read from the cache per lock acquisition, which blocks writers.
+/// Products read from the cache at a time. Each read holds a lock that blocks writers.
 const PAGE_SIZE: usize = 1_000;
 
 const RESERVATIONS: [(&str, ReservationStatus); 5] = [
@@ -73,7 +73,7 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
     writer.gauges("flashsale_refunds_minor_units", help, money(|revenue| revenue.refunded))
 }
 
-/// Returns the rows for the products of the shards in `led`.
+/// Returns the rows for the products of `led_shards`.
 fn rows(cache: &ProductCache, led: &BTreeSet<ShardId>, shards: u16, other_label: String) -> Vec<Row> {
     let (labeled, others) = split_labeled(products(cache, led, shards));
     let stats = |view: &ProductView| cache.sales_stats(&view.id).unwrap_or_default();

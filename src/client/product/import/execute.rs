@@ -91,7 +91,8 @@ async fn apply(api: &Api, step: &Step) -> Result<(), Error> {
     Ok(())
 }
 
-/// If a conditional write succeeds but its response is lost, the retry gets 412. The product then already has `wanted`.
+/// Sends a conditional write. A 412 counts as success if the product already matches `wanted`, because the
+/// retry of a successful write whose response was lost also gets 412.
 async fn write(api: &Api, call: Call, path: &str, wanted: &Value) -> Result<(), Error> {
     match send(api, call).await {
         Err(conflict @ Error::Refused { status: 412, .. }) => {
