@@ -15,7 +15,8 @@ use cluster::{
 const STOCK: u64 = 60;
 /// Number of kills between invariant checks.
 const KILLS_PER_ROUND: u64 = 5;
-/// Default for `FLASHSALE_KILLS`. A short run stops after `SHORT_KILLS` once a kill has interrupted a request.
+/// Default for `FLASHSALE_KILLS`. A short run stops after `SHORT_RUN_KILLS` if a kill has interrupted a
+/// request.
 const KILLS: u64 = 10;
 const SHORT_KILLS: u64 = 3;
 
@@ -48,7 +49,7 @@ async fn invariants_hold_under_random_kills() {
     assert!(count_ambiguous(&all_records) > 0, "no kill interrupted a request");
 }
 
-/// Runs `count` kills under load and returns the attempt records.
+/// Runs `count` kill cycles under load and returns the records of all reservation requests.
 async fn run_round(
     cluster: &mut Cluster,
     probe: &mut AvailabilityProbe,

@@ -82,7 +82,7 @@ async fn isolated_follower_rejoins_without_election() {
 #[tokio::test]
 async fn invariants_hold_under_delay_loss_and_resets() {
     let mut sale = PartitionSale::start().await;
-    // Each state is listed with the minimum cumulative counts of delayed chunks and reset connections.
+    // Each link state comes with the totals of delayed chunks and reset connections to wait for.
     for (link_state, delayed_min, resets_min) in [
         (LinkState::Delayed(Duration::from_millis(60)), 0, 0),
         (LinkState::Lossy { lost_percent: 30, reset_permille: 0 }, 100, 0),
@@ -172,8 +172,8 @@ async fn break_links(link: fn(u64, u64) -> (u64, u64)) {
     sale.finish(Vec::new()).await;
 }
 
-/// Starts buyers that never fail over. Each retries one attempt on `node` with the same idempotency key and keeps
-/// any hold it gets.
+/// Starts buyers that never fail over. Each retries one reservation request on `node` with the same
+/// idempotency key, and keeps any hold it gets.
 fn start_pinned_buyers(cluster: &Cluster, node: u64, round: u64) -> JoinSet<AttemptRecord> {
     let client =
         ClusterClient::new(vec![(node, cluster.ports.http(node))]).with_timeout(Duration::from_secs(2));
@@ -241,8 +241,8 @@ impl PartitionSale {
         self.assert_recovers().await;
     }
 
-    /// Sells the remaining stock and checks all invariants. `extra_records` are attempts made outside the
-    /// load generator.
+    /// Sells the remaining stock and checks all invariants. `extra_records` are reservation requests made
+    /// outside the load generator.
     async fn finish(self, extra_records: Vec<AttemptRecord>) {
         let PartitionSale { mut cluster, load, .. } = self;
         cluster.wait_until_ready().await;

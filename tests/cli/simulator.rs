@@ -19,7 +19,6 @@ const WEEK_MS: i64 = 7 * 24 * 60 * 60 * 1_000;
 /// A running simulator that has printed its ready line.
 struct SimulatorProcess {
     child: Child,
-    /// The parsed ready line.
     ready: Value,
 }
 
@@ -94,8 +93,8 @@ async fn virtual_clock_moves_only_when_advanced() {
     assert_eq!(expired["cancellation_reason"], "expired", "{expired}");
     simulator.stop();
 
-    // The hold's expiry was recorded a week later, and the clock never restarts before the last recorded
-    // time.
+    // The authorization's expiry was recorded a week after the start, and a restarted clock never goes back
+    // before the last recorded time.
     let restarted = SimulatorProcess::start(data.path(), &["--virtual-clock=2026-11-27T18:00:00Z"]);
     assert_eq!(restarted.ready["clock"], frozen_at(START_MS + WEEK_MS));
     restarted.stop();

@@ -65,7 +65,8 @@ async fn a_released_backup_restores_whole() {
     verify_limits(&cluster).await;
 }
 
-/// Starts the nodes with their clocks set to `later` after the recording, so that the test does not depend on the date.
+/// Starts the nodes with their clocks set to the time of the recording plus `elapsed`, so that the test does
+/// not depend on the date.
 async fn start(cluster: &mut Cluster, later: Duration) {
     let recorded = humantime::parse_rfc3339(fixture::read("recorded-at.txt").trim()).expect("a time");
     let millis = |time: SystemTime| {
@@ -92,7 +93,8 @@ fn shoe() -> String {
     format!("{}.shoe", Product::on_shard(0, "snapshot", 0).id)
 }
 
-/// Stored holds and orders still count against their buyers' limits, and the product still sells.
+/// Checks that stored holds and orders still count against their buyers' limits, and that the product still
+/// sells.
 async fn verify_limits(cluster: &Cluster) {
     for (buyer, status, code) in
         [("holds", 403, "limit_reached"), ("keeps", 403, "limit_reached"), ("new", 201, "")]

@@ -1,4 +1,4 @@
-//! Recorded API calls, and the additive comparison of their responses.
+//! Recorded API calls, and a comparison of their responses that allows only added fields.
 
 use cluster::{Api, ApiRequest, ApiResponse};
 use serde::{Deserialize, Serialize};

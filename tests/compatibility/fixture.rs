@@ -31,7 +31,8 @@ pub(crate) fn write_jsonl(name: &str, values: &[impl Serialize]) {
     write(name, lines.collect::<String>());
 }
 
-/// Stores the directory `root/name`, with an index because git omits empty directories.
+/// Stores the directory `root/name` as a fixture. Also writes a list of its entries, because git omits empty
+/// directories.
 pub(crate) fn pack(root: &Path, name: &str) {
     let (mut pending, mut index) = (vec![name.to_owned()], Vec::new());
     while let Some(name) = pending.pop() {
@@ -64,7 +65,8 @@ pub(crate) fn unpack(root: &Path, name: &str) {
     }
 }
 
-/// WAL segments are preallocated and their frames padded, so each run of zeros is stored as a zero and its length.
+/// Stores each run of zeros as a zero and its length. WAL segments are mostly zeros, because they are
+/// preallocated and their frames are padded.
 fn compress(bytes: &[u8]) -> Vec<u8> {
     let runs = bytes.chunk_by(|a, b| *a == 0 && *b == 0).flat_map(|run| run.chunks(255));
     runs.flat_map(|run| [Some(run[0]), u8::try_from(run.len()).ok().filter(|_| run[0] == 0)])

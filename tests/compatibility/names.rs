@@ -1,4 +1,5 @@
-//! Every name that the released build exposes still exists. The same code collects the names from both builds.
+//! Every name that the released build exposes (flags, JSON fields, settings, metrics and error codes) still
+//! exists. The same code collects the names from both builds.
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
@@ -80,7 +81,7 @@ async fn page(cluster: &Cluster, node: u64, path: &str) -> String {
 struct Names(BTreeSet<String>);
 
 impl Names {
-    /// Subcommands, flags, their environment variables and their possible values.
+    /// Adds subcommands, flags, their environment variables and their possible values.
     async fn flags(&mut self, cluster: &Cluster) {
         let mut pending = vec![String::new()];
         while let Some(command) = pending.pop() {
@@ -107,7 +108,7 @@ impl Names {
         }
     }
 
-    /// The fields of `--json` output, and the configuration keys that `config check` lists.
+    /// Adds the fields of `--json` output, and the configuration keys that `config check` lists.
     async fn json_output(&mut self, cluster: &Cluster) {
         let orders = get(&cluster.api, 1, "/v1/orders?status=confirmed").await.response;
         let order =
@@ -149,7 +150,7 @@ impl Names {
         }
     }
 
-    /// The `--json` line of a command that keeps running.
+    /// Adds the fields of the JSON line that a long-running command prints once it is ready.
     async fn ready_line(&mut self, cluster: &Cluster, name: &str, args: &str) {
         let mut command = cli::command(cluster, &format!("{name} {args} --json"));
         command.env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576").stdout(Stdio::piped());
@@ -162,7 +163,7 @@ impl Names {
         child.wait().await.expect("the command exits");
     }
 
-    /// The path and type of every value.
+    /// Adds the path and type of every JSON value.
     fn fields(&mut self, at: &str, value: &Value) {
         let kind = match value {
             Value::Object(members) => {
@@ -181,7 +182,7 @@ impl Names {
         self.0.insert(format!("{at}: {kind}"));
     }
 
-    /// Metric names, types and label names.
+    /// Adds metric names, types and label names.
     fn metrics(&mut self, exposition: &str) {
         let mut family = "";
         for line in exposition.lines() {
@@ -195,7 +196,8 @@ impl Names {
         }
     }
 
-    /// One run produces only some label values, so they come from the reference, which `tests/e2e/metrics` checks.
+    /// Adds the label values in the metrics reference, because one run produces only some of them.
+    /// `tests/e2e/metrics` checks the reference.
     fn label_values(&mut self, reference: &str) {
         for row in reference.lines().filter_map(|line| line.strip_prefix("| `")) {
             let [metric, _, labels, ..] = row.split(" | ").collect::<Vec<_>>()[..] else { continue };

@@ -33,7 +33,7 @@ async fn add_products(cluster: &Cluster) {
     }
 }
 
-/// Returns the order's id.
+/// Reserves one unit, confirms its payment and returns the order's id.
 async fn buy(cluster: &Cluster, product: &str, buyer: &str, metadata: Value) -> String {
     let body = json!({"quantity": 1, "reference": format!("cart/{buyer}"), "metadata": metadata});
     let reserve = ApiRequest::post(format!("/v1/products/{product}/reservations"));
@@ -203,7 +203,8 @@ async fn an_export_is_complete_or_fails() {
     assert_fails(&export_while_killing(&mut cluster, &[2, 3]).await, 1, "the export is incomplete");
 }
 
-/// The first page is larger than a pipe's buffer, so the export cannot request the second until the nodes are dead.
+/// Kills `nodes` during an export. The first page is larger than a pipe's buffer, so the export cannot
+/// request the second until the nodes are dead.
 async fn export_while_killing(cluster: &mut Cluster, nodes: &[u64]) -> Output {
     let mut export = command(cluster, "order export");
     let mut child = export.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary runs");

@@ -90,7 +90,7 @@ impl Sale<'_> {
         self.wait(&expiring, "/status", "expired").await;
     }
 
-    /// Returns the product's path.
+    /// Creates or updates a product and returns its path.
     async fn put(&self, group: &str, name: &str, fields: Value) -> String {
         let mut body = json!({
             "name": format!("Größe 42, \"{name}\""), "price": {"amount": 1999, "currency": "eur"}, "stock": 20,
@@ -104,7 +104,7 @@ impl Sale<'_> {
         path
     }
 
-    /// Returns the reservation's path.
+    /// Reserves two units and returns the reservation's path.
     async fn reserve(&mut self, product: &str, buyer: &str) -> String {
         let body = json!({"quantity": 2, "reference": format!("cart-{buyer}")});
         let held = self.post(format!("{product}/reservations"), Some(buyer), Some(body)).await;
@@ -193,7 +193,8 @@ pub(crate) async fn poll_events(api: &Api, node: u64, cursor: &mut Option<String
     }
 }
 
-/// Waits until the webhook is subscribed on every shard. Returns an event cursor from which it receives everything.
+/// Waits until the webhook is subscribed on every shard. Returns a cursor after which every event reaches the
+/// webhook.
 pub(crate) async fn await_subscription(cluster: &Cluster, receiver: &Receiver) -> Option<String> {
     let api = &cluster.api;
     for shard in 0..3 {

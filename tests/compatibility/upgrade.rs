@@ -1,4 +1,5 @@
-//! A rolling upgrade from the released binary, under purchases and with both kinds of event consumer.
+//! A rolling upgrade from the released binary, under purchases and with a webhook and a polling event
+//! consumer.
 
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -138,7 +139,7 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     }
 }
 
-/// Node 1 runs the current build and node 3 the released one.
+/// Checks a cluster in which node 1 runs the current build and node 3 the released one.
 async fn verify_mixed(cluster: &Cluster, name: &str, writes: &mut Vec<Exchange>) {
     let api = &cluster.api;
     for (request, _) in new_features() {
@@ -170,7 +171,7 @@ async fn verify_replays(api: &Api, writes: &[Exchange]) {
     }
 }
 
-/// Requests that need the current rules, each with a part of its expected response.
+/// Returns requests that need the current rules version, each with a part of its expected response.
 fn new_features() -> [(ApiRequest, Value); 3] {
     let mut product = Product::new("with-sku", 10).to_json();
     product["sku"] = json!("Größe-M");
@@ -197,7 +198,7 @@ async fn consume(api: Api, mut cursor: Option<String>, stop: StopSignal) -> Vec<
     events
 }
 
-/// Every granted reservation has an event, and both consumers received every event.
+/// Checks that every granted reservation has an event, and that both consumers received every event.
 async fn verify_events(stored: &[Value], polled: &[Value], receiver: &Receiver, records: &[AttemptRecord]) {
     let subjects: BTreeSet<&str> = stored.iter().map(|event| text(&event["data"]["id"])).collect();
     assert!(records.iter().filter_map(AttemptRecord::reservation).all(|id| subjects.contains(id)));
@@ -221,7 +222,7 @@ pub(crate) async fn await_current_rules(cluster: &Cluster) {
     }
 }
 
-/// Downloading a snapshot makes the node write one and compact its log.
+/// Makes `nodes` write a snapshot of each shard and compact their logs, by downloading the snapshots.
 pub(crate) async fn take_snapshots(cluster: &Cluster, nodes: &[u64]) {
     for &node in nodes {
         for shard in SHARDS {

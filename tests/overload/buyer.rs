@@ -1,4 +1,5 @@
-//! Closed-loop buyers that send attempts back to back on a persistent connection and honor `Retry-After`.
+//! Closed-loop buyers that send reservation requests back to back on a persistent connection and honor
+//! `Retry-After`.
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicU64;
@@ -13,7 +14,7 @@ use crate::stats::LoadStats;
 
 /// The product that all buyers reserve.
 pub(crate) const PRODUCT: &str = "shoe";
-/// Process-wide attempt counter, which gives each attempt a distinct buyer id and idempotency key.
+/// Process-wide counter that gives each request a distinct buyer id and idempotency key.
 static NEXT_ATTEMPT: AtomicU64 = AtomicU64::new(0);
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
@@ -22,7 +23,7 @@ struct Buyer {
     address: SocketAddr,
     stream: Option<TcpStream>,
     buffer: Vec<u8>,
-    /// The remaining wait before the next attempt.
+    /// The remaining wait before the next request.
     backoff: Duration,
 }
 
@@ -31,7 +32,7 @@ impl Buyer {
         Buyer { address, stream: None, buffer: Vec::new(), backoff: Duration::ZERO }
     }
 
-    /// Sends attempts until `deadline`, then waits for the last response.
+    /// Sends requests until `deadline`, then waits for the last response.
     async fn run_until(&mut self, deadline: Instant) -> LoadStats {
         let mut stats = LoadStats::default();
         loop {
@@ -51,7 +52,7 @@ impl Buyer {
         }
     }
 
-    /// Sends one attempt and returns how long to wait before the next.
+    /// Sends one reservation request and returns how long to wait before the next.
     async fn attempt(&mut self, stats: &mut LoadStats) -> std::io::Result<Duration> {
         let stream = match &mut self.stream {
             Some(stream) => stream,

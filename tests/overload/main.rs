@@ -1,5 +1,5 @@
-//! Overloads a cluster with ten times the baseline number of buyers, which is about three times the in-flight
-//! limit of each node. There must be no elections, admitted requests must be served in time, operator
+//! Overloads a cluster with ten times the baseline number of buyers, which gives each node about three times
+//! its in-flight limit. There must be no elections, admitted requests must be served in time, operator
 //! requests must succeed, and memory must stay bounded.
 //!
 //! The long test takes two minutes and prints its measurements. Set `FLASHSALE_BIN` to test another binary.

@@ -13,7 +13,7 @@ use crate::stats::LoadStats;
 
 /// The ratio of overload buyers to baseline buyers.
 const OVERLOAD_FACTOR: usize = 10;
-/// Memory allowed per granted attempt, for the hold, buyer, idempotency key, events and list entries.
+/// Memory allowed per grant, for the hold, buyer, idempotency key, events and list entries.
 const BYTES_PER_GRANT: u64 = 1 << 10;
 /// Additional memory growth allowed for connection buffers and bounded queues.
 const OVERHEAD_BYTES: u64 = 256 << 20;
@@ -21,13 +21,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const STATUS_LATENCY_MAX: Duration = Duration::from_secs(4);
 /// The fraction of peak goodput that must remain under overload in the alternating rounds.
 const GOODPUT_RATIO_MIN: f64 = 0.8;
-/// The same fraction for phases that are far apart in time, where only a collapse stands out from drift.
+/// Like `GOODPUT_RATIO_MIN`, for phases that are far apart in time. It is lower, because the machine's speed
+/// drifts.
 const SUSTAINED_RATIO_MIN: f64 = 0.6;
 /// Length of a baseline round: too short for a node's adaptive `Retry-After` to decay.
 const BASELINE_ROUND: Duration = Duration::from_millis(500);
 /// Length of an overload round: long enough to serve all buyers about a dozen times.
 const OVERLOAD_ROUND: Duration = Duration::from_millis(1_500);
-/// Maximum p99 latency of granted attempts.
+/// Maximum p99 latency of granted requests.
 const P99_MAX: Duration = Duration::from_secs(4);
 
 /// The parameters of a run.
@@ -154,7 +155,7 @@ impl OverloadRun {
     }
 }
 
-/// Returns the number of shed attempts that an overload must exceed: one for every second buyer.
+/// Returns the number of shed requests that an overload must exceed: one for every second buyer.
 fn shed_min(baseline_buyers: usize) -> u64 {
     (OVERLOAD_FACTOR * baseline_buyers / 2) as u64
 }

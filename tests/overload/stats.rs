@@ -9,11 +9,11 @@ use std::time::Duration;
 #[derive(Default)]
 pub(crate) struct LoadStats {
     pub(crate) elapsed: Duration,
-    /// Attempts refused as `overloaded`.
+    /// Number of requests refused as `overloaded`.
     pub(crate) shed: u64,
     /// Counts of all other responses and connection errors.
     pub(crate) other: BTreeMap<String, u64>,
-    /// The latency of each granted attempt.
+    /// The latency of each granted request.
     latencies: Vec<Duration>,
 }
 
@@ -26,13 +26,13 @@ impl LoadStats {
         self.latencies.len() as u64
     }
 
-    /// Returns the granted attempts per second.
+    /// Returns the grants per second.
     #[expect(clippy::cast_precision_loss, reason = "the counts are far below 2^52")]
     pub(crate) fn goodput(&self) -> f64 {
         self.granted() as f64 / self.elapsed.as_secs_f64()
     }
 
-    /// Returns the highest latency of granted attempts, ignoring the slowest `tail_permille` per thousand.
+    /// Returns the highest latency of granted requests, ignoring the slowest `tail_permille` per thousand.
     pub(crate) fn tail_latency(&self, tail_permille: usize) -> Duration {
         let mut latencies = self.latencies.clone();
         latencies.sort_unstable();

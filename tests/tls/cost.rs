@@ -13,8 +13,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// Number of connections. Each sends `ATTEMPTS` attempts, one per `INTERVAL`, for a total of 4,000 per
-/// second.
+/// Number of connections. Each sends `REQUESTS` reservation requests, one per `INTERVAL`, for a total of
+/// 4,000 per second.
 const CLIENTS: u32 = 32;
 const INTERVAL: Duration = Duration::from_millis(8);
 const ATTEMPTS: u32 = 1_250;
@@ -51,7 +51,7 @@ async fn send(connection: &mut dyn Connection, request: &str) -> u16 {
     status.and_then(|status| status.parse().ok()).expect("valid HTTP status line")
 }
 
-/// Sends attempts at a fixed rate on one connection, each as a different buyer.
+/// Sends reservation requests at a fixed rate on one connection, each as a different buyer.
 async fn send_attempts(target: Target, product: &'static str, client: u32, expected: u16) {
     let mut connection = target.connect().await;
     let mut ticks = interval(INTERVAL);

@@ -15,7 +15,8 @@ use openraft::storage::{RaftLogReader, RaftLogStorage};
 use raft::disk::RealDisk;
 use raft::log::{Log, Options};
 
-/// Offset in the log's third or fourth frame, or in an earlier long one. It is never in the last frame.
+/// An offset in the log's third or fourth frame, or in an earlier frame if that is long. It is never in the
+/// last frame, where damage would count as a torn write.
 const LOG_OFFSET: u64 = 3 * 4_096 + 1_000;
 /// The shard to which the torn frame belongs.
 const SHARD: u16 = 0;
@@ -62,8 +63,8 @@ async fn node_with_corrupt_file_refuses_to_start() {
     load.stop().await;
 }
 
-/// Corrupts one byte, expects the node to refuse to start, and restores the byte. Returns the offset in the
-/// error message.
+/// Corrupts one byte, expects the node to refuse to start, and restores the byte. Returns the offset that the
+/// error message reports.
 async fn start_with_corruption(cluster: &mut Cluster, node: u64, file: &Path, offset: u64) -> u64 {
     cluster.timeline.record(format!("flip byte {offset} of {}", file.display()));
     flip_bit(file, offset);

@@ -12,7 +12,7 @@ const SHARD: u16 = 0;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time allowed for the load to fill a segment on a busy machine.
 const SEGMENT_FILL_TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of holds that the paused follower misses. Exceeds the lag allowed for the target of a leadership
+/// Number of holds that the paused follower misses, enough to disqualify it as the target of a leadership
 /// transfer.
 const MISSED_HOLDS: u32 = 100;
 /// Number of holds that fills more than two 2 MiB segments. Each hold is its own entry and takes at least one
@@ -124,7 +124,7 @@ async fn start_with_small_disk(segment_bytes: u32) -> (Cluster, SmallDisk, Produ
     (cluster, disk, product)
 }
 
-/// Reserves one unit for a new buyer, trying node `first` first.
+/// Reserves one unit for a new buyer and increments `held`.
 async fn hold(cluster: &Cluster, product: &str, held: &mut u64, first: u64) {
     *held += 1;
     let attempt = ReserveAttempt::new(product, format!("buyer-{held}"), "hold");

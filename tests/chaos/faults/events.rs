@@ -46,7 +46,7 @@ fn ids(events: &Value) -> Vec<EventId> {
 
 /// Returns an event's shard and sequence number.
 fn position(event: &EventId) -> (ShardId, u64) {
-    // The top two bits are the same in every id.
+    // Clear the top two bits, which are the same in every id.
     (event.shard(), event.random() << 2 >> 2)
 }
 

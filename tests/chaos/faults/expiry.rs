@@ -1,4 +1,4 @@
-//! Holds that are due while their shard has no leader expire neither early nor late.
+//! Holds that are due to expire while their shard has no leader expire neither early nor late.
 
 use std::time::{Duration, Instant};
 

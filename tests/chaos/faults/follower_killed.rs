@@ -93,7 +93,7 @@ async fn replica(cluster: &Cluster, leader: u64, node: u64) -> ReplicaState {
     cluster.shard_state(leader, "shoe").await.replica(node).expect("replica is reachable")
 }
 
-/// Runs the load until `leader` has purged entries that a follower in the state `behind` lacks.
+/// Runs the load until `leader` has purged entries that `stale_replica` lacks.
 async fn sell_until_purged(
     cluster: &mut Cluster,
     load: BuyerLoad,

@@ -22,8 +22,8 @@ pub(crate) struct GrantedHold {
     pub(crate) node: u64,
 }
 
-/// Concurrently reserves one unit of `product` for each of `buyers`, trying `node` first. `length` must match
-/// the product's hold duration.
+/// Concurrently reserves one unit of `product` for each of `buyers`, trying `node` first. `duration` must
+/// match the product's hold duration.
 pub(crate) async fn reserve_all(
     api: &Api,
     node: u64,
@@ -43,7 +43,7 @@ pub(crate) async fn reserve_all(
     futures_util::future::join_all(holds).await
 }
 
-/// Tasks that each poll one hold, with the hold's product.
+/// The product id and polling task of each hold.
 pub(crate) struct ExpiryPollers(Vec<(String, JoinHandle<ExpiryObservation>)>);
 
 /// Starts polling each hold.

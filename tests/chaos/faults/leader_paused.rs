@@ -34,7 +34,7 @@ async fn paused_leader_sells_nothing_twice() {
     assert_no_violations(&grant_order::violations(&records));
 }
 
-/// Pauses the leader until a new one is granting attempts, then resumes it. The cluster must recover in time
+/// Pauses the leader until a new one grants reservations, then resumes it. The cluster must recover in time
 /// after the pause and after the resume.
 async fn pause_leader(cluster: &mut Cluster, probe: &mut AvailabilityProbe) {
     let leader = cluster.leader_of("shoe").await;

@@ -80,7 +80,7 @@ async fn key_first_sent_during_failover_takes_effect_once() {
     assert_one_hold_per_key(&cluster).await;
 }
 
-/// Starts a cluster with one product, and returns it with an attempt for each buyer.
+/// Starts a cluster with one product, and returns it with a reservation request for each buyer.
 async fn start_sale() -> (Cluster, Vec<ReserveAttempt>) {
     let cluster = Cluster::start(Settings::default()).await;
     cluster.api.put_product(&Product { max_per_buyer: 5, ..Product::new("shoe", STOCK) }).await;

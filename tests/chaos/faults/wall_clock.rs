@@ -43,7 +43,7 @@ struct Skew(&'static [i64]);
 enum Victim {
     /// The skewed node. It restarts with the same skew and regains leadership.
     Skewed,
-    /// Another node, which leaves the skewed clock as one of only two time sources.
+    /// Another node, so that the skewed clock is one of only two that remain.
     Other,
 }
 

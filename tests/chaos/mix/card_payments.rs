@@ -8,7 +8,7 @@ use cluster::{
 };
 use tokio::task::JoinHandle;
 
-/// Units for card payments in each round.
+/// Stock of each round's product.
 const STOCK: u64 = 12;
 const CUSTOMERS: usize = 16;
 /// Number of concurrent customers.

@@ -2,7 +2,8 @@
 
 use cluster::{Card, Customer, TestRng};
 
-/// Card sequences with their percentage of customers. Holders pass any challenge, except with `AUTH_FAILS`.
+/// Card sequences, each with the percentage of customers that use it. Cardholders pass any 3-D Secure
+/// challenge, except with `AUTH_FAILS`.
 const WALLETS: [(u64, &[Card]); 8] = [
     (44, &[GOOD]),
     (12, &[Card::INSUFFICIENT_FUNDS, GOOD]),
@@ -14,15 +15,14 @@ const WALLETS: [(u64, &[Card]); 8] = [
     (6, &[Card::REFUND_PENDS.passing_auth()]),
 ];
 const GOOD: Card = Card::GOOD.passing_auth();
-/// Card sequences for the short-hold product. Each triggers a challenge, to which the holder responds after
-/// the hold's expiry time.
+/// Card sequences for the short-hold product. Each triggers a challenge, to which the cardholder responds
+/// after the hold's expiry time.
 const LATE_WALLETS: [&[Card]; 3] = [
     &[Card::AUTH_SUCCEEDS.responding_late()],
     &[Card::AUTH_FAILS.responding_late()],
     &[Card::INSUFFICIENT_FUNDS, Card::AUTH_SUCCEEDS.responding_late(), Card::AUTH_SUCCEEDS.responding_late()],
 ];
 
-/// Percentage of customers that buy the short-hold product.
 const SHORT_PERCENT: u64 = 20;
 const ABANDON_PERCENT: u64 = 5;
 

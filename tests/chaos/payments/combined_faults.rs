@@ -144,8 +144,8 @@ async fn run_sessions(
     join_all(sessions).await.into_iter().map(|session| session.expect("buyer task does not panic")).collect()
 }
 
-/// Runs kill cycles while payments are in flight. Each targets a random product's shard, and every other one
-/// always kills its leader.
+/// Runs kill cycles while payments are in flight. Each picks one of the products at random. Odd cycles kill
+/// the leader of its shard, and even cycles kill random nodes.
 async fn run_kill_cycles(
     cluster: &mut Cluster,
     runner: &SessionRunner,
@@ -212,7 +212,7 @@ async fn check_alarms(cluster: &Cluster, final_state: &FinalState) {
     assert_no_violations(&violations);
 }
 
-/// Checks that resending a granted attempt replays its result.
+/// Checks that resending a granted reservation request replays its result.
 async fn check_attempt_replays(cluster: &Cluster, customers: &[Customer], final_state: &FinalState) {
     let mut violations = Vec::new();
     for (customer, record) in customers.iter().zip(&final_state.records) {

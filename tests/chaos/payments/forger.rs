@@ -23,7 +23,7 @@ const EVENT_TYPES: [&str; 5] = [
     "charge.captured",
     "charge.refunded",
 ];
-/// Signature age beyond the accepted tolerance.
+/// Age of a stale signature. It exceeds the nodes' tolerance.
 const STALE_AGE: Duration = Duration::from_secs(600);
 
 /// Results of the forged events.

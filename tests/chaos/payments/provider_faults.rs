@@ -1,12 +1,13 @@
 //! Fault script for the provider simulator.
 //!
-//! Each request fault hits each payment step once on a request chosen by the seed, and then at random.
+//! Each request fault fires once for every write step, on a request chosen by the seed. It also fires at
+//! random.
 
 use std::collections::BTreeMap;
 
 use cluster::{ProviderSimulator, TestRng, is_full_size};
 
-/// Provider calls that change state. The number of `READ_STEPS` calls is unspecified, so those get only
+/// Provider calls that change state. The number of read calls varies between runs, so `READ_STEPS` get only
 /// random faults.
 const WRITE_STEPS: [&str; 5] = ["create", "confirm", "capture", "cancel", "refund"];
 const READ_STEPS: [&str; 3] = ["retrieve", "list_refunds", "retrieve_refund"];
@@ -25,7 +26,7 @@ const REQUEST_FAULTS: [(&str, &str, f64); 11] = [
     ("stall_before", "milliseconds = 1500", 0.01),
     ("stall_after", "milliseconds = 1500", 0.01),
 ];
-/// A stall in milliseconds that exceeds the client's timeout for the step.
+/// A step and a stall in milliseconds that exceeds the client's timeout for it. Used in short runs.
 const SHORT_STALL: (&str, u64) = ("create", 21_000);
 const LONG_STALLS: [(&str, u64); 5] =
     [("create", 21_000), ("confirm", 61_000), ("capture", 81_000), ("cancel", 81_000), ("refund", 81_000)];
@@ -48,8 +49,8 @@ const WEBHOOK_FAULTS: [(&str, &str, f64); 5] = [
     ("webhook_delay", "seconds = 4", 0.2),
 ];
 
-/// Each guaranteed fault hits one of this many first requests of its step. Less than the number of refunds in
-/// the smallest run.
+/// A guaranteed fault hits one of its step's first `FIRST_REQUESTS` requests. Even the smallest run has more
+/// refunds than this.
 const FIRST_REQUESTS: u64 = 10;
 /// Every nth order has its authorization expire before the capture.
 const EXPIRE_AUTH_EVERY: u64 = 11;

@@ -43,8 +43,8 @@ impl BuyerSession {
 /// Observations of an abandoned payment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AbandonedPayment {
-    /// Start of the last poll that found the payment authorizable. `last_paying` is the same for the `paying`
-    /// status.
+    /// Start of the last poll at which the payment could still be authorized. `last_paying_at` is the start
+    /// of the last poll that returned `paying`.
     pub(crate) last_payable: SystemTime,
     pub(crate) last_paying: SystemTime,
 }
@@ -64,7 +64,8 @@ impl SessionRunner {
         let mut rng = TestRng::new(self.seed, (2 << 32) + number as u64);
         let record = self.checkout.run(customer, number as u64).await;
         let refund = match &record.hold_state {
-            // Always refund these rare cards, so that the run includes a refund that fails after restocking.
+            // This card is rare, so always refund its orders. The run must include a refund that fails after
+            // restocking.
             HoldState::Paid { order } if pays_with(customer, Card::REFUND_FAILS) => {
                 self.request_refund(order, rng.pick(&NODES), None, true).await
             }

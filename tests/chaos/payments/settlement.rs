@@ -23,7 +23,7 @@ pub(crate) struct SettlementReader<'a> {
 /// Final state of all payments.
 #[derive(Debug, Default)]
 pub(crate) struct FinalState {
-    /// Attempt records, updated to the final hold state.
+    /// Records of the reservation requests, updated to the final hold state.
     pub(crate) records: Vec<AttemptRecord>,
     pub(crate) timings: Vec<PaymentTiming>,
     /// Total payment attempts across all reservations.

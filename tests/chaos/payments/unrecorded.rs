@@ -20,8 +20,8 @@ const CANCEL_DELAY: Duration = Duration::from_secs(2);
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A payment step, the provider call that the next leader makes for it, the card that triggers it, and a
-/// predicate that detects its execution in the ledger.
+/// A payment step to interrupt. `card` triggers the step, `is_done` detects it in the provider's ledger, and
+/// `call` is the provider call that the next leader must make.
 struct StepScenario {
     step: &'static str,
     call: &'static str,

@@ -47,8 +47,8 @@ async fn an_import_validates_first_and_can_be_repeated() {
     shop.expect(&format!("product import {longest}"), 0, "1 updated");
 }
 
-/// Starts a proxy for node 1. `fault` maps a write's path and attempt number to a status that replaces the response.
-/// A write that gets 504 is still forwarded.
+/// Starts a proxy for node 1. `fault` receives a write's path and how many times it has been sent, and may
+/// return a status that replaces the response. A write that gets 504 is still forwarded.
 async fn proxy(shop: &Shop, fault: fn(&str, u32) -> Option<StatusCode>) -> String {
     let node = shop.cluster.nodes[0].http;
     let client = http_client_builder().build().expect("a client");

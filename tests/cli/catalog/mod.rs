@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use crate::runner::{CliOutput, flashsale};
 
-/// Seven valid products, and negative stock in row 10. Tests run in the package's directory.
+/// Imports a file with seven valid products and a negative stock in row 10. The path is relative to the
+/// package's directory, where tests run.
 const IMPORT: &str = "product import examples/shopify-products.csv --currency EUR";
 
 /// A cluster without a payment provider, and the CLI pointed at it.
@@ -34,7 +35,7 @@ impl Shop {
         flashsale(&args, &[("FLASHSALE_URL", &self.urls), ("FLASHSALE_TOKEN", ADMIN_TOKEN)])
     }
 
-    /// Checks a command's exit status, and that stdout or stderr has `words`.
+    /// Runs a command, and asserts its exit status and that stdout or stderr contains `expected`.
     #[track_caller]
     fn expect(&self, line: &str, status: i32, words: &str) -> CliOutput {
         let run = self.run(line);

@@ -1,4 +1,4 @@
-//! From a Shopify export to the warehouse list.
+//! A whole sale, from importing a Shopify product export to exporting the orders.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;

@@ -91,7 +91,7 @@ fn with_account(settings: &str) -> String {
     with_section("[[payment.account]]", settings)
 }
 
-/// Returns `VALID` with the first occurrence of `pattern` replaced by `other`.
+/// Returns `VALID` with the first occurrence of `pattern` replaced.
 fn replaced(pattern: &str, other: &str) -> String {
     assert!(VALID.contains(pattern), "{pattern}");
     VALID.replacen(pattern, other, 1)

@@ -21,7 +21,7 @@ pub struct Api {
     pub client: ClusterClient,
 }
 
-/// A buyer's reservation attempt. Retries reuse its idempotency key.
+/// A buyer's reservation request. Retries reuse its idempotency key.
 #[derive(Clone, Debug)]
 pub struct ReserveAttempt {
     pub product: String,
@@ -109,8 +109,7 @@ impl Api {
         assert!(response.is_success(), "cannot create product {}: {response:?}", product.id);
     }
 
-    /// Retries a request across the nodes, starting at `first`, until the response is definite or time runs
-    /// out.
+    /// Retries a request across the nodes until the response is definite or time runs out.
     pub async fn send_with_retry(&self, first: u64, request: &ApiRequest) -> RetryResult {
         self.client.send_with_retry(first, request, RETRY_TIMEOUT).await
     }

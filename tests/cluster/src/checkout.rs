@@ -121,7 +121,7 @@ impl Customer {
     }
 }
 
-/// Result of paying with one card.
+/// Result of paying with one card. `Paid` holds the order id.
 enum PaymentResult {
     Paid(String),
     Declined,
@@ -285,7 +285,7 @@ pub struct CardSale {
 }
 
 impl CardSale {
-    /// Starts a sale of `stock` units, with `faults` as the simulator's fault script.
+    /// Starts a sale of `stock` units, with a fault script for the provider simulator.
     pub async fn start(stock: u64, faults: &str) -> CardSale {
         CardSale::start_with(Settings::with_provider(), stock, |_| faults.to_owned()).await
     }

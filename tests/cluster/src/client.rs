@@ -16,7 +16,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// Returns the builder for every HTTP client of the tests.
 pub fn http_client_builder() -> reqwest::ClientBuilder {
-    // Fails only if it is already installed.
+    // Fails only if a crypto provider is already installed.
     drop(rustls::crypto::ring::default_provider().install_default());
     reqwest::Client::builder().tls_certs_only([]).no_proxy()
 }
@@ -185,8 +185,8 @@ impl ClusterClient {
         if response.status().is_success() { response.text().await.ok() } else { None }
     }
 
-    /// Sends a request to each node in turn, starting at `first`, until the response is definite or `timeout`
-    /// has passed.
+    /// Sends a request to each node in turn, starting at `first_node`, until the response is definite or
+    /// `timeout` has passed.
     pub async fn send_with_retry(&self, first: u64, request: &ApiRequest, timeout: Duration) -> RetryResult {
         let started_at = Instant::now();
         let mut result = RetryResult {

@@ -1,13 +1,13 @@
-//! What a test run takes from its environment: paths, the seed and the size of campaigns.
+//! Reads paths, the seed and the size of test runs from the environment.
 //!
-//! Cargo does not pass paths to a library crate, so they are derived from the running test binary, which is in
-//! `target/<profile>/deps`.
+//! Cargo does not pass paths to a library crate, so they are derived from the running test binary, which is
+//! in `target/<profile>/deps`.
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// Returns whether `FLASHSALE_FULL=1` asks for repeated and timed campaigns at their full size.
+/// Returns whether `FLASHSALE_FULL=1` is set, which runs repeated and timed tests at full length.
 pub fn is_full_size() -> bool {
     std::env::var_os("FLASHSALE_FULL").is_some_and(|value| value == "1")
 }

@@ -32,8 +32,8 @@ pub struct KillCycle {
 }
 
 impl KillCycle {
-    /// Kills and restarts `target`, where the leader is that of the shard of `product`, and asserts that the
-    /// cluster recovers in time.
+    /// Kills and restarts `target`, and asserts that the cluster recovers in time. `product` selects the
+    /// shard whose leader is meant.
     pub async fn run(
         cluster: &mut Cluster,
         probe: &mut AvailabilityProbe,

@@ -1,4 +1,4 @@
-//! Load generator: concurrent buyers that send attempts to all nodes until stopped.
+//! Load generator: concurrent buyers that send reservation requests to all nodes until stopped.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -114,7 +114,7 @@ impl BuyerLoad {
         }
     }
 
-    /// Waits until `more` additional units have been granted.
+    /// Waits until `units` more have been granted.
     pub async fn wait_for_grants(&self, more: u64) {
         self.wait_for_total_grants(self.shared.granted.load(Relaxed) + more).await;
     }
@@ -140,7 +140,8 @@ impl BuyerLoad {
         self.shared.on_sale()
     }
 
-    /// Stops starting buyers, waits for the active ones to finish, and returns the records of all attempts.
+    /// Stops starting buyers, waits for the active ones to finish, and returns the records of all reservation
+    /// requests.
     pub async fn stop(self) -> Vec<AttemptRecord> {
         self.shared.stopping.store(true, Relaxed);
         for buyer in self.buyers {
@@ -200,7 +201,7 @@ impl Shared {
         self.records.lock().expect("lock is not poisoned").push(record);
     }
 
-    /// Puts a new product on sale, unless another buyer has already replaced `sold_out`.
+    /// Puts a new product on sale, unless another buyer has already replaced `sold_out_product`.
     async fn restock(&self, sold_out: &str) {
         let mut restocks = self.restocks.lock().await;
         if self.on_sale() != sold_out {

@@ -181,7 +181,7 @@ impl TrafficShaper {
     }
 }
 
-/// Accepts connections. Aborting this task also aborts them.
+/// Proxies every accepted connection to `to`. Aborting this task also closes them.
 async fn run(listener: TcpListener, to: SocketAddr, mut shaper: TrafficShaper) {
     let mut connections = JoinSet::new();
     loop {

@@ -1,4 +1,4 @@
-//! Measures availability by sending a reservation attempt to every shard.
+//! Measures availability by sending a reservation request to every shard.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// How long to keep probing, to distinguish slow recovery from none.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Availability probe with one product per shard, stocked so that every attempt is granted.
+/// Availability probe with one product per shard, stocked so that every request is granted.
 #[derive(Debug)]
 pub struct AvailabilityProbe {
     api: Api,
@@ -45,8 +45,8 @@ impl AvailabilityProbe {
         outage
     }
 
-    /// Waits until every shard grants an attempt through any node. Returns the time since `healed_at`,
-    /// excluding machine stalls.
+    /// Waits until every shard grants a reservation through any node. Returns the time since `healed_at`,
+    /// excluding stalls of the test machine.
     pub async fn measure_recovery(&mut self, healed_at: Instant) -> Duration {
         self.rounds += 1;
         let probes = self.products.iter().map(|product| probe_shard(&self.api, product, self.rounds));
@@ -58,8 +58,8 @@ impl AvailabilityProbe {
     }
 }
 
-/// Sends one attempt to all nodes at once with the same idempotency key, so that a hung node does not delay
-/// the result.
+/// Sends one reservation request to all nodes at once with the same idempotency key, so that a hung node does
+/// not delay the result.
 async fn probe_shard(api: &Api, product: &str, round: u64) {
     let request =
         ReserveAttempt::new(product, format!("probe-{product}-{round}"), format!("round-{round}")).request();

@@ -1,11 +1,11 @@
-//! Client-side history: each buyer's attempt, its outcome, and what happened to the hold.
+//! Client-side history: each buyer's reservation request, its outcome, and what happened to the hold.
 
 use std::time::Instant;
 
 use crate::api::ReserveAttempt;
 use crate::client::RetryResult;
 
-/// A buyer's attempt, from the first request to the last response about it.
+/// A buyer's reservation request ("attempt"), with its retries and the last known state of its hold.
 #[derive(Clone, Debug)]
 pub struct AttemptRecord {
     pub product: String,
@@ -21,7 +21,7 @@ pub struct AttemptRecord {
     pub hold_state: HoldState,
 }
 
-/// Outcome of an attempt as seen by the buyer.
+/// Outcome of a reservation request as seen by the buyer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AttemptOutcome {
     /// Units were reserved.
@@ -82,7 +82,7 @@ impl AttemptRecord {
         }
     }
 
-    /// Returns the reservation id, if the attempt was granted.
+    /// Returns the reservation id, if the request was granted.
     pub fn reservation(&self) -> Option<&str> {
         match &self.outcome {
             AttemptOutcome::Granted { reservation } => Some(reservation),
@@ -111,12 +111,12 @@ impl AttemptRecord {
     }
 }
 
-/// Returns the number of granted attempts.
+/// Returns the number of granted requests.
 pub fn count_granted(records: &[AttemptRecord]) -> u64 {
     records.iter().filter_map(AttemptRecord::reservation).count() as u64
 }
 
-/// Returns the number of attempts that had a send with an unknown outcome.
+/// Returns the number of requests that had a send with an unknown outcome.
 pub fn count_ambiguous(records: &[AttemptRecord]) -> usize {
     records.iter().filter(|record| record.is_ambiguous).count()
 }

@@ -34,7 +34,8 @@ pub struct Settings {
     pub refund_recheck: Option<&'static str>,
     /// URL that receives webhook events.
     pub webhook: Option<String>,
-    /// URL of the outbound proxy. With it, the provider is `provider.invalid`, because loopback is not proxied.
+    /// URL of the outbound proxy. If set, the provider's host is `provider.invalid`, because loopback calls
+    /// bypass the proxy.
     pub proxy: Option<String>,
     /// Ids of nodes that may join later.
     pub spares: &'static [u64],
@@ -89,7 +90,7 @@ impl Settings {
         Settings { share: MachineShare::Quarter, ..Settings::default() }
     }
 
-    /// Returns settings with a payment provider, whose rate limits keep the load light.
+    /// Returns settings with a payment provider. Its rate limits keep the load light.
     pub fn with_provider() -> Settings {
         Settings { has_provider: true, ..Settings::light() }
     }
@@ -161,7 +162,7 @@ fn node_section(ports: Ports, node: u64) -> String {
 
 /// Ports per cluster: two for each possible node and one for the payment provider.
 const PORTS: u64 = 2 * NODES_MAX + 1;
-/// Ports that each slot chooses its clusters' ports from, starting at `PORT_MIN`.
+/// Size of each slot's port range. The first range starts at `PORT_MIN`.
 const PORTS_PER_SLOT: u64 = 20_000 / SLOTS as u64;
 const PORT_MIN: u64 = 10_000;
 /// Highest node id.

@@ -8,7 +8,7 @@ use tokio::task::JoinHandle;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Sleeps for `time`. Use this only when the elapsed time is part of the scenario.
+/// Sleeps for `duration`. Use this only when the elapsed time is part of the scenario.
 pub async fn let_time_pass(time: Duration) {
     tokio::time::sleep(time).await;
 }

@@ -13,9 +13,11 @@ use crate::membership::cluster_loss::{
 
 /// Delay before the restore, in milliseconds. It exceeds every hold duration and payment deadline.
 const LATE_RESTORE_MS: i64 = 3 * 3_600_000;
-/// Payments in [`IN_FLIGHT`] that the old cluster completed, but whose intents are not in the backup.
-/// `EXPIRED` lists those that were authorized or captured without the backup recording it, and `ORDERED`
-/// counts those that are already orders in the backup.
+/// Subsets of [`IN_FLIGHT`]:
+///
+/// - `COMPLETED_UNRECORDED`: completed by the old cluster, but their intents are not in the backup.
+/// - `EXPIRED`: authorized or captured without the backup recording it, so they expire in a late restore.
+/// - `ORDERED_COUNT`: how many are already orders in the backup.
 const COMPLETED_UNRECORDED: [u64; 2] = [8, 14];
 const EXPIRED: [u64; 4] = [6, 9, 12, 15];
 const ORDERED: usize = 4;
@@ -67,8 +69,8 @@ async fn late_restore_reverses_or_reports_inflight_payments() {
     scenario.assert_differences(&unknown).await;
 }
 
-/// Checks that no buyer was charged twice, and that each node lists `orders` orders that match the intents
-/// selected by `is_known`.
+/// Checks that no buyer was charged twice, and that each node lists `order_count` orders that match the
+/// intents selected by `is_known`.
 async fn check_charges(scenario: &ClusterLoss, is_known: impl Fn(&Intent) -> bool, orders: usize) {
     let mut listed = Vec::new();
     for node in NEW {

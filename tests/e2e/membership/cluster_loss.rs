@@ -24,7 +24,7 @@ pub(crate) const NEW: [u64; 3] = [4, 5, 6];
 /// - `IN_FLIGHT`: in progress during the backup.
 /// - `PAID_AFTER_BACKUP`: started after the backup, for a hold that is in it.
 /// - `LOST_PAID`: reserved and paid after the backup.
-/// - `LOST_HELD`: authorized after the backup, but the cluster is lost before it gets the response.
+/// - `LOST_AUTHORIZED`: authorized after the backup, but the cluster is lost before it gets the response.
 pub(crate) const COMPLETED: RangeInclusive<u64> = 1..=4;
 pub(crate) const IN_FLIGHT: RangeInclusive<u64> = 5..=16;
 pub(crate) const PAID_AFTER_BACKUP: u64 = 17;
@@ -33,8 +33,8 @@ pub(crate) const LOST_HELD: RangeInclusive<u64> = 20..=21;
 /// Number of [`IN_FLIGHT`] payments that the old cluster completes after the backup: every second one.
 const COMPLETED_AFTER_BACKUP: usize = 6;
 
-/// Provider call delays. The old cluster outlives a short delay but not a long one, and no cluster waits out
-/// `FOREVER`.
+/// Delays of provider calls. A short one ends before the old cluster is lost, a long one after, and `FOREVER`
+/// outlasts the test.
 const SHORT_DELAY: Duration = Duration::from_secs(5);
 const LONG_DELAY: Duration = Duration::from_secs(12);
 const FOREVER: Duration = Duration::from_secs(120);
@@ -236,7 +236,7 @@ pub(crate) async fn pay(cluster: &Cluster, payer: &Customer, hold: &str) -> Valu
     .await
 }
 
-/// Kills all nodes just after the provider has authorized the [`LOST_HELD`] payments.
+/// Kills all nodes just after the provider has authorized the [`LOST_AUTHORIZED`] payments.
 async fn kill_cluster(cluster: &mut Cluster, provider: &ProviderSimulator, checkout: &Checkout) {
     let interrupted = spawn_payments(checkout, LOST_HELD);
     until("the last payments are authorized", PAYMENT_TIMEOUT, || {

@@ -82,8 +82,8 @@ async fn run_scenario(old: OldNode) {
 
 /// Advances the replacement until it is complete in at least one shard.
 ///
-/// Usually another shard is still incomplete: the old node must first transfer leadership of one, and one is
-/// under load. If all shards complete together, the test's assertions still hold.
+/// Usually another shard is still incomplete, because the old node must first transfer leadership of one
+/// shard and another is under load. If all shards complete together, the test's assertions still hold.
 async fn replace_partially(cluster: &Cluster) {
     until("every node leads a shard", TIMEOUT, async || {
         cluster.api.leaders(1).await == [Some(1), Some(2), Some(OLD)]

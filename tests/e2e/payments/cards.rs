@@ -98,7 +98,8 @@ async fn check_intents(provider: &ProviderSimulator, records: &[AttemptRecord]) 
     }
 }
 
-/// Checks that another card is refused after three attempts, and on a reservation that is paying or paid.
+/// Checks that another card is refused after three payment attempts, and on a reservation that is paying or
+/// paid.
 async fn check_no_fourth_card(cluster: &Cluster, records: &[AttemptRecord]) {
     let mut refused = 0;
     for record in records {

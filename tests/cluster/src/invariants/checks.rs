@@ -67,13 +67,13 @@ pub async fn check_state(cluster: &Cluster, records: &[AttemptRecord]) {
     assert_no_violations(&violations);
 }
 
-/// Checks that resent attempts replay their original results. This can change the cluster's state, because a
-/// refused attempt is executed again.
+/// Checks that resent reservation requests replay their original results. This can change the cluster's
+/// state, because a refused request is executed again.
 pub async fn check_replays(cluster: &Cluster, records: &[AttemptRecord]) {
     assert_no_violations(&idempotency::violations(&idempotency::resend(&cluster.api, records).await));
 }
 
-/// Reports the attempts, cancellations and payments that never got a definite response.
+/// Reports the reservation requests, cancellations and payments that never got a definite response.
 pub fn unknown_outcomes(records: &[AttemptRecord]) -> Vec<String> {
     let is_unknown = |record: &&AttemptRecord| {
         record.outcome == AttemptOutcome::Unknown || record.hold_state == HoldState::Unknown
@@ -155,7 +155,7 @@ pub async fn check_settled(
     check_state(cluster, records).await;
 }
 
-/// Waits until `node` lists at least `sold` orders and none has a pending capture.
+/// Waits until `node` lists at least `order_count` orders and none has a pending capture.
 async fn wait_for_orders(cluster: &Cluster, node: u64, product: &str, sold: usize) -> Vec<Order> {
     until_some("a node lists all orders with no pending capture", LIST_TIMEOUT, || async move {
         let orders = list_orders(&cluster.api, node, product).await?;

@@ -1,12 +1,12 @@
-//! The externally visible part of linearizability and grant order: if units are never released, no attempt
-//! that starts after a `sold_out` response is granted.
+//! If units are never released, no reservation request that starts after a `sold_out` response is granted.
+//! This is the part of linearizability and fair ordering that clients can observe.
 
 use std::collections::HashMap;
 use std::time::Instant;
 
 use crate::record::{AttemptOutcome, AttemptRecord};
 
-/// Reports grants that follow a `sold_out` response. Assumes one unit per attempt and no released units.
+/// Reports grants that follow a `sold_out` response. Assumes one unit per request and no released units.
 pub fn violations(records: &[AttemptRecord]) -> Vec<String> {
     let mut first_sold_out: HashMap<&str, Instant> = HashMap::new();
     for record in

@@ -1,4 +1,4 @@
-//! Measured in real time, a hold expires at most 0.1% of its length early, and at most one second late
+//! Measured in real time, a hold expires at most 0.1% of its duration early, and at most one second late
 //! while its shard is available.
 
 use std::time::{Duration, Instant};
@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 /// Maximum expiry delay.
 const LATENESS_MAX: Duration = Duration::from_secs(1);
 
-/// Observations of one hold's expiry. Each timestamp is taken at the end of the request (start or finish)
-/// that favors the cluster.
+/// Observations of one hold's expiry. Each timestamp is the start or the finish of a request, whichever gives
+/// the cluster the benefit of the doubt.
 #[derive(Clone, Copy, Debug)]
 pub struct ExpiryObservation {
     pub length: Duration,

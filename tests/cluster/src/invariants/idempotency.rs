@@ -14,15 +14,15 @@ const CONCURRENCY: usize = 8;
 /// Maximum number of grants to resend. Resending all would double the duration of a long test.
 const GRANTS_MAX: usize = 200;
 
-/// An attempt that was resent after the run, and its response.
+/// A reservation request that was resent after the run, and its response.
 #[derive(Clone, Debug)]
 pub struct ResentAttempt {
     pub record: AttemptRecord,
     pub response: Option<ApiResponse>,
 }
 
-/// Resends attempts with their original keys: every refused attempt that had an ambiguous send, and up to
-/// `GRANTS_MAX` granted ones.
+/// Resends reservation requests with their original keys: every refused one that had a send with an unknown
+/// outcome, and up to `GRANTS_MAX` granted ones.
 pub async fn resend(api: &Api, records: &[AttemptRecord]) -> Vec<ResentAttempt> {
     let ambiguous_refusals = records
         .iter()
@@ -41,9 +41,9 @@ pub async fn resend(api: &Api, records: &[AttemptRecord]) -> Vec<ResentAttempt> 
     futures_util::stream::iter(sends.collect::<Vec<_>>()).buffer_unordered(CONCURRENCY).collect().await
 }
 
-/// Checks the responses to resent attempts.
+/// Checks the responses to resent requests.
 ///
-/// Resending a refused attempt is a new attempt and may be granted. The `Idempotent-Replayed` header
+/// A refused request is evaluated again when resent, and may be granted. The `Idempotent-Replayed` header
 /// distinguishes that from an earlier grant.
 pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
     let mut violations = Vec::new();
@@ -70,7 +70,7 @@ pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
     violations
 }
 
-/// Reports reservations that were granted to more than one attempt.
+/// Reports reservations that were granted to more than one request.
 pub fn shared_reservations(records: &[AttemptRecord]) -> Vec<String> {
     let mut owners: HashMap<&str, &AttemptRecord> = HashMap::new();
     let mut violations = Vec::new();

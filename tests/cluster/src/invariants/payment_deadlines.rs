@@ -23,13 +23,13 @@ pub struct PaymentTiming {
     pub intent_created_at: Option<SystemTime>,
     /// Creation time of the order.
     pub ordered_at: Option<SystemTime>,
-    /// Start of the last poll that found the payment authorizable. `last_paying` is the same for the `paying`
-    /// status.
+    /// Start of the last poll at which the payment could still be authorized. `last_paying_at` is the start
+    /// of the last poll that returned `paying`.
     pub last_payable: Option<SystemTime>,
     pub last_paying: Option<SystemTime>,
 }
 
-/// Reports payments that missed a deadline or were given too long.
+/// Reports payments that missed a deadline, or whose deadline exceeds the payment window.
 pub fn violations(timings: &[PaymentTiming]) -> Vec<String> {
     let mut violations = Vec::new();
     for timing in timings {

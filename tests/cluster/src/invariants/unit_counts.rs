@@ -1,5 +1,5 @@
-//! Once every attempt has a definite response, the held and sold units equal the acknowledged ones.
-//! More would mean a delayed duplicate or a double grant, and fewer a lost hold.
+//! Once every reservation request has a definite response, the held and sold units equal the acknowledged
+//! ones. More would mean a delayed duplicate or a double grant, and fewer a lost hold.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,8 @@ pub struct Units {
     pub sold: u64,
 }
 
-/// Compares a product's final `units` with `records`, which must cover all of its attempts, of one unit each.
+/// Compares a product's final `units` with `records`, which must cover all of its reservation requests.
+/// Assumes one unit per request.
 pub fn violation(records: &[AttemptRecord], product: &str, units: Units) -> Option<String> {
     let (mut min, mut max) = (Units::default(), Units::default());
     for record in records.iter().filter(|record| record.product == product) {

@@ -14,7 +14,7 @@ pub(crate) struct BuyerLimitCheck {
     units: BTreeMap<(ProductId, BuyerId), Versions<u64>>,
     /// Reservations whose units count towards the limit.
     counted: BTreeSet<ReservationId>,
-    /// Orders that restock once they are fully refunded, and orders that have restocked.
+    /// Orders that will be restocked once fully refunded. `restocked` holds those that have been.
     restocking: BTreeSet<OrderId>,
     restocked: BTreeSet<OrderId>,
     /// Entries of `units` that changed since the last check.

@@ -20,7 +20,7 @@ use crate::timeline::RunTimeline;
 /// Maximum number of violations kept. The first ones are the most informative.
 const VIOLATIONS_MAX: usize = 20;
 
-/// The online invariant checker, which also collects the run's violations.
+/// Checks invariants while the simulation runs, and collects all of the run's violations.
 pub(crate) struct InvariantChecker {
     clock: SimClock,
     timeline: Rc<RunTimeline>,

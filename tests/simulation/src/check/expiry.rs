@@ -2,8 +2,8 @@
 //! by more than a second while the cluster is healthy.
 //!
 //! A new leader gets the time from other nodes and cannot tell how long their messages were delayed. On slow
-//! links, a hold that spans two elections may therefore expire early by up to one round trip. A wrong wall
-//! clock earns no extra tolerance.
+//! links, a hold that spans two elections may therefore expire early by up to one round trip. The check
+//! allows nothing extra for a wrong wall clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,8 +12,8 @@ use engine::{Event, EventPayload, ReservationId};
 
 /// Maximum lateness in a healthy cluster, in addition to 0.1% of the hold's duration.
 const LATENESS_MAX_MS: u64 = 1_000;
-/// How long the cluster must be healthy before lateness is checked: enough to elect a leader and anchor its
-/// clock.
+/// How long the cluster must be healthy before lateness is checked: enough for a new leader to be elected and
+/// get the time from other nodes.
 const HEALTHY_MIN_MS: u64 = 3_000;
 /// Tolerance for rounding to milliseconds and for one message delay.
 const ROUNDING_MS: u64 = 5;

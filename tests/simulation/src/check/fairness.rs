@@ -1,5 +1,5 @@
 //! Checks fairness (I11): within a leader term, units of a product are granted in the order in which the
-//! leader received the attempts.
+//! leader received the reservation requests.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,8 @@ use node::shard::request::{LeaderTerm, Request};
 use super::reference::EntryEffects;
 use super::write_id::{attempt_of_command, attempt_of_op};
 
-/// The arrival order of attempts at each leader, and the position of the last attempt granted per product.
+/// The arrival order of reservation requests at each leader, and the position of the last one granted per
+/// product.
 #[derive(Debug, Default)]
 pub(crate) struct FairnessCheck {
     arrival_count: u64,
@@ -18,7 +19,7 @@ pub(crate) struct FairnessCheck {
 }
 
 impl FairnessCheck {
-    /// Records the arrival order of the attempts that are addressed to `node` as leader.
+    /// Records the arrival order of the reservation requests that are addressed to `node` as leader.
     pub(crate) fn on_requests<'a>(
         &mut self,
         node: u64,

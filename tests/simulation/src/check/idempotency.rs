@@ -99,7 +99,7 @@ fn body(record: &OpRecord) -> String {
     }
 }
 
-/// Returns the writes that were applied although every request for them was reported as not executed.
+/// Reports the writes that were applied although every request for them was reported as not executed.
 fn find_applied_writes(records: &[OpRecord], is_applied: impl Fn(ShardId, &WriteId) -> bool) -> Vec<String> {
     let mut by_write: BTreeMap<(ShardId, WriteId), Vec<&OpRecord>> = BTreeMap::new();
     for record in records {

@@ -12,7 +12,7 @@ use engine::{Event, EventPayload, OrderId, ProductId, ProductStatus, Reservation
 #[derive(Debug, Default)]
 pub(crate) struct InventoryCheck {
     reservations: BTreeMap<ReservationId, ReservationStatus>,
-    /// Orders that restock once they are fully refunded, and whether each has restocked.
+    /// Orders that will be restocked once fully refunded, and whether each has been.
     restocking: BTreeMap<OrderId, bool>,
     products: BTreeMap<ProductId, UnitCounts>,
 }
@@ -24,7 +24,7 @@ struct UnitCounts {
 }
 
 impl InventoryCheck {
-    /// Processes `events`, then checks the stock of the `touched` products.
+    /// Processes `events`, then checks the stock of `changed_products`.
     pub(crate) fn violations(&mut self, events: &[Event], touched: &[ProductView]) -> Vec<String> {
         let mut violations = Vec::new();
         for event in events {

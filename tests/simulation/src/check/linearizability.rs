@@ -107,8 +107,8 @@ fn linearization_index(
             .get(&id)
             .and_then(|versions| versions.first_match(from, to, |status| *status == observed)),
     };
-    // The state machine may also have refused the attempt partway through an entry, in a state that no index
-    // shows.
+    // The state machine may also have refused the request partway through an entry's batch, in an
+    // intermediate state that has no log index.
     let refused_at =
         record.refusal().and(record.reservation()).and_then(|id| reference.first_refusal_index(id, from, to));
     let index = found.into_iter().chain(refused_at).min();

@@ -11,8 +11,8 @@ use crate::machine::ClientResult;
 pub(crate) struct OpRecord {
     pub(crate) shard: ShardId,
     pub(crate) op: ShardOp,
-    /// Times at which the client sent the request, it reached the node's machine, and the client got a
-    /// result. A paused node reads a request later than it arrives.
+    /// When the client sent the request. `arrived_at` is when it reached the node's machine, even if the node
+    /// was paused, and `completed_at` is when the client got a result.
     pub(crate) invoked_at: u64,
     pub(crate) arrived_at: Option<u64>,
     pub(crate) completed_at: Option<u64>,

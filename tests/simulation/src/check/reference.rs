@@ -21,7 +21,7 @@ pub(crate) struct ReferenceEntry {
     batch: Option<Batch>,
 }
 
-/// The log index and outcome of a reservation attempt.
+/// The log index and outcome of a reservation request.
 #[derive(Clone, Debug)]
 pub(crate) struct AttemptRecord {
     pub(crate) index: u64,
@@ -32,7 +32,7 @@ pub(crate) struct AttemptRecord {
 pub(crate) struct ReferenceShard {
     state: Shard,
     entries: BTreeMap<u64, ReferenceEntry>,
-    /// Logged attempts by reservation id. An id has several if its request was sent more than once.
+    /// Logged reservation requests by reservation id. An id has several if it was sent more than once.
     pub(crate) attempts: BTreeMap<ReservationId, Vec<AttemptRecord>>,
     /// The log index of each write that can be acknowledged to a client.
     pub(crate) writes: BTreeMap<WriteId, u64>,
@@ -85,7 +85,8 @@ impl ReferenceShard {
         visible.next().map_or(0, |(index, _)| *index)
     }
 
-    /// Returns the first index in `from..=to` at which the state machine refused the attempt.
+    /// Returns the first index in `from..=to` at which the state machine refused the request for
+    /// `reservation`.
     pub(crate) fn first_refusal_index(&self, reservation: ReservationId, from: u64, to: u64) -> Option<u64> {
         let attempts = self.attempts.get(&reservation)?.iter();
         let mut refusals = attempts.filter(|attempt| matches!(attempt.outcome, Outcome::Refused(_)));

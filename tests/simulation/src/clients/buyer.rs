@@ -79,7 +79,7 @@ impl Buyer {
             key: format!("{}-{number}", self.id),
         };
         let scope = has_key.then_some(scope);
-        // Some attempts reserve and pay in one step.
+        // Some requests reserve and pay in one step.
         let params = self.payer(product).filter(|_| rng.percent(30)).map(|payer| payer.payment_params());
         let build_op =
             |quantity| ShardOp::Command(self.attempt(product, quantity, params.as_ref()), scope.clone());

@@ -30,7 +30,6 @@ pub(crate) struct ClientEnv {
     pub(crate) provider: Option<Rc<SimProvider>>,
     /// Orders paid through the provider, which the operator may refund.
     pub(crate) orders: RefCell<Vec<OrderId>>,
-    /// Whether clients may start new work.
     pub(crate) is_open: Cell<bool>,
 }
 
@@ -41,7 +40,6 @@ pub(crate) struct SimClient {
 }
 
 impl SimClient {
-    /// Returns whether the client may start new work.
     pub(super) fn is_open(&self) -> bool {
         self.env.is_open.get()
     }
@@ -85,7 +83,7 @@ impl SimClient {
         self.send_with_retry(shard, || ShardOp::Command(command.clone(), scope.clone())).await
     }
 
-    /// Sleeps for a random number of milliseconds from `min` to `max`.
+    /// Sleeps for a random duration.
     pub(super) async fn pause(&self, min: u64, max: u64) {
         sleep(Duration::from_millis(self.rng.in_range(min..=max))).await;
     }

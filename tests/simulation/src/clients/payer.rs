@@ -83,7 +83,7 @@ impl Payer<'_> {
         }
     }
 
-    /// Waits for the outcome of a started payment. Returns whether it was declined, so that the buyer may
+    /// Waits for the outcome of a started payment. Returns `true` if it was declined, so that the buyer may
     /// try another card.
     pub(super) async fn await_outcome(&self, reservation: ReservationId) -> bool {
         let rng = &self.client.rng;

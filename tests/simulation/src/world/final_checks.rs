@@ -62,7 +62,8 @@ pub(super) fn run(world: &mut World) {
     world.checker.borrow_mut().report_violations(violation);
 }
 
-/// Returns a violation if no attempt was granted or no fault was injected, because such a run proves nothing.
+/// Returns a violation if no reservation was granted or no fault was injected, because such a run proves
+/// nothing.
 fn check_not_vacuous(world: &World) -> Option<String> {
     let checker = world.checker.borrow();
     let mut attempts = checker.references().flat_map(|(_, reference)| reference.attempts.values().flatten());

@@ -40,7 +40,7 @@ pub(crate) struct NodeSlot {
 }
 
 impl NodeSlot {
-    /// Schedules a crash after `after` more disk operations.
+    /// Schedules a crash after `disk_ops` more disk operations.
     pub(super) fn schedule_crash(&mut self, kind: CrashKind, handle: FaultHandle, after: u64) {
         if self.machine.is_up() {
             (self.crash_kind, self.disk_crash_fault) = (kind, Some(handle));
