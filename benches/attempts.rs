@@ -1,6 +1,6 @@
-//! Measures the cost of refusing an attempt, compared with a minimal web server.
+//! Measures the cost of refusing a reservation request, compared with a minimal web server.
 //!
-//! A sold-out three-node cluster receives attempts, each with a new buyer and idempotency key. In alternating
+//! A sold-out three-node cluster receives requests, each with a new buyer and idempotency key. In alternating
 //! rounds, a bare axum server receives the same load: it parses the same body, reads the same two headers and
 //! returns a response of the same length. The servers and the client share this machine, so the figure to
 //! compare is server CPU time.

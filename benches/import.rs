@@ -14,7 +14,7 @@ use clap::Parser;
 use harness::{RunOptions, Server, binary_under_test, min_median_max};
 use serde_json::json;
 
-/// Each phase's name in the import's summary, and its price.
+/// For each phase, its label in the import's summary and the product price that it imports.
 const PHASES: [(&str, &str); 2] = [("created", "19.99"), ("updated", "17.99")];
 
 fn main() {

@@ -1,11 +1,11 @@
-//! Baseline that does the minimum work needed to refuse an attempt over HTTP.
+//! Baseline that does the minimum work needed to refuse a reservation request over HTTP.
 
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::{Json, Router};
 
 use super::frontend::{self, AttemptBody, HEADER_BYTES};
 
-/// Returns a router that refuses attempts with responses of `response_bytes`, including headers.
+/// Returns a router that refuses every request with a response of `response_bytes`, including headers.
 pub(super) fn app(response_bytes: usize) -> Router {
     let body: &'static str = "x".repeat(response_bytes.saturating_sub(HEADER_BYTES)).leak();
     frontend::route(async move |headers: HeaderMap, Json(attempt): Json<AttemptBody>| {

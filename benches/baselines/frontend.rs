@@ -18,13 +18,13 @@ pub(super) const HEADER_BYTES: usize = 127;
 const CONNECT_ATTEMPTS: u32 = 1_000;
 const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// The request body of an attempt.
+/// The body of a reservation request.
 #[derive(Deserialize)]
 pub(super) struct AttemptBody {
     pub(super) quantity: u32,
 }
 
-/// A parsed reservation attempt, with the same inputs that flashsale receives.
+/// A parsed reservation request, with the same inputs that flashsale receives.
 pub(super) struct Attempt {
     pub(super) buyer: String,
     pub(super) key: String,

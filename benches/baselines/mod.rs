@@ -14,7 +14,7 @@ use harness::Server;
 /// An alternative implementation of the reservation endpoint.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Baseline {
-    /// Refuses every attempt without doing any work.
+    /// Refuses every request without doing any work.
     Bare,
     /// Grants holds with a Redis script.
     Redis,

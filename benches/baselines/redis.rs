@@ -11,7 +11,7 @@ use redis::{AsyncConnectionConfig, Client, Script};
 use super::frontend::{self, Attempt};
 
 const SOCKET: &str = "redis.sock";
-/// More stock than a run can hold.
+/// More stock than a run can reserve.
 const UNITS: u32 = 1_000_000_000;
 
 /// Starts a private Redis server. Returns `None` if Redis is not installed.

@@ -1,7 +1,7 @@
 //! Measures how long a shard is unavailable after its leader is killed or shut down gracefully.
 //!
 //! A client sends back-to-back requests to the other two nodes of a cluster with default timeouts. The outage
-//! is the longest gap between two definite responses.
+//! is the longest gap between two responses that grant or refuse a request.
 //!
 //! Run with `cargo bench --bench failover`. After `--`, `--times 3` sets the number of repetitions and
 //! `--json` prints one JSON object.

@@ -15,8 +15,8 @@ pub(crate) struct Row {
 
 /// The results of one round.
 ///
-/// `rate`, `entries` and `syncs` are per second. Latencies are in milliseconds per chunk. `cpu` (in
-/// microseconds, for the nodes and the client) and `bytes` (written by all nodes) are per hold.
+/// Rates are per second. Latencies are in milliseconds per chunk. `cpu` (in microseconds, for the nodes and
+/// the client) and `log_bytes` (written by all nodes) are per hold.
 pub(crate) struct Round {
     pub(crate) rate: f64,
     pub(crate) rejected_fraction: f64,

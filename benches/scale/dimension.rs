@@ -15,7 +15,7 @@ pub(crate) enum Dimension {
     Products,
     /// Shards, all under equal load.
     Shards,
-    /// HTTP connections, whose attempts are all refused.
+    /// HTTP connections, whose requests are all refused.
     Connections,
 }
 
@@ -85,7 +85,7 @@ fn measure_rounds(
         let result = run_load();
         assert_eq!(
             result.unexpected, 0,
-            "{} attempts had the expected result, but others did not",
+            "{} requests had the expected result, but others did not",
             result.expected
         );
         let cpu = result.micros_per_attempt(cluster.cpu_nanos() - before);

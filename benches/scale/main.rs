@@ -4,7 +4,7 @@
 //! Sixteen callers send holds to the leaders over the peer protocol in chunks of 100 and cancel them
 //! immediately. Throughput and CPU time cover the hold and its cancellation together, and cancelled
 //! reservations stay in the state as usual. The connections dimension instead uses HTTP clients whose
-//! attempts are all refused. Each size gets a new three-node cluster, which shares this machine with the
+//! requests are all refused. Each size gets a new three-node cluster, which shares this machine with the
 //! client.
 //!
 //! Run with `cargo bench --bench scale`. After `--`, `--quick` runs a smoke test with the smallest sizes,

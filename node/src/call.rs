@@ -10,7 +10,7 @@ pub const LEADER_INFO: CallKind = CallKind(2);
 pub const NODE_TIME: CallKind = CallKind(3);
 /// Fetches the status report of the node's replica of a shard.
 pub const REPORT: CallKind = CallKind(4);
-/// Fetches the next page of the product audit that a report started.
+/// Fetches the next page of a report's audit results.
 pub const REPORT_PAGE: CallKind = CallKind(5);
 /// Fetches the replica's state hashes at the given log indexes.
 pub const STATE_HASHES: CallKind = CallKind(6);

@@ -5,8 +5,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use engine::{Event, EventPayload, ReservationId};
 use tokio::sync::Notify;
 
-/// Maximum number of reservation ids to buffer (1 MB). On overflow, the consumer learns only that anything
-/// may have changed.
+/// Maximum number of reservation ids to buffer (1 MB). On overflow, the consumer must assume that everything
+/// changed.
 const RESERVATIONS_MAX: usize = 65_536;
 /// Number of changes in the `Invalidated` state after which the consumer is assumed to be gone. An active
 /// consumer polls ten times a second.

@@ -34,11 +34,11 @@ pub struct Config {
     pub cache_bytes: usize,
     /// Minimum number of log bytes between snapshots. The size of the last snapshot applies if it is larger.
     pub snapshot_log_bytes: u64,
-    /// Number of entries retained in the log before the snapshot index. A follower that lags further is sent
-    /// the snapshot instead of entries. Normally [`Config::RETAINED_ENTRIES`].
+    /// Number of log entries to keep after a snapshot covers them. A follower that lags further receives the
+    /// snapshot instead of entries. Normally [`Config::RETAINED_ENTRIES`].
     pub retained_entries: u64,
-    /// Newest rules version that this node supports: [`engine::RULES`]. Tests override it to simulate an
-    /// older or newer release during a rolling upgrade.
+    /// Newest version of the state machine's rules that this node supports: [`engine::RULES`]. Tests override
+    /// it to simulate an older or newer release during a rolling upgrade.
     pub rules: u16,
 }
 
@@ -103,7 +103,7 @@ pub(crate) fn preferred_leader(nodes: impl IntoIterator<Item = NodeId>, shard: u
 pub struct Env {
     /// Disk that holds the data directory.
     pub disk: Arc<dyn Disk>,
-    /// How the log writer is run.
+    /// Execution mode of the log writer.
     pub drive: WriteMode,
     /// Action on a fatal log error.
     pub on_fatal: OnFatal,

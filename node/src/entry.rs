@@ -10,13 +10,13 @@ const NONCE_BYTES: usize = 8;
 /// Upper bound on a command's encoded size per unit of [`weight`], including its key and deadline.
 pub(crate) const COMMAND_BYTES_MAX: usize = 512;
 
-/// Upper bound on the bytes of a proposal's key and deadline plus the header of its entry.
+/// Upper bound on the bytes that a command's idempotency key, deadline and entry header add to its size.
 const OVERHEAD_BYTES: usize = 72;
 
 /// Returns the size of a command in units of [`COMMAND_BYTES_MAX`]. Batches are split by weight so that each
 /// entry fits in the log.
 pub(crate) fn weight(command: &Command) -> usize {
-    // The plain reservation always fits into one unit, so the hot path skips the count.
+    // A reservation without a reference or metadata always fits in one unit, so it need not be measured.
     if let Command::Reserve(reserve) = command
         && reserve.reference.is_none()
         && reserve.metadata.is_empty()
@@ -70,7 +70,7 @@ pub fn to_payload(batch: &Arc<NumberedBatch>) -> Payload {
     Payload::new(encode(batch.nonce, &batch.batch), batch)
 }
 
-/// Returns the batch in `payload`, decoding it unless this node still has it in flight.
+/// Returns the batch in `payload`. Skips decoding if this node proposed the batch and still has it in memory.
 ///
 /// # Errors
 /// Fails if the bytes are not a valid batch.

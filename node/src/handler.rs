@@ -83,8 +83,8 @@ impl Handler for NodeHandler {
         created?.map_err(io::Error::other)
     }
 
-    /// Handles forwarded requests without a task. Each request completes by its deadline, and the last one to
-    /// complete sends the response.
+    /// Handles forwarded requests without spawning a task. Each request completes by its deadline, and the
+    /// last one to complete sends the response.
     fn call_inline(
         &self,
         incoming: IncomingCall,

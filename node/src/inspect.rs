@@ -37,7 +37,7 @@ impl Node {
         Some(self.replicas.get(usize::from(shard.0))?.stats.watch_event_sequence())
     }
 
-    /// Subscribes to the shard's leader info, which is `Some` while this node is a ready leader.
+    /// Subscribes to the shard's leader info, which is `Some` while this node leads and is ready to serve.
     pub fn leader_info(&self, shard: ShardId) -> Option<watch::Receiver<Option<LeaderInfo>>> {
         Some(self.replicas.get(usize::from(shard.0))?.leader_info.clone())
     }

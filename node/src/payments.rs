@@ -21,7 +21,8 @@ use crate::actors::payment_saga::{SagaDeps, SagaHandle};
 use crate::shard::payment_admission::{PaymentAdmission, SharedPaymentAdmission};
 use crate::shard::request::ShardOp;
 
-/// Timeout for committing a report. After it, the saga retries if the task is still pending.
+/// Timeout for committing a task's result to the log. After it, the saga retries if the task is still
+/// pending.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The provider client and its settings. It is created before the node starts. Clones share the client.
@@ -95,7 +96,7 @@ impl PaymentWorker {
     }
 }
 
-/// Journal that submits reports through this node, as long as the node exists.
+/// Submits task results to the log through this node, as long as the node exists.
 struct NodeJournal(Weak<Node>);
 
 impl Journal for NodeJournal {

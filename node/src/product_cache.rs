@@ -13,7 +13,8 @@ use crate::changes::ChangeTracker;
 #[derive(Debug, Default)]
 pub struct ProductCache {
     products: RwLock<BTreeMap<ProductId, (ShardId, Arc<ProductView>)>>,
-    /// Index of `products` by SKU. Locked only while `products` is locked. The id is `None` only in range bounds.
+    /// Index of `products` by SKU. Lock it only while holding the `products` lock. Stored ids are always
+    /// `Some`; `None` serves as a lower bound in range queries.
     by_sku: RwLock<BTreeSet<(Sku, Option<ProductId>)>>,
     changes: ChangeTracker,
     sales_stats: RwLock<BTreeMap<ProductId, SalesStats>>,
@@ -77,7 +78,8 @@ impl ProductCache {
         by_sku.extend(new.map(key));
     }
 
-    /// Counts frozen products per shard, omitting shards with none. Runs in O(products).
+    /// Counts each shard's products that are frozen for inconsistent stock, omitting shards with none.
+    /// O(products).
     pub fn frozen_counts(&self) -> BTreeMap<ShardId, u64> {
         let mut counts = BTreeMap::new();
         let products = self.products.read().unwrap_or_else(PoisonError::into_inner);

@@ -19,7 +19,7 @@ use crate::shard::state_machine;
 /// Size of the copy buffer.
 const COPY_BYTES: usize = 1 << 20;
 
-/// Error restoring a data directory. A failed restore leaves nothing that a node would start from.
+/// Error restoring a data directory. A failed restore leaves no partial directory at the target path.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The target directory is not empty.
@@ -94,11 +94,11 @@ pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, 
     })
 }
 
-/// Atomically creates the data directory `data` for `owner`, with `members` as voters. `snapshots` must have
-/// one file per shard, in shard order. Blocks the thread.
+/// Atomically creates the data directory `target` for `owner`, with `members` as voters. `snapshots` must
+/// have one file per shard, in shard order. Blocks the thread.
 ///
 /// # Errors
-/// Fails if `data` is not empty or a snapshot is invalid, and on I/O errors.
+/// Fails if `target` is not empty or a snapshot is invalid, and on I/O errors.
 pub fn restore(
     data: &Path,
     owner: &Owner,

@@ -38,7 +38,8 @@ use crate::{Config, Env, Error};
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Timeout for a peer's report with an audit.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for a report without an audit. Well below a client's, so a hung peer shows as unreachable.
+/// Timeout for a report without an audit. Well below a client's timeout, so that the client sees a hung peer
+/// as unreachable instead of timing out.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running node.
@@ -261,7 +262,7 @@ impl Node {
         &self.router
     }
 
-    /// Returns whether requests are being backdated after a process pause; see [`Router::was_recently_paused`].
+    /// Returns whether this process was just paused; see [`Router::was_recently_paused`].
     pub fn was_recently_paused(&self) -> bool {
         self.router.was_recently_paused()
     }
@@ -337,7 +338,8 @@ impl Node {
         self.replicas.iter().any(|replica| is_voter(replica.membership.get()))
     }
 
-    /// Collects reports from all reachable replicas of `shard`, auditing their state if `audit` is set.
+    /// Collects reports from all reachable replicas of `shard`, auditing their state if `include_audit` is
+    /// set.
     pub async fn reports(
         &self,
         shard: ShardId,

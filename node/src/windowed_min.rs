@@ -32,7 +32,7 @@ impl WindowedMin {
     }
 }
 
-/// Stores `window + 1`, so that a zeroed slot matches no window.
+/// Packs a value with its window number. Stores `window + 1`, so that a zeroed slot matches no window.
 fn pack(window: u64, value: u64) -> u64 {
     (window + 1) << 32 | value.min(u64::from(u32::MAX))
 }

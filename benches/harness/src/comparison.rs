@@ -19,8 +19,7 @@ pub fn compare(
     let sync_micros = sync_micros();
     for _ in 0..options.run.rounds() {
         targets.iter_mut().for_each(|target| target.measure(options));
-        // Alternate the order, so that one target's leftover work does not always slow down the same other
-        // target.
+        // Alternate the order, so that the same target does not always run during another's leftover work.
         targets.reverse();
     }
     if options.run.rounds() % 2 == 1 {

@@ -21,13 +21,13 @@ const DIGITS: usize = 12;
 /// The product that stays in stock during open-loop runs. Its id has the same length as `sample`, so header
 /// offsets match.
 pub const IN_STOCK_PRODUCT: &str = "plenty";
-/// One in this many open-loop attempts is for the in-stock product.
+/// One in this many open-loop requests is for the in-stock product.
 const IN_STOCK_EVERY: u64 = 1_000;
-/// HTTP statuses of an attempt.
+/// HTTP statuses of a reservation request.
 pub const GRANTED: u16 = 201;
 pub const REFUSED: u16 = 409;
 
-/// Sequence number that makes each attempt's buyer and key unique.
+/// Sequence number that makes each request's buyer and idempotency key unique.
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 
 /// State shared by the clients of one load run.
@@ -35,7 +35,7 @@ struct LoadRun {
     started_at: Instant,
     duration: Duration,
     expected_status: u16,
-    /// Attempts per second in an open-loop run; `None` in a closed-loop run.
+    /// Requests per second in an open-loop run; `None` in a closed-loop run.
     rate: Option<f64>,
     scheduled: Cell<u64>,
     result: Rc<RefCell<LoadResult>>,
@@ -62,10 +62,10 @@ impl HttpClients {
         self.run_load(duration, expected_status, None)
     }
 
-    /// Sends `rate` attempts per second for `duration`. One in 1,000 is expected to be granted and the rest
+    /// Sends `rate` requests per second for `duration`, expecting one in 1,000 to be granted and the rest
     /// refused.
     ///
-    /// Latency counts from each attempt's scheduled time and is accurate to a millisecond.
+    /// Latency counts from each request's scheduled time and is accurate to a millisecond.
     pub fn run_open_loop(&mut self, duration: Duration, rate: f64) -> LoadResult {
         self.run_load(duration, REFUSED, Some(rate))
     }
@@ -165,7 +165,7 @@ async fn read_response(stream: &mut TcpStream, response: &mut Vec<u8>) {
     }
 }
 
-/// Sends one attempt and returns the length of the response, including its headers.
+/// Sends one reservation request and returns the length of the response, including its headers.
 pub fn response_len(address: SocketAddr) -> usize {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {

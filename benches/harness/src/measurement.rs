@@ -13,14 +13,14 @@ const PAGES: usize = 256;
 
 /// The result of a load run.
 pub struct LoadResult {
-    /// Number of attempts with the expected result.
+    /// Number of reservation requests with the expected result.
     pub expected: u64,
-    /// Number of attempts with any other result.
+    /// Number of reservation requests with any other result.
     pub unexpected: u64,
     pub elapsed: Duration,
     /// CPU time of the clients' thread, in nanoseconds.
     pub client_cpu: u64,
-    /// Latency per request, in microseconds.
+    /// Latency per call, in microseconds. A peer call carries many reservation requests.
     pub latency: Histogram<u64>,
 }
 
@@ -36,7 +36,7 @@ impl LoadResult {
         LoadResult { elapsed: started_at.elapsed(), client_cpu: thread_cpu_nanos() - cpu_before, ..result }
     }
 
-    /// Records a request that has just completed, and the results of its attempts.
+    /// Records a call that has just completed, and the results of the reservation requests in it.
     pub(crate) fn record(&mut self, sent_at: Instant, expected: u64, unexpected: u64) {
         self.expected += expected;
         self.unexpected += unexpected;
@@ -78,8 +78,8 @@ pub fn ratio<R>(rounds: &[R], baseline: &[R], metric: impl Fn(&R) -> f64) -> [f6
     min_median_max(&pairs, |(round, baseline)| metric(round) / metric(baseline))
 }
 
-/// Returns the median time in microseconds to overwrite one page of a file and `fdatasync` it, which is
-/// needed to interpret hold throughput.
+/// Returns the median time in microseconds to overwrite one page of a file and `fdatasync` it. Hold
+/// throughput depends on this latency.
 pub fn sync_micros() -> f64 {
     let file = tempfile::tempfile().unwrap();
     let write_all = |byte| {

@@ -42,7 +42,7 @@ pub struct PeerClient {
 struct ShardCaller {
     peers: Peers,
     shard: ShardId,
-    /// Each product with an idempotency scope whose strings are overwritten for every attempt, to avoid
+    /// The products, each with an idempotency scope that every request overwrites in place to avoid
     /// allocating.
     products: Vec<(ProductId, RefCell<IdempotencyScope>)>,
     /// The leader's latest term and a lower bound on its log time.
@@ -82,8 +82,8 @@ impl PeerClient {
         PeerClient { callers: callers.collect(), runtime }
     }
 
-    /// Sends chunks of holds for `duration` from `callers` concurrent tasks, distributed over the shards.
-    /// Granted holds count as expected, and latency is per chunk.
+    /// Sends chunks of holds for `duration` from `task_count` concurrent tasks, distributed over the shards.
+    /// Granted holds count as expected results, and latency is per chunk.
     pub fn run_closed_loop(
         &self,
         callers: usize,
@@ -107,8 +107,8 @@ impl PeerClient {
         })
     }
 
-    /// Creates at least `count` holds in chunks of `chunk` and keeps them. Replaces holds that are rejected,
-    /// for example by a leader that just lost its shard.
+    /// Creates at least `count` holds and keeps them. Replaces holds that are rejected, for example by a
+    /// leader that just lost its shard.
     pub fn hold_all(&self, count: usize, chunk: usize) {
         let mut missing = count;
         self.runtime.block_on(async {
@@ -202,8 +202,8 @@ impl ShardCaller {
     }
 }
 
-/// Returns an idempotency scope for attempts on `product`, with only the one-letter prefixes of the buyer and
-/// key.
+/// Returns an idempotency scope for `product` whose buyer and key are one-letter prefixes, to which each
+/// request appends its number.
 fn scope_template(product: &str) -> IdempotencyScope {
     let route = format!("POST /v1/products/{product}/reservations");
     IdempotencyScope { principal: "b".to_owned(), route, key: "k".to_owned() }

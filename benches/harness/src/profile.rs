@@ -27,7 +27,7 @@ const STAGES: [(&str, &[&str]); 11] = [
     ("memory", &["mi_", "_mi_", "malloc", "_int_", "cfree", "__mem"]),
 ];
 
-/// CPU microseconds per attempt, in descending order.
+/// CPU microseconds per request, by stage and by function, in descending order.
 pub struct Profile {
     stages: Vec<(String, f64)>,
     functions: Vec<(String, f64)>,
@@ -36,8 +36,8 @@ pub struct Profile {
 impl Profile {
     /// Samples `pids` while `run_load` runs for `duration`.
     ///
-    /// Sampling adds overhead, so the samples only apportion `micros`, the CPU time per attempt measured
-    /// without it.
+    /// Sampling adds overhead, so the samples give only proportions. They are scaled to `micros`, the CPU
+    /// time per request that was measured without sampling.
     pub fn record(pids: &[i32], micros: f64, duration: Duration, run_load: impl FnOnce()) -> Profile {
         let dir = tempfile::tempdir().unwrap();
         let perf = |arguments: &[&str]| {

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use super::cpu_time;
 
-/// More stock than a run can hold, but within the per-product maximum.
+/// More stock than a run can reserve, but within the per-product maximum.
 const UNITS: u32 = 999_000_000;
 /// Maximum number of threads that create products.
 const CREATE_THREADS: usize = 16;
@@ -121,14 +121,14 @@ impl Server {
         command
     }
 
-    /// Adds more stock to the sample product than a run can hold.
+    /// Adds more stock to the sample product than a run can reserve.
     pub fn add_stock(&self, binary: &Path) {
         let arguments = ["product", "adjust", "sample", "--reason", "a bench", "--delta", &UNITS.to_string()];
         let status = self.admin_command(binary, &arguments).stdout(Stdio::null()).status();
         assert!(status.unwrap().success(), "failed to adjust the stock");
     }
 
-    /// Creates products, each with more stock than a run can hold.
+    /// Creates products, each with more stock than a run can reserve.
     pub fn create_products(&self, ids: &[String]) {
         let client = http_client();
         let put = |id: &String| {
@@ -200,8 +200,7 @@ fn terminate(child: &mut Child, signal: Signal) {
     let _ = child.wait();
 }
 
-/// Returns a base port for `up`, which needs three consecutive ports, the three 1000 above them, and one 2000
-/// above.
+/// Returns a base port for `up`, which needs the ports at offsets 0 to 2, 1000 to 1002 and 2000 to be free.
 fn free_port() -> u16 {
     let bind_all = |first: u16| {
         [0, 1, 2, 1_000, 1_001, 1_002, 2_000].map(|offset| TcpListener::bind(("127.0.0.1", first + offset)))

@@ -21,8 +21,8 @@ pub struct BenchTarget {
     pub(crate) profile: Option<Profile>,
 }
 
-/// The results of one round. `rate` is in attempts per second, latencies are in microseconds, and CPU times
-/// are in microseconds per attempt.
+/// The results of one round. `rate` is in requests per second, latencies are in microseconds, and CPU times
+/// are in microseconds per request.
 pub struct Round {
     pub rate: f64,
     pub p50: f64,
@@ -110,7 +110,7 @@ impl BenchTarget {
         self.min_median_max(metric)[1]
     }
 
-    /// Returns the minimum, median and maximum of the per-round ratios of `metric` to that of `other`.
+    /// Returns the minimum, median and maximum of the per-round ratios of `metric` to that of `baseline`.
     pub fn ratio_to(&self, other: &BenchTarget, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
         ratio(&self.rounds, &other.rounds, metric)
     }

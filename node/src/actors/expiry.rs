@@ -1,7 +1,8 @@
-//! The expiry actor, which decides when a shard's leader must advance log time.
+//! The expiry actor, which decides when a shard's leader must advance log time (the last batch's timestamp).
 //!
-//! Holds expire, payments time out and sales open when a replica applies a batch with a late enough timestamp.
-//! A busy shard has such batches anyway. On an idle one, this actor asks the inventory actor for an empty batch.
+//! Holds expire, payments time out and sales open when a replica applies a batch with a late enough
+//! timestamp. A busy shard has such batches anyway. On an idle one, this actor asks the inventory actor for
+//! an empty batch.
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ use crate::shard::message::{Deadlines, Message};
 /// Maximum time without a batch while a deadline is pending. A new leader's clock never starts before the newest
 /// batch, so this bounds how much log time a failover or restart can lose.
 const BATCH_INTERVAL_MAX: LogDuration = LogDuration(1_000);
-/// Minimum time between two requests, so that close deadlines share a batch.
+/// Minimum time between two requests for a batch, so that close deadlines share one.
 const REQUEST_INTERVAL_MS: u64 = 10;
 
 /// The result of [`ExpiryCore::poll`].
@@ -56,8 +57,9 @@ impl ExpiryCore {
 pub(crate) struct DeadlineSender(watch::Sender<Option<Deadlines>>);
 
 impl DeadlineSender {
-    /// Publishes `deadlines`, which is `None` unless this node leads and a deadline is pending. The actor is
-    /// woken only if its timer could be too late, so that ordinary batches cost no wakeup.
+    /// Publishes `deadlines`, which is `None` unless this node leads and a deadline is pending. Wakes the
+    /// actor only if the next deadline is new or earlier than before, so that ordinary batches cause no
+    /// wakeup.
     pub(super) fn publish(&self, deadlines: Option<Deadlines>) {
         self.0.send_if_modified(|published| {
             let previous = std::mem::replace(published, deadlines);

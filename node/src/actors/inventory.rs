@@ -65,7 +65,7 @@ pub(crate) struct InventoryActor {
     proposer: Proposer,
     /// The `TICK` timer, which runs only while time-dependent work is pending.
     fast_ticks: Option<SpawnHandle>,
-    /// Whether a run is already scheduled for the remaining requests.
+    /// Whether another call to `run` is already scheduled for the remaining requests.
     is_run_scheduled: bool,
 }
 
@@ -102,7 +102,8 @@ impl InventoryActor {
             self.on_work(ctx, at, work);
         }
         if self.admit(REQUESTS_PER_TURN) && !self.is_run_scheduled {
-            // Not a message: actix drains the mailbox before it runs other tasks on this thread.
+            // Continue in a future, not by a message to itself: actix would handle the message before it lets
+            // other tasks run on this thread.
             self.is_run_scheduled = true;
             ctx.spawn(wrap_future(tokio::task::yield_now()).map(|(), actor: &mut InventoryActor, ctx| {
                 actor.is_run_scheduled = false;
@@ -250,7 +251,7 @@ impl InventoryActor {
         });
     }
 
-    /// Updates the payment task queue. `leader_term` is `None` unless this node is a ready leader.
+    /// Updates the payment task queue. `leader_term` is `None` unless this node leads and is ready to serve.
     fn publish_payment_tasks(&self, leader_term: Option<LeaderTerm>, changed: Vec<SagaTasks>) {
         let (shard, payment_tasks) = (self.deps.shard, &self.deps.payment_tasks);
         let previous = self.deps.leader_info.borrow().as_ref().map(|leader_info| leader_info.leader_term);

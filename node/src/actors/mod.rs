@@ -19,7 +19,7 @@ use engine::LogDuration;
 use raft::process::abort_on_panic;
 use tokio::time::Instant;
 
-/// Longest timer. Firing early is harmless, because each actor checks what is due.
+/// Maximum timer delay. Firing early is harmless, because each actor checks what is due.
 const DELAY_MAX: Duration = Duration::from_secs(3_600);
 
 /// Returns a future that runs `actor` until it stops. Unlike `Actor::start`, it does not swallow a panic.
@@ -32,8 +32,8 @@ pub(crate) fn run<A: Actor<Context = Context<A>>>(actor: A) -> impl Future<Outpu
 struct Timer(Option<(Instant, SpawnHandle)>);
 
 impl Timer {
-    /// Makes sure that `on_timer` runs after at most `delay`. An earlier timer stays, because actix takes time
-    /// linear in an actor's futures to cancel one.
+    /// Ensures that `on_timer` runs after at most `delay`. A timer that fires sooner is kept, because
+    /// cancelling one takes time linear in the number of the actor's futures.
     fn fire_within<A: Actor<Context = Context<A>>>(
         &mut self,
         ctx: &mut Context<A>,

@@ -1,5 +1,5 @@
-//! The payment saga actor, which feeds the saga core with the tasks of the shards that this node leads and runs
-//! the provider calls and reports that the core requests.
+//! The payment saga actor. It feeds the saga core with the tasks of the shards that this node leads, makes
+//! the provider calls that the core requests, and reports their results to the log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,9 +35,9 @@ pub type ShardClock = Arc<dyn Fn(ShardId) -> LogTime + Send + Sync>;
 pub struct SagaDeps<J> {
     /// Source of tasks.
     pub tasks: Arc<PaymentTaskQueue>,
-    /// Target of calls.
+    /// Client for the payment provider.
     pub provider: Arc<Provider>,
-    /// Target of reports.
+    /// Writer of task results to the log.
     pub journal: Arc<J>,
     /// Source of time.
     pub clock: ShardClock,
@@ -54,7 +54,7 @@ pub struct SagaStats {
     pub alarms: u64,
     /// Number of pending tasks.
     pub tasks: usize,
-    /// Number of succeeded refunds that are being rechecked.
+    /// Number of succeeded refunds that are still polled, because a bank can return them.
     pub rechecks: usize,
     /// Shard and start time of the oldest task in each phase that has one.
     oldest: BTreeMap<PaymentPhase, (ShardId, LogTime)>,
@@ -70,7 +70,7 @@ pub struct SagaHandle {
 #[derive(Clone, Default)]
 struct Lifecycle {
     tasks: TaskTracker,
-    /// Stops the actor and the operations that are waiting for a permit.
+    /// Stops the actor and the operations that are waiting for a rate limit permit.
     stop: CancellationToken,
     /// Drops all operations.
     abort: CancellationToken,
@@ -84,7 +84,8 @@ impl SagaHandle {
     pub fn start<J: Journal>(core: SagaCore, deps: SagaDeps<J>) -> SagaHandle {
         let (sender, stats) = watch::channel(SagaStats::default());
         let (clock, lifecycle) = (Arc::clone(&deps.clock), Lifecycle::default());
-        // A stream instead of the mailbox, which actix drains without yielding the thread to Raft.
+        // Use a stream, because actix drains a mailbox without yielding, which would starve Raft on this
+        // thread.
         let (completions, mut completed) = mpsc::channel(COMPLETIONS_MAX);
         let mut ctx = Context::new();
         ctx.add_stream(stream::poll_fn(move |task| completed.poll_recv(task)));
@@ -146,7 +147,7 @@ enum Outcome {
 }
 
 impl<J: Journal> SagaActor<J> {
-    /// Performs the core's actions, publishes the counters and sets the timer. Follows every input.
+    /// Performs the core's actions, publishes the counters and sets the timer. Call this after every input.
     fn flush(&mut self, ctx: &mut Context<Self>) {
         for action in self.core.take_actions() {
             self.perform(action);
@@ -209,8 +210,8 @@ impl<J: Journal> SagaActor<J> {
         }
     }
 
-    /// Runs `operation` as a tokio task. Thousands may wait for permits, and actix polls all of an actor's own
-    /// futures on every wakeup.
+    /// Runs `operation` as a tokio task, not as an actor future: thousands may wait for rate limit permits,
+    /// and actix polls all of an actor's futures on every wakeup.
     fn spawn(&self, id: OperationId, operation: impl Future<Output = Outcome> + Send + 'static) {
         let (completions, abort) = (self.completions.clone(), self.lifecycle.abort.clone());
         self.lifecycle.tasks.spawn(abort_on_panic(async move {

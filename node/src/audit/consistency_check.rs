@@ -24,7 +24,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
 /// Interval between repeated log messages about an ongoing mismatch.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// Maximum number of hashes per request. Larger than the sample that a peer sends.
+/// Maximum number of hashes per request. A peer normally requests at most 24.
 const INDEXES_MAX: usize = 64;
 
 /// Checks every shard until `stop` is cancelled. Makes one call per shard and peer each second, of a few

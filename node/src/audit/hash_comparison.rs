@@ -48,7 +48,7 @@ impl fmt::Display for Comparison {
     }
 }
 
-/// Compares the hashes of `node` with its peers' at each index in `own`.
+/// Compares the hashes of `node` with its peers' at each index in `own_samples`.
 ///
 /// Divergence from a quorum is permanent, so it takes precedence at any index. Otherwise returns the newest
 /// index that has a quorum or a mismatch, or `None` if there is no such index.

@@ -33,8 +33,8 @@ struct LogLoss {
 }
 
 impl LogLoss {
-    /// Returns whether the entries missing in `previous` are still missing. One check should suffice, but a
-    /// second is required because the divergence marker permanently stops the node from starting.
+    /// Returns whether the entries missing in `previous` are still missing. A loss must be seen twice as a
+    /// precaution, because acting on it permanently stops the node from starting.
     fn persists_since(&self, previous: LogLoss) -> bool {
         self.leader_term == previous.leader_term && self.log_len <= previous.acknowledged
     }

@@ -1,4 +1,4 @@
-//! Checks of the replicas: recounts, state hash comparison and detection of lost log entries.
+//! Checks of the replicas: stock audits, state hash comparison and detection of lost log entries.
 
 pub(crate) mod consistency_check;
 pub(crate) mod hash_comparison;

@@ -99,7 +99,8 @@ impl AuditPageCache {
     }
 }
 
-/// Returns how many of `products` fit in one page. One always fits, as currencies are bounded.
+/// Returns how many of `products` fit in one page, at least one. A single product cannot overflow a frame,
+/// because the number of currencies is bounded.
 fn page_len(products: &[ProductAudit]) -> usize {
     let rows = products.iter().scan(0, |rows, product| {
         *rows += 1 + product.payments.totals.len();

@@ -16,7 +16,7 @@ use tracing::{error, info};
 use crate::failover::leadership;
 use crate::replica::Replica;
 
-/// Interval between leadership transfer attempts while disk space is short.
+/// Interval between leadership transfer retries while disk space is short.
 const TRANSFER_INTERVAL: Duration = Duration::from_millis(500);
 /// Shortages shorter than this are ignored, because a segment is often freed and recycled a moment later.
 const SHORTAGE_DEBOUNCE: Duration = Duration::from_millis(250);

@@ -107,8 +107,8 @@ fn grace_period(since_contact: Duration, since_refusal: Duration, heartbeat: Dur
     (since_refusal < since_contact).then_some(remaining)
 }
 
-/// Releases the dead leader's lease, then starts an election at each of this node's turns until a leader is
-/// elected or the normal election timeout expires.
+/// Releases the dead leader's lease, then takes turns with the other followers to start elections, until a
+/// leader is elected or the normal election timeout expires.
 async fn fail_over(
     replica: &Replica,
     contact: LeaderContact,
@@ -116,7 +116,8 @@ async fn fail_over(
 ) -> Result<(), Fatal<Types>> {
     let (raft, gone) = (&replica.raft, contact.leader());
     let election_timeout = Duration::from_millis(raft.config().election_timeout_max);
-    // A transfer from the leader to itself ends the lease that stops this node voting for others.
+    // A node does not vote for others while the leader's lease lasts. A simulated transfer from the leader to
+    // itself ends that lease.
     if raft.handle_transfer_leader(TransferLeaderRequest::new(contact.vote, gone, None)).await?.is_err() {
         return Ok(());
     }

@@ -100,7 +100,7 @@ pub(crate) async fn balance(replicas: Arc<[Replica]>, shard: usize, peers: Peers
     }
 }
 
-/// Asks `node` whether it can accept leadership. A release that predates this call always can.
+/// Asks `node` whether it can accept leadership. Assumes that it can if its release predates this RPC.
 pub(crate) async fn can_lead(peers: &Peers, node: NodeId) -> bool {
     match peers.call(node, 0, call::CAN_LEAD, Vec::new().into(), Instant::now() + CAN_LEAD_TIMEOUT).await {
         Ok(response) => codec::decode(&response).unwrap_or(false),

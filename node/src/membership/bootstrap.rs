@@ -114,7 +114,7 @@ async fn fetch_statuses(config: &Config, peers: &Peers) -> Vec<PeerStatus> {
     futures_util::future::join_all(requests).await.into_iter().flatten().collect()
 }
 
-/// Derives the state of a group that this node lacks from `statuses`. `members` is the cluster size.
+/// Derives the state of a group that this node lacks from its peers' `statuses`.
 fn group_state(statuses: &[PeerStatus], shard: usize, members: usize) -> GroupState {
     let shard_statuses = || statuses.iter().filter_map(|status| status.shards.get(shard));
     if shard_statuses().any(|status| status.members.is_some()) {

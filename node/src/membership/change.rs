@@ -26,7 +26,7 @@ const PROMOTION_LAG_MAX: u64 = 64;
 pub(crate) struct PriorState {
     /// Whether its own log lists it as a voter.
     pub(crate) is_voter: bool,
-    /// The secret that identifies its shard history, if the shard is initialized.
+    /// The shard's secret, which is unique to the cluster that created the shard. `None` if not initialized.
     pub(crate) origin: Option<[u8; 16]>,
 }
 
@@ -38,8 +38,8 @@ pub(crate) struct MembershipChangeRequest {
     pub(crate) new: NodeId,
     /// Peer address of the new node.
     pub(crate) address: String,
-    /// Nodes that report a connection to the new node. It stays a learner until these include a quorum of
-    /// remaining voters.
+    /// Nodes that report a connection to the new node. The new node stays a learner until these include a
+    /// quorum of the remaining voters.
     pub(crate) connected_to_new: BTreeSet<NodeId>,
     /// The new node's existing state, if it was queried. Required to add it to the group.
     pub(crate) prior_state: Option<PriorState>,
@@ -135,8 +135,9 @@ fn not_leader(node: NodeId) -> String {
     format!("node {node} is no longer the leader")
 }
 
-/// Returns the stage to report if the new node's history cannot be shown to match the group's `origin`. The
-/// node may already have part of this history, if an entry that added it was lost in a leader change.
+/// Returns the stage to report if the new node may have data from another cluster, judged by the leader's
+/// shard `secret`. Data from this cluster is allowed: the entry that added the node may have been lost in a
+/// leader change.
 pub(crate) fn check_prior_state(
     new: NodeId,
     prior_state: Option<PriorState>,

@@ -1,4 +1,4 @@
-//! Keeps each shard's shared membership in sync with its Raft log.
+//! Keeps each shard's [`SharedMembership`](raft::members::SharedMembership) in sync with its Raft log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

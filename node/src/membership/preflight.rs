@@ -21,7 +21,7 @@ pub(crate) struct ReplacementPreflight {
     responses: BTreeMap<NodeId, Result<MemberView, String>>,
 }
 
-/// The parts of a node's status that are tracked per node.
+/// The parts of a node's status that are not merged with those of other nodes.
 #[derive(Debug)]
 struct MemberView {
     connected: BTreeSet<NodeId>,

@@ -24,7 +24,7 @@ use crate::membership::status::{self, PeerShardStatus, STATUS_TIMEOUT, StatusReq
 use crate::replica::Replica;
 use crate::{Node, call};
 
-/// Overall timeout of one call. Shorter than the client's timeout.
+/// Timeout of one call to [`Node::replace`]. Shorter than the client's timeout.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Number of shards processed concurrently.
 const CONCURRENCY: usize = 16;
@@ -174,8 +174,8 @@ impl Node {
         Ok(prior_states)
     }
 
-    /// Rejects a new node with a foreign history before the replacement is recorded. Each shard's leader
-    /// repeats the check, because the local replica may not be initialized yet.
+    /// Rejects a new node that has another cluster's data, before the replacement is recorded. Each shard's
+    /// leader repeats the check, because the local replica may not be initialized yet.
     async fn check_prior_states(
         &self,
         new: NodeId,
@@ -278,9 +278,9 @@ impl Node {
         }
     }
 
-    /// Notifies every member that the `outgoing` nodes are retired. Returns a reason to wait until the new
-    /// node and a quorum of the other members have persisted that. The remaining members may be lost and
-    /// awaiting their own replacement.
+    /// Notifies every member that the `outgoing` nodes are retired. Returns a reason to wait unless the new
+    /// node and a quorum of the other members have persisted that. It does not wait for all members, because
+    /// some may be lost and awaiting their own replacement.
     async fn retire(
         &self,
         preflight: &ReplacementPreflight,

@@ -1,4 +1,4 @@
-//! Activates a new rules version in a shard once every member supports it.
+//! Activates a new version of the state machine's rules in a shard once every member supports it.
 //!
 //! A leader that supports a newer version queries the other members and commits the activation to the log.
 //! After that, older releases cannot continue, because their state would diverge.
@@ -22,19 +22,19 @@ use crate::shard::clock::ClockReading;
 use crate::shard::reply::ReplyTo;
 use crate::shard::request::{Reply, Request, ShardOp};
 
-/// Backoff between a leader's attempts to activate newer rules. It starts low so that a new cluster activates at once.
+/// Backoff between retries of an activation. It starts low so that a new cluster activates its rules at once.
 const RETRY_MIN: Duration = Duration::from_millis(25);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled. `supported` is
+/// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled. `max_rules` is
 /// this node's newest rules version. No requests are sent for a shard that already runs it.
 pub(crate) async fn run(replicas: Arc<[Replica]>, peers: Peers, supported: u16, stop: CancellationToken) {
     let upgrades = replicas.iter().map(|replica| upgrade(replica, &peers, supported));
     stop.run_until_cancelled(join_all(upgrades)).await;
 }
 
-/// Returns once the shard runs version `supported`. Tries to activate it whenever this node leads the shard.
+/// Returns once the shard runs version `max_rules`. Tries to activate it whenever this node leads the shard.
 async fn upgrade(replica: &Replica, peers: &Peers, supported: u16) {
     let (mut leader_info, mut backoff) = (replica.leader_info.clone(), RETRY_MIN);
     while leader_info.wait_for(Option::is_some).await.is_ok() && replica.stats.rules() < supported {

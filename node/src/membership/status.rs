@@ -21,7 +21,7 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Request for a node's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StatusRequest {
-    /// Whether to include each shard's origin, which costs one actor query per shard.
+    /// Whether to include each shard's secret, which costs one actor query per shard.
     pub(crate) include_origins: bool,
 }
 
@@ -45,8 +45,8 @@ pub(crate) struct PeerShardStatus {
     /// Group membership, or `None` if the group is not initialized on this node. Comes from the configuration
     /// until the log has been read.
     pub(crate) members: Option<Members>,
-    /// The shard's initial secret, which uniquely identifies its history. `None` if it was not requested or
-    /// the shard is not initialized.
+    /// The shard's secret, which is unique to the cluster that created the shard. `None` if it was not
+    /// requested or the shard is not initialized.
     pub(crate) origin: Option<[u8; 16]>,
 }
 
@@ -109,7 +109,7 @@ async fn shard_status(replica: &Replica, request: StatusRequest) -> PeerShardSta
     PeerShardStatus { members, origin }
 }
 
-/// Returns the secret that identifies the shard's history, or `None` if the shard is not initialized.
+/// Returns the shard's secret, or `None` if the shard is not initialized.
 pub(crate) async fn origin(replica: &Replica) -> Option<[u8; 16]> {
     replica.inbox.inspect(|core| core.engine().secret().copied()).await?
 }

@@ -25,9 +25,9 @@ const QUEUE_CAPACITY: usize = 20_000;
 const REQUESTS_PER_CALL_MAX: usize = 512;
 /// Size limit of a call and of its reply, below the peer transport's 8 MiB frames.
 const CALL_BYTES_MAX: usize = 7 << 20;
-/// Upper bound on the largest view: a product whose text fields and metadata are all at their limits.
+/// Upper bound on the largest reply: a product whose text fields and metadata are all at their limits.
 const VIEW_BYTES_MAX: usize = 128 << 10;
-/// Typical encoded size of an attempt or its reply, used to preallocate buffers.
+/// Typical encoded size of a reservation request or its reply, used to preallocate buffers.
 const TYPICAL_REQUEST_BYTES: usize = 128;
 /// Maximum number of concurrent calls. With only one, a refusal would wait for an unrelated request's fsync.
 const CALLS_MAX: usize = 8;
@@ -41,8 +41,8 @@ pub struct ForwardRequest {
     pub requests: Vec<Request>,
     /// Trace contexts of the sampled requests.
     pub traces: Vec<[u8; 24]>,
-    /// Whether the sender's vote was still for that leader term after the requests arrived. If so, it counts
-    /// toward the leadership check ([`crate::shard::leadership_check`]).
+    /// Whether the sender's Raft vote was still for that leader term after it received the requests. If so,
+    /// the vote counts toward the leadership check ([`crate::shard::leadership_check`]).
     pub has_vote: bool,
 }
 
@@ -182,7 +182,7 @@ fn split_by_size(mut batch: Vec<QueuedRequest>) -> impl Iterator<Item = Vec<Queu
 /// Returns an upper bound on the encoded size of `request` or of its reply.
 fn bytes_max(request: &Request) -> usize {
     match &request.op {
-        // The reply repeats the text of the request.
+        // The reply to a reservation request repeats its reference and metadata, so it has a similar size.
         ShardOp::Command(command, _) if command.attempt().is_some() => {
             (entry::weight(command) + 1) * entry::COMMAND_BYTES_MAX
         }
@@ -235,7 +235,7 @@ impl LeaderClient {
         }
     }
 
-    /// Returns the replies. As in `send`, the error is whether the requests may have taken effect.
+    /// Returns the replies. The error is `true` if the requests may have taken effect.
     fn decode_response(&self, response: &[u8], count: usize) -> Result<Vec<Reply>, bool> {
         let reply = codec::decode::<ForwardResponse>(response).map_err(|_| true)?;
         if let Some(leader_info) = reply.leader_info {
@@ -249,7 +249,7 @@ impl LeaderClient {
 async fn leader_changed(leader: &mut watch::Receiver<Option<NodeId>>, node: NodeId) {
     let changed = leader.wait_for(|leader| leader.is_some_and(|leader| leader != node)).await.is_ok();
     if !changed {
-        // The channel is closed, so leave it to the call's deadline.
+        // The channel is closed, so wait until the call's deadline ends it.
         std::future::pending::<()>().await;
     }
 }

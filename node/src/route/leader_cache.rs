@@ -20,8 +20,8 @@ const FETCH_TIMEOUT: Duration = Duration::from_millis(250);
 /// Time after a failed fetch during which the same node is not queried again.
 const FETCH_BACKOFF: Duration = Duration::from_millis(10);
 
-/// Lifetime of a cached entry. The time estimate runs slow and lags by 100 ms at this age, so a request made
-/// after a refusal of its key could appear to precede it.
+/// Lifetime of a cached entry. At this age, the log time estimate lags by 100 ms. More lag could date a new
+/// request before an earlier refusal of its idempotency key, and the leader would reject it as a duplicate.
 const TTL_MS: u64 = 50_000;
 
 /// Leader info with a lower bound on the leader's log time.
@@ -43,8 +43,8 @@ impl CachedLeader {
         CachedLeader { leader_term, secret, reported_time: now, received_at_ms: at.boot_ms }
     }
 
-    /// Returns a lower bound on the leader's log time at `at`. The leader's clock may be slewed by 0.1%, so
-    /// this estimate runs 0.2% slow: a request must never appear newer than it is.
+    /// Returns a lower bound on the leader's log time at `reading`. The leader's clock may be slewed by 0.1%,
+    /// so this estimate runs 0.2% slow: a request must never appear newer than it is.
     pub fn now(&self, at: ClockReading) -> LogTime {
         let elapsed = at.boot_ms.saturating_sub(self.received_at_ms);
         self.reported_time.after(LogDuration(elapsed - elapsed / 500))

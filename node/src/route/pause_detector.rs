@@ -1,9 +1,9 @@
 //! Detects process pauses and backdates the requests that are read after one.
 //!
-//! A definite reply fences all earlier sends of the same idempotency key, so a request must never appear
-//! newer than it is. While the process or its machine is paused, requests sit in kernel buffers with unknown
-//! arrival times, and the client may retry elsewhere and be refused. Requests read shortly after a pause are
-//! therefore dated to its start.
+//! Once a leader has refused an idempotency key, it rejects older requests with that key (see
+//! [`crate::shard::key_fence`]), so a request must never appear newer than it is. While the process or its
+//! machine is paused, requests sit in kernel buffers with unknown arrival times, and the client may retry
+//! elsewhere and be refused. Requests read shortly after a pause are therefore dated to its start.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -41,7 +41,7 @@ struct RecentPauses {
 }
 
 impl PauseDetector {
-    /// Creates a detector for a process that is running at `at`.
+    /// Creates a detector for a process that is running at `reading`.
     pub fn new(at: ClockReading) -> PauseDetector {
         PauseDetector {
             last_tick: AtomicU64::new(at.boot_ms),
@@ -81,12 +81,13 @@ impl PauseDetector {
         self.last_tick.store(at.boot_ms, Ordering::Release);
     }
 
-    /// Returns whether a request read at `at` may have been buffered during a pause.
+    /// Returns whether a request read at `read_at` may have been buffered during a pause.
     pub fn is_backdating(&self, at: ClockReading) -> bool {
         self.earliest_arrival(at) != at
     }
 
-    /// Returns the earliest time at which a request read at `at` may have arrived. Costs two atomic loads.
+    /// Returns the earliest time at which a request read at `read_at` may have arrived. Costs two atomic
+    /// loads.
     pub fn earliest_arrival(&self, at: ClockReading) -> ClockReading {
         let last_tick = self.last_tick.load(Ordering::Acquire);
         let pause_start = match self.pause_start.load(Ordering::Relaxed) {

@@ -1,4 +1,4 @@
-//! Sends operations to their shard's leader and retries until the result is definite.
+//! Sends operations to their shard's leader and retries until they are applied or refused.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,7 +72,7 @@ impl Router {
         self.pause_detector.is_backdating(ClockReading::now())
     }
 
-    /// Sends `request` to the leader of `shard`, retrying until the result is definite or `deadline` passes.
+    /// Sends `op` to the leader of `shard`, retrying until it is applied or refused, or `deadline` passes.
     /// After an unknown outcome, only idempotent operations are retried.
     ///
     /// # Errors
@@ -89,8 +89,8 @@ impl Router {
     }
 
     /// Like [`Router::request`], for callers that enforce the deadline with their own timer, as the gateway
-    /// does for attempts. The result may arrive as late as that of the slowest request in the same forwarded
-    /// batch.
+    /// does for reservation requests. The result may arrive as late as that of the slowest request in the
+    /// same forwarded batch.
     ///
     /// # Errors
     /// See [`Router::request`].
@@ -103,10 +103,11 @@ impl Router {
         let mut at = ClockReading::now();
         let arrived_at = self.pause_detector.earliest_arrival(at);
         let route = self.routes.get(usize::from(shard.0));
-        // Not an `async fn`: its future would hold two copies of `op`, and every attempt allocates one.
+        // Not an `async fn`, whose future would hold two copies of `op`. Every request allocates this future.
         async move {
             let route = route.ok_or(SubmitError::Unavailable)?;
-            // An older leader could not decode this request, nor any other in the same call.
+            // Wait for the required rules version: an older leader would fail to decode the whole forwarded
+            // batch.
             while op.rules() > route.stats.rules() {
                 if at.boot_ms.saturating_sub(arrived_at.boot_ms) >= ACTIVATION_WAIT_MS
                     || Instant::now() >= deadline
@@ -136,7 +137,7 @@ impl Router {
 }
 
 impl Route {
-    /// Sends `op` once, at time `at`. The receiver always either replies or drops the request.
+    /// Sends `op` once. Cannot hang, because the receiver always either replies or drops the request.
     async fn send(
         &self,
         op: &ShardOp,
@@ -154,7 +155,7 @@ impl Route {
         let cached = match self.leader_cache.get(leader, at) {
             Some(cached) => cached,
             None => {
-                // Boxed so that this rare path does not enlarge every attempt's future.
+                // Boxed so that this rare path does not enlarge every request's future.
                 let fetched = Box::pin(timeout_at(deadline, self.leader_cache.get_or_fetch(leader))).await;
                 let Ok(Some(cached)) = fetched else { return SendOutcome::NotExecuted };
                 at = ClockReading::now();
@@ -183,8 +184,9 @@ impl Route {
 }
 
 /// Builds the request for one send. It expires at `deadline` or after [`SEND_LIFETIME`], whichever is first.
-/// `sent_at` is the original arrival time even on a retry, because another send of the same key may have been
-/// answered since.
+///
+/// `sent_at` is the original arrival time even on a retry. The client may have been refused through another
+/// node meanwhile, and the leader must then reject this request as older than that refusal.
 fn build_request(
     op: &ShardOp,
     cached: CachedLeader,

@@ -208,7 +208,7 @@ fn payments() -> PaymentStats {
     }
 }
 
-/// Returns an audit with every kind of alarm and fault.
+/// Returns an audit with every kind of alarm and mismatch.
 fn payment_audit() -> PaymentAudit {
     let alarm = |attempt, intent: Option<&str>| CappedList {
         count: 300,
@@ -242,13 +242,12 @@ fn payment_audit() -> PaymentAudit {
     PaymentAudit { alarms, mismatches: CappedList { count: 7, items: mismatches.collect() } }
 }
 
-/// Returns the reply for a fenced key, which has its own sample because [`forward_reply`]'s bytes must not
-/// change.
+/// Returns a `Superseded` reply. It has its own sample because [`forward_response`]'s bytes must not change.
 fn fenced_key_reply() -> ForwardResponse {
     ForwardResponse { leader_info: None, replies: vec![Reply::NotExecuted(NotExecutedReason::Superseded)] }
 }
 
-/// Returns a response that contains every other kind of reply.
+/// Returns a response that contains every kind of reply except `Superseded`.
 fn forward_reply(leader_info: Option<LeaderInfoResponse>) -> ForwardResponse {
     let replies = vec![
         Reply::Done { answer: ShardResponse::Empty, replayed: false },

@@ -17,8 +17,9 @@ const QUEUED_MAX: usize = 100_000;
 impl<R> LeaderState<R> {
     /// Admits `requests`, the first of which arrived at `arrived_at`.
     ///
-    /// `is_confirmed` means that this node was confirmed as leader after the requests were made. Refusals and
-    /// reads then need no further check, because the state includes everything acknowledged up to that point.
+    /// `is_confirmed` means that a quorum confirmed this node as leader after the requests were made.
+    /// Refusals and reads then need no further check, because the state includes everything acknowledged up
+    /// to that point.
     pub(super) fn admit_all(
         &mut self,
         engine: &Shard,
@@ -28,8 +29,8 @@ impl<R> LeaderState<R> {
     ) {
         let (count, backlog_before) = (requests.len(), self.backlog());
         self.current_arrival = arrived_at;
-        // After a lost batch, this node may have been deposed without knowing it, and it no longer tracks
-        // that batch's keys.
+        // After a lost batch, ignore the confirmation: this node may have been deposed without knowing it,
+        // and it no longer tracks the idempotency keys of that batch, which may still commit.
         self.is_confirmed = is_confirmed && !self.is_backing_off;
         self.queued.reserve(count);
         let mut rest = requests.into_iter();
@@ -47,7 +48,7 @@ impl<R> LeaderState<R> {
             }
         }
         self.is_confirmed = false;
-        // Requests that did not join the backlog were decided or are waiting on an in-flight key.
+        // Requests that did not join the backlog were decided or share the result of an in-flight duplicate.
         let decided = count - (self.backlog() - backlog_before);
         ctx.record_stage(Stage::Queue, arrived_at, decided);
     }
@@ -120,8 +121,8 @@ impl<R> LeaderState<R> {
         Some((waiter, payment.is_some()))
     }
 
-    /// Queues a new command. An attempt is parked instead if it does not fit alongside pending claims, or if
-    /// others are already parked for its product.
+    /// Queues a new command. A reservation request is parked instead if uncommitted requests have claimed the
+    /// units that it needs, or if others are already parked for its product.
     ///
     /// A command with `has_payment_slot` is never refused here, because payment admission only considers
     /// commands that the state allows.
@@ -155,7 +156,8 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Handles a key that is already recorded or in flight. Returns the waiter if the key is new.
+    /// Handles an idempotency key that is already recorded or in flight. Returns the waiter if the key is
+    /// new.
     fn deduplicate(
         &mut self,
         engine: &Shard,
@@ -189,10 +191,11 @@ impl<R> LeaderState<R> {
         None
     }
 
-    /// Rejects a send that a later send of the same key has, or may have, superseded.
+    /// Rejects a delayed request whose idempotency key has, or may have, been refused since it was sent.
     ///
-    /// If the state refuses the attempt anyway, that refusal is returned. `Superseded` promises that no send
-    /// of the key has taken effect so far, so it needs the same leadership check and fencing as a refusal.
+    /// If the state refuses the request anyway, that refusal is returned. `Superseded` promises that no
+    /// request with the key has taken effect so far, so it needs the same leadership check and fencing as a
+    /// refusal.
     fn reject_superseded(
         &mut self,
         engine: &Shard,

@@ -1,4 +1,4 @@
-//! Tracks the stock and buyer quota claimed by uncommitted attempts, so that no unit is claimed twice.
+//! Tracks the stock and buyer quota claimed by uncommitted reservations, so that no unit is claimed twice.
 
 use std::collections::hash_map::Entry;
 
@@ -6,15 +6,15 @@ use engine::{Availability, Claim};
 
 use super::prehashed::PrehashedMap;
 
-/// Units claimed by uncommitted attempts, keyed by a hash of the stock or quota that they draw on. A hash
-/// collision only makes an attempt wait unnecessarily.
+/// Units claimed by uncommitted reservations, keyed by a hash of the stock or quota that they draw on. A hash
+/// collision only makes a request wait unnecessarily.
 #[derive(Debug, Default)]
 pub(super) struct PendingClaims {
     claimed: PrehashedMap<u64, u64>,
 }
 
 impl PendingClaims {
-    /// Returns whether an attempt fits in `availability` alongside all pending claims.
+    /// Returns whether a reservation request fits in `availability` alongside all pending claims.
     pub(super) fn allows(&self, availability: &Availability) -> bool {
         let claim = &availability.claim;
         let fits = |key: u64, free: u64| {

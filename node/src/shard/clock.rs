@@ -1,4 +1,4 @@
-//! The leader's log clock and the time readings that nodes exchange.
+//! The leader's clock for log time (the timestamps of log entries), and the readings that nodes exchange.
 //!
 //! Elapsed time comes from the monotonic clock, and a new leader continues from its predecessor's log time.
 //! Wall clocks count only through the lower median of a quorum, so one wrong wall clock cannot shift hold
@@ -45,10 +45,11 @@ pub(super) fn boot_us() -> u64 {
 /// The times that a node reports to its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NodeTime {
-    /// Estimate of log time from the node's own term or a recent leader response. Anchors a new clock.
+    /// Estimate of log time from the node's own term or a recent leader response. A new leader starts from
+    /// it.
     pub estimate: Option<LogTimeEstimate>,
-    /// The node's wall clock. Used for steering, and as the anchor if no node knows log time. Estimates of
-    /// log time always lag slightly, so steering toward them would drift without bound.
+    /// The node's wall clock. The leader slews toward it, and starts from it if no node knows log time. It
+    /// cannot slew toward estimates: they always lag slightly, so the clock would drift without bound.
     pub wall: LogTime,
 }
 
@@ -99,12 +100,12 @@ impl LogClock {
     /// Creates a clock from the `times` reported by a quorum.
     ///
     /// The clock starts at the best estimate of the latest term, or at the lower median of the wall clocks if
-    /// there is no estimate, and never before `newest`. If that median is slightly ahead of the estimate, the
-    /// estimate is assumed to lag and the median is used. One fast wall clock cannot cause this, because the
-    /// earlier of two counts.
+    /// there is no estimate, and never before `last_entry_time`. If that median is slightly ahead of the
+    /// estimate, the estimate is assumed to lag and the median is used. One fast wall clock cannot cause
+    /// this, because the lower median of two clocks is the earlier one.
     ///
-    /// `newest` must be the time of the newest log entry, not merely of the last applied one, because wall
-    /// clocks are also validated against it.
+    /// `last_entry_time` must be that of the newest log entry, not merely of the last applied one, because
+    /// wall clocks are also validated against it.
     pub fn anchored(at: ClockReading, newest: LogTime, times: &[NodeTime]) -> LogClock {
         // An estimate earlier than the newest entry must be lagging.
         let estimate =
@@ -117,7 +118,7 @@ impl LogClock {
         LogClock { anchor, anchored_at_ms: at.boot_ms, slew_ppm: 0 }
     }
 
-    /// Returns the log time at `at`.
+    /// Returns the log time at `reading`.
     pub fn now(&self, at: ClockReading) -> LogTime {
         let elapsed = at.boot_ms.saturating_sub(self.anchored_at_ms);
         let slewed = i128::from(elapsed) * i128::from(1_000_000 + self.slew_ppm) / 1_000_000;

@@ -38,8 +38,8 @@ impl ClockPoller {
         ClockPoller { peers, shard, local_id, membership }
     }
 
-    /// Returns the times of at least a quorum, including this node's `own_time` read at `at`. Returns `None`
-    /// if no quorum responds in time.
+    /// Returns the times of at least a quorum, including this node's `own_time` from `read_at`. Returns
+    /// `None` if no quorum responds in time.
     pub async fn poll_quorum(&self, at: ClockReading, own_time: NodeTime) -> Option<Vec<NodeTime>> {
         let members = self.membership.get();
         let mut others = members.all_voters();

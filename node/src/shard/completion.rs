@@ -9,7 +9,8 @@ use super::leader_state::LeaderState;
 use super::message::Context;
 use super::request::{NotExecutedReason, Reply};
 
-/// Batch size from which the touched data is evicted from CPU caches before the replies are built.
+/// Minimum batch size for prefetching. Applying a batch this large evicts the data that the replies need from
+/// the CPU caches.
 const PREFETCH_BATCH_MIN: usize = 1_000;
 
 impl<R> LeaderState<R> {
@@ -22,7 +23,7 @@ impl<R> LeaderState<R> {
         outcomes: &[Outcome],
     ) {
         let proposals = &inflight.batch.batch.proposals;
-        // A separate pass lets the CPU overlap the cache misses.
+        // Release the claims in a separate pass, so that the CPU can overlap the cache misses.
         inflight.metas.iter().for_each(|meta| self.release_claim(meta));
         for (index, ((proposal, meta), outcome)) in
             proposals.iter().zip(inflight.metas).zip(outcomes).enumerate()
@@ -64,8 +65,8 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Replies to the waiters of a lost batch. Unless `is_certain`, the batch may still commit and the
-    /// outcome is unknown.
+    /// Replies to the waiters of a batch whose proposal failed. Unless the loss `is_certain`, the batch may
+    /// still commit and the outcome is unknown.
     pub(super) fn on_batch_lost(&mut self, ctx: &mut Context<'_, R>, nonce: u64, is_certain: bool) {
         let Some(inflight) = self.inflight.remove(nonce) else { return };
         self.is_backing_off = true;

@@ -8,7 +8,7 @@ const RECENT_MAX: usize = 1_024;
 const CHECKPOINT_INTERVAL: u64 = 64;
 const CHECKPOINTS_MAX: usize = 1_024;
 
-/// State hashes by log index: all recent ones, plus checkpoints 65,536 entries back. At most 32 KiB.
+/// State hashes by log index: the last 1,024, plus every 64th of the last 65,536. At most 32 KiB.
 #[derive(Clone, Debug, Default)]
 pub struct HashHistory {
     /// `(index, hash)` pairs, oldest first in both queues.

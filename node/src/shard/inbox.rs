@@ -19,7 +19,7 @@ use super::request::Request;
 const REQUESTS_MAX: usize = 100_000;
 /// Number of requests after which the actor yields its thread, so that load does not delay heartbeats.
 pub(crate) const REQUESTS_PER_TURN: usize = 4_096;
-/// Size up to which separately queued requests are grouped, to amortize prefetching and clock reads.
+/// Maximum size of a group of merged requests. Grouping amortizes prefetching and clock reads.
 const GROUP_MAX: usize = 1_024;
 
 /// Internal work, handled before any client request.
@@ -122,8 +122,8 @@ impl Inbox {
         self.wake();
     }
 
-    /// Queues internal work. The queue is bounded by its senders: each either waits for completion or sends
-    /// one item per batch, round, snapshot, leader change or expiry poll.
+    /// Queues internal work. The queue needs no limit: each sender either waits for completion or sends one
+    /// item per batch, leadership check, snapshot, leader change or expiry poll.
     pub fn push_work(&self, work: Work) {
         locked(&self.work).push_back(work);
         self.wake();

@@ -79,13 +79,13 @@ impl<R> InflightBatches<R> {
         self.by_nonce.remove(&nonce)
     }
 
-    /// Removes the keyless waiters whose deadline has passed.
+    /// Removes the waiters without an idempotency key whose deadline has passed.
     pub(super) fn take_expired(&mut self, now: engine::LogTime) -> Vec<Waiter<R>> {
         let metas = self.by_nonce.values_mut().flat_map(|inflight| &mut inflight.metas);
         metas.filter_map(|meta| meta.waiter.take_if(|waiter| waiter.not_after < now)).collect()
     }
 
-    /// Removes all batches and returns their keyless waiters.
+    /// Removes all batches and returns their waiters that have no idempotency key.
     pub(super) fn drain(&mut self) -> Vec<Waiter<R>> {
         let by_nonce = std::mem::take(&mut self.by_nonce);
         by_nonce.into_values().flat_map(|inflight| inflight.metas).filter_map(|meta| meta.waiter).collect()

@@ -1,4 +1,5 @@
-//! Single-flight for idempotency keys: concurrent sends of one key wait for the first and share its result.
+//! Single-flight for idempotency keys: concurrent requests with one key wait for the first and share its
+//! result.
 
 use std::collections::hash_map::Entry;
 
@@ -23,7 +24,7 @@ pub(super) type Waiters<R> = SmallVec<[Waiter<R>; 1]>;
 pub(super) enum JoinResult<R> {
     /// The key was not in flight, and the waiter is now its first.
     First,
-    /// The waiter will share the result of an earlier send.
+    /// The waiter will share the result of an earlier request.
     Joined,
     /// The key is in flight with a different request.
     KeyReused(Waiter<R>),

@@ -1,30 +1,31 @@
 //! Fences delayed duplicates of refused requests.
 //!
 //! A client that gets no response retries, possibly through another node, and may be refused. If its first
-//! send were admitted afterwards, it would hold units that the client does not know about. The leader
-//! therefore records refused keys and rejects earlier sends of them. It does not know what previous leaders
-//! refused, so it also rejects every keyed request made before its term.
+//! request were admitted afterwards, it would hold units that the client does not know about. The leader
+//! therefore records refused idempotency keys and rejects requests with them that were sent before the
+//! refusal. It does not know what previous leaders refused, so it also rejects every keyed request sent
+//! before its term.
 
 use engine::{LogDuration, LogTime};
 
 use super::prehashed::PrehashedMap;
 
-/// Maximum lifetime of one send, regardless of the caller's deadline.
+/// Maximum time for which a sent request stays valid, regardless of the caller's deadline.
 pub const SEND_LIFETIME: LogDuration = LogDuration(10_000);
 
 /// Maximum keys per generation. Two generations take about 13 MB. At 100,000 refusals per second a generation
-/// lasts two seconds, longer than most sends are in transit.
+/// lasts two seconds, longer than most requests are in transit.
 const KEYS_MAX: usize = 200_000;
 
-/// Recently refused keys, in two generations. A single cutoff time covers evicted keys, so eviction can force
-/// an old send to be retried but never lets one through.
+/// Recently refused keys, in two generations. A single cutoff time covers evicted keys, so eviction can
+/// reject a harmless old request but never admits a delayed duplicate.
 #[derive(Debug, Default)]
 pub(super) struct RefusedKeyFence {
     current: PrehashedMap<[u8; 16], LogTime>,
     previous: PrehashedMap<[u8; 16], LogTime>,
     /// Start of the current generation.
     rotated_at: LogTime,
-    /// Start of the previous generation. Earlier sends are rejected regardless of key.
+    /// Start of the previous generation. Requests sent earlier are rejected regardless of key.
     cutoff: LogTime,
 }
 
@@ -37,7 +38,7 @@ impl RefusedKeyFence {
         self.current.insert(scope, now);
     }
 
-    /// Evicts the previous generation. All of its keys were refused by the new cutoff.
+    /// Evicts the previous generation. All of its refusals are no later than the new cutoff time.
     fn rotate(&mut self, now: LogTime) {
         // Reuse the allocation to avoid repeated rehashing as the map grows.
         std::mem::swap(&mut self.previous, &mut self.current);
@@ -47,19 +48,18 @@ impl RefusedKeyFence {
         self.rotated_at = now;
     }
 
-    /// Fences all sends before `now`, the start of the leader term.
+    /// Fences all requests sent before `now`, the start of the leader term.
     pub(super) fn start_term(&mut self, now: LogTime) {
         (self.rotated_at, self.cutoff) = (now, now);
     }
 
-    /// Returns whether a send of `scope` at `sent_at` was, or may have been, superseded by a refusal. A
-    /// refusal in the same millisecond counts.
+    /// Returns whether the key `scope` was, or may have been, refused at or after `sent_at`.
     pub(super) fn is_fenced(&self, scope: &[u8; 16], sent_at: LogTime) -> bool {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::LateTwin) {
             return false;
         }
-        // Skip the previous generation for sends made after it ended, which is the common case.
+        // Skip the previous generation for requests sent after it ended, which is the common case.
         let previous = (sent_at <= self.rotated_at).then_some(&self.previous);
         let refused_at = self.current.get(scope).or_else(|| previous?.get(scope));
         sent_at < self.cutoff || refused_at.is_some_and(|&refused_at| sent_at <= refused_at)

@@ -69,7 +69,7 @@ impl LeaderClockEstimate {
         self.leader_term == Some(leader_term) && at.boot_ms.saturating_sub(self.last_sample_ms) < max_age.0
     }
 
-    /// Returns the estimated log time at `at`, or `None` without a recent sample.
+    /// Returns the estimated log time at `reading`, or `None` without a recent sample.
     pub(super) fn now(&self, at: ClockReading) -> Option<LogTimeEstimate> {
         let term = self.leader_term?.term;
         let age_ms = at.boot_ms.saturating_sub(self.last_sample_ms);

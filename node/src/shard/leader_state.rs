@@ -24,9 +24,9 @@ pub(super) struct LeaderState<R> {
     pub(super) leader_term: LeaderTerm,
     /// Whether this term's first entry is applied. Until then the state may be stale.
     pub(super) is_ready: bool,
-    /// Clock that timestamps batches, once anchored.
+    /// Clock that timestamps batches. `None` until it is anchored, which needs the times of a quorum.
     pub(super) clock: Option<LogClock>,
-    /// Spread of the nodes' wall clocks at the last steering.
+    /// Difference between the earliest and latest wall clock of the nodes at the last poll.
     pub(super) clock_spread: LogDuration,
     /// Node times and when they were received. Held until the leader is ready, because the log's newest time
     /// is unknown before then.
@@ -46,14 +46,15 @@ pub(super) struct LeaderState<R> {
     pub(super) is_confirmed: bool,
     /// Whether the next flush proposes a batch even if it has no commands.
     pub(super) should_advance_time: bool,
-    /// Set when a batch is lost, which suggests that leadership is too. Suspends proposing until the next
-    /// tick, to avoid a tight loop of lost batches.
+    /// Set when a batch is lost, which suggests that this node is no longer the leader. Suspends proposing
+    /// until the next tick, to avoid a tight loop of lost batches.
     pub(super) is_backing_off: bool,
     batch_max: usize,
 }
 
 impl<R> LeaderState<R> {
-    /// Creates the state for a new term. Batches are numbered from `nonce` and weigh at most `batch_max`.
+    /// Creates the state for a new term, whose first batch gets `nonce`. For batch weights, see
+    /// [`entry::weight`].
     pub(super) fn new(
         leader_term: LeaderTerm,
         is_ready: bool,
@@ -129,8 +130,7 @@ impl<R> LeaderState<R> {
         None
     }
 
-    /// Anchors the clock once the leader is ready and node times have arrived. `newest` is the log time of
-    /// the applied state.
+    /// Anchors the clock once the leader is ready and node times have arrived.
     pub(super) fn try_anchor_clock(&mut self, at: ClockReading, newest: LogTime) {
         let Some((received_at, times)) = self.node_times.take_if(|_| self.is_ready) else { return };
         let elapsed = LogDuration(at.boot_ms.saturating_sub(received_at.boot_ms));
@@ -155,7 +155,7 @@ impl<R> LeaderState<R> {
         self.unconfirmed.push(PendingReply { waiter, reply });
     }
 
-    /// Refuses `waiters` and fences earlier sends of `key`.
+    /// Refuses `waiters` and fences earlier requests with `key`.
     pub(super) fn refuse(
         &mut self,
         ctx: &mut Context<'_, R>,
@@ -166,7 +166,7 @@ impl<R> LeaderState<R> {
         self.fence_and_reply(ctx, key, waiters, &Reply::Refused(refusal.clone()));
     }
 
-    /// Fences earlier sends of `key` and sends `reply` to `waiters` once leadership is confirmed.
+    /// Fences earlier requests with `key` and sends `reply` to `waiters` once leadership is confirmed.
     pub(super) fn fence_and_reply(
         &mut self,
         ctx: &mut Context<'_, R>,
@@ -202,7 +202,8 @@ impl<R> LeaderState<R> {
     }
 
     /// Releases the payment capacity reserved for `proposal`, if any. Do not call this for an unknown
-    /// outcome: the payment may still start, and payment admission has its own bound for that case.
+    /// outcome: the payment may still start, and payment admission itself limits the capacity left reserved
+    /// that way.
     pub(super) fn release_payment_slot(&self, proposal: &Proposal, meta: &ProposalMeta<R>) {
         if let Some(account) = proposal
             .command
@@ -215,7 +216,7 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Queues or refuses each product's parked attempts in order, until one must still wait.
+    /// Queues or refuses each product's parked requests in order, until one must still wait.
     pub(super) fn unpark(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
         let mut refused_arrivals = Vec::new();
         for product in self.parked.products() {

@@ -1,9 +1,9 @@
 //! Checks that a quorum still votes for this node's leader term, similar to Raft's ReadIndex.
 //!
 //! A node records a vote before announcing it. A node that still reports this term has therefore not helped
-//! elect a later leader, and if a quorum does, no later leader existed when the round started. openraft's own
-//! check relies on the same argument, but goes through each node's Raft task and can mismatch responses (ADR
-//! 5).
+//! elect a later leader, and if a quorum reports it, no later leader existed when the round started.
+//! openraft's own check relies on the same argument, but goes through each node's Raft task and can mismatch
+//! responses (ADR 5).
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,7 +24,7 @@ use super::request::LeaderTerm;
 use super::state_machine::Raft;
 
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time to wait for the preferred nodes before querying all others too.
+/// Time to wait for the `fastest` nodes before querying all others too.
 const HEDGE_DELAY: Duration = Duration::from_millis(5);
 /// Number of rounds after which all voters are queried at once, to find the fastest again.
 const QUERY_ALL_INTERVAL: u64 = 100;
@@ -112,8 +112,8 @@ impl LeadershipCheck {
     }
 }
 
-/// Returns whether this leader has appended a membership entry newer than `known`. Such an entry takes effect
-/// before the Raft metrics show it.
+/// Returns whether this leader has appended a membership entry newer than `in_metrics`. Such an entry takes
+/// effect before the Raft metrics show it.
 fn is_outdated(known: Option<LogId>, newest: Option<LogId>, leader_term: LeaderTerm) -> bool {
     newest.is_some_and(|newest| LeaderTerm::from(newest.leader_id) == leader_term && known < Some(newest))
 }

@@ -97,13 +97,13 @@ pub enum Action<R> {
     Reply(R, Reply),
     /// Publishes new events. `None` means that events occurred but were not collected.
     Publish(Option<Vec<Event>>),
-    /// Records the latency of attempts that completed a stage.
+    /// Records the latency of requests that completed a stage.
     RecordStage {
         /// The completed stage.
         stage: Stage,
         /// Time spent in the stage.
         micros: u64,
-        /// Number of attempts.
+        /// Number of requests.
         attempts: usize,
     },
 }
@@ -130,7 +130,7 @@ impl<R> Context<'_, R> {
         self.actions.push(Action::Reply(to, reply));
     }
 
-    /// Records that `attempts` attempts completed `stage`, which they entered at `started_at`.
+    /// Records that a number of `requests` completed `stage`, which they entered at `started_at`.
     pub(super) fn record_stage(&mut self, stage: Stage, started_at: u64, attempts: usize) {
         if attempts > 0 {
             let micros = self.at.boot_us.saturating_sub(started_at);
@@ -138,7 +138,7 @@ impl<R> Context<'_, R> {
         }
     }
 
-    /// Records the queue latency of attempts that were just proposed or decided. Runs of equal arrival times
+    /// Records the queue latency of requests that were just proposed or decided. Runs of equal arrival times
     /// are recorded together.
     pub(super) fn record_dequeued(&mut self, arrivals: &[u64]) {
         for run in arrivals.chunk_by(|one, next| one == next) {

@@ -1,4 +1,4 @@
-//! Parked attempts, which can succeed only if an uncommitted attempt fails. They wait in arrival order.
+//! Reservation requests that can succeed only if an uncommitted one fails. They wait in arrival order.
 
 use std::collections::BTreeMap;
 
@@ -6,15 +6,15 @@ use engine::{LogTime, ProductId};
 
 use super::inflight::PendingProposal;
 
-/// Maximum number of parked attempts per shard.
+/// Maximum number of parked requests per shard.
 pub(super) const PARKED_MAX: usize = 100_000;
 
-/// Per-product FIFO queues of parked attempts, with a deadline index. Only heads are reevaluated.
+/// Per-product FIFO queues of parked requests, with a deadline index. Only heads are reevaluated.
 #[derive(Debug)]
 pub(super) struct ParkedAttempts<R> {
-    /// Each queue is keyed by ticket, which increases with arrival order.
+    /// Each queue is keyed by a sequence number, which increases with arrival order.
     queues: BTreeMap<ProductId, BTreeMap<u64, PendingProposal<R>>>,
-    /// One entry per parked attempt.
+    /// The product of each parked request, by deadline and sequence number.
     deadlines: BTreeMap<(LogTime, u64), ProductId>,
     next_ticket: u64,
 }
@@ -38,7 +38,7 @@ impl<R> ParkedAttempts<R> {
         self.deadlines.len()
     }
 
-    /// Appends an attempt to its product's queue in O(log n).
+    /// Appends a request to its product's queue in O(log n).
     pub(super) fn park(&mut self, product: ProductId, pending: PendingProposal<R>) {
         let ticket = self.next_ticket;
         self.next_ticket += 1;
@@ -46,7 +46,7 @@ impl<R> ParkedAttempts<R> {
         self.queues.entry(product).or_default().insert(ticket, pending);
     }
 
-    /// Returns the products that have parked attempts.
+    /// Returns the products that have parked requests.
     pub(super) fn products(&self) -> Vec<ProductId> {
         self.queues.keys().cloned().collect()
     }
@@ -63,7 +63,7 @@ impl<R> ParkedAttempts<R> {
         Some(pending)
     }
 
-    /// Removes the attempts whose deadline has passed, in O(log n) each.
+    /// Removes the requests whose deadline has passed, in O(log n) each.
     pub(super) fn take_expired(&mut self, now: LogTime) -> Vec<PendingProposal<R>> {
         let mut expired = Vec::new();
         while let Some(first) = self.deadlines.first_entry().filter(|first| first.key().0 < now) {
@@ -123,7 +123,7 @@ mod tests {
         assert_eq!(
             deadlines(&parked.take_expired(LogTime(20))),
             [10],
-            "at its deadline an attempt may still be admitted"
+            "at its deadline a request may still be admitted"
         );
         assert_eq!(deadlines(&parked.take_expired(LogTime(21))), [20, 20]);
         assert_eq!((parked.len(), deadlines(&parked.take_expired(LogTime(21)))), (3, vec![]));
@@ -135,7 +135,7 @@ mod tests {
         assert_eq!(
             (parked.len(), deadlines(&parked.take_expired(LogTime(41)))),
             (1, vec![]),
-            "popped attempts do not expire"
+            "popped requests do not expire"
         );
         assert_eq!(deadlines(&parked.drain()), [50]);
         assert_eq!((parked.len(), parked.take_expired(LogTime(u64::MAX)).len()), (0, 0));

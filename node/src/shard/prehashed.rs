@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-/// Map whose keys are keyed hashes. Clients cannot predict them, so hashing them again would add nothing.
+/// Map whose keys are hashes computed with a secret. Clients cannot predict them, so rehashing adds nothing.
 pub(super) type PrehashedMap<K, V> = HashMap<K, V, BuildHasherDefault<IdentityHasher>>;
 
 /// Hasher that uses the first eight bytes of a key as its hash.

@@ -25,8 +25,8 @@ impl From<LeaderTerm> for LeaderId {
     }
 }
 
-/// An operation on a shard. `K` is the idempotency key: a [`Scope`] from the caller, or the [`Fingerprint`]
-/// that the leader receives.
+/// An operation on a shard. `K` is the idempotency key: an [`IdempotencyScope`] from the caller, or the
+/// [`Fingerprint`] that the leader receives.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ShardOp<K = IdempotencyScope> {
     /// A command with an optional idempotency key.
@@ -101,11 +101,12 @@ pub enum Reply {
 pub enum NotExecutedReason {
     /// This node is not the leader in the addressed term.
     NotLeader,
-    /// The deadline passed first. Other sends of the same key may still take effect.
+    /// The deadline passed first. Other requests with the same idempotency key may still take effect.
     Expired,
     /// A queue or the payment provider is at capacity.
     Overloaded,
-    /// A later send of the same key was, or may have been, answered. No send so far has taken effect or will.
+    /// A later request with the same idempotency key was, or may have been, refused. No request sent so far
+    /// with that key has taken effect or will.
     Superseded,
 }
 

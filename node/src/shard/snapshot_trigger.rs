@@ -3,14 +3,14 @@
 use engine::ShardId;
 use raft::types::NodeId;
 
-/// Counter of log bytes applied since the last snapshot request. Entries are not counted, because their sizes
-/// vary by a factor of 1,000.
+/// Counter of log bytes applied since the last snapshot request. It counts bytes instead of entries, because
+/// entry sizes vary by a factor of 1,000.
 #[derive(Debug)]
 pub struct SnapshotTrigger {
     /// Minimum log size between two snapshots.
     min_log_bytes: u64,
     snapshot_bytes: u64,
-    /// Extra margin on the threshold, in 32nds.
+    /// Margin added to the threshold, in units of 1/32 of it.
     stagger: u64,
     log_bytes: u64,
 }
@@ -24,7 +24,7 @@ impl SnapshotTrigger {
     /// equally busy shards on one node.
     pub fn new(min_log_bytes: u64, snapshot_bytes: u64, node: NodeId, shard: ShardId) -> SnapshotTrigger {
         let number = (node % 8) + u64::from(shard.0) * 3;
-        // Multiplying by 5 spreads consecutive numbers apart.
+        // Multiplying by 5 gives consecutive slots margins that are far apart.
         SnapshotTrigger { min_log_bytes, snapshot_bytes, stagger: number * 5 % 8, log_bytes: 0 }
     }
 

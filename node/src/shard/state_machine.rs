@@ -1,4 +1,5 @@
-//! openraft state machine that has the shard's actor apply committed entries, and waits for it.
+//! The openraft state machine. It passes committed entries to the shard's actor and waits until they are
+//! applied.
 
 use std::io;
 use std::sync::Arc;
@@ -237,7 +238,8 @@ impl ShardSnapshotBuilder {
         }
     }
 
-    /// Builds the first snapshot, retrying on a full disk. Modified pages are held twice until then.
+    /// Builds the first snapshot, retrying on a full disk. Meanwhile, `state` keeps a copy of every memory
+    /// page that the shard modifies.
     async fn build_first(&self, state: StateSnapshot) -> Result<Snapshot, io::Error> {
         let mut backoff = DISK_FULL_BACKOFF_MIN;
         loop {
@@ -299,7 +301,7 @@ fn write_snapshot(
     writer.finish().map(Some)
 }
 
-/// Reads and decodes the whole state in `snapshot`, on a node that supports rules versions up to `supported`.
+/// Reads and decodes the whole state in `snapshot`, on a node that supports rules versions up to `max_rules`.
 ///
 /// # Errors
 /// Fails if the file cannot be read, is not a snapshot of `shard`, or needs a newer rules version.

@@ -16,10 +16,10 @@ use crate::windowed_min::WindowedMin;
 const BATCH_SIZE_SCALE: Scale =
     Scale::counts(&[1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000]);
 
-/// Processing stage of an attempt on the shard's leader.
+/// Processing stage of a request on the shard's leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// From entering the inbox until the attempt is proposed, or decided without a proposal.
+    /// From entering the inbox until the request is proposed, or decided without a proposal.
     Queue,
     /// From proposal until the actor receives the committed entry.
     Commit,
@@ -37,7 +37,7 @@ pub struct ShardStats {
     /// Time from receiving a request's headers until its command is submitted to the shard, for requests
     /// received by this node.
     pub gateway_us: Histogram,
-    /// Time in [`Stage::Queue`]. Requests admitted as a group all count as long as the oldest of them.
+    /// Time in [`Stage::Queue`]. Requests admitted as a group are all recorded with the oldest one's time.
     pub queue_us: Histogram,
     /// Time in [`Stage::Commit`].
     pub commit_us: Histogram,
@@ -176,7 +176,7 @@ impl ShardStats {
         Alarms { unsettled, compensating, capture_failed, refund_returned }
     }
 
-    /// Returns the recent minimum queueing delay, or zero without recent attempts. On a follower, this is the
+    /// Returns the recent minimum queueing delay, or zero without recent requests. On a follower, this is the
     /// forwarding round-trip time.
     pub fn queue_delay(&self) -> Duration {
         Duration::from_micros(self.min_wait_us.min(clock::boot_us()).unwrap_or(0))

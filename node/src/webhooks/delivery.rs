@@ -33,7 +33,7 @@ pub(super) async fn run<O: Outbox>(worker: Arc<EndpointWorker<O>>, shard: ShardI
             never = worker.deliver(shard, &delivered) => match never {},
             never = worker.acknowledge(shard, cursor, delivered.subscribe()) => match never {},
         }
-        // The new leader reports failures from now on.
+        // Reset the gauge, because the new leader reports this shard's failures from now on.
         worker.metrics.set_failures(&worker.endpoint.name, shard, 0);
     }
 }

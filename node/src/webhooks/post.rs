@@ -45,7 +45,7 @@ pub(super) async fn post(
     id: &str,
     body: Bytes,
 ) -> Result<(), DeliveryError> {
-    // Sign each attempt again, because receivers reject old timestamps.
+    // Sign each retry again, because receivers reject old timestamps.
     let timestamp = telemetry::wall_clock::now().as_secs();
     let signatures: Vec<String> = endpoint.keys.iter().map(|key| key.sign(id, timestamp, &body)).collect();
     let request = client

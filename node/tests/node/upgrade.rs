@@ -59,7 +59,7 @@ impl UpgradeCluster {
         UpgradeCluster { addresses, data, nodes, sold: Cell::new(0) }
     }
 
-    /// Restarts `node` with support up to version `rules`, while selling through another node.
+    /// Restarts `node` with support up to version `max_rules`, while selling through another node.
     async fn upgrade(&mut self, node: u64, rules: u16) {
         let leaving = self.nodes.remove(&node).unwrap();
         let restarted = async {

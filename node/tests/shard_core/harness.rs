@@ -30,12 +30,12 @@ pub(crate) struct Harness {
     pub(crate) leader_term: LeaderTerm,
     pub(crate) proposed: Vec<(u64, Batch)>,
     pub(crate) pending_checks: Vec<u64>,
-    /// Leader terms whose leader the core wants to poll for log time.
+    /// Leader terms for which the core has requested the leader's log time.
     pub(crate) time_polls: Vec<LeaderTerm>,
     pub(crate) replies: BTreeMap<&'static str, Reply>,
     /// Number of events in each publish action, or `None` if they were not collected.
     pub(crate) published: Vec<Option<usize>>,
-    /// Recorded latencies as `(stage, microseconds, attempts)`.
+    /// Recorded latencies as `(stage, microseconds, requests)`.
     pub(crate) stage_samples: Vec<(Stage, u64, usize)>,
     expiry: ExpiryCore,
     index: u64,
@@ -61,7 +61,7 @@ impl Harness {
         }
     }
 
-    /// Returns a follower with an empty log that supports rules versions up to `version_max`.
+    /// Returns a follower with an empty log that supports rules versions up to `max_rules`.
     pub(crate) fn with_rules_max(version_max: u16) -> Harness {
         let randomness = Randomness { secret: SECRET, nonce: 100 };
         Harness {

@@ -124,8 +124,8 @@ fn steering_stops_without_quorum() {
     assert_eq!(shard.now(), before.after(LogDuration(20_010)));
 }
 
-/// A rejoining node can receive an old batch from a leader that lacked a quorum since proposing it and then
-/// failed.
+/// A rejoining node can receive a batch long after it was proposed, if its leader had no quorum meanwhile.
+/// That leader may then fail before it reports its time.
 #[test]
 fn batch_timestamp_does_not_set_follower_time() {
     let mut leader = Harness::leader(1);

@@ -104,11 +104,14 @@ fn request_older_than_term_is_replayed_or_refused_but_not_executed() {
     }
     shard.flush();
     assert!(is_done(shard.replies.get("b"), true));
-    assert!(!shard.replies.contains_key("c"), "a later leader may have granted an earlier send");
+    assert!(
+        !shard.replies.contains_key("c"),
+        "a later leader may have granted an earlier request with this key"
+    );
     shard.finish_check(true);
     assert!(
         is_not_executed(shard.replies.get("c"), NotExecutedReason::Superseded),
-        "an earlier leader may have refused a later send"
+        "an earlier leader may have refused a retry of this request"
     );
     assert!(shard.proposed.is_empty() && shard.available() == 1);
     shard.reserve("d", "dan", "1");
@@ -324,7 +327,10 @@ fn refusal_fences_earlier_sends_of_its_key() {
     shard.reserve("retry", "bob", "1");
     shard.flush();
     shard.commit_all();
-    assert!(is_done(shard.replies.get("retry"), false), "a later send of the key is a new attempt");
+    assert!(
+        is_done(shard.replies.get("retry"), false),
+        "a request sent after the refusal is evaluated again"
+    );
 }
 
 #[test]

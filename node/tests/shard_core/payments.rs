@@ -56,7 +56,7 @@ fn inflight_purchase_claims_stock() {
     shard.reserve("b", "bob", "1");
     shard.purchase("c", "shoe", "cyd", "1");
     shard.flush();
-    assert_eq!(shard.proposed.len(), 1, "the unit is claimed, so the other attempts are parked");
+    assert_eq!(shard.proposed.len(), 1, "the unit is claimed, so the other requests are parked");
     shard.commit();
     shard.finish_check(true);
     assert!(is_done(shard.replies.get("a"), false));

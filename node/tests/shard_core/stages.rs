@@ -18,7 +18,7 @@ fn queue_and_commit_stages_are_timed() {
     assert_eq!(shard.stage_samples, [], "nothing is decided yet");
     shard.at.boot_us += 50;
     shard.flush();
-    assert_eq!(shard.stage_samples, [(Stage::Queue, 350, 2)], "two attempts are proposed");
+    assert_eq!(shard.stage_samples, [(Stage::Queue, 350, 2)], "two requests are proposed");
     shard.stage_samples.clear();
     shard.query("read");
     assert_eq!(shard.stage_samples, [(Stage::Queue, 0, 1)], "a read is decided immediately");
@@ -28,6 +28,6 @@ fn queue_and_commit_stages_are_timed() {
     assert_eq!(
         shard.stage_samples,
         [(Stage::Commit, 4_000, 2), (Stage::Queue, 4_350, 1)],
-        "two attempts commit and the parked one is refused"
+        "two requests commit and the parked one is refused"
     );
 }
