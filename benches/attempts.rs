@@ -9,7 +9,7 @@
 //! object, `--against PATH` adds another flashsale build, `--limited` adds this build with all limits
 //! enabled, and `--stages` breaks CPU time down by stage.
 
-#![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs, reason = "benchmarks print and panic")]
+#![allow(clippy::print_stdout, clippy::unwrap_used, reason = "benchmarks print and panic")]
 
 mod baselines;
 

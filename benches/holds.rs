@@ -10,7 +10,7 @@
 //! object. Redis and PostgreSQL must be installed locally (Debian's `redis-server` and `postgresql`); a
 //! missing one is skipped and reported.
 
-#![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs, reason = "benchmarks print and panic")]
+#![allow(clippy::print_stdout, clippy::unwrap_used, reason = "benchmarks print and panic")]
 
 mod baselines;
 

@@ -5,7 +5,7 @@
 //! Run with `cargo bench --bench idle`. After `--`, `--quick` runs a smoke test and `--json` prints one JSON
 //! object.
 
-#![allow(clippy::print_stdout, missing_docs, reason = "benchmarks print results")]
+#![allow(clippy::print_stdout, reason = "benchmarks print results")]
 
 use clap::Parser;
 use harness::{RunOptions, Server, binary_under_test, cpu_time, min_median_max};
@@ -16,14 +16,14 @@ fn main() {
     let cluster = Server::cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
     // Wait for startup work to finish.
     std::thread::sleep(options.round_duration());
-    let cpu_nanos = || cluster.pids.iter().map(|&process| cpu_time::total(process)).collect::<Vec<_>>();
+    let cpu_nanos = || cluster.pids.iter().map(|&pid| cpu_time::total(pid)).collect::<Vec<_>>();
     let mut rounds = Vec::new();
     for _ in 0..options.rounds() {
         let before = cpu_nanos();
         std::thread::sleep(options.round_duration());
-        let percent = 100.0 / options.round_duration().as_nanos() as f64;
+        let percent_per_nano = 100.0 / options.round_duration().as_nanos() as f64;
         let deltas = cpu_nanos().into_iter().zip(before).map(|(after, before)| after.saturating_sub(before));
-        rounds.push(deltas.map(|nanos| nanos as f64 * percent).collect::<Vec<_>>());
+        rounds.push(deltas.map(|nanos| nanos as f64 * percent_per_nano).collect::<Vec<_>>());
     }
     let nodes = (0..cluster.pids.len()).map(|node| min_median_max(&rounds, |round: &Vec<f64>| round[node]));
     if options.json {

@@ -6,7 +6,7 @@
 //! Run with `cargo bench --bench import`. After `--`, `--quick` uses a hundredth of the rows and `--json`
 //! prints one JSON object.
 
-#![allow(clippy::print_stdout, missing_docs, reason = "benchmarks print results")]
+#![allow(clippy::print_stdout, reason = "benchmarks print results")]
 
 use std::time::Instant;
 
@@ -47,14 +47,14 @@ fn measure(rows: usize) -> [f64; 2] {
             "Handle,Title,Body (HTML),Option1 Value,Variant SKU,Variant Price,Variant Inventory Qty\n"
                 .to_owned();
         for row in 0..rows {
-            let article = if row % 4 == 0 { "Shirt,<p>Soft &amp; warm.</p>" } else { "," };
-            csv += &format!("shirt-{},{article},Size {},SKU {row},{price},10\n", row / 4, row % 4);
+            let title_and_body = if row % 4 == 0 { "Shirt,<p>Soft &amp; warm.</p>" } else { "," };
+            csv += &format!("shirt-{},{title_and_body},Size {},SKU {row},{price},10\n", row / 4, row % 4);
         }
         std::fs::write(&file, csv).expect("failed to write the CSV file");
-        let start = Instant::now();
+        let started_at = Instant::now();
         let mut import = cluster.admin_command(&binary, &["product", "import", "--currency", "eur"]);
         let output = import.arg(file.path()).output().expect("failed to run flashsale");
         assert!(String::from_utf8_lossy(&output.stdout).contains(&format!("{rows} {name}")), "{output:?}");
-        start.elapsed().as_secs_f64()
+        started_at.elapsed().as_secs_f64()
     })
 }

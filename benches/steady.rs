@@ -8,7 +8,7 @@
 //! Run with `cargo bench --bench steady`. After `--`, `--quick` runs a smoke test, `--json` prints one JSON
 //! object and `--connections` sets the number of connections.
 
-#![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs, reason = "benchmarks print and panic")]
+#![allow(clippy::print_stdout, clippy::unwrap_used, reason = "benchmarks print and panic")]
 
 use clap::Parser;
 use harness::{
@@ -46,7 +46,7 @@ fn main() {
 fn measure(cluster: &Server, options: &HttpOptions) -> Round {
     let mut clients = HttpClients::connect(&cluster.addresses, options.connections);
     let peak = clients.run_closed_loop(options.run.round_duration() / 2, REFUSED).rate();
-    let before = cluster.cpu_nanos();
+    let cpu_before = cluster.cpu_nanos();
     let result = clients.run_open_loop(options.run.round_duration(), LOAD_FACTOR * peak);
     assert_eq!(
         result.unexpected, 0,
@@ -54,7 +54,7 @@ fn measure(cluster: &Server, options: &HttpOptions) -> Round {
         result.expected
     );
     let [p50, p99, p999] = [0.5, 0.99, 0.999].map(|quantile| result.latency_ms(quantile));
-    let cpu = result.micros_per_attempt(cluster.cpu_nanos() - before);
-    let client_cpu = result.micros_per_attempt(result.client_cpu);
+    let cpu = result.micros_per_request(cluster.cpu_nanos() - cpu_before);
+    let client_cpu = result.micros_per_request(result.client_cpu);
     [peak, result.rate(), p50, p99, p999, result.latency.max() as f64 / 1e3, cpu, client_cpu]
 }

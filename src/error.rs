@@ -37,18 +37,18 @@ pub(crate) const EXIT_USAGE: u8 = 2;
 impl CliError {
     /// Returns 2 for invalid usage or configuration, and 1 for any other failure.
     pub(crate) fn exit_code(&self) -> ExitCode {
-        let is_misuse = match self {
+        let is_usage_error = match self {
             CliError::Signals(_) | CliError::Runtime(_) => false,
             CliError::Config(_) => true,
             CliError::Serve(error) => matches!(error, crate::serve::Error::Config(_)),
-            CliError::Client(error) => error.is_misuse(),
-            CliError::Backup(error) => error.is_misuse(),
-            CliError::Certs(error) => error.is_misuse(),
-            CliError::Up(error) => error.is_misuse(),
-            CliError::Simulate(error) => error.is_misuse(),
-            CliError::Demo(error) => error.is_misuse(),
-            CliError::Rehearse(error) => error.is_misuse(),
+            CliError::Client(error) => error.is_usage_error(),
+            CliError::Backup(error) => error.is_usage_error(),
+            CliError::Certs(error) => error.is_usage_error(),
+            CliError::Up(error) => error.is_usage_error(),
+            CliError::Simulate(error) => error.is_usage_error(),
+            CliError::Demo(error) => error.is_usage_error(),
+            CliError::Rehearse(error) => error.is_usage_error(),
         };
-        ExitCode::from(if is_misuse { EXIT_USAGE } else { EXIT_FAILURE })
+        ExitCode::from(if is_usage_error { EXIT_USAGE } else { EXIT_FAILURE })
     }
 }

@@ -107,7 +107,7 @@ where
         }
         let mut line = String::new();
         self.inner.format_event(context, Writer::new(&mut line), event)?;
-        let (line, end) = match self.format {
+        let (line, suffix) = match self.format {
             Format::Text => (line.trim_end(), ""),
             Format::Json => (line.trim_end().strip_suffix('}').unwrap_or_default(), "}"),
         };
@@ -119,7 +119,7 @@ where
                 Format::Json => write!(writer, ",\"{name}\":\"{value}\"")?,
             }
         }
-        writeln!(writer, "{end}")
+        writeln!(writer, "{suffix}")
     }
 }
 

@@ -73,7 +73,7 @@ pub(crate) enum Error {
 
 impl Error {
     /// Returns whether the error is caused by invalid usage or configuration.
-    pub(crate) fn is_misuse(&self) -> bool {
+    pub(crate) fn is_usage_error(&self) -> bool {
         matches!(self, Error::Faults(_) | Error::Simulator(simulator::Error::Ca { .. }))
     }
 }
@@ -122,8 +122,8 @@ fn normalized_ca(path: &Path) -> Result<NamedTempFile, simulator::Error> {
 }
 
 /// Returns milliseconds since the Unix epoch. `parse_time` rejects earlier times.
-fn unix_millis(at: SystemTime) -> i64 {
-    let since_epoch = at.duration_since(UNIX_EPOCH).unwrap_or_default();
+fn unix_millis(time: SystemTime) -> i64 {
+    let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)
 }
 
@@ -140,8 +140,8 @@ fn print_ready(args: &Args, running: &simulator::RunningSimulator) {
         return;
     }
     for account in running.accounts() {
-        let (id, secret, public) = (&account.id, &account.secret_key, &account.publishable_key);
-        output::line(format_args!("{id}  {secret}  {public}"));
+        let (id, secret, publishable) = (&account.id, &account.secret_key, &account.publishable_key);
+        output::line(format_args!("{id}  {secret}  {publishable}"));
     }
     if args.virtual_clock.is_some() {
         let now = UNIX_EPOCH + Duration::from_millis(u64::try_from(running.now_ms()).unwrap_or(0));

@@ -15,7 +15,7 @@ use uuid::Uuid;
 /// Approximate size of axum's status line and headers.
 pub(super) const HEADER_BYTES: usize = 127;
 /// Retry policy for connecting to a database that has just been started.
-const CONNECT_ATTEMPTS: u32 = 1_000;
+const CONNECT_TRIES: u32 = 1_000;
 const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// The body of a reservation request.
@@ -85,9 +85,9 @@ pub(super) async fn serve(app: Router) {
 
 /// Connects to a database, retrying while it starts up.
 pub(super) async fn connect_with_retry<T, E: std::fmt::Debug>(connect: impl AsyncFn() -> Result<T, E>) -> T {
-    for _ in 1..CONNECT_ATTEMPTS {
-        if let Ok(connected) = connect().await {
-            return connected;
+    for _ in 1..CONNECT_TRIES {
+        if let Ok(connection) = connect().await {
+            return connection;
         }
         tokio::time::sleep(CONNECT_RETRY_DELAY).await;
     }

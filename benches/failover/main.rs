@@ -6,7 +6,7 @@
 //! Run with `cargo bench --bench failover`. After `--`, `--times 3` sets the number of repetitions and
 //! `--json` prints one JSON object.
 
-#![allow(clippy::print_stdout, missing_docs, reason = "benchmarks print results and panic on errors")]
+#![allow(clippy::print_stdout, reason = "benchmarks print results and panic on errors")]
 
 mod probe;
 
@@ -35,12 +35,12 @@ async fn main() {
     let mut cluster = Cluster::start(Settings::exclusive()).await;
     let product = Product::new("shoe", 1_000_000_000);
     cluster.api.put_product(&product).await;
-    let (mut killed, mut stopped) = (Vec::new(), Vec::new());
+    let (mut kill_outages, mut shutdown_outages) = (Vec::new(), Vec::new());
     for _ in 0..options.times {
-        killed.push(measure_outage(&mut cluster, &product, kill).await);
-        stopped.push(measure_outage(&mut cluster, &product, shut_down).await);
+        kill_outages.push(measure_outage(&mut cluster, &product, kill).await);
+        shutdown_outages.push(measure_outage(&mut cluster, &product, shut_down).await);
     }
-    print_results(&[("killed", killed), ("told to stop", stopped)], options.json);
+    print_results(&[("killed", kill_outages), ("told to stop", shutdown_outages)], options.json);
 }
 
 async fn kill(cluster: &mut Cluster, node: u64) {
@@ -72,16 +72,16 @@ fn print_results(scenarios: &[(&str, Vec<Duration>)], as_json: bool) {
     if as_json {
         let scenarios: Vec<Value> = scenarios
             .iter()
-            .map(|(leader, outages)| {
+            .map(|(scenario, outages)| {
                 let outages_ms: Vec<f64> = outages.iter().map(millis).collect();
-                json!({ "leader": leader, "outage_ms": harness::min_median_max(outages, millis), "outages_ms": outages_ms })
+                json!({ "leader": scenario, "outage_ms": harness::min_median_max(outages, millis), "outages_ms": outages_ms })
             })
             .collect();
         return println!("{}", json!({ "failover": scenarios }));
     }
     println!("{:<13} {:>5} {:>9} {:>9} {:>9}", "leader", "times", "min ms", "median ms", "max ms");
-    for (leader, outages) in scenarios {
+    for (scenario, outages) in scenarios {
         let [min, median, max] = harness::min_median_max(outages, millis);
-        println!("{leader:<13} {:>5} {min:>9.0} {median:>9.0} {max:>9.0}", outages.len());
+        println!("{scenario:<13} {:>5} {min:>9.0} {median:>9.0} {max:>9.0}", outages.len());
     }
 }

@@ -9,7 +9,7 @@
 //! JSON object, `--callers` and `--chunks` select the sizes, `--against PATH` adds another build, and
 //! `--stages` breaks the nodes' CPU time down by stage.
 
-#![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs, reason = "benchmarks print and panic")]
+#![allow(clippy::print_stdout, clippy::unwrap_used, reason = "benchmarks print and panic")]
 
 mod table;
 
@@ -61,7 +61,7 @@ fn main() {
     let rows = options
         .callers
         .iter()
-        .flat_map(|&callers| options.chunks.iter().map(move |&chunk| Row::new(callers, chunk)));
+        .flat_map(|&callers| options.chunks.iter().map(move |&chunk_size| Row::new(callers, chunk_size)));
     let rows: Vec<Row> = rows.map(|row| measure_row(row, &options)).collect();
     table::print(&rows, sync_micros, options.run.json);
 }
@@ -88,16 +88,17 @@ fn start(binary: &Path) -> Build {
 }
 
 fn record_profile(Build { client, cluster }: &Build, row: &Row, duration: Duration) -> Profile {
-    let run_load = || drop(client.run_closed_loop(row.callers, row.chunk, duration, AfterHold::Keep));
+    let run_load = || drop(client.run_closed_loop(row.callers, row.chunk_size, duration, AfterHold::Keep));
     Profile::record(&cluster.pids, row.median(|round| round.cpu - round.client_cpu), duration, run_load)
 }
 
 fn measure(Build { client, cluster }: &Build, row: &Row, duration: Duration) -> Round {
     let cpu_nanos = || [cluster.cpu_nanos(), cpu_time::total(std::process::id().try_into().unwrap())];
-    let (counters_before, before) = (cluster.read_counters(COUNTERS), cpu_nanos());
-    let result = client.run_closed_loop(row.callers, row.chunk, duration, AfterHold::Keep);
-    let after = cpu_nanos();
-    let [nodes_cpu, client_cpu] = [0, 1].map(|index| (after[index] as f64 - before[index] as f64) / 1e3);
+    let (counters_before, cpu_before) = (cluster.read_counters(COUNTERS), cpu_nanos());
+    let result = client.run_closed_loop(row.callers, row.chunk_size, duration, AfterHold::Keep);
+    let cpu_after = cpu_nanos();
+    let [nodes_cpu, client_cpu] =
+        [0, 1].map(|index| (cpu_after[index] as f64 - cpu_before[index] as f64) / 1e3);
     let counters_after = cluster.read_counters(COUNTERS);
     let [bytes, syncs, entries] = std::array::from_fn(|index| counters_after[index] - counters_before[index]);
     assert!(result.expected > 0, "no hold was granted and {} were rejected", result.unexpected);
@@ -109,8 +110,8 @@ fn measure(Build { client, cluster }: &Build, row: &Row, duration: Duration) -> 
         p99: result.latency_ms(0.99),
         cpu: (nodes_cpu + client_cpu) / held,
         client_cpu: client_cpu / held,
-        bytes: bytes / held,
-        entries: entries / seconds,
-        syncs: syncs / seconds,
+        log_bytes: bytes / held,
+        entry_rate: entries / seconds,
+        sync_rate: syncs / seconds,
     }
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 /// The measurements for one combination of caller count and chunk size.
 pub(crate) struct Row {
     pub(crate) callers: usize,
-    pub(crate) chunk: usize,
+    pub(crate) chunk_size: usize,
     pub(crate) rounds: Vec<Round>,
     /// Rounds of the `--against` build, interleaved with `rounds`. Empty without that option.
     pub(crate) baseline_rounds: Vec<Round>,
@@ -25,14 +25,14 @@ pub(crate) struct Round {
     pub(crate) cpu: f64,
     /// The client's share of `cpu`.
     pub(crate) client_cpu: f64,
-    pub(crate) bytes: f64,
-    pub(crate) entries: f64,
-    pub(crate) syncs: f64,
+    pub(crate) log_bytes: f64,
+    pub(crate) entry_rate: f64,
+    pub(crate) sync_rate: f64,
 }
 
 impl Row {
-    pub(crate) fn new(callers: usize, chunk: usize) -> Row {
-        Row { callers, chunk, rounds: Vec::new(), baseline_rounds: Vec::new(), profile: None }
+    pub(crate) fn new(callers: usize, chunk_size: usize) -> Row {
+        Row { callers, chunk_size, rounds: Vec::new(), baseline_rounds: Vec::new(), profile: None }
     }
 
     /// Returns the minimum, median and maximum of `metric`.
@@ -52,18 +52,18 @@ impl Row {
     }
 
     fn print_details(&self) {
-        let Row { callers, chunk, .. } = self;
-        println!("{callers} × {chunk}: client {:.2} µs", self.median(|round| round.client_cpu));
+        let Row { callers, chunk_size, .. } = self;
+        println!("{callers} × {chunk_size}: client {:.2} µs", self.median(|round| round.client_cpu));
         if let Some([holds, cpu, p99]) = self.baseline_ratios() {
-            println!("{callers} × {chunk}: ÷ against: holds/s {holds:.2}, CPU {cpu:.2}, p99 {p99:.2}");
+            println!("{callers} × {chunk_size}: ÷ against: holds/s {holds:.2}, CPU {cpu:.2}, p99 {p99:.2}");
         }
-        self.profile.iter().for_each(|profile| println!("{callers} × {chunk}: nodes {profile}"));
+        self.profile.iter().for_each(|profile| println!("{callers} × {chunk_size}: nodes {profile}"));
     }
 
     fn to_json(&self) -> Value {
         json!({
             "callers": self.callers,
-            "chunk": self.chunk,
+            "chunk": self.chunk_size,
             "holds_per_second": self.min_median_max(|round| round.rate),
             "turned_away": self.median(|round| round.rejected_fraction),
             "p50_ms": self.min_median_max(|round| round.p50),
@@ -72,9 +72,9 @@ impl Row {
             "client_cpu_us": self.median(|round| round.client_cpu),
             "against": self.baseline_ratios().map(|[holds, cpu, p99]| json!({"holds": holds, "cpu": cpu, "p99": p99})),
             "profile": self.profile.as_ref().map(Profile::to_json),
-            "bytes": self.median(|round| round.bytes),
-            "entries_per_second": self.median(|round| round.entries),
-            "syncs_per_second": self.median(|round| round.syncs),
+            "bytes": self.median(|round| round.log_bytes),
+            "entries_per_second": self.median(|round| round.entry_rate),
+            "syncs_per_second": self.median(|round| round.sync_rate),
         })
     }
 }
@@ -106,15 +106,15 @@ pub(crate) fn print(rows: &[Row], sync_micros: f64, as_json: bool) {
         println!(
             "{:>7} {:>6} {rate:>10.0} {:>20} {:>8.2} {:>8.2} {:>7.2} {:>15} {:>7.0} {:>9.0} {:>8.0} {:>7.1}%",
             row.callers,
-            row.chunk,
+            row.chunk_size,
             format!("{min:.0} to {max:.0}"),
             row.median(|round| round.p50),
             row.median(|round| round.p99),
             cpu[1],
             format!("{:.2} to {:.2}", cpu[0], cpu[2]),
-            row.median(|round| round.bytes),
-            row.median(|round| round.entries),
-            row.median(|round| round.syncs),
+            row.median(|round| round.log_bytes),
+            row.median(|round| round.entry_rate),
+            row.median(|round| round.sync_rate),
             row.median(|round| round.rejected_fraction) * 100.0,
         );
     }

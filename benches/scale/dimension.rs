@@ -67,8 +67,8 @@ impl Dimension {
         cluster.create_products(&products);
         let products: Vec<&str> = products.iter().map(String::as_str).collect();
         let client = PeerClient::connect(&cluster, &products, shards);
-        let live = if self == Dimension::Holds { size } else { CHUNK };
-        client.hold_all(live, CHUNK.max(PRELOAD_CHUNK.min(live)));
+        let live_holds = if self == Dimension::Holds { size } else { CHUNK };
+        client.create_holds(live_holds, CHUNK.max(PRELOAD_CHUNK.min(live_holds)));
         measure_rounds(&cluster, options, || {
             client.run_closed_loop(CALLERS, CHUNK, duration, AfterHold::Cancel)
         })
@@ -81,14 +81,14 @@ fn measure_rounds(
     mut run_load: impl FnMut() -> LoadResult,
 ) -> Vec<Round> {
     let round = |_| {
-        let before = cluster.cpu_nanos();
+        let cpu_before = cluster.cpu_nanos();
         let result = run_load();
         assert_eq!(
             result.unexpected, 0,
             "{} requests had the expected result, but others did not",
             result.expected
         );
-        let cpu = result.micros_per_attempt(cluster.cpu_nanos() - before);
+        let cpu = result.micros_per_request(cluster.cpu_nanos() - cpu_before);
         Round { rate: result.rate(), p50: result.latency_ms(0.5), p99: result.latency_ms(0.99), cpu }
     };
     (0..options.rounds()).map(round).collect()

@@ -10,7 +10,7 @@
 //! Run with `cargo bench --bench scale`. After `--`, `--quick` runs a smoke test with the smallest sizes,
 //! `--json` prints one JSON object and `--only holds` selects one dimension.
 
-#![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs, reason = "benchmarks print and panic")]
+#![allow(clippy::print_stdout, clippy::unwrap_used, reason = "benchmarks print and panic")]
 
 mod dimension;
 

@@ -8,20 +8,20 @@ pub(crate) fn to_text(html: &str) -> String {
     // Otherwise a `<` inside a script would start a tag.
     emitter.naively_switch_states(true);
     let mut text = String::new();
-    let mut hidden = false;
+    let mut is_hidden = false;
     for Ok(token) in Tokenizer::new_with_emitter(html, emitter) {
-        let (name, opens) = match token {
+        let (name, is_start) = match token {
             Token::StartTag(tag) => (tag.name, true),
             Token::EndTag(tag) => (tag.name, false),
-            Token::String(content) if !hidden => {
+            Token::String(content) if !is_hidden => {
                 text.push_str(&String::from_utf8_lossy(&content));
                 continue;
             }
             _ => continue,
         };
         match name.as_slice() {
-            b"script" | b"style" | b"iframe" | b"noscript" => hidden = opens,
-            b"li" if opens => text.push_str("\n- "),
+            b"script" | b"style" | b"iframe" | b"noscript" => is_hidden = is_start,
+            b"li" if is_start => text.push_str("\n- "),
             b"td" | b"th" => text.push(' '),
             b"p"
             | b"br"

@@ -5,17 +5,17 @@
 
 use sha2::{Digest, Sha256};
 
-const ID_MAX: usize = 64;
-const GROUP_MAX: usize = 44;
+const ID_LEN_MAX: usize = 64;
+const GROUP_LEN_MAX: usize = 44;
 
 /// Returns `article` for a product without variants, otherwise `article.variant`.
 pub(crate) fn derive(article: &str, variant: &[&str]) -> String {
     // A group's hash must be unique in the catalog, a variant's only within its group.
-    let group = segment(&[article], GROUP_MAX, 6);
+    let group = segment(&[article], GROUP_LEN_MAX, 6);
     if variant.is_empty() {
         return group;
     }
-    format!("{group}.{}", segment(variant, ID_MAX - 1 - group.len(), 4))
+    format!("{group}.{}", segment(variant, ID_LEN_MAX - 1 - group.len(), 4))
 }
 
 /// The part of an id before the first dot.

@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use crate::number::{self, Separator};
 use crate::record::Record;
 use crate::report::FieldError;
-use crate::row::Kind;
+use crate::row::CellKind;
 use crate::{Layout, html, money, text, time};
 
 /// One product as parsed from a file.
@@ -80,14 +80,14 @@ impl Item {
     /// `options` are the variant's option values, which are appended to the name.
     pub(crate) fn read(record: &Record<'_>, id: String, options: &[&str]) -> Result<Item, FieldError> {
         let count = |field, range| {
-            record.parse(field, |text| within(number::parse(text, 0, record.separator(field))?, range))
+            record.parse(field, |text| check_range(number::parse(text, 0, record.separator(field))?, range))
         };
         let limit = |field| count(field, 1..=u32::MAX.into());
         let time = |field| {
             // A header such as `opens_at (UTC)` overrides --timezone.
             let zone = Some(record.unit(field))
                 .filter(|name| !name.is_empty())
-                .and_then(|name| time::zone(name).ok());
+                .and_then(|name| time::parse_zone(name).ok());
             record.parse(field, |text| {
                 let time = time::parse(text, zone.as_ref().or(record.options.timezone.as_ref()));
                 api_time(time.map_err(|error| error.to_string())?)
@@ -96,12 +96,12 @@ impl Item {
         let hold = record.parse("hold_seconds", |text| {
             let seconds = number::parse(text, 0, record.separator("hold_seconds")).or_else(|error| {
                 if text.contains(char::is_alphabetic) {
-                    time::seconds(text).map_err(|error| error.to_string())
+                    time::parse_seconds(text).map_err(|error| error.to_string())
                 } else {
                     Err(error)
                 }
             });
-            within(seconds?, 1..=limits::HOLD_MAX.0 / 1_000)
+            check_range(seconds?, 1..=limits::HOLD_MAX.0 / 1_000)
         })?;
         let name = record.parse("name", |name| {
             let variant = options.join(" / ");
@@ -110,30 +110,31 @@ impl Item {
             } else {
                 format!("{name} - {variant}")
             };
-            checked::<engine::Name>(&text::single_line(&name))
+            validate_as::<engine::Name>(&text::single_line(&name))
         })?;
         if record.text("price").is_some_and(|price| price.starts_with('{')) {
             let remedy = r#"must be a number, or an object with whole minor units like {"amount": 1999, "currency": "eur"}"#;
             return Err(("price", remedy.to_owned()));
         }
-        let sku = record.parse("sku", sku)?;
+        let sku = record.parse("sku", parse_sku)?;
         let mut warnings = Vec::new();
-        if record.kind("sku") == Some(Kind::Number) {
+        if record.kind("sku") == Some(CellKind::Number) {
             warnings.push("the SKU is stored as a number, so it has no leading zeros; store it as text if it needs them");
         }
         let fields = [
             ("sku", json!(sku)),
             ("name", json!(name)),
-            ("description", json!(description(record)?)),
-            ("image_url", json!(image(record, &mut warnings)?)),
-            ("payment", json!(record.parse("payment", payment)?)),
+            ("description", json!(read_description(record)?)),
+            ("image_url", json!(read_image_url(record, &mut warnings)?)),
+            ("payment", json!(record.parse("payment", parse_payment_mode)?)),
             ("opens_at", json!(time("opens_at")?)),
             ("closes_at", json!(time("closes_at")?)),
             ("hold_seconds", json!(hold)),
             ("max_per_buyer", json!(limit("max_per_buyer")?)),
             ("max_per_buyer_in_group", json!(limit("max_per_buyer_in_group")?)),
         ];
-        let is_cleared = |field: &str| CLEARABLE.contains(&field) && record.kind(field) == Some(Kind::Null);
+        let is_cleared =
+            |field: &str| CLEARABLE.contains(&field) && record.kind(field) == Some(CellKind::Null);
         Ok(Item {
             row: record.row.number,
             id,
@@ -144,11 +145,11 @@ impl Item {
                 .filter(|(field, value)| !value.is_null() || is_cleared(field))
                 .collect(),
             price: PriceText::read(record, "price"),
-            currency: record.parse("currency", money::currency)?,
+            currency: record.parse("currency", money::parse_currency)?,
             stock: count("stock", 0..=limits::STOCK_MAX)?,
             expected_sold: count("expected_sold", 0..=limits::STOCK_MAX)?,
-            paused: paused(record)?.max(paused(&record.article())?),
-            metadata: metadata(record)?,
+            paused: read_paused(record)?.max(read_paused(&record.article())?),
+            metadata: read_metadata(record)?,
             warnings,
         })
     }
@@ -158,11 +159,11 @@ impl Item {
 const CLEARABLE: [&str; 5] = ["description", "image_url", "opens_at", "closes_at", "max_per_buyer_in_group"];
 
 /// Validates text with the type that the server uses for it.
-pub(crate) fn checked<T: FromStr<Err: Display>>(text: &str) -> Result<String, String> {
+pub(crate) fn validate_as<T: FromStr<Err: Display>>(text: &str) -> Result<String, String> {
     text.parse::<T>().map(|_| text.to_owned()).map_err(|error| format!("must be {error}"))
 }
 
-pub(crate) fn within(number: u64, range: RangeInclusive<u64>) -> Result<u64, String> {
+pub(crate) fn check_range(number: u64, range: RangeInclusive<u64>) -> Result<u64, String> {
     if range.contains(&number) {
         Ok(number)
     } else {
@@ -179,14 +180,14 @@ pub(crate) fn api_time(time: Timestamp) -> Result<String, String> {
     }
 }
 
-pub(crate) fn payment(text: &str) -> Result<String, String> {
+pub(crate) fn parse_payment_mode(text: &str) -> Result<String, String> {
     match text.to_ascii_lowercase().as_str() {
         mode @ ("provider" | "external" | "none") => Ok(mode.to_owned()),
         _ => Err(format!("{text:?} is not a payment mode; use provider, external or none")),
     }
 }
 
-pub(crate) fn boolean(text: &str) -> Result<bool, String> {
+pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
     // Spreadsheets translate TRUE and FALSE when they save CSV.
     match text.to_lowercase().trim_end_matches(".0") {
         "true" | "yes" | "y" | "1" | "wahr" | "vrai" | "verdadero" => Ok(true),
@@ -195,33 +196,33 @@ pub(crate) fn boolean(text: &str) -> Result<bool, String> {
     }
 }
 
-fn sku(text: &str) -> Result<String, String> {
+fn parse_sku(text: &str) -> Result<String, String> {
     if text.contains("E+") && text.replace(',', ".").parse::<f64>().is_ok() {
         return Err(format!(
             "{text:?} is a number that a spreadsheet has rounded; format the column as text and enter the SKU again"
         ));
     }
-    checked::<engine::Sku>(text)
+    validate_as::<engine::Sku>(text)
 }
 
 /// Returns whether any column takes the product off sale, or `None` if those columns are all empty.
-fn paused(record: &Record<'_>) -> Result<Option<bool>, FieldError> {
-    let unpublished = |text: &str| match text.to_lowercase().as_str() {
+fn read_paused(record: &Record<'_>) -> Result<Option<bool>, FieldError> {
+    let is_unpublished = |text: &str| match text.to_lowercase().as_str() {
         "active" | "published" | "publish" | "open" | "scheduled" | "sold_out" | "closed" => Ok(false),
         "draft" | "archived" | "unlisted" | "unpublished" | "inactive" | "private" | "pending" | "paused"
         | "frozen" => Ok(true),
         "-1" | "2" if record.layout == Layout::WooCommerce => Ok(true),
-        _ => {
-            boolean(text).map(|published| !published).map_err(|error| format!("{error}, or active or draft"))
-        }
+        _ => parse_bool(text)
+            .map(|published| !published)
+            .map_err(|error| format!("{error}, or active or draft")),
     };
     Ok(record
-        .parse("published", unpublished)?
-        .max(record.parse("status", unpublished)?)
-        .max(record.parse("paused", boolean)?))
+        .parse("published", is_unpublished)?
+        .max(record.parse("status", is_unpublished)?)
+        .max(record.parse("paused", parse_bool)?))
 }
 
-fn description(record: &Record<'_>) -> Result<Option<String>, FieldError> {
+fn read_description(record: &Record<'_>) -> Result<Option<String>, FieldError> {
     let Some(source) = record.text("description").or(record.text("summary")) else { return Ok(None) };
     let text = match record.layout {
         Layout::Plain => source.to_owned(),
@@ -230,16 +231,19 @@ fn description(record: &Record<'_>) -> Result<Option<String>, FieldError> {
         Layout::Shopify | Layout::Vendure => html::to_text(source),
     };
     (!text.is_empty())
-        .then(|| checked::<engine::LongText>(&text))
+        .then(|| validate_as::<engine::LongText>(&text))
         .transpose()
         .map_err(|error| ("description", error))
 }
 
-fn image(record: &Record<'_>, warnings: &mut Vec<&'static str>) -> Result<Option<String>, FieldError> {
-    let Some(list) = record.text("variant_image").or(record.text("image_url")) else { return Ok(None) };
+fn read_image_url(
+    record: &Record<'_>,
+    warnings: &mut Vec<&'static str>,
+) -> Result<Option<String>, FieldError> {
+    let Some(urls) = record.text("variant_image").or(record.text("image_url")) else { return Ok(None) };
     // A comma alone can be part of a URL.
-    let end = ["|", ", ", ",http"].iter().filter_map(|separator| list.find(separator)).min();
-    match image_url(list[..end.unwrap_or(list.len())].trim()) {
+    let end = ["|", ", ", ",http"].iter().filter_map(|separator| urls.find(separator)).min();
+    match parse_image_url(urls[..end.unwrap_or(urls.len())].trim()) {
         Ok(url) => Ok(Some(url)),
         Err(error) if record.layout == Layout::Plain => Err(("image_url", error)),
         // A shop's export may refer to files on its own disk.
@@ -251,20 +255,20 @@ fn image(record: &Record<'_>, warnings: &mut Vec<&'static str>) -> Result<Option
 }
 
 /// Applies the server's rules: http(s), a host, a valid port and no credentials.
-fn image_url(text: &str) -> Result<String, String> {
+fn parse_image_url(text: &str) -> Result<String, String> {
     let uri = text.replace(|c: char| !c.is_ascii_graphic(), "_").parse::<http::Uri>().unwrap_or_default();
     let is_plain_host = uri.authority().is_some_and(|authority| {
-        let (all, host) = (authority.as_str(), authority.host());
-        !host.is_empty() && !all.contains('@') && (all == host || authority.port().is_some())
+        let (full, host) = (authority.as_str(), authority.host());
+        !host.is_empty() && !full.contains('@') && (full == host || authority.port().is_some())
     });
     if is_plain_host && matches!(uri.scheme_str(), Some("http" | "https")) {
-        checked::<engine::ImageUrl>(text)
+        validate_as::<engine::ImageUrl>(text)
     } else {
         Err(format!("must be {}", engine::ImageUrl::EXPECTED))
     }
 }
 
-fn metadata(record: &Record<'_>) -> Result<BTreeMap<String, String>, FieldError> {
+fn read_metadata(record: &Record<'_>) -> Result<BTreeMap<String, String>, FieldError> {
     let object = record.parse("metadata", |text| {
         serde_json::from_str::<Map<String, Value>>(text)
             .map_err(|_| "must be a JSON object; or use one metadata.KEY column per key")

@@ -112,19 +112,26 @@ pub(crate) fn split_suffix(header: &str) -> (&str, &str) {
 /// Returns the layout if `row` is the header row of a supported one.
 pub(crate) fn detect(row: &Row) -> Option<Layout> {
     let names: HashSet<_> = row.cells.iter().map(|cell| normalize(split_suffix(&cell.text).0)).collect();
-    let has = |any: &[&str]| any.iter().any(|name| names.contains(*name));
-    if has(&["handle", "urlhandle"]) && has(&["title", "variantsku", "variantprice", "option1value"]) {
+    let has_any = |wanted: &[&str]| wanted.iter().any(|name| names.contains(*name));
+    if has_any(&["handle", "urlhandle"]) && has_any(&["title", "variantsku", "variantprice", "option1value"])
+    {
         Some(Layout::Shopify)
-    } else if has(&["regularprice"]) && has(&["sku", "id"]) && (has(&["type", "parent"]) || !has(&["group"]))
+    } else if has_any(&["regularprice"])
+        && has_any(&["sku", "id"])
+        && (has_any(&["type", "parent"]) || !has_any(&["group"]))
     {
         Some(Layout::WooCommerce)
-    } else if has(&["optionvalues"]) && has(&["sku"]) {
+    } else if has_any(&["optionvalues"]) && has_any(&["sku"]) {
         Some(Layout::Vendure)
     } else {
-        let fields: Vec<_> =
-            Layout::Plain.aliases().filter(|(_, aliases)| has(aliases)).map(|(field, _)| *field).collect();
-        let has_data = fields.len() > 1 || row.cells.iter().any(|cell| metadata_key(&cell.text).is_some());
-        (has_data && (fields.contains(&"sku") || fields.contains(&"id"))).then_some(Layout::Plain)
+        let fields: Vec<_> = Layout::Plain
+            .aliases()
+            .filter(|(_, aliases)| has_any(aliases))
+            .map(|(field, _)| *field)
+            .collect();
+        let has_other_field =
+            fields.len() > 1 || row.cells.iter().any(|cell| metadata_key(&cell.text).is_some());
+        (has_other_field && (fields.contains(&"sku") || fields.contains(&"id"))).then_some(Layout::Plain)
     }
 }
 

@@ -41,7 +41,7 @@ const EXPANDED_BYTES_MAX: usize = 512 << 20;
 
 /// What a file's stock column means for products that already exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StockIs {
+pub enum StockMeaning {
     /// Available + held + sold.
     Total,
     /// Available + held.
@@ -62,7 +62,7 @@ pub struct Options {
     /// The zone of times without a UTC offset.
     pub timezone: Option<TimeZone>,
     /// The meaning of the stock column for existing products. `None` leaves their stock unchanged.
-    pub stock_is: Option<StockIs>,
+    pub stock_is: Option<StockMeaning>,
     /// `.` or `,`; needed only if a number is ambiguous.
     pub decimal_separator: Option<char>,
     /// The label of a legacy text encoding; detected if `None`.
@@ -84,8 +84,9 @@ impl Catalog {
     /// Parses CSV, XLSX or JSON Lines. Invalid rows are not an error: the plan's report lists them.
     pub fn parse(bytes: &[u8], mut options: Options, now: Timestamp) -> Result<Catalog, Error> {
         options.currency =
-            options.currency.as_deref().map(money::currency).transpose().map_err(Error::Option)?;
-        options.payment = options.payment.as_deref().map(item::payment).transpose().map_err(Error::Option)?;
+            options.currency.as_deref().map(money::parse_currency).transpose().map_err(Error::Option)?;
+        options.payment =
+            options.payment.as_deref().map(item::parse_payment_mode).transpose().map_err(Error::Option)?;
         let mut report = Report::default();
         let sheet = sheet::read(bytes, &options, &mut report)?;
         let items = shops::read(&sheet, &options, now, &mut report)?;

@@ -1,6 +1,6 @@
 //! Converts between stored amounts (minor units) and prices as people write them (major units).
 
-fn iso(currency: &str) -> Option<iso_currency::Currency> {
+fn find_iso(currency: &str) -> Option<iso_currency::Currency> {
     iso_currency::Currency::from_code(&currency.to_ascii_uppercase())
 }
 
@@ -8,7 +8,7 @@ fn iso(currency: &str) -> Option<iso_currency::Currency> {
 ///
 /// Amounts go to Stripe unchanged, so its exceptions override ISO 4217: <https://docs.stripe.com/currencies#special-cases>.
 pub fn exponent(currency: &str) -> Option<usize> {
-    match iso(currency)? {
+    match find_iso(currency)? {
         iso_currency::Currency::ISK | iso_currency::Currency::UGX => Some(2),
         iso_currency::Currency::MGA => Some(0),
         other => other.exponent().map(usize::from),
@@ -31,7 +31,7 @@ pub fn display(amount: u64, currency: &str) -> String {
 }
 
 /// Validates an ISO 4217 code and returns it in lowercase.
-pub(crate) fn currency(code: &str) -> Result<String, String> {
+pub(crate) fn parse_currency(code: &str) -> Result<String, String> {
     currency_of(code)
         .ok_or_else(|| format!("{code:?} is not an ISO 4217 currency; use a code such as EUR or USD"))
 }
@@ -56,10 +56,10 @@ pub(crate) fn currency_of(symbol: &str) -> Option<String> {
 /// Whether a price in `currency` can be written with `symbol`.
 pub(crate) fn has_symbol(currency: &str, symbol: &str) -> bool {
     let symbol = symbol.trim_end_matches('.');
-    let own = iso(currency).map(|currency| currency.symbol().symbol).unwrap_or_default();
+    let iso_symbol = find_iso(currency).map(|currency| currency.symbol().symbol).unwrap_or_default();
     currency_of(symbol).as_deref() == Some(currency)
-        || own.trim_end_matches('.').eq_ignore_ascii_case(symbol)
-        || (symbol == "$" && own.contains('$'))
+        || iso_symbol.trim_end_matches('.').eq_ignore_ascii_case(symbol)
+        || (symbol == "$" && iso_symbol.contains('$'))
         || matches!(
             (currency, symbol),
             ("chf", "Fr")

@@ -30,8 +30,8 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: Separator) -> Result
         }
     };
     let (whole, fraction) = point.and_then(|point| digits.rsplit_once(point)).unwrap_or((digits, ""));
-    let is_grouping = |c: char| Some(c) != point && (c.is_whitespace() || ".,'’".contains(c));
-    let groups: Vec<&str> = whole.split(is_grouping).collect();
+    let is_group_mark = |c: char| Some(c) != point && (c.is_whitespace() || ".,'’".contains(c));
+    let groups: Vec<&str> = whole.split(is_group_mark).collect();
     // Indian notation has two-digit inner groups: `1,29,900`.
     if let [first, inner @ .., last] = &groups[..]
         && !(is_leading_group(first)

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::item::{self, Item};
 use crate::product::{self, Change, Price, Product};
 use crate::report::FieldError;
-use crate::{Action, Catalog, Options, Plan, Step, StockIs, id, money, text};
+use crate::{Action, Catalog, Options, Plan, Step, StockMeaning, id, money, text};
 
 /// The state that an import is planned against.
 #[derive(Clone, Copy, Debug)]
@@ -21,7 +21,7 @@ pub struct Cluster<'a> {
     pub shards: NonZeroU16,
     /// Looks up the payment provider's limits for a currency, if it supports that currency. `None` if no
     /// provider is configured.
-    pub provider: Option<fn(&str) -> Option<ChargeLimits>>,
+    pub charge_limits: Option<fn(&str) -> Option<ChargeLimits>>,
 }
 
 /// The amounts that the payment provider accepts in one charge, in minor units.
@@ -42,15 +42,15 @@ impl Catalog {
         let mut planner = Planner::new(cluster, &options, format!("{now:.3}"));
         let matches: Vec<_> = items.iter().map(|item| planner.find(item)).collect();
         let mut rows_per_id: HashMap<String, usize> = HashMap::new();
-        for (item, found) in items.iter().zip(&matches) {
-            if let Ok(existing) = found {
+        for (item, matched) in items.iter().zip(&matches) {
+            if let Ok(existing) = matched {
                 *rows_per_id.entry(existing.map_or(&item.id, |product| &product.id).clone()).or_default() +=
                     1;
             }
         }
         let mut products = Vec::new();
-        for (mut item, found) in items.into_iter().zip(matches) {
-            let step = found.and_then(|existing| {
+        for (mut item, matched) in items.into_iter().zip(matches) {
+            let step = matched.and_then(|existing| {
                 let id = existing.map_or(&item.id, |product| &product.id).clone();
                 if rows_per_id[&id] > 1 {
                     return Err(("id", format!("several rows describe the product {id}; remove the repeats or give them different options")));
@@ -82,9 +82,9 @@ struct Planner<'a> {
     by_id: HashMap<&'a str, &'a Product>,
     by_sku: HashMap<Cow<'a, str>, Vec<&'a Product>>,
     /// For each group, whether any of its products is on sale.
-    on_sale: HashMap<&'a str, bool>,
+    is_group_on_sale: HashMap<&'a str, bool>,
     /// The number of existing and planned products on each shard.
-    per_shard: HashMap<ShardId, usize>,
+    shard_sizes: HashMap<ShardId, usize>,
 }
 
 impl<'a> Planner<'a> {
@@ -96,15 +96,15 @@ impl<'a> Planner<'a> {
             now,
             by_id,
             by_sku: HashMap::new(),
-            on_sale: HashMap::new(),
-            per_shard: HashMap::new(),
+            is_group_on_sale: HashMap::new(),
+            shard_sizes: HashMap::new(),
         };
         for product in cluster.products {
             planner.add_to_shard(&product.id);
             if let Some(sku) = &product.sku {
                 planner.by_sku.entry(text::nfc(sku)).or_default().push(product);
             }
-            *planner.on_sale.entry(id::group(&product.id)).or_default() |=
+            *planner.is_group_on_sale.entry(id::group(&product.id)).or_default() |=
                 matches!(product.status.as_str(), "open" | "sold_out");
         }
         planner
@@ -113,7 +113,7 @@ impl<'a> Planner<'a> {
     /// Counts a product, and returns the number of products on its shard.
     fn add_to_shard(&mut self, id: &str) -> usize {
         let Ok(id) = id.parse::<engine::ProductId>() else { return 0 };
-        let count = self.per_shard.entry(id.shard(self.cluster.shards.get())).or_default();
+        let count = self.shard_sizes.entry(id.shard(self.cluster.shards.get())).or_default();
         *count += 1;
         *count
     }
@@ -123,8 +123,9 @@ impl<'a> Planner<'a> {
     fn find(&self, item: &Item) -> Result<Option<&'a Product>, FieldError> {
         let by_id = self.by_id.get(item.id.as_str()).copied();
         let by_sku = item.sku.as_deref().and_then(|sku| self.by_sku.get(sku)).map_or(&[][..], Vec::as_slice);
-        let live: Vec<_> = by_sku.iter().copied().filter(|product| product.status != "archived").collect();
-        match live[..] {
+        let unarchived: Vec<_> =
+            by_sku.iter().copied().filter(|product| product.status != "archived").collect();
+        match unarchived[..] {
             _ if item.id_is_explicit && by_id.is_some_and(|product| product.sku == item.sku) => Ok(by_id),
             [product, ..] if item.id_is_explicit => {
                 Err(("id", format!("the product {} already has this SKU; use that id or none", product.id)))
@@ -139,7 +140,7 @@ impl<'a> Planner<'a> {
             )),
             [] => match by_id {
                 Some(Product { id, sku: Some(sku), .. })
-                    if item.sku.as_ref().is_some_and(|own| own != sku) =>
+                    if item.sku.as_ref().is_some_and(|new_sku| new_sku != sku) =>
                 {
                     let message = format!(
                         "the product {id} has the SKU {sku:?}; if it is the same product, run `product update {id} --sku` first"
@@ -150,7 +151,7 @@ impl<'a> Planner<'a> {
                 Some(Product { id, sku: None, name, .. })
                     if !item.id_is_explicit
                         && item.sku.is_some()
-                        && item.fields.get("name").is_some_and(|own| own != name) =>
+                        && item.fields.get("name").is_some_and(|new_name| new_name != name) =>
                 {
                     let message = format!(
                         "its id {id} belongs to {name:?}; if it is the same product, run `product update {id} --sku` first, otherwise change the SKU or give an id"
@@ -171,11 +172,11 @@ impl<'a> Planner<'a> {
         if item.fields.get("name").is_none() {
             return Err(missing("name", ", or check the SKU if the product should exist"));
         }
-        let mut product = self.body(item, None)?;
+        let mut product = self.build_body(item, None)?;
         product.get("price").ok_or_else(|| missing("price", ""))?;
         let stock = item.stock.or(self.options.stock).ok_or_else(|| missing("stock", " or pass --stock"))?;
         product["stock"] =
-            item::within(stock, 0..=limits::STOCK_MAX).map_err(|error| ("stock", error))?.into();
+            item::check_range(stock, 0..=limits::STOCK_MAX).map_err(|error| ("stock", error))?.into();
         if product.get("payment").is_none() {
             product["payment"] = self.options.payment.as_deref().unwrap_or("provider").into();
         }
@@ -185,7 +186,7 @@ impl<'a> Planner<'a> {
         if item.paused == Some(true) {
             product["paused"] = true.into();
             item.warnings.push("created paused because the file marks it as unpublished");
-        } else if self.is_open(&product) && self.on_sale.get(id::group(&item.id)) == Some(&false) {
+        } else if self.is_open(&product) && self.is_group_on_sale.get(id::group(&item.id)) == Some(&false) {
             product["paused"] = true.into();
             item.warnings.push(
                 "created paused because no other variant of its group is on sale; schedule and resume it",
@@ -207,10 +208,10 @@ impl<'a> Planner<'a> {
 
     fn update(&self, item: &mut Item, product: &Product) -> Result<Action, FieldError> {
         let old = json!(product);
-        let mut body = self.body(item, Some(product))?;
-        let is_final = matches!(product.status.as_str(), "archived" | "frozen");
+        let mut body = self.build_body(item, Some(product))?;
+        let is_locked = matches!(product.status.as_str(), "archived" | "frozen");
         match (item.paused, product.status == "paused") {
-            (Some(true), false) if !is_final => {
+            (Some(true), false) if !is_locked => {
                 body["paused"] = true.into();
                 item.warnings.push("paused because the file marks it as unpublished");
             }
@@ -223,7 +224,7 @@ impl<'a> Planner<'a> {
             item.warnings.push("matched by its derived id to an existing product, which gets this SKU");
         }
         self.warn_about_unused_options(item, &body, product);
-        let mut changes = product::changes(&old, &body);
+        let mut changes = product::diff(&old, &body);
         let patch = (!changes.is_empty()).then(|| {
             changes.iter().map(|change| (change.field.clone(), change.to.clone())).collect::<Value>()
         });
@@ -233,7 +234,7 @@ impl<'a> Planner<'a> {
         if changes.is_empty() {
             return Ok(Action::Unchanged);
         }
-        if is_final {
+        if is_locked {
             let message = format!(
                 "the product {} is {} and cannot be changed; remove the row",
                 product.id, product.status
@@ -271,7 +272,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Builds the request body from the item's fields, converting the price and merging the metadata.
-    fn body(&self, item: &mut Item, existing: Option<&Product>) -> Result<Value, FieldError> {
+    fn build_body(&self, item: &mut Item, existing: Option<&Product>) -> Result<Value, FieldError> {
         let mut body = item.fields.take();
         if let Some(price) = self.price(item, existing.map(|product| &product.price.currency))? {
             body["price"] = json!(price);
@@ -334,8 +335,8 @@ impl<'a> Planner<'a> {
             return Ok(None);
         };
         let (field, total, expected_sold) = match meaning {
-            StockIs::Total => ("total", units, item.expected_sold),
-            StockIs::OnHand => {
+            StockMeaning::Total => ("total", units, item.expected_sold),
+            StockMeaning::OnHand => {
                 let sold = item.expected_sold.unwrap_or(stock.sold);
                 ("on_hand", units + sold, Some(sold))
             }
@@ -353,7 +354,7 @@ impl<'a> Planner<'a> {
             return Err(("expected_sold", message));
         }
         let (held, sold) = (stock.held, stock.sold);
-        item::within(total, held + sold..=limits::STOCK_MAX).map_err(|error| {
+        item::check_range(total, held + sold..=limits::STOCK_MAX).map_err(|error| {
             ("stock", format!("with {held} held and {sold} sold, the total ({total}) {error}"))
         })?;
         changes.push(Change { field: "total".to_owned(), from: stock.total.into(), to: total.into() });
@@ -381,13 +382,13 @@ impl<'a> Planner<'a> {
         if product["payment"] != "provider" {
             return Ok(());
         }
-        let provider = self.cluster.provider.ok_or_else(|| {
+        let charge_limits = self.cluster.charge_limits.ok_or_else(|| {
             let message = "the cluster has no payment provider; use --payment external or --payment none";
             ("payment", message.to_owned())
         })?;
         let amount = product["price"]["amount"].as_u64().unwrap_or_default();
         let currency = product["price"]["currency"].as_str().unwrap_or_default();
-        let ChargeLimits { min, max, step } = provider(currency).ok_or_else(|| {
+        let ChargeLimits { min, max, step } = charge_limits(currency).ok_or_else(|| {
             ("currency", "the payment provider does not support it; use --payment external".to_owned())
         })?;
         let show = |amount| money::display(amount, currency);
@@ -398,9 +399,9 @@ impl<'a> Planner<'a> {
             );
             return Err(("price", message));
         }
-        let in_group = product["max_per_buyer_in_group"].as_u64().unwrap_or(u64::MAX);
+        let group_limit = product["max_per_buyer_in_group"].as_u64().unwrap_or(u64::MAX);
         let units =
-            product["max_per_buyer"].as_u64().unwrap_or(1).min(in_group).min(limits::QUANTITY_MAX.into());
+            product["max_per_buyer"].as_u64().unwrap_or(1).min(group_limit).min(limits::QUANTITY_MAX.into());
         if units.saturating_mul(amount) > max {
             let message = format!(
                 "must be at most {} because the payment provider charges at most {}",

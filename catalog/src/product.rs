@@ -10,7 +10,6 @@ use crate::money;
 
 /// A product as the API returns it.
 #[derive(Debug, Deserialize, Serialize)]
-#[allow(missing_docs, reason = "the API reference documents the fields")]
 pub struct Product {
     pub id: String,
     pub sku: Option<String>,
@@ -48,7 +47,6 @@ impl fmt::Display for Price {
 
 /// A product's units: `total = available + held + sold`.
 #[derive(Debug, Deserialize, Serialize)]
-#[allow(missing_docs, reason = "the API reference documents the fields")]
 pub struct Stock {
     pub total: u64,
     pub available: u64,
@@ -80,11 +78,11 @@ impl fmt::Display for Change {
 
 /// Returns the writable fields of `new` that differ from the product `old`. `new` is a product or a request
 /// body.
-pub fn changes(old: &Value, new: &Value) -> Vec<Change> {
+pub fn diff(old: &Value, new: &Value) -> Vec<Change> {
     let paused = Value::Bool(old["status"] == "paused");
     let fields = new.as_object().into_iter().flatten();
     fields
-        .filter(|(field, _)| !READ_ONLY.contains(&field.as_str()))
+        .filter(|(field, _)| !READ_ONLY_FIELDS.contains(&field.as_str()))
         .map(|(field, to)| (field, if field == "paused" { &paused } else { &old[field] }, to))
         .filter(|(_, from, to)| from != to)
         .map(|(field, from, to)| Change { field: field.clone(), from: from.clone(), to: to.clone() })
@@ -92,4 +90,5 @@ pub fn changes(old: &Value, new: &Value) -> Vec<Change> {
 }
 
 /// The fields of a product that only the server sets.
-pub const READ_ONLY: [&str; 6] = ["id", "status", "current_stock", "revision", "created_at", "stream_url"];
+pub const READ_ONLY_FIELDS: [&str; 6] =
+    ["id", "status", "current_stock", "revision", "created_at", "stream_url"];

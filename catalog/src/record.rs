@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::layout::{detect, metadata_key, normalize, split_suffix};
 use crate::number::Separator;
 use crate::report::FieldError;
-use crate::row::{Cell, Kind, Row, Sheet};
+use crate::row::{Cell, CellKind, Row, Sheet};
 use crate::{Error, Layout, Options, Report};
 
 /// The column of each field in a sheet.
@@ -115,18 +115,18 @@ impl<'a> Record<'a> {
         Record { row: self.article.unwrap_or(self.row), ..*self }
     }
 
-    fn source(&self, field: &str) -> &'a Row {
+    fn source_row(&self, field: &str) -> &'a Row {
         self.article
             .filter(|_| INHERITED.contains(&field) && self.columns.text(self.row, field).is_none())
             .unwrap_or(self.row)
     }
 
     pub(crate) fn text(&self, field: &str) -> Option<&'a str> {
-        self.columns.text(self.source(field), field)
+        self.columns.text(self.source_row(field), field)
     }
 
-    pub(crate) fn kind(&self, field: &str) -> Option<Kind> {
-        self.columns.cell(self.source(field), field).map(|cell| cell.kind)
+    pub(crate) fn kind(&self, field: &str) -> Option<CellKind> {
+        self.columns.cell(self.source_row(field), field).map(|cell| cell.kind)
     }
 
     /// Parses a field if it has a value.
@@ -139,7 +139,7 @@ impl<'a> Record<'a> {
     }
 
     pub(crate) fn separator(&self, field: &str) -> Separator {
-        if self.kind(field) == Some(Kind::Number) { Separator::Fixed('.') } else { self.separator }
+        if self.kind(field) == Some(CellKind::Number) { Separator::Fixed('.') } else { self.separator }
     }
 
     /// The unit in a header such as `Price (EUR)`, or an empty string.
@@ -157,10 +157,10 @@ impl<'a> Record<'a> {
 
     pub(crate) fn check_formulas(&self) -> Result<(), FieldError> {
         // CSV has no cell types, so there a failed formula is recognized by its text.
-        const ERRORS: [&str; 5] = ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!"];
+        const FORMULA_ERRORS: [&str; 5] = ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!"];
         for &field in self.columns.headers.keys() {
-            if let Some(cell) = self.columns.cell(self.source(field), field)
-                && (cell.kind == Kind::Error || ERRORS.contains(&&*cell.text))
+            if let Some(cell) = self.columns.cell(self.source_row(field), field)
+                && (cell.kind == CellKind::Error || FORMULA_ERRORS.contains(&&*cell.text))
             {
                 let message = format!(
                     "the formula has no result ({}); fix or recalculate it and save the file",

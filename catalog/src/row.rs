@@ -1,7 +1,7 @@
 //! Rows of cells: the common representation of all file formats.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum CellKind {
     Text,
     /// A typed number, whose decimal separator is always a point.
     Number,
@@ -14,7 +14,7 @@ pub(crate) enum Kind {
 #[derive(Debug)]
 pub(crate) struct Cell {
     pub(crate) column: usize,
-    pub(crate) kind: Kind,
+    pub(crate) kind: CellKind,
     pub(crate) text: Box<str>,
 }
 

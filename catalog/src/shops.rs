@@ -9,7 +9,7 @@ use crate::item::{self, Item, PriceText};
 use crate::number::{self, Separator};
 use crate::record::{Columns, Record};
 use crate::report::FieldError;
-use crate::row::{Kind, Sheet};
+use crate::row::{CellKind, Sheet};
 use crate::{EXPANDED_BYTES_MAX, Error, Issue, Layout, Options, Report, id, money, time};
 
 /// Returns the valid items, and records all other rows in `report`.
@@ -21,8 +21,11 @@ pub(crate) fn read(
 ) -> Result<Vec<Item>, Error> {
     let columns = &Columns::new(sheet, report)?;
     let layout = report.layout;
-    let prices =
-        sheet.rows.iter().filter_map(|row| columns.cell(row, "price")).filter(|cell| cell.kind == Kind::Text);
+    let prices = sheet
+        .rows
+        .iter()
+        .filter_map(|row| columns.cell(row, "price"))
+        .filter(|cell| cell.kind == CellKind::Text);
     let separator = options
         .decimal_separator
         .map_or_else(|| number::infer(prices.map(|cell| money::split(&cell.text).0)), Separator::Fixed);
@@ -45,17 +48,17 @@ pub(crate) fn read(
     for record in &records {
         let row = record.row.number;
         let article = record.article().row;
-        let inherited = || {
+        let article_defect = || {
             article
                 .defect
                 .as_ref()
                 .map(|_| format!("the article's row {} is malformed; fix it first", article.number))
         };
-        if let Some(message) = record.row.defect.clone().or_else(inherited) {
+        if let Some(message) = record.row.defect.clone().or_else(article_defect) {
             report.invalid.push(Issue { row, column: None, message });
             continue;
         }
-        match record.check_formulas().and_then(|()| item(record, now, report)) {
+        match record.check_formulas().and_then(|()| read_item(record, now, report)) {
             Ok(Some(item)) => match record.text("sku").map(|sku| (sku, &rows_by_sku[sku])) {
                 Some((sku, rows)) if rows.len() > 1 => {
                     let message = format!(
@@ -110,11 +113,11 @@ fn link_articles(records: &mut [Record<'_>]) {
 }
 
 /// Reads a row. `None` if it is not a product.
-fn item(record: &Record<'_>, now: Timestamp, report: &mut Report) -> Result<Option<Item>, FieldError> {
+fn read_item(record: &Record<'_>, now: Timestamp, report: &mut Report) -> Result<Option<Item>, FieldError> {
     match record.layout {
-        Layout::Plain => plain(record).map(Some),
-        Layout::Shopify => shopify(record),
-        Layout::Vendure => vendure(record).map(Some),
+        Layout::Plain => read_plain(record).map(Some),
+        Layout::Shopify => read_shopify(record),
+        Layout::Vendure => read_vendure(record).map(Some),
         Layout::WooCommerce if is_parent(record) => Ok(None),
         Layout::WooCommerce if has_type(record, "grouped") || has_type(record, "external") => {
             report.warn(
@@ -123,7 +126,7 @@ fn item(record: &Record<'_>, now: Timestamp, report: &mut Report) -> Result<Opti
             );
             Ok(None)
         }
-        Layout::WooCommerce => woocommerce(record, now).map(Some),
+        Layout::WooCommerce => read_woocommerce(record, now).map(Some),
     }
 }
 
@@ -131,10 +134,10 @@ fn missing(field: &'static str) -> FieldError {
     (field, "missing; it is needed to identify the product".to_owned())
 }
 
-fn plain(record: &Record<'_>) -> Result<Item, FieldError> {
+fn read_plain(record: &Record<'_>) -> Result<Item, FieldError> {
     record.parse("id", |id| match id {
         "." | ".." => Err("must not be . or ..".to_owned()),
-        _ => item::checked::<engine::ProductId>(id),
+        _ => item::validate_as::<engine::ProductId>(id),
     })?;
     let id = match (record.text("id"), record.text("group"), record.text("sku")) {
         (Some(id), Some(group), _) if id::group(id) != group => {
@@ -150,7 +153,7 @@ fn plain(record: &Record<'_>) -> Result<Item, FieldError> {
     Item::read(record, id, &[])
 }
 
-fn shopify(record: &Record<'_>) -> Result<Option<Item>, FieldError> {
+fn read_shopify(record: &Record<'_>) -> Result<Option<Item>, FieldError> {
     let handle = record.text("group").ok_or_else(|| missing("group"))?;
     let mut options: Vec<_> =
         ["option1", "option2", "option3"].iter().filter_map(|field| record.text(field)).collect();
@@ -175,7 +178,7 @@ fn shopify(record: &Record<'_>) -> Result<Option<Item>, FieldError> {
     Ok(Some(item))
 }
 
-fn vendure(record: &Record<'_>) -> Result<Item, FieldError> {
+fn read_vendure(record: &Record<'_>) -> Result<Item, FieldError> {
     let article = record.article().text("group").or(record.text("name")).ok_or_else(|| missing("name"))?;
     let options: Vec<_> =
         record.text("options").into_iter().flat_map(|values| values.split('|')).map(str::trim).collect();
@@ -198,7 +201,7 @@ fn woocommerce_keys(record: &Record<'_>) -> [Option<String>; 2] {
     [record.text("sku").map(str::to_owned), record.text("post_id").map(|id| format!("id:{id}"))]
 }
 
-fn woocommerce(record: &Record<'_>, now: Timestamp) -> Result<Item, FieldError> {
+fn read_woocommerce(record: &Record<'_>, now: Timestamp) -> Result<Item, FieldError> {
     let key = |record: &Record<'_>| {
         woocommerce_keys(record).into_iter().flatten().next().ok_or_else(|| missing("sku"))
     };
@@ -213,14 +216,14 @@ fn woocommerce(record: &Record<'_>, now: Timestamp) -> Result<Item, FieldError> 
         return Err(("stock", message));
     }
     let mut item = Item::read(record, id, &[])?;
-    if item.stock.is_none() && record.text("in_stock").map(item::boolean) == Some(Ok(false)) {
+    if item.stock.is_none() && record.text("in_stock").map(item::parse_bool) == Some(Ok(false)) {
         item.stock = Some(0);
     }
     if let Some(price) = PriceText::read(record, "sale_price") {
         let time = |field| record.parse(field, |text| time::parse(text, record.options.timezone.as_ref()));
         // An end date without a time includes that day.
-        let is_date = record.text("sale_ends").is_some_and(|text| !text.contains(':'));
-        let grace = SignedDuration::from_hours(if is_date { 24 } else { 0 });
+        let is_date_only = record.text("sale_ends").is_some_and(|text| !text.contains(':'));
+        let grace = SignedDuration::from_hours(if is_date_only { 24 } else { 0 });
         if time("sale_starts")?.is_none_or(|start| start <= now)
             && time("sale_ends")?.is_none_or(|end| now.duration_since(end) < grace)
         {

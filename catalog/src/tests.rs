@@ -16,17 +16,17 @@ const SHOPIFY: &str = include_str!("../../examples/shopify-products.csv");
 fn euros() -> Options {
     Options {
         currency: Some("EUR".to_owned()),
-        timezone: crate::time::zone("Europe/Berlin").ok(),
+        timezone: crate::time::parse_zone("Europe/Berlin").ok(),
         ..Options::default()
     }
 }
 
 /// Returns the plan as JSON, with the current time fixed at 2030-06-15.
 fn try_plan(file: impl AsRef<[u8]>, options: Options, products: &[Product]) -> Result<Value, Error> {
-    let provider =
+    let charge_limits =
         |currency: &str| (currency != "kpw").then_some(ChargeLimits { min: 50, max: 99_999_999, step: 1 });
     let catalog = Catalog::parse(file.as_ref(), options, "2030-06-15T12:00:00Z".parse().expect("a time"))?;
-    Ok(json!(catalog.plan(Cluster { products, shards: NonZeroU16::MIN, provider: Some(provider) })))
+    Ok(json!(catalog.plan(Cluster { products, shards: NonZeroU16::MIN, charge_limits: Some(charge_limits) })))
 }
 
 fn plan(file: impl AsRef<[u8]>) -> Value {
@@ -34,15 +34,15 @@ fn plan(file: impl AsRef<[u8]>) -> Value {
 }
 
 /// Collects the value at the JSON `pointer` from each step of the plan.
-fn column(plan: &Value, pointer: &str) -> Value {
+fn pluck(plan: &Value, pointer: &str) -> Value {
     plan["products"].as_array().expect("steps").iter().map(|step| json!(step.pointer(pointer))).collect()
 }
 
 #[track_caller]
-fn assert_invalid(plan: &Value, row: usize, column: &str, words: &str) {
+fn assert_invalid(plan: &Value, row: usize, column: &str, fragment: &str) {
     let issue = &plan["invalid"][0];
     assert_eq!((&issue["row"], issue["column"].as_str().unwrap_or("")), (&json!(row), column), "{plan}");
-    assert!(issue["message"].to_string().contains(words), "{issue}");
+    assert!(issue["message"].to_string().contains(fragment), "{issue}");
 }
 
 /// An XLSX file whose worksheets `S0`, `S1`, ... have these rows. Style 1 is a date.

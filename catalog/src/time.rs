@@ -39,7 +39,7 @@ const DATE_FORMATS: [&str; 13] = [
 const TIME_FORMATS: [&str; 6] = ["", " %H:%M", " %H:%M:%S", " %I:%M %p", " %I:%M:%S %p", " %I %p"];
 
 /// Looks up a time zone by its IANA name.
-pub fn zone(name: &str) -> Result<TimeZone, Error> {
+pub fn parse_zone(name: &str) -> Result<TimeZone, Error> {
     TimeZone::get(name.trim()).map_err(|_| Error::Zone(name.to_owned()))
 }
 
@@ -52,8 +52,8 @@ pub fn parse(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, Error> {
     }
     let utc = TimeZone::UTC;
     let (local, zone) = match text.strip_suffix("UTC").or_else(|| text.strip_suffix("GMT")) {
-        Some(rest) => (local(rest.trim_end())?, &utc),
-        None => (local(text)?, zone.ok_or_else(|| Error::NoZone(text.to_owned()))?),
+        Some(rest) => (parse_local(rest.trim_end())?, &utc),
+        None => (parse_local(text)?, zone.ok_or_else(|| Error::NoZone(text.to_owned()))?),
     };
     let time = zone.to_ambiguous_timestamp(local);
     match time.offset() {
@@ -65,26 +65,26 @@ pub fn parse(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, Error> {
     }
 }
 
-fn local(text: &str) -> Result<DateTime, Error> {
+fn parse_local(text: &str) -> Result<DateTime, Error> {
     // jiff would ignore a zone in brackets.
     if !text.contains('[')
         && let Ok(iso) = text.parse()
     {
         return Ok(iso);
     }
-    let words = text.replace(|c: char| c == ',' || c.is_whitespace(), " ");
-    let mut readings = DATE_FORMATS
+    let normalized = text.replace(|c: char| c == ',' || c.is_whitespace(), " ");
+    let mut candidates = DATE_FORMATS
         .iter()
         .flat_map(|date| TIME_FORMATS.map(|time| format!("{date}{time}")))
-        .filter_map(|format| strtime::parse(format, &words).ok()?.to_datetime().ok())
+        .filter_map(|format| strtime::parse(format, &normalized).ok()?.to_datetime().ok())
         // `%Y` also matches two digits, which could be a day.
         .filter(|time| time.year() >= 1000);
-    let first = readings.next().ok_or_else(|| Error::Invalid(text.to_owned()))?;
-    if readings.any(|other| other != first) { Err(Error::DayOrMonth(text.to_owned())) } else { Ok(first) }
+    let first = candidates.next().ok_or_else(|| Error::Invalid(text.to_owned()))?;
+    if candidates.any(|other| other != first) { Err(Error::DayOrMonth(text.to_owned())) } else { Ok(first) }
 }
 
 /// Parses a number of seconds (`600`) or a duration with units (`10m`, `1h 30m`).
-pub fn seconds(text: &str) -> Result<u64, Error> {
+pub fn parse_seconds(text: &str) -> Result<u64, Error> {
     let text = text.trim();
     text.parse().or_else(|_| match humantime::parse_duration(text) {
         Ok(duration) if duration.subsec_nanos() == 0 => Ok(duration.as_secs()),
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     fn berlin(text: &str) -> Result<String, Error> {
-        parse(text, Some(&zone("europe/berlin")?)).map(|time| time.to_string())
+        parse(text, Some(&parse_zone("europe/berlin")?)).map(|time| time.to_string())
     }
 
     #[test]
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn durations_are_whole_seconds() {
-        assert_eq!(["600", "10m", "1h 30m"].map(seconds), [Ok(600), Ok(600), Ok(5400)]);
-        assert!(seconds("1500ms").is_err() && seconds("-1").is_err());
+        assert_eq!(["600", "10m", "1h 30m"].map(parse_seconds), [Ok(600), Ok(600), Ok(5400)]);
+        assert!(parse_seconds("1500ms").is_err() && parse_seconds("-1").is_err());
     }
 }

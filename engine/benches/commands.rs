@@ -9,7 +9,7 @@ mod harness;
 use engine::command::{AdjustStock, Cancel, Checkout, Confirm, Pay, ProviderEvent, Refund, Release};
 use engine::saga::{PaymentParams, ProviderResult, TaskReport};
 use engine::{AdjustmentId, Command, Outcome, PaymentMode, Proposal, RefundId};
-use harness::shop::{key, order, price, reservation, scatter, text};
+use harness::shop::{fingerprint, order, price, reservation, scatter, text};
 use harness::{BATCH, DAY, Options, ROUNDS, Report, SHARD, Shop, Timing};
 
 /// The same allocator as the server.
@@ -28,7 +28,7 @@ const fn succeeding(name: &'static str, command: fn(&Shop, u64) -> Command) -> C
     CommandKind { name, command, succeeds: true }
 }
 
-const EXTERNAL: [CommandKind; 9] = [
+const EXTERNAL_PAYMENT: [CommandKind; 9] = [
     succeeding("reserve", |shop, number| shop.attempt(number, number)),
     succeeding("checkout", |_, number| {
         Command::Checkout(Checkout { reservation: reservation(number), buyer: None })
@@ -45,7 +45,7 @@ const EXTERNAL: [CommandKind; 9] = [
 ];
 
 /// The commands of a successful provider payment, in order.
-const PROVIDER: [CommandKind; 7] = [
+const PROVIDER_PAYMENT: [CommandKind; 7] = [
     succeeding("reserve, provider mode", |shop, number| shop.attempt(number, number)),
     succeeding("pay", |_, number| pay(number)),
     succeeding("report started", |_, number| report(number, ProviderResult::Started)),
@@ -59,31 +59,31 @@ const PROVIDER: [CommandKind; 7] = [
     succeeding("report captured", |_, number| report(number, ProviderResult::Captured)),
 ];
 
-const IMMEDIATE: [CommandKind; 1] =
+const NO_PAYMENT: [CommandKind; 1] =
     [succeeding("reserve, immediate order", |shop, number| shop.attempt(number, number))];
 
 fn main() {
     let options = Options::from_args();
     let report = Report::new("commands", options);
-    for keyed in [false, true] {
-        measure(&report, options, PaymentMode::External, &EXTERNAL, keyed);
-        measure(&report, options, PaymentMode::None, &IMMEDIATE, keyed);
+    for with_keys in [false, true] {
+        measure(&report, options, PaymentMode::External, &EXTERNAL_PAYMENT, with_keys);
+        measure(&report, options, PaymentMode::None, &NO_PAYMENT, with_keys);
     }
-    measure(&report, options, PaymentMode::Provider, &PROVIDER, false);
+    measure(&report, options, PaymentMode::Provider, &PROVIDER_PAYMENT, false);
 }
 
-fn measure(report: &Report, options: Options, payment: PaymentMode, kinds: &[CommandKind], keyed: bool) {
-    let live = options.scaled(100_000);
+fn measure(report: &Report, options: Options, payment: PaymentMode, kinds: &[CommandKind], with_keys: bool) {
+    let live_holds = options.scaled(100_000);
     let mut shop = Shop::with(engine::limits::STOCK_MAX / 2, DAY, payment);
-    shop.fill(live, false);
+    shop.fill(live_holds, false);
     let mut timings = kinds.iter().map(|_| Vec::new()).collect::<Vec<_>>();
     for round in 0..ROUNDS as u64 {
         for (index, (kind, samples)) in (0_u64..).zip(kinds.iter().zip(&mut timings)) {
-            let salt = keyed.then_some(index << 32);
-            samples.push(run(&mut shop, kind, live + round * 2 * BATCH, salt));
+            let key_salt = with_keys.then_some(index << 32);
+            samples.push(run(&mut shop, kind, live_holds + round * 2 * BATCH, key_salt));
         }
     }
-    let key_label = if keyed { "with keys" } else { "without keys" };
+    let key_label = if with_keys { "with keys" } else { "without keys" };
     for (kind, samples) in kinds.iter().zip(&timings) {
         report.median_per_item(&format!("{}, {key_label}", kind.name), samples, BATCH);
     }
@@ -91,10 +91,10 @@ fn measure(report: &Report, options: Options, payment: PaymentMode, kinds: &[Com
 
 /// Applies one batch of `kind`, starting at reservation `first`. `key_salt` keeps the idempotency keys of
 /// different kinds distinct.
-fn run(shop: &mut Shop, kind: &CommandKind, first: u64, salt: Option<u64>) -> Timing {
+fn run(shop: &mut Shop, kind: &CommandKind, first: u64, key_salt: Option<u64>) -> Timing {
     shop.now.0 += 1;
     let proposals = (first..first + BATCH).map(|number| Proposal {
-        key: salt.map(|salt| key(salt | number)),
+        key: key_salt.map(|key_salt| fingerprint(key_salt | number)),
         ..Proposal::new((kind.command)(shop, number))
     });
     let batch = shop.batch(proposals.collect());

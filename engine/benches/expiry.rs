@@ -20,20 +20,20 @@ fn main() {
     let report = Report::new("expiry", options);
     let holds = options.scaled(1_000_000);
     for instants in [1_000, 100] {
-        let (mut expired, mut purged, mut longest) = (Vec::new(), Vec::new(), Timing::default());
+        let (mut expiry_times, mut purge_times, mut longest) = (Vec::new(), Vec::new(), Timing::default());
         for _ in 0..ROUNDS {
             let mut shop = filled_shop(holds, instants);
             let end = shop.now.after(HOLD);
             let (sum, slowest) = catch_up(&mut shop, end);
             assert_eq!(shop.shard.next_deadline(), None, "all holds should have expired");
-            expired.push(sum);
+            expiry_times.push(sum);
             longest = longest.max(slowest);
             let (sum, slowest) = catch_up(&mut shop, end.after(limits::RETENTION));
-            purged.push(sum);
+            purge_times.push(sum);
             longest = longest.max(slowest);
         }
-        report.median_per_item(&format!("{holds} holds expire at {instants} instants"), &expired, holds);
-        report.median_per_item(&format!("{holds} holds purged, {instants} instants"), &purged, holds);
+        report.median_per_item(&format!("{holds} holds expire at {instants} instants"), &expiry_times, holds);
+        report.median_per_item(&format!("{holds} holds purged, {instants} instants"), &purge_times, holds);
         report.duration(&format!("longest slice of {instants} instants"), longest);
     }
 }

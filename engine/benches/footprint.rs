@@ -18,13 +18,14 @@ fn main() {
     let report = Report::new("footprint", options);
     let base = options.scaled(1_000_000);
     report_resident(&report, base);
-    let measure_sizes =
-        |buyers, keyed| sizes(base).map(|holds| bytes_per_hold(holds, buyers, keyed)).collect::<Vec<_>>();
-    let new = measure_sizes(Buyers::New, false);
-    print(&report, "a live hold of a new buyer", &new);
+    let measure_sizes = |buyers, with_keys| {
+        sizes(base).map(|holds| bytes_per_hold(holds, buyers, with_keys)).collect::<Vec<_>>()
+    };
+    let unkeyed_bytes = measure_sizes(Buyers::New, false);
+    print(&report, "a live hold of a new buyer", &unkeyed_bytes);
     print(&report, "a live hold of a known buyer", &measure_sizes(Buyers::Known(base / 10), false));
-    let keyed = measure_sizes(Buyers::New, true);
-    let records = keyed.iter().zip(&new).map(|(with, without)| with - without);
+    let keyed_bytes = measure_sizes(Buyers::New, true);
+    let records = keyed_bytes.iter().zip(&unkeyed_bytes).map(|(with, without)| with - without);
     print(&report, "an idempotency record", &records.collect::<Vec<_>>());
 }
 
@@ -34,10 +35,10 @@ fn sizes(base: u64) -> impl Iterator<Item = u64> {
 
 /// Returns the bytes per hold in a new shard with `holds` holds. The first batch is excluded because it
 /// includes the shard's fixed overhead.
-fn bytes_per_hold(holds: u64, buyers: Buyers, keyed: bool) -> f64 {
+fn bytes_per_hold(holds: u64, buyers: Buyers, with_keys: bool) -> f64 {
     let mut shop = Shop::new(DAY);
-    reserve(&mut shop, BATCH, buyers, keyed);
-    let allocated = measure(|| reserve(&mut shop, holds - BATCH, buyers, keyed));
+    reserve(&mut shop, BATCH, buyers, with_keys);
+    let allocated = measure(|| reserve(&mut shop, holds - BATCH, buyers, with_keys));
     allocated.bytes_current as f64 / (holds - BATCH) as f64
 }
 
@@ -52,9 +53,9 @@ fn report_resident(report: &Report, holds: u64) {
     );
 }
 
-fn reserve(shop: &mut Shop, mut remaining: u64, buyers: Buyers, keyed: bool) {
+fn reserve(shop: &mut Shop, mut remaining: u64, buyers: Buyers, with_keys: bool) {
     while remaining > 0 {
-        shop.reserve(remaining.min(BATCH), buyers, keyed);
+        shop.reserve(remaining.min(BATCH), buyers, with_keys);
         remaining -= remaining.min(BATCH);
     }
     (shop.events, shop.outcomes) = (Vec::new(), Vec::new());

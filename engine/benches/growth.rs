@@ -14,12 +14,12 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() {
     let options = Options::from_args();
     let report = Report::new("growth", options);
-    for keyed in [false, true] {
-        let key_label = if keyed { "with keys" } else { "without keys" };
+    for with_keys in [false, true] {
+        let key_label = if with_keys { "with keys" } else { "without keys" };
         let mut shop = Shop::new(DAY);
         let mut timings = Vec::new();
         for _ in 0..options.scaled(10_000_000) / BATCH {
-            timings.push(shop.reserve(BATCH, Buyers::New, keyed));
+            timings.push(shop.reserve(BATCH, Buyers::New, with_keys));
         }
         report.duration(&format!("median, {key_label}"), Timing::median(&timings));
         timings.sort_by_key(|timing| std::cmp::Reverse(timing.cpu));

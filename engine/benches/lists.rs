@@ -12,7 +12,7 @@ use harness::{BATCH, Buyers, DAY, Options, ROUNDS, Report, Shop, Timing};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const BATCHES: u64 = 20;
+const BATCHES_PER_UPDATE: u64 = 20;
 const PAGES: u64 = 100;
 
 fn main() {
@@ -25,11 +25,21 @@ fn main() {
         report.per_item(&format!("index {live}, each"), build_time, live);
         let (mut update_times, mut reserve_times) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
-            reserve_times.push((0..BATCHES).map(|_| shop.reserve(BATCH, Buyers::New, false)).sum::<Timing>());
+            reserve_times.push(
+                (0..BATCHES_PER_UPDATE).map(|_| shop.reserve(BATCH, Buyers::New, false)).sum::<Timing>(),
+            );
             update_times.push(Timing::measure(|| index.update(shop.shard.snapshot())).0);
         }
-        report.median_per_item(&format!("reserve beside lists of {live}"), &reserve_times, BATCHES * BATCH);
-        report.median_per_item(&format!("update lists of {live}, each new"), &update_times, BATCHES * BATCH);
+        report.median_per_item(
+            &format!("reserve beside lists of {live}"),
+            &reserve_times,
+            BATCHES_PER_UPDATE * BATCH,
+        );
+        report.median_per_item(
+            &format!("update lists of {live}, each new"),
+            &update_times,
+            BATCHES_PER_UPDATE * BATCH,
+        );
         let held = Some(ReservationStatus::Held);
         let by_product = Filter { product: Some(shop.product(3).clone()), status: held, ..Filter::default() };
         let buyer = Some("buyer-00000077".parse().expect("well formed"));

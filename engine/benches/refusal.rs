@@ -17,7 +17,7 @@ fn main() {
     let options = Options::from_args();
     let report = Report::new("refusal", options);
     for live in [1_000, options.scaled(1_000_000)] {
-        let mut shop = sold_out(live);
+        let mut shop = sold_out_shop(live);
         let batches = options.scaled(1_000);
         for (name, buyers) in [("new", Buyers::New), ("known", Buyers::Known(live))] {
             let rounds = (0..ROUNDS).map(|_| {
@@ -37,7 +37,7 @@ fn main() {
 }
 
 /// Returns a shop whose entire stock is in `live` holds.
-fn sold_out(live: u64) -> Shop {
+fn sold_out_shop(live: u64) -> Shop {
     let mut shop = Shop::with(live / 8, DAY, PaymentMode::External);
     shop.fill(live / 8 * 8, false);
     shop

@@ -13,7 +13,7 @@ use harness::{BATCH, Buyers, DAY, Options, ROUNDS, Report, Shop, Timing};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The largest shard that is rebuilt for every round. Larger ones take too long to fill.
-const REFILLED_MAX: u64 = 100_000;
+const REBUILD_HOLDS_MAX: u64 = 100_000;
 
 fn main() {
     let options = Options::from_args();
@@ -21,17 +21,17 @@ fn main() {
     let largest = if options.quick { 200_000 } else { 10_000_000 };
     for live in [1_000, 100_000, largest] {
         let mut shop = None;
-        for (buyers, keyed) in [
+        for (buyers, with_keys) in [
             (Buyers::New, false),
             (Buyers::New, true),
             (Buyers::Known(live), false),
             (Buyers::Known(live), true),
         ] {
-            let case = format!("{live} live, {}, {}", buyers_label(buyers), key_label(keyed));
+            let case = format!("{live} live, {}, {}", buyers_label(buyers), key_label(with_keys));
             let batches = (live / (20 * BATCH)).clamp(1, 100);
             let rounds = (0..ROUNDS).map(|_| {
-                let shop = refilled(&mut shop, live);
-                (0..batches).map(|_| shop.reserve(BATCH, buyers, keyed)).sum::<Timing>()
+                let shop = filled_shop(&mut shop, live);
+                (0..batches).map(|_| shop.reserve(BATCH, buyers, with_keys)).sum::<Timing>()
             });
             report.median_per_item(&case, &rounds.collect::<Vec<_>>(), batches * BATCH);
         }
@@ -39,20 +39,21 @@ fn main() {
     for has_consumer in [false, true] {
         let rounds = (0..ROUNDS).map(|_| {
             let mut shop = Shop::new(DAY);
-            shop.fill(REFILLED_MAX, false);
+            shop.fill(REBUILD_HOLDS_MAX, false);
             if has_consumer {
                 shop.subscribe();
             }
             (0..20).map(|_| shop.reserve(BATCH, Buyers::New, false)).sum::<Timing>()
         });
-        let case = format!("{REFILLED_MAX} live, events {}", if has_consumer { "kept" } else { "not kept" });
+        let case =
+            format!("{REBUILD_HOLDS_MAX} live, events {}", if has_consumer { "kept" } else { "not kept" });
         report.median_per_item(&case, &rounds.collect::<Vec<_>>(), 20 * BATCH);
     }
 }
 
 /// Returns a shop with `live` holds. Large shops are reused.
-fn refilled(shop: &mut Option<Shop>, live: u64) -> &mut Shop {
-    if live <= REFILLED_MAX {
+fn filled_shop(shop: &mut Option<Shop>, live: u64) -> &mut Shop {
+    if live <= REBUILD_HOLDS_MAX {
         *shop = None;
     }
     shop.get_or_insert_with(|| {
@@ -69,6 +70,6 @@ fn buyers_label(buyers: Buyers) -> &'static str {
     }
 }
 
-fn key_label(keyed: bool) -> &'static str {
-    if keyed { "with keys" } else { "without keys" }
+fn key_label(with_keys: bool) -> &'static str {
+    if with_keys { "with keys" } else { "without keys" }
 }

@@ -3,20 +3,20 @@
 #![allow(dead_code, reason = "each target uses only some entry points")]
 
 use engine::command::{ActivateRules, InitShard};
-use engine::{Batch, Command, INITIAL_RULES, Loader, LogTime, Proposal, RULES, Shard, ShardId, codec};
+use engine::{Batch, Command, INITIAL_RULES, Loader, LogTime, MAX_RULES, Proposal, Shard, ShardId, codec};
 
 /// The shard id that snapshots are loaded for.
 pub(crate) const SHARD: ShardId = ShardId(3);
 
 /// Decodes a command and checks that it round-trips.
-pub(crate) fn command(bytes: &[u8]) -> Option<Command> {
+pub(crate) fn decode_command(bytes: &[u8]) -> Option<Command> {
     let command = codec::decode::<Command>(bytes).ok()?;
     assert_eq!(codec::decode(&codec::encode(&command)).as_ref(), Ok(&command));
     Some(command)
 }
 
 /// Decodes a batch and checks that it round-trips.
-pub(crate) fn batch(bytes: &[u8]) -> Option<Batch> {
+pub(crate) fn decode_batch(bytes: &[u8]) -> Option<Batch> {
     let batch = codec::decode::<Batch>(bytes).ok()?;
     assert_eq!(codec::decode(&codec::encode(&batch)).as_ref(), Ok(&batch));
     Some(batch)
@@ -26,17 +26,17 @@ pub(crate) fn batch(bytes: &[u8]) -> Option<Batch> {
 pub(crate) fn apply(batch: &Batch) {
     let mut shard = Shard::new(SHARD);
     let init = Proposal::new(Command::InitShard(InitShard { secret: [5; 16] }));
-    let activate = Proposal::new(Command::ActivateRules(ActivateRules { version: RULES }));
-    let first = Batch { now: LogTime(1), rules: INITIAL_RULES, proposals: vec![init, activate] };
+    let activate = Proposal::new(Command::ActivateRules(ActivateRules { version: MAX_RULES }));
+    let setup = Batch { now: LogTime(1), rules: INITIAL_RULES, proposals: vec![init, activate] };
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-    shard.apply(&first, &mut outcomes, &mut events);
+    shard.apply(&setup, &mut outcomes, &mut events);
     shard.apply(batch, &mut outcomes, &mut events);
     assert_eq!(outcomes.len(), 2 + batch.proposals.len());
-    check(&shard);
+    check_hash(&shard);
 }
 
 /// Loads a shard from snapshot chunks, each prefixed with a two-byte length.
-pub(crate) fn snapshot(bytes: &[u8]) -> Option<Shard> {
+pub(crate) fn load_snapshot(bytes: &[u8]) -> Option<Shard> {
     let (mut loader, mut rest) = (Loader::new(SHARD), bytes);
     while let Some((len, body)) = rest.split_first_chunk::<2>() {
         let len = usize::from(u16::from_le_bytes(*len)).min(body.len());
@@ -49,7 +49,7 @@ pub(crate) fn snapshot(bytes: &[u8]) -> Option<Shard> {
 }
 
 /// Checks that the incremental state hash is correct and survives a snapshot round trip.
-pub(crate) fn check(shard: &Shard) {
+pub(crate) fn check_hash(shard: &Shard) {
     assert_eq!(shard.hash(), shard.recomputed_hash());
     let mut loader = Loader::new(SHARD);
     shard.snapshot().chunks().for_each(|chunk| loader.feed(&chunk).expect("a fresh snapshot should load"));

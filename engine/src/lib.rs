@@ -19,10 +19,10 @@ pub use shard::{Availability, Claim, OutboxReadError, PREFETCH_WINDOW, Shard};
 pub use snapshot::{Loader, PaymentAudit, PaymentTotals, ProductAudit, StateSnapshot};
 pub use types::{
     AccountName, AdjustmentId, Batch, BuyerId, Command, CommandResult, ConflictState, ConsumerName, Currency,
-    DeclineCode, Description, Details, Done, Event, EventId, EventPayload, Field, Fingerprint, GroupId,
-    INITIAL_RULES, IdempotencyScope, ImageUrl, IntentId, InvalidMetadata, LogDuration, LogTime, LongText,
+    DeclineCode, Details, Done, Event, EventId, EventPayload, Field, Fingerprint, GroupId, INITIAL_RULES,
+    IdempotencyScope, ImageUrl, IntentId, InvalidMetadata, LogDuration, LogTime, LongText, MAX_RULES,
     Metadata, Money, Name, NextAction, OrderId, Outcome, PaymentMethod, PaymentMode, PaymentReference,
-    ProductFilter, ProductId, ProductStatus, Proposal, ProviderEventId, ProviderRefundId, Query, RULES,
-    Reason, Reference, RefundId, Refusal, ReservationId, ReturnUrl, Revenue, SalesStats, ShardId,
+    ProductFilter, ProductId, ProductStatus, Proposal, ProviderEventId, ProviderRefundId, Query, Reason,
+    Reference, RefundId, Refusal, ReservationId, ReturnUrl, Revenue, SaleTerms, SalesStats, ShardId,
     ShardResponse, Sku, Stock, SubmitError, command, lane, limits, policy, saga, view,
 };

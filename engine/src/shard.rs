@@ -20,7 +20,7 @@ pub use outbox::OutboxReadError;
 pub use prefetch::PREFETCH_WINDOW;
 
 use crate::state::buyer::Buyers;
-use crate::state::digest::{Digest, Kind, Mixer};
+use crate::state::digest::{DigestSum, Kind, Mixer};
 use crate::state::idempotency::IdempotencyStore;
 use crate::state::order::Orders;
 use crate::state::outbox::Outbox;
@@ -32,7 +32,7 @@ use crate::state::saga::Sagas;
 use crate::state::stats::StatsByProduct;
 use crate::state::timers::Timers;
 use crate::types::view::ProductView;
-use crate::types::{INITIAL_RULES, LogTime, ProductId, RULES, SalesStats, ShardId};
+use crate::types::{INITIAL_RULES, LogTime, MAX_RULES, ProductId, SalesStats, ShardId};
 
 /// The state of one shard: products and their stock, holds, payment sagas, orders, refunds, limits and
 /// idempotency records.
@@ -46,7 +46,7 @@ pub struct Shard {
     /// The newest rules version that this replica supports. Not replicated.
     pub(crate) max_rules: u16,
     pub(crate) secret: Option<[u8; 16]>,
-    pub(crate) sequence: u64,
+    pub(crate) event_sequence: u64,
     pub(crate) products: Products,
     pub(crate) buyers: Buyers,
     pub(crate) reservations: Reservations,
@@ -59,7 +59,7 @@ pub struct Shard {
     pub(crate) outbox: Outbox,
     pub(crate) stats: StatsByProduct,
     /// The sum of all object digests. Changed products are included once their digests are flushed.
-    pub(crate) digest: Digest,
+    pub(crate) digest: DigestSum,
 }
 
 impl Shard {
@@ -69,9 +69,9 @@ impl Shard {
             id,
             now: LogTime::default(),
             rules: INITIAL_RULES,
-            max_rules: RULES,
+            max_rules: MAX_RULES,
             secret: None,
-            sequence: 0,
+            event_sequence: 0,
             products: Products::default(),
             buyers: Buyers::default(),
             reservations: Reservations::default(),
@@ -83,11 +83,11 @@ impl Shard {
             pending_tasks: PendingTaskIndex::default(),
             outbox: Outbox::default(),
             stats: StatsByProduct::default(),
-            digest: Digest::default(),
+            digest: DigestSum::default(),
         }
     }
 
-    /// Overrides [`RULES`] as the newest supported rules version, so that tests can simulate upgrades.
+    /// Overrides [`MAX_RULES`] as the newest supported rules version, so that tests can simulate upgrades.
     #[must_use]
     pub fn with_max_rules(self, version: u16) -> Shard {
         Shard { max_rules: version, ..self }
@@ -104,7 +104,7 @@ impl Shard {
     }
 
     /// Returns the active rules version.
-    pub fn rules(&self) -> u16 {
+    pub fn active_rules(&self) -> u16 {
         self.rules
     }
 
@@ -115,12 +115,12 @@ impl Shard {
 
     /// Returns the sequence of the newest event.
     pub fn event_sequence(&self) -> u64 {
-        self.sequence
+        self.event_sequence
     }
 
     /// Returns the state hash in O(1). It depends only on the content and is maintained incrementally.
     pub fn hash(&self) -> u64 {
-        scalars_digest(self.now, self.rules, self.secret, self.sequence).wrapping_add(self.digest.sum())
+        scalars_digest(self.now, self.rules, self.secret, self.event_sequence).wrapping_add(self.digest.sum())
     }
 
     /// Recomputes the state hash from every object, for tests and audits. Cost: O(state size).

@@ -14,18 +14,18 @@ use script::World;
 
 #[test]
 fn scripts_match_expected_output() {
-    let update = std::env::var_os("UPDATE_SCRIPTS").is_some();
+    let should_update = std::env::var_os("UPDATE_SCRIPTS").is_some();
     let mut mismatches = Vec::new();
-    for path in paths() {
+    for path in script_paths() {
         let text = std::fs::read_to_string(&path).expect("failed to read the script");
-        let result = script::run(&path, &text, World::new());
-        if result == text {
+        let actual = script::run(&path, &text, World::new());
+        if actual == text {
             continue;
         }
-        if update {
-            std::fs::write(&path, result).expect("failed to write the script");
+        if should_update {
+            std::fs::write(&path, actual).expect("failed to write the script");
         } else {
-            mismatches.push(format!("{}\n{}", path.display(), script::diff(&text, &result)));
+            mismatches.push(format!("{}\n{}", path.display(), script::diff(&text, &actual)));
         }
     }
     assert!(
@@ -39,7 +39,7 @@ fn scripts_match_expected_output() {
 /// Reloading the shard from its own snapshot before every step must not change the output.
 #[test]
 fn snapshot_reloads_do_not_change_script_output() {
-    for path in paths() {
+    for path in script_paths() {
         let text = std::fs::read_to_string(&path).expect("failed to read the script");
         let plain = script::run(&path, &text, World::new());
         let reloaded = script::run(&path, &text, World::with_reloads());
@@ -108,7 +108,7 @@ const REFUSALS: [&str; 54] = [
 
 #[test]
 fn scripts_cover_every_refusal() {
-    let texts: String = paths()
+    let texts: String = script_paths()
         .iter()
         .map(|path| std::fs::read_to_string(path).expect("failed to read the script"))
         .collect();
@@ -117,7 +117,7 @@ fn scripts_cover_every_refusal() {
     assert!(missing.is_empty(), "{missing:#?}");
 }
 
-fn paths() -> Vec<PathBuf> {
+fn script_paths() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
     let folders =
         std::fs::read_dir(root).expect("failed to list the scripts").flatten().map(|entry| entry.path());

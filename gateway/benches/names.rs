@@ -3,7 +3,7 @@
 //! Prints the CPU time in nanoseconds to generate an id, scope it to a future and set the response header.
 //! Run with `cargo bench -p gateway --bench names`.
 
-#![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs)]
+#![allow(clippy::print_stdout, clippy::unwrap_used)]
 
 use std::future::ready;
 use std::hint::black_box;

@@ -6,7 +6,7 @@
 //!
 //! Run with `cargo bench -p gateway --bench streams -- 5000`. The argument is the number of subscribers.
 
-#![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs)]
+#![allow(clippy::print_stdout, clippy::unwrap_used)]
 
 #[allow(dead_code, unused_imports, reason = "only the tests use all of it")]
 #[path = "../tests/gateway/backend/mod.rs"]
@@ -59,7 +59,7 @@ fn raise_open_file_limit() -> u64 {
 
 async fn run(count: u64) {
     let app = app();
-    send(&app, Method::PUT, "/v1/products/phone", "", PRODUCT).await;
+    send(&app, Method::PUT, "/v1/products/phone", "", PRODUCT_BODY).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let (stop, stopped) = oneshot::channel::<()>();
@@ -80,36 +80,37 @@ async fn run(count: u64) {
     );
     println!("per stream: {:.1} KiB", (kib_after - kib_before) as f64 / count as f64);
 
-    let (mut latencies, cpu) = (Vec::new(), cpu_ms());
+    let (mut latencies, cpu_before) = (Vec::new(), cpu_ms());
     for change in 1..=CHANGES {
         let started_at = now_ms();
-        send(&app, Method::POST, "/v1/products/phone/reservations", &format!("b-{change}"), ATTEMPT).await;
+        send(&app, Method::POST, "/v1/products/phone/reservations", &format!("b-{change}"), RESERVATION_BODY)
+            .await;
         latencies.push(lines.next().unwrap().parse::<f64>().unwrap() - started_at);
     }
-    let cpu = (cpu_ms() - cpu) / CHANGES as f64;
+    let cpu = (cpu_ms() - cpu_before) / CHANGES as f64;
     latencies.sort_by(f64::total_cmp);
     let (median, max) = (latencies[latencies.len() / 2], latencies[latencies.len() - 1]);
     println!("fan-out latency: median {median:.0} ms, max {max:.0} ms; {cpu:.0} ms of CPU time per change");
 
-    let cpu = cpu_ms();
+    let cpu_before = cpu_ms();
     tokio::time::sleep(IDLE_PERIOD).await;
-    println!("{} s idle: {:.0} ms of CPU time", IDLE_PERIOD.as_secs(), cpu_ms() - cpu);
+    println!("{} s idle: {:.0} ms of CPU time", IDLE_PERIOD.as_secs(), cpu_ms() - cpu_before);
     println!("resident at the end: {} MiB", resident_kib() >> 10);
     stop.send(()).unwrap();
     println!("{:?}", server.await.unwrap());
     subscribers.wait().unwrap();
 }
 
-const PRODUCT: &str =
+const PRODUCT_BODY: &str =
     r#"{"name":"Phone","price":{"amount":1,"currency":"usd"},"stock":1000,"payment":"external"}"#;
-const ATTEMPT: &str = r#"{"quantity":1}"#;
+const RESERVATION_BODY: &str = r#"{"quantity":1}"#;
 
 fn app() -> App {
     let mut tokens = Tokens::default();
     tokens.add(Role::Admin, "admin").unwrap();
     let connection_config = ConnectionConfig { connections_max: 1 << 20, ..ConnectionConfig::default() };
     let config = Config {
-        buyers: BuyerAuth::Open,
+        buyer_auth: BuyerAuth::Open,
         tokens,
         connection_config,
         streams_max: 1 << 20,

@@ -3,7 +3,7 @@
 //! Prints the CPU time per token in microseconds for each algorithm. For comparison, refusing a reservation
 //! request costs about 15 µs in total. Run with `cargo bench -p gateway --bench tokens`.
 
-#![allow(clippy::print_stdout, clippy::unwrap_used, dead_code, missing_docs)]
+#![allow(clippy::print_stdout, clippy::unwrap_used, dead_code)]
 
 #[path = "../src/identity/jwt/tests/provider.rs"]
 mod provider;

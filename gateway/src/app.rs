@@ -22,7 +22,7 @@ use tower::{Service, ServiceExt};
 
 use crate::body::{RequestBody, UnreadBody};
 use crate::config::ConnectionConfig;
-use crate::context::Drain;
+use crate::context::DrainFlag;
 use crate::cors::Cors;
 use crate::limits::{AdaptiveBackoff, Admitted, ClientAddr, ClientPermit, Limiter};
 use crate::metrics::Metrics;
@@ -48,10 +48,10 @@ pub(crate) struct AppState {
     pub(crate) in_flight: Gauge,
     pub(crate) in_flight_max: i64,
     pub(crate) backoff: AdaptiveBackoff,
-    pub(crate) drain: Drain,
+    pub(crate) drain: DrainFlag,
     pub(crate) cors: Cors,
     pub(crate) connection_config: ConnectionConfig,
-    pub(crate) streams: Arc<dyn StreamPublisher>,
+    pub(crate) stream_publisher: Arc<dyn StreamPublisher>,
 }
 
 /// Extra in-flight slots reserved for operators, so that they can pause a sale under overload. The margin is
@@ -67,7 +67,7 @@ impl App {
         &self.0.connection_config
     }
 
-    pub(crate) fn drain(&self) -> &Drain {
+    pub(crate) fn drain(&self) -> &DrainFlag {
         &self.0.drain
     }
 
@@ -75,8 +75,8 @@ impl App {
         &self.0.metrics
     }
 
-    pub(crate) fn streams(&self) -> &dyn StreamPublisher {
-        &*self.0.streams
+    pub(crate) fn stream_publisher(&self) -> &dyn StreamPublisher {
+        &*self.0.stream_publisher
     }
 
     /// Returns whether over three quarters of the connection limit is in use. Connections are then closed
@@ -117,7 +117,7 @@ impl App {
     /// future, so its size matters.
     pub(crate) fn respond_checked<B: RequestBody>(
         self,
-        head: Result<(), Problem>,
+        head_check: Result<(), Problem>,
         peer: Option<IpAddr>,
         request: http::Request<B>,
     ) -> impl Future<Output = Response> {
@@ -126,7 +126,7 @@ impl App {
         let request_id = RequestId::from_headers(request.headers());
         let origin = self.0.cors.allowed_origin(request.headers());
         let early_response =
-            self.0.cors.preflight(&request).or_else(|| head.err().map(Problem::into_response));
+            self.0.cors.preflight(&request).or_else(|| head_check.err().map(Problem::into_response));
         let future = match early_response {
             Some(response) => Either::Left(ready(response)),
             None => Either::Right(request_id.scope(self.clone().with_logging(peer, request))),
@@ -159,17 +159,17 @@ impl App {
             let admitted = match self.0.limiter.as_ref().filter(|_| !is_probe(path)) {
                 // Probes and the admin listener. Both count as trusted: probes are never traced, and only
                 // operators use that listener.
-                None => Ok(Admitted { has_token: true, ..Admitted::default() }),
+                None => Ok(Admitted { is_trusted: true, ..Admitted::default() }),
                 Some(limiter) if is_provider_webhook(path) => {
                     Ok(limiter.admit_webhook(peer, request.headers()))
                 }
                 Some(limiter) => limiter.admit(peer, request.headers()),
             };
-            let Admitted { client, quota, has_token: is_trusted } = match admitted {
+            let Admitted { client, quota, is_trusted } = match admitted {
                 Ok(admitted) => admitted,
                 Err(problem) => return problem.into_response(),
             };
-            let mut response = match span(&request, is_trusted) {
+            let mut response = match start_span(&request, is_trusted) {
                 None => self.with_load_shedding(client, request).await,
                 // Boxed so that it does not enlarge the future of untraced requests.
                 span => {
@@ -186,9 +186,9 @@ impl App {
     /// Routes the request, or sheds it if too many are in flight. Consumes the request before creating the
     /// future, so that each layer does not store its own copy.
     fn with_load_shedding(&self, client: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
-        let in_flight = self.acquire_slot(&request).map(|slot| (slot, self.route(client, request)));
+        let admitted = self.acquire_slot(&request).map(|slot| (slot, self.route(client, request)));
         async move {
-            let Some((_slot, future)) = in_flight else {
+            let Some((_slot, future)) = admitted else {
                 self.0.metrics.shed.inc();
                 let secs = self.0.backoff.reject();
                 return Problem::from(SubmitError::Overloaded).retry_after(secs).into_response();
@@ -222,10 +222,10 @@ impl App {
             return Some(InFlightSlot(Gauge::default()));
         }
         let slot = InFlightSlot(self.0.in_flight.clone());
-        let before = slot.0.inc();
-        let is_admitted = before < self.0.in_flight_max
+        let in_flight_before = slot.0.inc();
+        let is_admitted = in_flight_before < self.0.in_flight_max
             || is_probe(path)
-            || (before < self.0.in_flight_max + OPERATOR_HEADROOM && self.is_operator(request));
+            || (in_flight_before < self.0.in_flight_max + OPERATOR_HEADROOM && self.is_operator(request));
         is_admitted.then_some(slot)
     }
 
@@ -267,7 +267,7 @@ fn is_provider_webhook(path: &str) -> bool {
 
 /// Starts the request's span if it is sampled. Runs after rate limiting, because a trusted caller can ask for
 /// all its requests to be traced.
-fn span(request: &Request, is_trusted: bool) -> Option<Span> {
+fn start_span(request: &Request, is_trusted: bool) -> Option<Span> {
     if is_probe(request.uri().path()) {
         return None;
     }

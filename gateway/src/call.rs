@@ -12,7 +12,7 @@ use bytes::Bytes;
 use crate::body::{self, BodyLimits, Empty, Form};
 use crate::context::Context;
 use crate::limits::ClientAddr;
-use crate::list::ListQuery;
+use crate::list::QueryParams;
 use crate::problem::Problem;
 
 /// An API request and its deadline. The timeout starts when the `Call` is created.
@@ -23,7 +23,7 @@ pub(crate) struct Call {
     pub(crate) client: Option<IpAddr>,
     uri: Uri,
     body: Body,
-    bytes_max: usize,
+    body_bytes_max: usize,
 }
 
 impl Call {
@@ -36,13 +36,13 @@ impl Call {
             client,
             uri: head.uri,
             body,
-            bytes_max: context.body_bytes_max,
+            body_bytes_max: context.body_bytes_max,
         }
     }
 
     /// Raises the body limit of this request to at least `bytes`.
-    pub(crate) fn allow_body(&mut self, bytes: usize) {
-        self.bytes_max = self.bytes_max.max(bytes);
+    pub(crate) fn raise_body_limit(&mut self, bytes: usize) {
+        self.body_bytes_max = self.body_bytes_max.max(bytes);
     }
 
     /// Reads the body and deserializes it from JSON.
@@ -67,12 +67,12 @@ impl Call {
     }
 
     /// Parses the query string, rejecting any parameter not in `parameters`.
-    pub(crate) fn query(&self, parameters: &'static [&'static str]) -> Result<ListQuery<'_>, Problem> {
-        ListQuery::parse(self.uri.query().unwrap_or_default(), parameters)
+    pub(crate) fn query(&self, parameters: &'static [&'static str]) -> Result<QueryParams<'_>, Problem> {
+        QueryParams::parse(self.uri.query().unwrap_or_default(), parameters)
     }
 
     fn body_limits(&self) -> BodyLimits {
-        BodyLimits { bytes_max: self.bytes_max, deadline: self.deadline }
+        BodyLimits { bytes_max: self.body_bytes_max, deadline: self.deadline }
     }
 }
 

@@ -15,9 +15,9 @@ use crate::server::HttpsAcceptor;
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Cluster name, used to recognize event cursors issued by another cluster.
-    pub cluster: String,
+    pub cluster_name: String,
     /// Authentication mode for buyers.
-    pub buyers: BuyerAuth,
+    pub buyer_auth: BuyerAuth,
     /// API tokens and their roles.
     pub tokens: Tokens,
     /// Maximum time from receiving a request's headers to its response.
@@ -43,8 +43,8 @@ pub struct Config {
 impl Default for Config {
     fn default() -> Config {
         Config {
-            cluster: String::new(),
-            buyers: BuyerAuth::Service,
+            cluster_name: String::new(),
+            buyer_auth: BuyerAuth::Service,
             tokens: Tokens::default(),
             request_deadline: Duration::from_secs(5),
             in_flight_max: 20_000,

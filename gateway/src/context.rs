@@ -24,23 +24,23 @@ use crate::time;
 
 /// Extra time that a backend call gets after its deadline. Backends enforce deadlines themselves; this
 /// catches one that hangs.
-const GRACE: Duration = Duration::from_millis(250);
+const DEADLINE_GRACE: Duration = Duration::from_millis(250);
 
 /// A reference-counted handle to [`Shared`].
 pub(crate) struct Context<P>(Arc<Shared<P>>);
 
 /// State shared by all handlers.
 pub(crate) struct Shared<P> {
-    pub(crate) cluster: String,
+    pub(crate) cluster_name: String,
     pub(crate) ports: P,
-    pub(crate) identity: Authenticator,
+    pub(crate) authenticator: Authenticator,
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) challenger: Challenger,
     pub(crate) metrics: Metrics,
     pub(crate) registry: Arc<Mutex<Registry>>,
-    pub(crate) drain: Drain,
+    pub(crate) drain: DrainFlag,
     pub(crate) streams: StreamHub,
-    pub(crate) tickets: TicketKeys,
+    pub(crate) ticket_keys: TicketKeys,
     pub(crate) request_deadline: Duration,
     pub(crate) body_bytes_max: usize,
     /// Limits concurrent provider webhooks, whose bodies are large and are read before the sender is
@@ -56,9 +56,9 @@ pub(crate) struct CommandOutput {
 
 /// A one-way flag that makes `/readyz` fail while requests are still served.
 #[derive(Clone, Debug, Default)]
-pub struct Drain(Arc<AtomicBool>);
+pub struct DrainFlag(Arc<AtomicBool>);
 
-impl Drain {
+impl DrainFlag {
     /// Starts draining. Idempotent.
     pub fn start(&self) {
         self.0.store(true, Ordering::Relaxed);
@@ -112,8 +112,8 @@ impl<P: Ports> Context<P> {
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
         // The deadline was set to the arrival time plus `request_deadline`.
-        let arrived = deadline.checked_sub(self.request_deadline).unwrap_or(deadline);
-        let submission = Submission { shard, command, scope, arrived, deadline };
+        let arrived_at = deadline.checked_sub(self.request_deadline).unwrap_or(deadline);
+        let submission = Submission { shard, command, scope, arrived_at, deadline };
         with_deadline(deadline, self.ports.sale().submit(submission)).then(async move |result| match result {
             None => Err(SubmitError::OutcomeUnknown.into()),
             Some(Err(error)) => Err(self.limiter.submit_error(shard, error)),
@@ -151,36 +151,36 @@ impl<P: Ports> Context<P> {
         product: Option<ProductId>,
         deadline: Instant,
     ) -> Result<(), Problem> {
-        self.identity.authorize_operator(headers, Role::Viewer)?;
-        let (sale, only) = (self.ports.sale(), product.map(|product| self.shard_of(&product)));
-        let shards = only.map_or(0..sale.shards(), |shard| shard.0..shard.0 + 1);
+        self.authenticator.authorize_operator(headers, Role::Viewer)?;
+        let (sale, only_shard) = (self.ports.sale(), product.map(|product| self.shard_of(&product)));
+        let shards = only_shard.map_or(0..sale.shards(), |shard| shard.0..shard.0 + 1);
         let barriers = shards.map(ShardId).map(|shard| async move {
-            let result = self.query(shard, Query::EventSequence, deadline).await?;
-            let ShardResponse::EventSequence(sequence) = result else {
-                return Err(Problem::unexpected(&result));
+            let response = self.query(shard, Query::EventSequence, deadline).await?;
+            let ShardResponse::EventSequence(sequence) = response else {
+                return Err(Problem::unexpected(&response));
             };
-            let reached = with_deadline(deadline, sale.catch_up(shard, sequence)).await.flatten();
-            reached.ok_or_else(|| SubmitError::Unavailable.into())
+            let caught_up = with_deadline(deadline, sale.catch_up(shard, sequence)).await.flatten();
+            caught_up.ok_or_else(|| SubmitError::Unavailable.into())
         });
         try_join_all(barriers).await.map(drop)
     }
 
     /// Returns a signer for stream URLs.
     pub(crate) fn signer(&self) -> UrlSigner<'_> {
-        self.tickets.signer(time::now())
+        self.ticket_keys.signer(time::now())
     }
 
     /// Caches the shard's key for signing stream URLs, and returns whether the key is available. Call this
     /// before rendering a product or reservation, or its `stream_url` may be null.
     pub(crate) async fn load_ticket_key(&self, shard: ShardId) -> bool {
-        if self.tickets.has_key(shard) {
+        if self.ticket_keys.has_key(shard) {
             return true;
         }
         match with_deadline(Instant::now(), self.ports.sale().ticket_key(shard)).await.flatten() {
-            Some(key) => self.tickets.set_key(shard, &key),
+            Some(key) => self.ticket_keys.set_key(shard, &key),
             None => return false,
         }
-        self.tickets.has_key(shard)
+        self.ticket_keys.has_key(shard)
     }
 }
 
@@ -191,5 +191,5 @@ pub(crate) fn with_deadline<F: Future>(
     deadline: Instant,
     future: F,
 ) -> impl Future<Output = Option<F::Output>> {
-    tokio::time::timeout_at((deadline + GRACE).into(), future).map(Result::ok)
+    tokio::time::timeout_at((deadline + DEADLINE_GRACE).into(), future).map(Result::ok)
 }

@@ -9,7 +9,7 @@ use crate::app::{App, AppState};
 use crate::backend::Backend;
 use crate::challenge::Challenger;
 use crate::config::{BuyerAuth, Config, ConnectionConfig, OperatorRoutes};
-use crate::context::{Context, Drain, Shared};
+use crate::context::{Context, DrainFlag, Shared};
 use crate::cors::Cors;
 use crate::identity::Authenticator;
 use crate::limits::{AdaptiveBackoff, Limiter};
@@ -38,22 +38,22 @@ impl<S: Sale, L: Lists, O: Operations, P: Payments> Gateway<S, L, O, P> {
         let metrics = Metrics::register(&mut registry.lock().unwrap_or_else(PoisonError::into_inner));
         let limiter = Arc::new(Limiter::new(
             config.limits,
-            config.challenges.suspicious,
+            config.challenges.suspicious_rate,
             config.tokens.clone(),
             backend.sale.shards(),
             &metrics,
         ));
         let context = Context::new(Shared {
-            cluster: config.cluster,
-            tickets: TicketKeys::new(backend.sale.shards()),
+            cluster_name: config.cluster_name,
+            ticket_keys: TicketKeys::new(backend.sale.shards()),
             streams: StreamHub::new(config.streams_max, metrics.streams.clone()),
             ports: backend,
             limiter,
             challenger: Challenger::new(config.challenges, metrics.clone()),
-            identity: Authenticator::new(config.buyers, config.tokens),
+            authenticator: Authenticator::new(config.buyer_auth, config.tokens),
             metrics,
             registry,
-            drain: Drain::default(),
+            drain: DrainFlag::default(),
             request_deadline: config.request_deadline,
             body_bytes_max: config.body_bytes_max,
             webhook_permits: Semaphore::new(CONCURRENT_WEBHOOKS_MAX),
@@ -78,13 +78,13 @@ impl<S: Sale, L: Lists, O: Operations, P: Payments> Gateway<S, L, O, P> {
 
     /// Returns the flag that makes `/readyz` fail. [`serve`](crate::serve) sets it on the shutdown signal; a
     /// node with earlier shutdown steps sets it itself.
-    pub fn drain(&self) -> Drain {
+    pub fn drain(&self) -> DrainFlag {
         self.context.drain.clone()
     }
 
     /// Returns the buyer authentication mode, including the JWT verifier if one is configured.
     pub fn buyer_auth(&self) -> &BuyerAuth {
-        self.context.identity.buyers()
+        self.context.authenticator.buyer_auth()
     }
 
     fn app_for(&self, routes: RouteSet, listener: &'static str, cors: Cors) -> App {
@@ -100,7 +100,7 @@ impl<S: Sale, L: Lists, O: Operations, P: Payments> Gateway<S, L, O, P> {
             drain: self.context.drain.clone(),
             cors,
             connection_config: self.connection_config.clone(),
-            streams: Arc::new(self.context.clone()),
+            stream_publisher: Arc::new(self.context.clone()),
         })
     }
 }

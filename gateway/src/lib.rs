@@ -44,7 +44,7 @@ pub use app::App;
 pub use backend::Backend;
 pub use challenge::ChallengeConfig;
 pub use config::{BuyerAuth, Config, ConnectionConfig, OperatorRoutes};
-pub use context::Drain;
+pub use context::DrainFlag;
 pub use cors::{Cors, InvalidOrigin};
 pub use gateway::Gateway;
 pub use identity::{Role, TokenError, Tokens, jwt};

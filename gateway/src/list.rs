@@ -14,12 +14,12 @@ const LIMIT_MAX: usize = 100;
 const CURSOR_EXPECTED: &str = "the `next_cursor` value from a previous page of this list";
 
 /// A parsed query string without repeated or unknown parameters.
-pub(crate) struct ListQuery<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
+pub(crate) struct QueryParams<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 
-impl<'a> ListQuery<'a> {
+impl<'a> QueryParams<'a> {
     /// Parses `query`, accepting only the names in `parameters`.
-    pub(crate) fn parse(query: &'a str, parameters: &[&str]) -> Result<ListQuery<'a>, Problem> {
-        let mut parsed = ListQuery(Vec::new());
+    pub(crate) fn parse(query: &'a str, parameters: &[&str]) -> Result<QueryParams<'a>, Problem> {
+        let mut parsed = QueryParams(Vec::new());
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {
             if !parameters.contains(&&*name) {
                 let name: String = name.chars().take(100).collect();

@@ -24,14 +24,14 @@ pub(crate) struct Metrics {
     attempts: OutcomeCounters,
     webhooks: Family<OutcomeLabels, Counter>,
     challenges: Family<OutcomeLabels, Counter>,
-    requests: LatencyFamily,
+    latency: LatencyFamily,
     in_flight: Family<ListenerLabels, Gauge>,
     pub(crate) shed: Counter,
     pub(crate) panics: Counter,
     pub(crate) connections: Gauge,
     pub(crate) connections_refused: Counter,
     connections_slow: Family<SlowClientLabels, Counter>,
-    limited: Family<LimitLabels, Counter>,
+    refused_by_limit: Family<LimitLabels, Counter>,
     pub(crate) streams: StreamMetrics,
     handshakes_failed: Family<ReasonLabels, Counter>,
 }
@@ -83,14 +83,14 @@ impl Metrics {
             add(registry, "webhooks", "Webhook events received from the payment provider, by outcome");
         let challenges = add(registry, "challenges", "Challenges issued and verified, by outcome");
         let http = registry.sub_registry_with_prefix("http");
-        let requests: LatencyFamily = Family::new_with_constructor(|| Histogram::new(Scale::LATENCY));
+        let latency: LatencyFamily = Family::new_with_constructor(|| Histogram::new(Scale::LATENCY));
         let help = "Time from receiving a request's headers to its response";
-        http.register_with_unit("request_duration", help, Unit::Seconds, requests.clone());
+        http.register_with_unit("request_duration", help, Unit::Seconds, latency.clone());
         let metrics = Metrics {
             attempts: OutcomeCounters::new(&attempts),
             webhooks,
             challenges,
-            requests,
+            latency,
             in_flight: add(
                 http,
                 "requests_in_flight",
@@ -109,7 +109,7 @@ impl Metrics {
                 "connections_slow",
                 "Connections closed because the client was too slow, by stage",
             ),
-            limited: add(http, "limited", "Requests refused, by the limit that refused them"),
+            refused_by_limit: add(http, "limited", "Requests refused, by the limit that refused them"),
             streams,
             handshakes_failed: add(http, "tls_handshakes_failed", "Failed TLS handshakes, by reason"),
         };
@@ -119,8 +119,8 @@ impl Metrics {
         for outcome in ["given", "solved", "wrong", "unjudged"] {
             metrics.challenges.get_or_create_owned(&OutcomeLabels { outcome });
         }
-        for with in ["answer", "first_request", "next_request"] {
-            metrics.connections_slow.get_or_create_owned(&SlowClientLabels { with });
+        for stage in ["answer", "first_request", "next_request"] {
+            metrics.connections_slow.get_or_create_owned(&SlowClientLabels { with: stage });
         }
         for reason in ["closed", "failed", "plain", "slow"] {
             metrics.handshakes_failed.get_or_create_owned(&ReasonLabels { reason });
@@ -129,36 +129,36 @@ impl Metrics {
     }
 
     /// Counts a successful reservation request or its replay.
-    pub(crate) fn granted(&self, replayed: bool) {
+    pub(crate) fn record_granted(&self, replayed: bool) {
         let counter = if replayed { &self.attempts.replayed } else { &self.attempts.granted };
         counter.inc();
     }
 
     /// Counts a refused or failed reservation request.
-    pub(crate) fn refused(&self, code: Code) {
+    pub(crate) fn record_refused(&self, code: Code) {
         self.attempts.refused(code).inc();
     }
 
-    pub(crate) fn handshake_failed(&self, reason: &'static str) {
+    pub(crate) fn record_handshake_failure(&self, reason: &'static str) {
         self.handshakes_failed.get_or_create(&ReasonLabels { reason }).inc();
     }
 
     /// Counts a connection closed because the client timed out in `stage`.
-    pub(crate) fn slow_client(&self, with: &'static str) {
-        self.connections_slow.get_or_create(&SlowClientLabels { with }).inc();
+    pub(crate) fn record_slow_client(&self, stage: &'static str) {
+        self.connections_slow.get_or_create(&SlowClientLabels { with: stage }).inc();
     }
 
-    pub(crate) fn webhook(&self, outcome: &'static str) {
+    pub(crate) fn record_webhook(&self, outcome: &'static str) {
         self.webhooks.get_or_create(&OutcomeLabels { outcome }).inc();
     }
 
-    pub(crate) fn challenge(&self, outcome: &'static str) {
+    pub(crate) fn record_challenge(&self, outcome: &'static str) {
         self.challenges.get_or_create(&OutcomeLabels { outcome }).inc();
     }
 
     /// Returns the counter of requests refused by `limit`.
     pub(crate) fn refused_by(&self, limit: &'static str) -> Counter {
-        self.limited.get_or_create_owned(&LimitLabels { limit })
+        self.refused_by_limit.get_or_create_owned(&LimitLabels { limit })
     }
 
     /// Returns the gauge of requests in flight on `listener`.
@@ -168,7 +168,7 @@ impl Metrics {
 
     /// Returns the latency histograms of one route.
     pub(crate) fn route(&self, method: &'static str, route: &'static str) -> Arc<RouteMetrics> {
-        Arc::new(RouteMetrics { method, route, requests: self.requests.clone(), classes: Default::default() })
+        Arc::new(RouteMetrics { method, route, latency: self.latency.clone(), classes: Default::default() })
     }
 }
 
@@ -183,7 +183,7 @@ fn add<M: Metric + Clone + Default>(registry: &mut Registry, name: &str, help: &
 pub(crate) struct RouteMetrics {
     method: &'static str,
     route: &'static str,
-    requests: LatencyFamily,
+    latency: LatencyFamily,
     classes: [OnceLock<Histogram>; 5],
 }
 
@@ -201,7 +201,7 @@ impl RouteMetrics {
             500.. => (4, "5xx"),
         };
         let labels = RequestLabels { method: self.method, route: self.route, status };
-        let histogram = self.classes[class].get_or_init(|| self.requests.get_or_create_owned(&labels));
+        let histogram = self.classes[class].get_or_init(|| self.latency.get_or_create_owned(&labels));
         histogram.record_duration(elapsed);
     }
 

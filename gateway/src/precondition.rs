@@ -26,23 +26,23 @@ pub(crate) enum Precondition {
 impl Precondition {
     /// Checks the condition against a revision, where 0 means that the product does not exist.
     pub(crate) fn check(&self, revision: u64) -> Result<(), Problem> {
-        let holds = match self {
+        let is_met = match self {
             Precondition::None => true,
             Precondition::Absent => revision == 0,
             Precondition::Present => revision != 0,
             Precondition::OneOf(revisions) => revisions.contains(&revision),
             Precondition::Impossible => false,
         };
-        if holds { Ok(()) } else { Err(revision_mismatch(revision)) }
+        if is_met { Ok(()) } else { Err(revision_mismatch(revision)) }
     }
 
     /// Parses the conditional request headers.
     pub(crate) fn from_headers(headers: &HeaderMap) -> Result<Precondition, Problem> {
         let if_match = single(headers, &header::IF_MATCH, MATCH_EXPECTED)?.map(parse_match).transpose()?;
-        let absent = single(headers, &header::IF_NONE_MATCH, NONE_MATCH_EXPECTED)?
+        let if_none_match = single(headers, &header::IF_NONE_MATCH, NONE_MATCH_EXPECTED)?
             .map(parse_none_match)
             .transpose()?;
-        Ok(match (if_match, absent) {
+        Ok(match (if_match, if_none_match) {
             (None, None) => Precondition::None,
             (None, Some(())) => Precondition::Absent,
             (Some(precondition), None) => precondition,
@@ -80,13 +80,13 @@ fn parse_match(value: &HeaderValue) -> Result<Precondition, Problem> {
 /// Parses an ETag as a revision. Returns `None` if it is malformed, and `Some(None)` if it is weak or is not
 /// a revision number.
 fn parse_etag(tag: &str) -> Option<Option<u64>> {
-    let (weak, strong) = match tag.strip_prefix("W/") {
+    let (is_weak, quoted) = match tag.strip_prefix("W/") {
         Some(rest) => (true, rest),
         None => (false, tag),
     };
-    let opaque = strong.strip_prefix('"')?.strip_suffix('"').filter(|opaque| !opaque.contains('"'))?;
+    let opaque = quoted.strip_prefix('"')?.strip_suffix('"').filter(|opaque| !opaque.contains('"'))?;
     let number = opaque.parse().ok().filter(|revision| *revision > 0);
-    Some(number.filter(|_| !weak))
+    Some(number.filter(|_| !is_weak))
 }
 
 #[cfg(test)]

@@ -1,33 +1,33 @@
 //! Rejects products that the payment provider could not charge for.
 
-use engine::{Description, PaymentMode, limits};
+use engine::{PaymentMode, SaleTerms, limits};
 
 use crate::port::{Payments, ProviderAmountLimits};
 use crate::problem::Problem;
 
 /// Checks that the provider can charge for every purchase that `terms` allows. Its minimum charge applies to
 /// the price of one unit, and its maximum to the price of the most units that a buyer can buy at once.
-pub(crate) fn check(payments: &impl Payments, product: &Description) -> Result<(), Problem> {
-    if product.payment != PaymentMode::Provider {
+pub(crate) fn check(payments: &impl Payments, terms: &SaleTerms) -> Result<(), Problem> {
+    if terms.payment != PaymentMode::Provider {
         return Ok(());
     }
     if !payments.is_configured() {
         let expected = "\"external\" or \"none\": this cluster has no payment provider configured";
         return Err(Problem::invalid_field("payment", expected));
     }
-    let Some(amount_limits) = payments.amount_limits(product.price.currency) else {
+    let Some(amount_limits) = payments.amount_limits(terms.price.currency) else {
         let expected = "a currency that the payment provider supports when `payment` is \"provider\"";
         return Err(Problem::invalid_field("price.currency", expected));
     };
-    check_price(amount_limits, product)?;
-    check_buyer_limit(amount_limits, product)
+    check_price(amount_limits, terms)?;
+    check_buyer_limit(amount_limits, terms)
 }
 
 fn check_price(
     ProviderAmountLimits { min, max, step }: ProviderAmountLimits,
-    product: &Description,
+    terms: &SaleTerms,
 ) -> Result<(), Problem> {
-    let (amount, currency) = (product.price.amount, product.price.currency);
+    let (amount, currency) = (terms.price.amount, terms.price.currency);
     if (min..=max).contains(&amount) && amount.is_multiple_of(step) {
         return Ok(());
     }
@@ -41,17 +41,17 @@ fn check_price(
 
 fn check_buyer_limit(
     ProviderAmountLimits { max, .. }: ProviderAmountLimits,
-    product: &Description,
+    terms: &SaleTerms,
 ) -> Result<(), Problem> {
-    let (amount, currency) = (product.price.amount, product.price.currency);
-    let in_group = product.max_per_buyer_in_group.unwrap_or(u32::MAX);
-    let units = product.max_per_buyer.min(in_group).min(limits::QUANTITY_MAX);
-    let units_max = max / amount.max(1);
-    if u64::from(units) <= units_max {
+    let (amount, currency) = (terms.price.amount, terms.price.currency);
+    let group_limit = terms.max_per_buyer_in_group.unwrap_or(u32::MAX);
+    let buyer_limit = terms.max_per_buyer.min(group_limit).min(limits::QUANTITY_MAX);
+    let chargeable_units = max / amount.max(1);
+    if u64::from(buyer_limit) <= chargeable_units {
         return Ok(());
     }
     let expected = format!(
-        "at most {units_max} at this price: the payment provider's maximum charge in {currency} is {max}"
+        "at most {chargeable_units} at this price: the payment provider's maximum charge in {currency} is {max}"
     );
     Err(Problem::invalid_field("max_per_buyer", &expected))
 }

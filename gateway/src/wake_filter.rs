@@ -70,11 +70,11 @@ pub(crate) fn read_frame<T>(read_frame: impl FnOnce() -> T) -> (T, Option<Waker>
     }
     let _restore = Restore(READ_STATE.replace(ReadState::Reading));
     let output = read_frame();
-    let connection = match READ_STATE.take() {
-        ReadState::WakeSuppressed(connection) => Some(connection.into()),
+    let suppressed = match READ_STATE.take() {
+        ReadState::WakeSuppressed(waker) => Some(waker.into()),
         ReadState::Reading | ReadState::Idle => None,
     };
-    (output, connection)
+    (output, suppressed)
 }
 
 #[cfg(test)]
@@ -116,9 +116,9 @@ pub(crate) mod tests {
         let filtering = captured.expect("the future was polled");
         filtering.wake_by_ref();
         assert_eq!(wakeups(), 1);
-        let ((), connection) = read_frame(|| filtering.wake_by_ref());
+        let ((), suppressed) = read_frame(|| filtering.wake_by_ref());
         assert_eq!(wakeups(), 1);
-        connection.expect("a wakeup was suppressed").wake();
+        suppressed.expect("a wakeup was suppressed").wake();
         assert_eq!(wakeups(), 2);
         let (((), inner), outer) = read_frame(|| {
             filtering.wake_by_ref();

@@ -4,12 +4,12 @@
 //! node. The same run also times the engine alone applying the same batches, as a baseline for comparing
 //! machines. Run with `cargo bench -p node --bench hold`.
 
-#![allow(clippy::print_stdout, missing_docs)]
+#![allow(clippy::print_stdout)]
 
 use engine::command::{PutProduct, Reserve};
 use engine::{
-    Batch, Command, Description, IdempotencyScope, LogDuration, LogTime, Money, OrderId, PaymentMode,
-    ReservationId, Shard, ShardId, codec,
+    Batch, Command, IdempotencyScope, LogDuration, LogTime, Money, OrderId, PaymentMode, ReservationId,
+    SaleTerms, Shard, ShardId, codec,
 };
 use node::shard::clock::{ClockReading, NodeTime};
 use node::shard::core::{Core, Randomness};
@@ -42,16 +42,16 @@ struct Bench {
     core: Core<()>,
     /// A bare engine that applies the same batches.
     baseline: Shard,
-    at: ClockReading,
-    index: u64,
+    reading: ClockReading,
+    log_index: u64,
     stage_ns: [u64; STAGES.len()],
 }
 
 fn main() {
     let core = Core::new(Shard::new(ShardId(0)), None, Randomness { secret: SECRET, nonce: 100 });
-    let at = ClockReading { boot_ms: 1_000, wall_ms: START.0, boot_us: 1_000_000 };
+    let reading = ClockReading { boot_ms: 1_000, wall_ms: START.0, boot_us: 1_000_000 };
     let mut bench =
-        Bench { core, baseline: Shard::new(ShardId(0)), at, index: 0, stage_ns: [0; STAGES.len()] };
+        Bench { core, baseline: Shard::new(ShardId(0)), reading, log_index: 0, stage_ns: [0; STAGES.len()] };
     bench.become_leader();
     let warmup_chunks = CHUNKS / 10;
     for chunk in 0..warmup_chunks + CHUNKS {
@@ -77,16 +77,16 @@ impl Bench {
         self.execute(Vec::new());
         self.handle(Message::Tick);
         self.execute(Vec::new());
-        self.execute(vec![ShardOp::Command(put(), None)]);
+        self.execute(vec![ShardOp::Command(put_product(), None)]);
     }
 
     fn handle(&mut self, message: Message<()>) {
-        self.core.on_message(self.at, message, &mut Vec::new());
+        self.core.on_message(self.reading, message, &mut Vec::new());
     }
 
     fn next_log_id(&mut self) -> LogId {
-        self.index += 1;
-        LogId::new(LeaderId::from(LEADER_TERM), self.index)
+        self.log_index += 1;
+        LogId::new(LeaderId::from(LEADER_TERM), self.log_index)
     }
 
     fn reserve_chunk(&mut self, chunk: u64) {
@@ -98,15 +98,15 @@ impl Bench {
             replies.len() as u64 == CHUNK_SIZE
                 && replies.iter().all(|reply| matches!(reply, Reply::Done { .. }))
         );
-        self.at.boot_ms += 10;
-        self.at.wall_ms += 10;
-        self.at.boot_us += 10_000;
+        self.reading.boot_ms += 10;
+        self.reading.wall_ms += 10;
+        self.reading.boot_us += 10_000;
     }
 
     /// Submits `ops`, commits the resulting proposals and returns the replies.
     fn execute(&mut self, ops: Vec<ShardOp>) -> Vec<Reply> {
-        let (at, mut actions) = (self.at, Vec::new());
-        let sent_at = self.core.log_time(at);
+        let (reading, mut actions) = (self.reading, Vec::new());
+        let sent_at = self.core.log_time(reading);
         let not_after = sent_at.after(LogDuration::from_secs(5));
         let request = |op: &ShardOp| {
             let op = op.fingerprinted(SECRET);
@@ -118,22 +118,23 @@ impl Bench {
         let requests = requests.into_iter().map(|request| (request, ())).collect();
         self.timed(2, |core| {
             core.on_message(
-                at,
-                Message::Requests { arrived_at: at.boot_us, is_confirmed: false, requests },
+                reading,
+                Message::Requests { arrived_at: reading.boot_us, is_confirmed: false, requests },
                 &mut actions,
             );
         });
-        self.timed(3, |core| core.flush(at, &mut actions));
-        let entries = actions.extract_if(.., |action| matches!(action, Action::Propose { .. }));
-        let entries = entries.collect::<Vec<_>>();
-        for entry in entries {
-            let Action::Propose { payload: entry, .. } = entry else { continue };
+        self.timed(3, |core| core.flush(reading, &mut actions));
+        let proposals = actions.extract_if(.., |action| matches!(action, Action::Propose { .. }));
+        let proposals = proposals.collect::<Vec<_>>();
+        for action in proposals {
+            let Action::Propose { payload, .. } = action else { continue };
             let log_id = self.next_log_id();
-            let batch = self.timed(4, |_| node::entry::from_payload(&entry).expect("round trip succeeds"));
-            self.apply_baseline(&batch.batch);
+            let numbered =
+                self.timed(4, |_| node::entry::from_payload(&payload).expect("round trip succeeds"));
+            self.apply_baseline(&numbered.batch);
             self.timed(5, |core| {
-                let committed = CommittedEntry { log_id, batch: Some(batch) };
-                core.on_message(at, Message::Committed(vec![committed]), &mut actions);
+                let committed = CommittedEntry { log_id, batch: Some(numbered) };
+                core.on_message(reading, Message::Committed(vec![committed]), &mut actions);
             });
         }
         let replies = actions.into_iter().filter_map(|action| match action {
@@ -167,8 +168,8 @@ fn scope(number: u64) -> IdempotencyScope {
     }
 }
 
-fn put() -> Command {
-    let description = Description {
+fn put_product() -> Command {
+    let terms = SaleTerms {
         name: "Shoe".parse().expect("valid value"),
         price: Money { amount: 100, currency: "usd".parse().expect("valid value") },
         stock: 100_000_000,
@@ -181,7 +182,7 @@ fn put() -> Command {
         lanes: 1,
     };
     let product = "sneaker.42".parse().expect("valid value");
-    Command::PutProduct(Box::new(PutProduct { product, description, if_revision: None }))
+    Command::PutProduct(Box::new(PutProduct { product, terms, if_revision: None }))
 }
 
 fn reserve(number: u64) -> Command {
@@ -194,7 +195,7 @@ fn reserve(number: u64) -> Command {
         quantity: 1,
         metadata: Default::default(),
         reference: None,
-        purchase: false,
+        order_immediately: false,
     })
 }
 

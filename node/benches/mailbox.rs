@@ -26,7 +26,7 @@ impl actix::Message for Wake {
 #[derive(Clone, Default)]
 struct Inbox {
     requests: Arc<Mutex<Vec<DummyRequest>>>,
-    woken: Arc<AtomicBool>,
+    is_woken: Arc<AtomicBool>,
     handled: Arc<AtomicU64>,
 }
 
@@ -53,7 +53,7 @@ impl Handler<Wake> for CountingActor {
     type Result = ();
 
     fn handle(&mut self, _: Wake, _: &mut Context<CountingActor>) {
-        self.0.woken.store(false, Ordering::Release);
+        self.0.is_woken.store(false, Ordering::Release);
         let requests = std::mem::take(&mut *self.0.requests.lock().expect("lock is not poisoned"));
         self.0.handled.fetch_add(requests.len() as u64, Ordering::Relaxed);
     }
@@ -68,7 +68,7 @@ fn cpu_nanos() -> u128 {
 #[expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 fn measure(name: &str, inbox: &Inbox, send: impl Fn() -> bool) {
     inbox.handled.store(0, Ordering::Relaxed);
-    let (started_at, cpu) = (Instant::now(), cpu_nanos());
+    let (started_at, cpu_before) = (Instant::now(), cpu_nanos());
     for _ in 0..REQUESTS {
         while !send() {
             std::thread::yield_now();
@@ -77,7 +77,7 @@ fn measure(name: &str, inbox: &Inbox, send: impl Fn() -> bool) {
     while inbox.handled.load(Ordering::Relaxed) < REQUESTS {
         std::thread::yield_now();
     }
-    let cpu = (cpu_nanos() - cpu) / u128::from(REQUESTS);
+    let cpu = (cpu_nanos() - cpu_before) / u128::from(REQUESTS);
     let wall = started_at.elapsed().as_nanos() / u128::from(REQUESTS);
     println!("{name:<40} {cpu:>6} ns CPU {wall:>6} ns wall per request");
 }
@@ -91,7 +91,7 @@ fn main() {
     measure("one message per request", &inbox, || address.try_send(DummyRequest([0; 16])).is_ok());
     measure("inbox with coalesced wakeups", &inbox, || {
         inbox.requests.lock().expect("lock is not poisoned").push(DummyRequest([0; 16]));
-        inbox.woken.swap(true, Ordering::AcqRel) || address.try_send(Wake).is_ok()
+        inbox.is_woken.swap(true, Ordering::AcqRel) || address.try_send(Wake).is_ok()
     });
     arbiter.stop();
     drop(system);

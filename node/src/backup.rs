@@ -64,16 +64,16 @@ impl Node {
             // Trigger repeatedly: a snapshot already in progress may not cover the required index.
             let is_due = triggered_at.is_none_or(|triggered_at| triggered_at.elapsed() >= TRIGGER_INTERVAL);
             if is_due && replica.stats.applied_index() >= required_index {
-                let triggered = replica.raft.trigger().snapshot().await;
-                triggered.map_err(|fatal| BackupSnapshotError::Unreadable(fatal.to_string()))?;
+                let trigger_result = replica.raft.trigger().snapshot().await;
+                trigger_result.map_err(|fatal| BackupSnapshotError::Unreadable(fatal.to_string()))?;
                 triggered_at = Some(Instant::now());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         let snapshots = self.snapshots.clone();
-        let current = blocking::run(move || snapshots.current(shard)).await;
-        let current = current.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
-        let current = current.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
-        current.ok_or(BackupSnapshotError::Timeout)
+        let snapshot = blocking::run(move || snapshots.current(shard)).await;
+        let snapshot = snapshot.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
+        let snapshot = snapshot.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
+        snapshot.ok_or(BackupSnapshotError::Timeout)
     }
 }

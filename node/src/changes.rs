@@ -35,7 +35,7 @@ enum TrackerState {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LocalChanges {
     /// Whether any cached product changed.
-    pub products: bool,
+    pub any_product_changed: bool,
     /// Reservations that changed. May contain duplicates.
     pub reservations: Vec<ReservationId>,
 }
@@ -45,8 +45,8 @@ impl ChangeTracker {
     /// anything may have changed.
     pub async fn next(&self) -> Option<LocalChanges> {
         loop {
-            if let Some(changed) = self.take() {
-                return changed;
+            if let Some(changes) = self.take() {
+                return changes;
             }
             self.notify.notified().await;
         }
@@ -56,8 +56,8 @@ impl ChangeTracker {
     fn take(&self) -> Option<Option<LocalChanges>> {
         let mut state = self.state();
         match &mut *state {
-            TrackerState::Recording(changed) if *changed == LocalChanges::default() => None,
-            TrackerState::Recording(changed) => Some(Some(std::mem::take(changed))),
+            TrackerState::Recording(changes) if *changes == LocalChanges::default() => None,
+            TrackerState::Recording(changes) => Some(Some(std::mem::take(changes))),
             TrackerState::Inactive | TrackerState::Invalidated(_) => {
                 *state = TrackerState::Recording(LocalChanges::default());
                 Some(None)
@@ -73,7 +73,7 @@ impl ChangeTracker {
     }
 
     pub(crate) fn record_product_change(&self) {
-        self.update(|changed| changed.products = true);
+        self.update(|changes| changes.any_product_changed = true);
     }
 
     /// Records the reservations that `events` refer to.
@@ -82,7 +82,7 @@ impl ChangeTracker {
             EventPayload::Reservation(view) => Some(view.id),
             _ => None,
         });
-        self.update(|changed| changed.reservations.extend(reservations));
+        self.update(|changes| changes.reservations.extend(reservations));
     }
 
     /// Notifies the consumer that anything may have changed.
@@ -103,9 +103,9 @@ impl ChangeTracker {
                 *state = TrackerState::Inactive
             }
             TrackerState::Invalidated(count) => *count += 1,
-            TrackerState::Recording(changed) => {
-                update(changed);
-                if changed.reservations.len() > RESERVATIONS_MAX {
+            TrackerState::Recording(changes) => {
+                update(changes);
+                if changes.reservations.len() > RESERVATIONS_MAX {
                     *state = TrackerState::Invalidated(0);
                 }
             }
@@ -148,53 +148,58 @@ mod tests {
                 pay_by: None,
                 payment: None,
             };
-            Event { sequence: number, at: LogTime(1), payload: EventPayload::Reservation(Box::new(view)) }
+            Event {
+                sequence: number,
+                occurred_at: LogTime(1),
+                payload: EventPayload::Reservation(Box::new(view)),
+            }
         };
         numbers.map(event).collect()
     }
 
     #[test]
     fn changes_are_delivered_once_after_first_poll() {
-        let changes = ChangeTracker::default();
-        changes.record_product_change();
-        assert_eq!(changes.next().now_or_never(), Some(None), "nothing is recorded before the first poll");
-        assert_eq!(changes.next().now_or_never(), None);
-        changes.record_events(&events(1..3));
-        changes.record_product_change();
-        let both = LocalChanges { products: true, reservations: vec![reservation(1), reservation(2)] };
-        assert_eq!(changes.next().now_or_never(), Some(Some(both)));
-        assert_eq!(changes.next().now_or_never(), None);
-        changes.invalidate();
-        assert_eq!(changes.next().now_or_never(), Some(None));
+        let tracker = ChangeTracker::default();
+        tracker.record_product_change();
+        assert_eq!(tracker.next().now_or_never(), Some(None), "nothing is recorded before the first poll");
+        assert_eq!(tracker.next().now_or_never(), None);
+        tracker.record_events(&events(1..3));
+        tracker.record_product_change();
+        let expected =
+            LocalChanges { any_product_changed: true, reservations: vec![reservation(1), reservation(2)] };
+        assert_eq!(tracker.next().now_or_never(), Some(Some(expected)));
+        assert_eq!(tracker.next().now_or_never(), None);
+        tracker.invalidate();
+        assert_eq!(tracker.next().now_or_never(), Some(None));
     }
 
     #[tokio::test]
     async fn change_wakes_consumer() {
-        let changes = ChangeTracker::default();
-        assert_eq!(changes.next().await, None);
-        let received = tokio::join!(changes.next(), async { changes.record_product_change() }).0;
-        assert_eq!(received, Some(LocalChanges { products: true, reservations: Vec::new() }));
+        let tracker = ChangeTracker::default();
+        assert_eq!(tracker.next().await, None);
+        let received = tokio::join!(tracker.next(), async { tracker.record_product_change() }).0;
+        assert_eq!(received, Some(LocalChanges { any_product_changed: true, reservations: Vec::new() }));
     }
 
     #[test]
     fn overflow_invalidates() {
-        let changes = ChangeTracker::default();
-        assert_eq!(changes.next().now_or_never(), Some(None));
-        changes.record_events(&events(0..RESERVATIONS_MAX as u64 + 1));
-        assert_eq!(changes.next().now_or_never(), Some(None));
-        changes.record_events(&events(0..1));
-        assert!(matches!(changes.next().now_or_never(), Some(Some(_))), "recording resumes");
+        let tracker = ChangeTracker::default();
+        assert_eq!(tracker.next().now_or_never(), Some(None));
+        tracker.record_events(&events(0..RESERVATIONS_MAX as u64 + 1));
+        assert_eq!(tracker.next().now_or_never(), Some(None));
+        tracker.record_events(&events(0..1));
+        assert!(matches!(tracker.next().now_or_never(), Some(Some(_))), "recording resumes");
     }
 
     #[test]
     fn idle_consumer_is_dropped() {
-        let changes = ChangeTracker::default();
-        assert!(!changes.has_consumer());
-        assert_eq!(changes.next().now_or_never(), Some(None));
-        changes.invalidate();
-        assert!(changes.has_consumer(), "the consumer may still poll");
-        (0..=UNPOLLED_CHANGES_MAX).for_each(|_| changes.record_product_change());
-        assert!(!changes.has_consumer());
-        assert_eq!(changes.next().now_or_never(), Some(None));
+        let tracker = ChangeTracker::default();
+        assert!(!tracker.has_consumer());
+        assert_eq!(tracker.next().now_or_never(), Some(None));
+        tracker.invalidate();
+        assert!(tracker.has_consumer(), "the consumer may still poll");
+        (0..=UNPOLLED_CHANGES_MAX).for_each(|_| tracker.record_product_change());
+        assert!(!tracker.has_consumer());
+        assert_eq!(tracker.next().now_or_never(), Some(None));
     }
 }

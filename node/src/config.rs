@@ -25,7 +25,7 @@ pub struct Config {
     /// Number of shards. Fixed when the cluster is created.
     pub shards: u16,
     /// Data directory.
-    pub data: PathBuf,
+    pub data_dir: PathBuf,
     /// Election and heartbeat timing.
     pub timing: Timing,
     /// Size of a write-ahead log segment, in bytes.
@@ -37,9 +37,9 @@ pub struct Config {
     /// Number of log entries to keep after a snapshot covers them. A follower that lags further receives the
     /// snapshot instead of entries. Normally [`Config::RETAINED_ENTRIES`].
     pub retained_entries: u64,
-    /// Newest version of the state machine's rules that this node supports: [`engine::RULES`]. Tests override
+    /// Newest version of the state machine's rules that this node supports: [`engine::MAX_RULES`]. Tests override
     /// it to simulate an older or newer release during a rolling upgrade.
-    pub rules: u16,
+    pub max_rules: u16,
 }
 
 /// Election and heartbeat timing. Must be the same on all nodes.
@@ -104,7 +104,7 @@ pub struct Env {
     /// Disk that holds the data directory.
     pub disk: Arc<dyn Disk>,
     /// Execution mode of the log writer.
-    pub drive: WriteMode,
+    pub write_mode: WriteMode,
     /// Action on a fatal log error.
     pub on_fatal: OnFatal,
     /// Transport for peer connections.
@@ -118,7 +118,7 @@ impl Env {
     pub fn real() -> Env {
         Env {
             disk: Arc::new(RealDisk),
-            drive: WriteMode::Threads,
+            write_mode: WriteMode::Threads,
             on_fatal: OnFatal::exit_process(),
             transport: Arc::new(Tcp),
             tls: None,

@@ -84,8 +84,8 @@ mod tests {
     use engine::lane::Transfer;
     use engine::saga::{PaymentParams, ProviderResult, TaskReport};
     use engine::{
-        AdjustmentId, Description, Fingerprint, LogDuration, LogTime, Money, OrderId, PaymentMode, Proposal,
-        RefundId, ReservationId,
+        AdjustmentId, Fingerprint, LogDuration, LogTime, Money, OrderId, PaymentMode, Proposal, RefundId,
+        ReservationId, SaleTerms,
     };
 
     use super::*;
@@ -93,49 +93,46 @@ mod tests {
     /// Returns maximum-size commands with long text fields or metadata.
     fn longest_with_texts() -> [Command; 8] {
         let text = |length| "x".repeat(length);
-        let id = RefundId([255; 16]);
-        let [_, Command::Reserve(reserve), ..] = longest() else { panic!("the second command is a reserve") };
-        let means = PaymentParams {
+        let refund_id = RefundId([255; 16]);
+        let [_, Command::Reserve(reserve), ..] = longest_commands() else {
+            panic!("the second command is a reserve")
+        };
+        let params = PaymentParams {
             account: text(64).parse().expect("the longest account"),
             method: text(255).parse().expect("the longest card"),
             return_url: Some(text(2_048).parse().expect("the longest URL")),
         };
         let (reservation, order, buyer) = (reserve.reservation, reserve.order, Some(reserve.buyer.clone()));
-        let notice = ProviderEvent {
+        let event = ProviderEvent {
             event: text(255).parse().expect("the longest event"),
             reservation,
             intent: Some(text(255).parse().expect("the longest intent")),
-            refund: Some(id),
+            refund: Some(refund_id),
         };
         let plain = Reserve { reference: None, ..reserve.clone() };
         let metadata = (0..50).map(|key| (format!("{key:040}"), text(500))).collect();
         let metadata = engine::Metadata::new(metadata).expect("the largest metadata");
-        let report = |finding| {
-            Command::Report(TaskReport {
-                reservation,
-                attempt: u8::MAX,
-                last_seen_event: u64::MAX,
-                result: finding,
-            })
+        let report = |result| {
+            Command::Report(TaskReport { reservation, attempt: u8::MAX, last_seen_event: u64::MAX, result })
         };
         [
             Command::Reserve(Reserve { metadata: engine::Extension(metadata), ..plain.clone() }),
             Command::Reserve(plain),
-            Command::Pay(Box::new(Pay { reservation, buyer, order, params: means.clone() })),
-            Command::Purchase(Box::new(Purchase { reserve, params: means })),
-            Command::ProviderEvent(notice),
+            Command::Pay(Box::new(Pay { reservation, buyer, order, params: params.clone() })),
+            Command::Purchase(Box::new(Purchase { reserve, params })),
+            Command::ProviderEvent(event),
             report(ProviderResult::ActionRequired(text(8_192).parse().expect("the longest action"))),
             report(ProviderResult::Created(text(255).parse().expect("the longest intent"))),
-            report(ProviderResult::RefundMade(id, text(255).parse().expect("the longest refund"))),
+            report(ProviderResult::RefundCreated(refund_id, text(255).parse().expect("the longest refund"))),
         ]
     }
 
-    fn longest() -> [Command; 6] {
+    fn longest_commands() -> [Command; 6] {
         let text = |length| "x".repeat(length);
         let product = || text(64).parse().expect("the longest id");
         let buyer = || text(255).parse().expect("the longest id");
         let money = Money { amount: u64::MAX, currency: "usd".parse().expect("valid currency") };
-        let description = Description {
+        let terms = SaleTerms {
             name: text(200).parse().expect("the longest name"),
             price: money,
             stock: u64::MAX,
@@ -147,7 +144,7 @@ mod tests {
             payment: PaymentMode::External,
             lanes: u16::MAX,
         };
-        let put = PutProduct { product: product(), description, if_revision: Some(u64::MAX) };
+        let put = PutProduct { product: product(), terms, if_revision: Some(u64::MAX) };
         let reserve = Reserve {
             reservation: ReservationId([255; 16]),
             order: OrderId([255; 16]),
@@ -156,7 +153,7 @@ mod tests {
             quantity: u32::MAX,
             metadata: Default::default(),
             reference: Some("語".repeat(255).parse().expect("the longest reference")),
-            purchase: true,
+            order_immediately: true,
         };
         let confirm = Confirm {
             reservation: ReservationId([255; 16]),
@@ -185,7 +182,7 @@ mod tests {
 
     #[test]
     fn weight_bounds_encoded_size() {
-        for command in longest().into_iter().chain(longest_with_texts()) {
+        for command in longest_commands().into_iter().chain(longest_with_texts()) {
             let key = Some(Fingerprint { scope: [255; 16], request: [255; 16] });
             let proposal = Proposal { command, key, not_after: LogTime(u64::MAX) };
             let batch = Batch { now: LogTime(u64::MAX), rules: u16::MAX, proposals: vec![proposal] };
@@ -197,7 +194,8 @@ mod tests {
 
     #[test]
     fn round_trips_and_rejects_truncation() {
-        let batch = Batch { now: LogTime(7), rules: 1, proposals: longest().map(Proposal::new).to_vec() };
+        let batch =
+            Batch { now: LogTime(7), rules: 1, proposals: longest_commands().map(Proposal::new).to_vec() };
         let bytes = encode(42, &batch);
         let numbered = decode(&bytes).expect("valid entry");
         assert_eq!((numbered.nonce, numbered.batch), (42, batch));

@@ -48,7 +48,7 @@ pub enum Error {
         size = .stored.len(),
         remedy = remedy::RESIZE
     )]
-    Resized {
+    ClusterSizeMismatch {
         /// The data directory.
         path: PathBuf,
         /// The voters in the stored membership.

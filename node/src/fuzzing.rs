@@ -13,12 +13,12 @@ use crate::route::{ForwardRequest, ForwardResponse};
 use crate::{ReplaceStage, entry};
 
 /// Splits `bytes` into peer frames and tries every decoder on each. Returns the number of successful decodes.
-pub fn stream(bytes: &[u8]) -> usize {
-    raft::fuzzing::stream(bytes, count_calls)
+pub fn decode_peer_stream(bytes: &[u8]) -> usize {
+    raft::fuzzing::decode_stream(bytes, count_decodable)
 }
 
 /// Returns the number of RPC message types that `body` decodes as.
-fn count_calls(body: &[u8]) -> usize {
+fn count_decodable(body: &[u8]) -> usize {
     let call_body = body.get(1..).unwrap_or_default();
     let results = [
         codec::decode::<ForwardRequest>(call_body).is_ok(),
@@ -37,7 +37,7 @@ fn count_calls(body: &[u8]) -> usize {
 }
 
 /// Returns whether `bytes` decode as a log entry or as the body of a log record.
-pub fn logged(bytes: &[u8]) -> bool {
+pub fn decodes_as_log(bytes: &[u8]) -> bool {
     let is_entry = entry::decode(bytes).is_ok();
     raft::fuzzing::is_log_record(bytes) || is_entry
 }
@@ -51,7 +51,7 @@ mod random;
 mod tests {
     use allocation_counter::measure;
     use engine::command::InitShard;
-    use engine::{Batch, Command, LogTime, Proposal, RULES};
+    use engine::{Batch, Command, LogTime, MAX_RULES, Proposal};
 
     use super::random::SeededRng;
     use super::*;
@@ -64,17 +64,17 @@ mod tests {
     const CASES: u64 = 30_000;
 
     /// Returns a random sample with zero to three random mutations.
-    fn mutate(random: &mut SeededRng, samples: &[Vec<u8>]) -> Vec<u8> {
-        let mut bytes = samples[random.below(samples.len())].clone();
-        for _ in 0..random.below(4) {
-            let at = random.below(bytes.len());
-            match random.below(5) {
-                0 => bytes.truncate(at),
-                1 => bytes.extend_from_within(at..),
-                2 => bytes.insert(at, random.next().to_le_bytes()[0]),
+    fn mutate(rng: &mut SeededRng, samples: &[Vec<u8>]) -> Vec<u8> {
+        let mut bytes = samples[rng.below(samples.len())].clone();
+        for _ in 0..rng.below(4) {
+            let offset = rng.below(bytes.len());
+            match rng.below(5) {
+                0 => bytes.truncate(offset),
+                1 => bytes.extend_from_within(offset..),
+                2 => bytes.insert(offset, rng.next().to_le_bytes()[0]),
                 // Length fields are near the start.
-                3 if !bytes.is_empty() => bytes[at.min(40)] = random.next().to_le_bytes()[0],
-                _ if !bytes.is_empty() => bytes[at] ^= 1 << random.below(8),
+                3 if !bytes.is_empty() => bytes[offset.min(40)] = rng.next().to_le_bytes()[0],
+                _ if !bytes.is_empty() => bytes[offset] ^= 1 << rng.below(8),
                 _ => {}
             }
         }
@@ -88,11 +88,11 @@ mod tests {
         for seed in 0..CASES {
             let bytes = mutate(&mut SeededRng(seed), samples);
             let mut is_valid = false;
-            let used = measure(|| is_valid = decodes(&bytes)).bytes_max;
+            let peak_bytes = measure(|| is_valid = decodes(&bytes)).bytes_max;
             let limit = (MEMORY_BASE + MEMORY_PER_INPUT_BYTE * bytes.len()) as u64;
             assert!(
-                used <= limit,
-                "seed {seed}: decoding {} bytes allocated {used}: {bytes:02x?}",
+                peak_bytes <= limit,
+                "seed {seed}: decoding {} bytes allocated {peak_bytes}: {bytes:02x?}",
                 bytes.len()
             );
             rejected += u64::from(!is_valid);
@@ -102,17 +102,18 @@ mod tests {
 
     #[test]
     fn mutated_frames_decode_safely() {
-        let samples: Vec<Vec<u8>> = samples::frames().into_iter().filter(|frame| stream(frame) > 0).collect();
+        let samples: Vec<Vec<u8>> =
+            samples::frames().into_iter().filter(|frame| decode_peer_stream(frame) > 0).collect();
         assert!(samples.len() > 20, "{} samples", samples.len());
-        run(&samples, |bytes| stream(bytes) > 0);
+        run(&samples, |bytes| decode_peer_stream(bytes) > 0);
     }
 
     #[test]
     fn mutated_entries_decode_safely() {
-        let batch = |proposals| Batch { now: LogTime(1_795_737_600_000), rules: RULES, proposals };
+        let batch = |proposals| Batch { now: LogTime(1_795_737_600_000), rules: MAX_RULES, proposals };
         let init = Proposal::new(Command::InitShard(InitShard { secret: [5; 16] }));
         let entries = [batch(Vec::new()), batch(vec![init.clone()]), batch(vec![init; 20])];
         let entries: Vec<Vec<u8>> = entries.iter().map(|batch| entry::encode(7, batch).to_vec()).collect();
-        run(&entries, logged);
+        run(&entries, decodes_as_log);
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct NodeHandler {
     /// HTTP address for clients.
     pub(crate) http: String,
     /// Newest rules version that this node supports.
-    pub(crate) rules: u16,
+    pub(crate) max_rules: u16,
     pub(crate) replicas: Arc<[Replica]>,
     pub(crate) peers: Peers,
     pub(crate) registry: PeerRegistry,
@@ -53,7 +53,7 @@ impl NodeHandler {
 
     /// Returns the last match index that `node` acknowledged for `shard`, with its leader term.
     fn match_index(&self, node: NodeId, shard: u16) -> log_loss_check::MatchIndexResponse {
-        let (leader, index) = self.peers.match_index(node, shard).last()?;
+        let (leader, index) = self.peers.match_index(node, shard).latest()?;
         Some((leader.into(), index))
     }
 
@@ -79,8 +79,8 @@ impl Handler for NodeHandler {
 
     async fn receive_snapshot(&self, shard: u16, meta: &SnapshotMeta) -> io::Result<SnapshotWriter> {
         let (snapshots, meta) = (self.snapshots.clone(), meta.clone());
-        let created = blocking::run(move || snapshots.create(ShardId(shard), meta)).await;
-        created?.map_err(io::Error::other)
+        let writer = blocking::run(move || snapshots.create(ShardId(shard), meta)).await;
+        writer?.map_err(io::Error::other)
     }
 
     /// Handles forwarded requests without spawning a task. Each request completes by its deadline, and the
@@ -103,7 +103,7 @@ impl Handler for NodeHandler {
     async fn call(&self, from: NodeId, shard: u16, kind: CallKind, body: Bytes) -> Result<Bytes, Refusal> {
         match kind {
             call::NODE_STATUS => return self.handle_status(&body).await,
-            call::RULES_VERSION => return Ok(codec::encode(&self.rules).into()),
+            call::RULES_VERSION => return Ok(codec::encode(&self.max_rules).into()),
             call::REPLACEMENT_HISTORY => {
                 let update = codec::decode(&body).map_err(Refusal::failed)?;
                 let conflict =
@@ -122,7 +122,7 @@ impl Handler for NodeHandler {
             call::REPORT => report::handle_request(replica, &body).await,
             call::REPORT_PAGE => report::handle_page_request(replica, &body),
             call::MEMBERSHIP_CHANGE => replace::handle_request(replica, &self.peers, &body).await,
-            _ => Err(Refusal::UnknownKind),
+            _ => Err(Refusal::UnknownCallKind),
         }
     }
 }
@@ -136,28 +136,28 @@ async fn node_time(replica: &Replica) -> Result<NodeTime, Refusal> {
 }
 
 fn handle_forwarded(replica: &Replica, from: NodeId, body: &[u8], responder: CallResponder) {
-    let ForwardRequest { requests, traces, has_vote: vouched } = match codec::decode(body) {
+    let ForwardRequest { requests, traces, sender_votes_for_leader } = match codec::decode(body) {
         Ok(forward) => forward,
         Err(error) => return responder.send_now(Err(Refusal::failed(error))),
     };
     let leader_info = replica.leader_info.clone();
-    let reply = move |replies: Vec<Reply>| {
-        let reply = ForwardResponse { leader_info: leader_info_response(&leader_info), replies };
-        responder.send_now(Ok(reply.to_bytes()));
+    let respond = move |replies: Vec<Reply>| {
+        let response = ForwardResponse { leader_info: leader_info_response(&leader_info), replies };
+        responder.send_now(Ok(response.to_bytes()));
     };
-    let Some(leadership) = requests.first().map(|request| request.leader_term) else {
-        return reply(Vec::new());
+    let Some(leader_term) = requests.first().map(|request| request.leader_term) else {
+        return respond(Vec::new());
     };
     // The responses are sent together, so all spans end when the last request completes.
     let traces = traces.into_iter().take(requests.len());
     let spans: Vec<Span> =
         traces.filter_map(|trace| Span::for_forwarded(TraceParent(trace), "lead")).collect();
-    let targets = ReplyTo::group(requests.len(), move |replies| {
+    let reply_handles = ReplyTo::group(requests.len(), move |replies| {
         drop(spans);
-        reply(replies);
+        respond(replies);
     });
-    let confirmed = vouched && replica.leadership_check.is_confirmed_by(from, leadership);
-    for (_, target) in replica.inbox.request_all(requests.into_iter().zip(targets), confirmed) {
-        target.send(Reply::NotExecuted(NotExecutedReason::Overloaded));
+    let is_confirmed = sender_votes_for_leader && replica.leadership_check.is_confirmed_by(from, leader_term);
+    for (_, reply_to) in replica.inbox.request_all(requests.into_iter().zip(reply_handles), is_confirmed) {
+        reply_to.send(Reply::NotExecuted(NotExecutedReason::Overloaded));
     }
 }

@@ -33,7 +33,7 @@ impl Node {
     }
 
     /// Subscribes to the sequence number of the local replica's newest event.
-    pub fn newest_event(&self, shard: ShardId) -> Option<watch::Receiver<u64>> {
+    pub fn watch_event_sequence(&self, shard: ShardId) -> Option<watch::Receiver<u64>> {
         Some(self.replicas.get(usize::from(shard.0))?.stats.watch_event_sequence())
     }
 
@@ -46,7 +46,7 @@ impl Node {
     /// same on every node and never changes. Returns `None` if the local replica is not initialized.
     pub async fn derive_key(&self, shard: ShardId, purpose: &str) -> Option<[u8; 32]> {
         let replica = self.replicas.get(usize::from(shard.0))?;
-        status::origin(replica).await.map(|secret| derive(&secret, purpose))
+        status::shard_secret(replica).await.map(|secret| derive(&secret, purpose))
     }
 
     /// Returns this node's term and leadership in each shard.
@@ -67,8 +67,8 @@ impl Node {
     /// Returns, for each shard, the number of local log entries that are not yet applied.
     pub fn apply_lags(&self) -> impl Iterator<Item = (ShardId, u64)> {
         self.replicas.iter().map(|replica| {
-            let last = replica.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
-            (replica.shard, last.saturating_sub(replica.stats.applied_index()))
+            let last_index = replica.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
+            (replica.shard, last_index.saturating_sub(replica.stats.applied_index()))
         })
     }
 

@@ -29,10 +29,10 @@ impl ProductCache {
 
     /// Returns up to `limit` products with ids greater than `after`, in id order.
     pub fn products(&self, after: Option<&ProductId>, limit: usize) -> Vec<Arc<ProductView>> {
-        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let products = self.products.read().unwrap_or_else(PoisonError::into_inner);
         products
-            .range::<ProductId, _>((from, Bound::Unbounded))
+            .range::<ProductId, _>((start, Bound::Unbounded))
             .take(limit)
             .map(|(_, (_, view))| Arc::clone(view))
             .collect()
@@ -56,7 +56,7 @@ impl ProductCache {
                 let by_sku = self.by_sku.read().unwrap_or_else(PoisonError::into_inner);
                 by_sku
                     .range((Bound::Excluded((sku.clone(), after.cloned())), Bound::Unbounded))
-                    .take_while(|(found, _)| found == sku)
+                    .take_while(|(entry_sku, _)| entry_sku == sku)
                     .filter_map(|(_, id)| products.get(id.as_ref()?))
                     .filter(|(_, view)| filter.matches(&view.id, &view.details))
                     .take(limit)
@@ -66,7 +66,7 @@ impl ProductCache {
         }
     }
 
-    fn reindex(&self, id: &ProductId, old: Option<&Sku>, new: Option<&Sku>) {
+    fn reindex_sku(&self, id: &ProductId, old: Option<&Sku>, new: Option<&Sku>) {
         if old == new {
             return;
         }
@@ -117,7 +117,7 @@ impl ProductCache {
             let (id, is_frozen) = (view.id.clone(), view.status == ProductStatus::Frozen);
             let previous = products.insert(id.clone(), (shard, Arc::clone(&view)));
             let old_sku = previous.as_ref().and_then(|(_, previous)| previous.details.sku.as_ref());
-            self.reindex(&id, old_sku, view.details.sku.as_ref());
+            self.reindex_sku(&id, old_sku, view.details.sku.as_ref());
             if is_frozen && previous.is_none_or(|(_, previous)| previous.status != ProductStatus::Frozen) {
                 newly_frozen.push(id);
             }
@@ -136,12 +136,12 @@ impl ProductCache {
             let keep = *owner != shard;
             if !keep {
                 sales_stats.remove(id);
-                self.reindex(id, view.details.sku.as_ref(), None);
+                self.reindex_sku(id, view.details.sku.as_ref(), None);
             }
             keep
         });
         for (id, (_, view)) in &entries {
-            self.reindex(id, None, view.details.sku.as_ref());
+            self.reindex_sku(id, None, view.details.sku.as_ref());
         }
         products.extend(entries);
         drop((products, sales_stats));
@@ -151,12 +151,12 @@ impl ProductCache {
 
 #[cfg(test)]
 mod tests {
-    use engine::{Description, LogDuration, LogTime, Money, PaymentMode, Stock};
+    use engine::{LogDuration, LogTime, Money, PaymentMode, SaleTerms, Stock};
 
     use super::*;
 
     fn product(id: &str, status: ProductStatus) -> ProductView {
-        let description = Description {
+        let terms = SaleTerms {
             name: "Thing".parse().expect("valid name"),
             price: Money { amount: 100, currency: "usd".parse().expect("valid currency") },
             stock: 0,
@@ -171,7 +171,7 @@ mod tests {
         let id = id.parse().expect("valid id");
         ProductView {
             id,
-            description,
+            terms,
             details: Default::default(),
             revision: 1,
             status,
@@ -190,8 +190,8 @@ mod tests {
         };
         let search = |sku: &str, group: &str, after: &str| {
             let filter = ProductFilter { sku: sku.parse().ok(), group: group.parse().ok() };
-            let found = cache.search(&filter, after.parse().ok().as_ref(), 10);
-            found.iter().map(|view| &*view.id).collect::<Vec<_>>().join(" ")
+            let results = cache.search(&filter, after.parse().ok().as_ref(), 10);
+            results.iter().map(|view| &*view.id).collect::<Vec<_>>().join(" ")
         };
         cache.update(
             ShardId(0),

@@ -58,64 +58,61 @@ pub(crate) struct ReplicaDeps<'a> {
 
 impl Replica {
     /// Loads the shard's state, then starts its actors and Raft group.
-    pub(crate) async fn start(shared: &ReplicaDeps<'_>, shard: ShardId) -> Result<Replica, Error> {
-        let snapshot = shared.snapshots.current(shard)?;
+    pub(crate) async fn start(deps: &ReplicaDeps<'_>, shard: ShardId) -> Result<Replica, Error> {
+        let snapshot = deps.snapshots.current(shard)?;
         let meta = snapshot.as_ref().map(|file| file.meta().clone());
         let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::file_bytes);
-        let mut log = shared.log.shard(shard);
-        let purged = log.get_log_state().await.map_err(Error::State)?.last_purged_log_id;
-        let covered = meta.as_ref().and_then(|meta| meta.last_log_id);
-        if let Some(purged) = purged.filter(|purged| covered.is_none_or(|covered| covered < *purged)) {
-            let path = shared.snapshots.dir().to_owned();
+        let mut shard_log = deps.log.shard(shard);
+        let purged = shard_log.get_log_state().await.map_err(Error::State)?.last_purged_log_id;
+        let snapshot_end = meta.as_ref().and_then(|meta| meta.last_log_id);
+        if let Some(purged) =
+            purged.filter(|purged| snapshot_end.is_none_or(|snapshot_end| snapshot_end < *purged))
+        {
+            let path = deps.snapshots.dir().to_owned();
             return Err(Error::MissingSnapshot { shard, purged: purged.index, path });
         }
-        let core = load_core(shard, snapshot, shared.config.rules)
+        let core = load_core(shard, snapshot, deps.config.max_rules)
             .await?
-            .with_entry_bytes_max(shared.log.entry_bytes_max())
-            .with_payment_admission(SharedPaymentAdmission::clone(shared.payment_admission));
+            .with_entry_bytes_max(deps.log.entry_bytes_max())
+            .with_payment_admission(SharedPaymentAdmission::clone(deps.payment_admission));
         let inbox = Arc::new(Inbox::default());
         let raft_cell = Arc::new(OnceLock::new());
         let stats = Arc::new(ShardStats::default());
         let (leader_info_tx, leader_info_rx) = watch::channel(None);
-        let membership = SharedMembership::new(Members::from_config(shared.config.members.clone()));
+        let membership = SharedMembership::new(Members::from_config(deps.config.members.clone()));
         let raft = Arc::clone(&raft_cell);
         let leadership_check =
-            LeadershipCheck::new(shared.peers.clone(), shard, shared.config.node, log.clone(), raft);
+            LeadershipCheck::new(deps.peers.clone(), shard, deps.config.node, shard_log.clone(), raft);
         let leadership_check = Arc::new(leadership_check);
         let (expiry, deadlines) = ExpiryActor::new(Arc::clone(&inbox), leader_info_rx.clone());
         let inventory_deps = InventoryDeps {
             shard,
             inbox: Arc::clone(&inbox),
             raft: Arc::clone(&raft_cell),
-            clock_poller: ClockPoller::new(
-                shared.peers.clone(),
-                shard,
-                shared.config.node,
-                membership.clone(),
-            ),
+            clock_poller: ClockPoller::new(deps.peers.clone(), shard, deps.config.node, membership.clone()),
             leadership_check: Arc::clone(&leadership_check),
-            product_cache: Arc::clone(shared.product_cache),
-            payment_tasks: Arc::clone(shared.payment_tasks),
+            product_cache: Arc::clone(deps.product_cache),
+            payment_tasks: Arc::clone(deps.payment_tasks),
             leader_info: leader_info_tx,
             deadlines,
             stats: Arc::clone(&stats),
             snapshot_trigger: SnapshotTrigger::new(
-                shared.config.snapshot_log_bytes,
+                deps.config.snapshot_log_bytes,
                 snapshot_bytes,
-                shared.config.node,
+                deps.config.node,
                 shard,
             ),
         };
         spawn_local(actors::run(InventoryActor::new(core, inventory_deps)));
         spawn_local(actors::run(expiry));
         let machine =
-            ShardStateMachine::new(shard, Arc::clone(&inbox), shared.snapshots.clone(), meta.as_ref())
-                .with_supported_rules(shared.config.rules);
+            ShardStateMachine::new(shard, Arc::clone(&inbox), deps.snapshots.clone(), meta.as_ref())
+                .with_max_rules(deps.config.max_rules);
         let raft = Raft::new(
-            shared.config.node,
-            Arc::clone(&shared.raft_config),
-            NetworkFactory::<SnapshotFile>::new(shared.peers.clone(), shard.0, membership.clone()),
-            log,
+            deps.config.node,
+            Arc::clone(&deps.raft_config),
+            NetworkFactory::<SnapshotFile>::new(deps.peers.clone(), shard.0, membership.clone()),
+            shard_log,
             machine,
         )
         .await
@@ -152,14 +149,14 @@ impl Replica {
 async fn load_core(
     shard: ShardId,
     snapshot: Option<SnapshotFile>,
-    rules: u16,
+    max_rules: u16,
 ) -> Result<Core<ReplyTo>, Error> {
     let randomness = randomness();
     let Some(file) = snapshot else {
-        return Ok(Core::new(engine::Shard::new(shard).with_max_rules(rules), None, randomness));
+        return Ok(Core::new(engine::Shard::new(shard).with_max_rules(max_rules), None, randomness));
     };
     let applied = file.meta().last_log_id;
-    let loaded = blocking::run(move || state_machine::load(shard, &file, rules)).await;
+    let loaded = blocking::run(move || state_machine::load(shard, &file, max_rules)).await;
     let engine = loaded.map_err(|error| Error::State(error.into()))?.map_err(Error::State)?;
     Ok(Core::new(engine, applied, randomness))
 }

@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use engine::{RULES, ShardId};
+use engine::{MAX_RULES, ShardId};
 use openraft::BasicNode;
 use raft::data_dir::{DataDir, Owner};
 use raft::disk::{Disk, RealDisk};
@@ -43,10 +43,10 @@ pub enum Error {
         source: io::Error,
     },
     /// An I/O operation failed.
-    #[error("cannot {what} {path}: {source}", path = .path.display())]
+    #[error("cannot {operation} {path}: {source}", path = .path.display())]
     Io {
         /// The failed operation.
-        what: &'static str,
+        operation: &'static str,
         /// The file or directory.
         path: PathBuf,
         /// The underlying error.
@@ -76,7 +76,7 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 /// Fails if the file is corrupt or does not contain that shard's state.
 pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, Error> {
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
-    state_machine::load(shard, &file, RULES)
+    state_machine::load(shard, &file, MAX_RULES)
         .map_err(|source| Error::State { path: path.to_owned(), source })?;
     let (mut crc32c, mut offset) = (0, 0);
     loop {
@@ -100,40 +100,40 @@ pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, 
 /// # Errors
 /// Fails if `target` is not empty or a snapshot is invalid, and on I/O errors.
 pub fn restore(
-    data: &Path,
+    target: &Path,
     owner: &Owner,
     members: &BTreeMap<NodeId, String>,
     snapshots: &[PathBuf],
 ) -> Result<(), Error> {
-    let io = |what: &'static str, path: &Path| {
+    let io_error = |operation: &'static str, path: &Path| {
         let path = path.to_owned();
-        move |source| Error::Io { what, path, source }
+        move |source| Error::Io { operation, path, source }
     };
-    if std::fs::read_dir(data).is_ok_and(|mut entries| entries.next().is_some()) {
-        return Err(Error::NotEmpty { path: data.to_owned() });
+    if std::fs::read_dir(target).is_ok_and(|mut entries| entries.next().is_some()) {
+        return Err(Error::NotEmpty { path: target.to_owned() });
     }
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     // The parent of a bare name is the empty path, which cannot be opened.
-    let parent = data.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let parent = target.parent().filter(|parent| !parent.as_os_str().is_empty());
     let parent = parent.unwrap_or(Path::new(".")).to_owned();
-    let mut staging = data.as_os_str().to_owned();
+    let mut staging = target.as_os_str().to_owned();
     staging.push(".restoring");
     let staging = PathBuf::from(staging);
     if staging.exists() {
-        std::fs::remove_dir_all(&staging).map_err(io("remove", &staging))?;
+        std::fs::remove_dir_all(&staging).map_err(io_error("remove", &staging))?;
     }
     let data_dir = DataDir::open(&disk, &staging, owner)?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
-    for (number, path) in (0..).zip(snapshots) {
-        copy_snapshot(&store, path, ShardId(number), members)?;
+    for (shard_index, path) in (0..).zip(snapshots) {
+        copy_snapshot(&store, path, ShardId(shard_index), members)?;
     }
     drop((store, data_dir));
-    if data.exists() {
-        std::fs::remove_dir(data).map_err(io("remove", data))?;
+    if target.exists() {
+        std::fs::remove_dir(target).map_err(io_error("remove", target))?;
     }
-    disk.sync_dir(&staging).map_err(io("sync", &staging))?;
-    disk.rename(&staging, data).map_err(io("rename", &staging))?;
-    disk.sync_dir(&parent).map_err(io("sync", &parent))
+    disk.sync_dir(&staging).map_err(io_error("sync", &staging))?;
+    disk.rename(&staging, target).map_err(io_error("rename", &staging))?;
+    disk.sync_dir(&parent).map_err(io_error("sync", &parent))
 }
 
 fn copy_snapshot(
@@ -143,7 +143,7 @@ fn copy_snapshot(
     members: &BTreeMap<NodeId, String>,
 ) -> Result<(), Error> {
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
-    state_machine::load(shard, &file, RULES)
+    state_machine::load(shard, &file, MAX_RULES)
         .map_err(|source| Error::State { path: path.to_owned(), source })?;
     let index = file.meta().last_log_id.map_or(0, |last| last.index);
     let mut writer = store.create(shard, initial_meta(index, members))?;

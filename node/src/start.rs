@@ -60,7 +60,7 @@ pub struct Node {
     /// Cancelled before `stop`. Disables leader balancing and incoming leadership transfers.
     draining: CancellationToken,
     // Holds the directory lock for the lifetime of the node.
-    data: DataDir,
+    data_dir: DataDir,
 }
 
 impl Node {
@@ -114,22 +114,22 @@ impl Node {
     ) -> Result<Node, Error> {
         #[cfg(feature = "injected-bugs")]
         inject_bug_from_env();
-        let Env { disk, drive, on_fatal, transport, tls } = env;
+        let Env { disk, write_mode, on_fatal, transport, tls } = env;
         let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
-        let data = DataDir::open(&disk, &config.data, &owner)?;
+        let data_dir = DataDir::open(&disk, &config.data_dir, &owner)?;
         let options = log::Options {
             segment_bytes: config.segment_bytes,
             cache_bytes: config.cache_bytes,
-            write_mode: drive,
+            write_mode,
             on_fatal,
             ..log::Options::default()
         };
-        let log = Log::open(disk.clone(), &data.log_dir(), options)?;
-        data.mark_log_created(&*disk)?;
-        let snapshots = SnapshotStore::open(disk.clone(), &data.snapshot_dir())?;
+        let log = Log::open(disk.clone(), &data_dir.log_dir(), options)?;
+        data_dir.mark_log_created(&*disk)?;
+        let snapshots = SnapshotStore::open(disk.clone(), &data_dir.snapshot_dir())?;
         let product_cache = Arc::new(ProductCache::default());
         let payment_tasks = Arc::new(PaymentTaskQueue::default());
-        let registry = PeerRegistry::open(disk.clone(), data.path(), data.instance())?;
+        let registry = PeerRegistry::open(disk.clone(), data_dir.path(), data_dir.instance_id())?;
         let peer_options = peer::Options {
             registry: registry.clone(),
             transport,
@@ -137,7 +137,7 @@ impl Node {
             ..peer::Options::new(config.cluster.clone(), config.node)
         };
         let peers = Peers::new(peer_options.clone(), peer_addresses(&config, &registry));
-        let shared = ReplicaDeps {
+        let deps = ReplicaDeps {
             config: &config,
             raft_config: Arc::new(config.raft().validate()?),
             log: &log,
@@ -149,7 +149,7 @@ impl Node {
         };
         let mut replicas = Vec::new();
         for shard in 0..config.shards {
-            replicas.push(Replica::start(&shared, ShardId(shard)).await?);
+            replicas.push(Replica::start(&deps, ShardId(shard)).await?);
         }
         if let Err(error) = members::check_size(&config, &replicas).await {
             futures_util::future::join_all(replicas.iter().map(Replica::stop)).await;
@@ -159,14 +159,14 @@ impl Node {
         }
         let replicas: Arc<[Replica]> = replicas.into();
         let disk_monitor =
-            DiskSpaceMonitor { log: log.allocation_error(), published: watch::Sender::new(None) };
+            DiskSpaceMonitor { log_shortage: log.allocation_error(), published: watch::Sender::new(None) };
         let disk_shortage = disk_monitor.published.subscribe();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let draining = stop.child_token();
         let handler = NodeHandler {
             node: config.node,
             http: config.http.clone(),
-            rules: config.rules,
+            max_rules: config.max_rules,
             replicas: Arc::clone(&replicas),
             peers: peers.clone(),
             registry: registry.clone(),
@@ -176,7 +176,7 @@ impl Node {
         };
         let server = Server::start(listener, Arc::new(handler), peer_options).map_err(Error::Listen)?;
         let router = build_router(&replicas, &peers, &tasks, &stop);
-        peers.connect().expect("peers are not shut down during startup");
+        peers.connect_all().expect("peers are not shut down during startup");
         let node = Node {
             config,
             replicas,
@@ -192,7 +192,7 @@ impl Node {
             tasks,
             stop,
             draining,
-            data,
+            data_dir,
         };
         node.spawn_tasks(disk_monitor);
         Ok(node)
@@ -205,25 +205,29 @@ impl Node {
         self.tasks.spawn(abort_on_panic(consistency_check::run(
             Arc::clone(&self.replicas),
             self.peers.clone(),
-            self.data.divergence_marker(),
+            self.data_dir.divergence_marker(),
             self.stop.clone(),
         )));
         self.tasks.spawn(abort_on_panic(log_loss_check::run(
             Arc::clone(&self.replicas),
             self.peers.clone(),
-            self.data.divergence_marker(),
+            self.data_dir.divergence_marker(),
             self.stop.clone(),
         )));
         self.tasks.spawn(abort_on_panic(rules::run(
             Arc::clone(&self.replicas),
             self.peers.clone(),
-            self.config.rules,
+            self.config.max_rules,
             self.stop.clone(),
         )));
         let configured = Arc::new(self.config.members.clone());
         for shard in 0..self.replicas.len() {
             let (replicas, stop) = (Arc::clone(&self.replicas), self.stop.clone());
-            self.tasks.spawn(abort_on_panic(leadership::watch(Arc::clone(&replicas), shard, stop.clone())));
+            self.tasks.spawn(abort_on_panic(leadership::watch_leader(
+                Arc::clone(&replicas),
+                shard,
+                stop.clone(),
+            )));
             self.tasks.spawn(abort_on_panic(leadership::balance(
                 Arc::clone(&replicas),
                 shard,
@@ -251,10 +255,10 @@ impl Node {
     pub async fn request(
         &self,
         shard: ShardId,
-        request: ShardOp,
+        op: ShardOp,
         deadline: Instant,
     ) -> Result<CommandResult, SubmitError> {
-        self.router.request(shard, request, deadline).await
+        self.router.request(shard, op, deadline).await
     }
 
     /// Returns the router to the shard leaders.
@@ -305,12 +309,12 @@ impl Node {
 
     /// Returns the shard's log time if this node leads it, and the wall clock time otherwise.
     pub fn log_time(&self, shard: ShardId) -> LogTime {
-        let at = ClockReading::now();
+        let reading = ClockReading::now();
         let replica = self.replicas.iter().find(|replica| replica.shard == shard);
         let leader_time = replica.and_then(|replica| {
-            replica.leader_info.borrow().as_ref().map(|leader_info| leader_info.clock.now(at))
+            replica.leader_info.borrow().as_ref().map(|leader_info| leader_info.clock.now(reading))
         });
-        leader_time.unwrap_or(LogTime(at.wall_ms))
+        leader_time.unwrap_or(LogTime(reading.wall_ms))
     }
 
     /// Waits until a peer reports that this node was replaced or is registered with a different data
@@ -322,8 +326,8 @@ impl Node {
     /// Returns whether this node and its connected peers form a quorum of at least one shard. If not, the
     /// node cannot serve any shard.
     pub fn can_reach_quorum(&self) -> bool {
-        let reached = self.peers.connected().into_iter().chain([self.config.node]).collect();
-        self.replicas.iter().any(|replica| replica.membership.get().is_quorum(&reached))
+        let reachable = self.peers.connected().into_iter().chain([self.config.node]).collect();
+        self.replicas.iter().any(|replica| replica.membership.get().is_quorum(&reachable))
     }
 
     /// Returns the locally known membership of `shard`.
@@ -343,18 +347,19 @@ impl Node {
     pub async fn reports(
         &self,
         shard: ShardId,
-        audit: bool,
+        include_audit: bool,
         product: Option<engine::ProductId>,
     ) -> Vec<ReplicaReport> {
-        let request = ReportRequest { audit, product };
-        let deadline = Instant::now() + if audit { AUDIT_TIMEOUT } else { STATUS_TIMEOUT };
+        let request = ReportRequest { include_audit, product };
+        let deadline = Instant::now() + if include_audit { AUDIT_TIMEOUT } else { STATUS_TIMEOUT };
         let Some(replica) = self.replicas.get(usize::from(shard.0)) else { return Vec::new() };
         let own_id = self.config.node;
-        let others: Vec<NodeId> = replica.membership.get().nodes().filter(|&node| node != own_id).collect();
-        let requests = others.iter().map(|&node| report::fetch(&self.peers, node, shard, &request, deadline));
-        let own = async { report::local(replica, request.clone()).await };
-        let (own, others) = tokio::join!(own, futures_util::future::join_all(requests));
-        own.into_iter().chain(others.into_iter().flatten()).collect()
+        let peer_ids: Vec<NodeId> = replica.membership.get().nodes().filter(|&node| node != own_id).collect();
+        let requests =
+            peer_ids.iter().map(|&node| report::fetch(&self.peers, node, shard, &request, deadline));
+        let local = async { report::local(replica, request.clone()).await };
+        let (local_report, peer_reports) = tokio::join!(local, futures_util::future::join_all(requests));
+        local_report.into_iter().chain(peer_reports.into_iter().flatten()).collect()
     }
 
     /// Transfers leadership of all shards to other nodes, as the first step of a graceful shutdown. Returns

@@ -85,8 +85,8 @@ mod tests {
     use super::*;
 
     fn limits(code: &str) -> Option<(u64, u64, u64)> {
-        let amounts = AmountLimits::for_currency(code.parse().expect("a code"))?;
-        Some((amounts.min, amounts.max, amounts.step))
+        let limits = AmountLimits::for_currency(code.parse().expect("a code"))?;
+        Some((limits.min, limits.max, limits.step))
     }
 
     #[test]

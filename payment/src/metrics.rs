@@ -120,8 +120,8 @@ mod tests {
             0,
             "the series exists before the first call"
         );
-        let confirm = &snapshot.latencies[&Endpoint::ConfirmIntent];
-        assert_eq!((confirm.count(), confirm.sum()), (2, 21_000));
+        let confirm_latency = &snapshot.latencies[&Endpoint::ConfirmIntent];
+        assert_eq!((confirm_latency.count(), confirm_latency.sum()), (2, 21_000));
     }
 
     #[test]

@@ -12,13 +12,13 @@ use crate::disk::{Disk, Lock};
 use crate::remedy;
 use crate::types::NodeId;
 
-const IDENTITY: &str = "identity";
-const LOCK: &str = "lock";
+const IDENTITY_FILE: &str = "identity";
+const LOCK_FILE: &str = "lock";
 /// Marks that the log was created. A node that has lost its log must not start a new one, because it may have
 /// acknowledged entries.
-const LOG_CREATED: &str = "log-begun";
+const LOG_CREATED_FILE: &str = "log-begun";
 /// Marks that this node's state diverged, and holds the reason.
-const DIVERGED: &str = "diverged";
+const DIVERGED_FILE: &str = "diverged";
 /// Maximum number of bytes read from the divergence marker.
 const REASON_BYTES_MAX: u64 = 4 << 10;
 const MAGIC: [u8; 8] = *b"FLASHDIR";
@@ -35,7 +35,7 @@ pub struct DataDir {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 struct Identity {
     owner: Owner,
-    instance: u128,
+    instance_id: u128,
 }
 
 /// The cluster and node that a data directory belongs to.
@@ -60,7 +60,6 @@ impl fmt::Display for Owner {
 
 /// Error opening or updating a data directory.
 #[derive(Debug, thiserror::Error)]
-#[expect(missing_docs, reason = "the messages describe the fields")]
 pub enum Error {
     /// Another process holds the lock.
     #[error("{path} is in use by another process: stop that process, or give this node another directory")]
@@ -73,7 +72,7 @@ pub enum Error {
     WrongOwner { path: PathBuf, found: Owner, expected: Owner },
     /// The directory has data but no identity file.
     #[error(
-        "{path} contains {found} but its identity file {IDENTITY:?} is missing: {remedy}",
+        "{path} contains {found} but its identity file {IDENTITY_FILE:?} is missing: {remedy}",
         remedy = remedy::MISSING
     )]
     MissingIdentity { path: PathBuf, found: &'static str },
@@ -123,12 +122,12 @@ impl DataDir {
     /// is marked as diverged, and on I/O errors.
     pub fn open(disk: &Arc<dyn Disk>, path: &Path, owner: &Owner) -> Result<DataDir, Error> {
         disk.create_dir(path).map_err(Error::io("create", path))?;
-        let lock_file = path.join(LOCK);
-        let lock = match disk.lock(&lock_file) {
+        let lock_path = path.join(LOCK_FILE);
+        let lock = match disk.lock(&lock_path) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 return Err(Error::InUse { path: path.to_owned() });
             }
-            other => other.map_err(Error::io("lock", &lock_file))?,
+            other => other.map_err(Error::io("lock", &lock_path))?,
         };
         let identity = match identity_file(path).read::<Identity>(&**disk)? {
             Some(identity) => identity,
@@ -139,7 +138,7 @@ impl DataDir {
             return Err(Error::WrongOwner { path: path.to_owned(), found, expected });
         }
         if let Some(reason) = read_divergence_reason(&**disk, path)? {
-            return Err(Error::Diverged { path: path.join(DIVERGED), reason });
+            return Err(Error::Diverged { path: path.join(DIVERGED_FILE), reason });
         }
         if log_created_file(path).read::<u128>(&**disk)?.is_some() && !has_segments(&**disk, path)? {
             return Err(Error::MissingLog { path: log_path(path) });
@@ -155,14 +154,14 @@ impl DataDir {
         let marker = log_created_file(&self.path);
         match marker.read::<u128>(disk)? {
             Some(_) => Ok(()),
-            None => Ok(marker.write(disk, &self.identity.instance)?),
+            None => Ok(marker.write(disk, &self.identity.instance_id)?),
         }
     }
 
     /// Returns the random id generated when this directory was created. It distinguishes the directory from
     /// any other that the node has had.
-    pub fn instance(&self) -> Uuid {
-        Uuid::from_u128(self.identity.instance)
+    pub fn instance_id(&self) -> Uuid {
+        Uuid::from_u128(self.identity.instance_id)
     }
 
     /// Returns the directory's path.
@@ -202,7 +201,7 @@ impl DivergenceMarker {
     /// Writes the marker without syncing, because the process must exit immediately. If a power loss discards
     /// the marker, the node detects the divergence again after it restarts.
     pub fn write(&self, reason: &str) {
-        let path = self.dir.join(DIVERGED);
+        let path = self.dir.join(DIVERGED_FILE);
         let written = self.disk.create(&path).and_then(|file| file.write_at(0, reason.as_bytes()));
         if let Err(error) = written {
             tracing::error!(
@@ -214,13 +213,13 @@ impl DivergenceMarker {
 }
 
 fn read_divergence_reason(disk: &dyn Disk, dir: &Path) -> Result<Option<String>, Error> {
-    let path = dir.join(DIVERGED);
+    let path = dir.join(DIVERGED_FILE);
     let file = match disk.open(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.map_err(Error::io("open", &path))?,
     };
-    let bytes = file.len().map_err(Error::io("get the size of", &path))?.min(REASON_BYTES_MAX);
-    let mut reason = vec![0; usize::try_from(bytes).expect("length is capped")];
+    let len = file.len().map_err(Error::io("get the size of", &path))?.min(REASON_BYTES_MAX);
+    let mut reason = vec![0; usize::try_from(len).expect("length is capped")];
     file.read_at(0, &mut reason).map_err(Error::io("read", &path))?;
     let reason = String::from_utf8_lossy(&reason).into_owned();
     Ok(Some(if reason.is_empty() { "this node's state was marked as diverged".to_owned() } else { reason }))
@@ -235,11 +234,11 @@ fn snapshots_path(path: &Path) -> PathBuf {
 }
 
 fn identity_file(dir: &Path) -> AtomicFile {
-    AtomicFile { magic: MAGIC, path: dir.join(IDENTITY) }
+    AtomicFile { magic: MAGIC, path: dir.join(IDENTITY_FILE) }
 }
 
 fn log_created_file(dir: &Path) -> AtomicFile {
-    AtomicFile { magic: MAGIC, path: dir.join(LOG_CREATED) }
+    AtomicFile { magic: MAGIC, path: dir.join(LOG_CREATED_FILE) }
 }
 
 fn has_segments(disk: &dyn Disk, dir: &Path) -> Result<bool, Error> {
@@ -253,7 +252,7 @@ fn has_segments(disk: &dyn Disk, dir: &Path) -> Result<bool, Error> {
 
 fn create_identity(disk: &dyn Disk, dir: &Path, owner: &Owner) -> Result<Identity, Error> {
     check_empty(disk, dir)?;
-    let identity = Identity { owner: owner.clone(), instance: Uuid::new_v4().as_u128() };
+    let identity = Identity { owner: owner.clone(), instance_id: Uuid::new_v4().as_u128() };
     identity_file(dir).write(disk, &identity)?;
     Ok(identity)
 }

@@ -12,15 +12,15 @@ use crate::peer::{Counters, Options, Refusal, wire};
 
 /// Splits `bytes` into peer frames, tries every decoder on each body and returns the number of successes.
 /// `count_calls` tries the decoders of the application's RPCs on one body.
-pub fn stream(bytes: &[u8], count_calls: impl Fn(&[u8]) -> usize) -> usize {
+pub fn decode_stream(bytes: &[u8], count_calls: impl Fn(&[u8]) -> usize) -> usize {
     let bytes_max = Options::new("fuzzed", 1).frame_bytes_max;
     let mut reader = FrameReader::new(bytes, bytes_max, Arc::new(Counters::default()));
-    let mut messages = 0;
+    let mut decodings = 0;
     // Reading from a slice is always ready.
     while let Some(Ok(Some(frame))) = reader.next().now_or_never() {
-        messages += count_decodings(&frame.body) + count_calls(&frame.body);
+        decodings += count_decodings(&frame.body) + count_calls(&frame.body);
     }
-    messages
+    decodings
 }
 
 /// Returns the number of message types that `body` decodes as.

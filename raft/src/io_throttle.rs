@@ -94,10 +94,10 @@ mod tests {
     fn bypass_lasts_until_all_guards_drop() {
         let bypass = ThrottleBypass::default();
         let throttle = IoThrottle::new(&bypass);
-        let (one, other) = (bypass.engage(), bypass.engage());
-        drop(one);
+        let (first, second) = (bypass.engage(), bypass.engage());
+        drop(first);
         assert_eq!(throttle.pause_after(WORK_MIN), None);
-        drop(other);
+        drop(second);
         assert!(throttle.pause_after(WORK_MIN).is_some());
     }
 }

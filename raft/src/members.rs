@@ -14,7 +14,7 @@ pub struct Members {
     /// Index of the membership entry, or `None` if the members come from the configuration.
     pub log_index: Option<u64>,
     /// Voter sets. There are two during joint consensus, when a quorum needs a majority of each.
-    pub voters: Vec<BTreeSet<NodeId>>,
+    pub voter_sets: Vec<BTreeSet<NodeId>>,
     /// Peer address of every member, including learners.
     pub addresses: BTreeMap<NodeId, String>,
 }
@@ -22,7 +22,7 @@ pub struct Members {
 impl Members {
     /// Creates a membership in which all configured nodes are voters.
     pub fn from_config(addresses: BTreeMap<NodeId, String>) -> Members {
-        Members { log_index: None, voters: vec![addresses.keys().copied().collect()], addresses }
+        Members { log_index: None, voter_sets: vec![addresses.keys().copied().collect()], addresses }
     }
 
     /// Converts the log's membership. Returns `None` if the log has none yet.
@@ -31,7 +31,7 @@ impl Members {
         let membership = stored.membership();
         Some(Members {
             log_index: Some(log_index),
-            voters: membership.get_joint_config().clone(),
+            voter_sets: membership.get_joint_config().clone(),
             addresses: membership.nodes().map(|(&node, info)| (node, info.addr.clone())).collect(),
         })
     }
@@ -43,7 +43,7 @@ impl Members {
 
     /// Returns the union of the voter sets.
     pub fn all_voters(&self) -> BTreeSet<NodeId> {
-        self.voters.iter().flatten().copied().collect()
+        self.voter_sets.iter().flatten().copied().collect()
     }
 
     /// Returns the voters other than `leader`, in failover order. The order is rotated per shard, so that a
@@ -58,7 +58,7 @@ impl Members {
 
     /// Returns whether `node` is in any voter set.
     pub fn is_voter(&self, node: NodeId) -> bool {
-        self.voters.iter().any(|set| set.contains(&node))
+        self.voter_sets.iter().any(|set| set.contains(&node))
     }
 
     /// Returns whether `node` is a voter or a learner.
@@ -68,17 +68,17 @@ impl Members {
 
     /// Returns whether the group is in joint consensus.
     pub fn is_joint(&self) -> bool {
-        self.voters.len() > 1
+        self.voter_sets.len() > 1
     }
 
     /// Returns the voters that remain after any ongoing change completes.
     pub fn target_voters(&self) -> BTreeSet<NodeId> {
-        self.voters.last().cloned().unwrap_or_default()
+        self.voter_sets.last().cloned().unwrap_or_default()
     }
 
     /// Returns whether `nodes` include a majority of each voter set.
     pub fn is_quorum(&self, nodes: &BTreeSet<NodeId>) -> bool {
-        is_quorum(&self.voters, nodes)
+        is_quorum(&self.voter_sets, nodes)
     }
 
     /// Returns whichever membership comes from the later log entry.
@@ -88,9 +88,9 @@ impl Members {
 }
 
 /// Returns whether `nodes` include a majority of each set in `voters`.
-pub fn is_quorum(voters: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
+pub fn is_quorum(voter_sets: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
     let has_majority = |set: &BTreeSet<NodeId>| set.intersection(nodes).count() * 2 > set.len();
-    !voters.is_empty() && voters.iter().all(has_majority)
+    !voter_sets.is_empty() && voter_sets.iter().all(has_majority)
 }
 
 /// Shared handle to a shard's current membership on this node.
@@ -116,9 +116,9 @@ impl SharedMembership {
     /// Stores `members` and returns whether they changed.
     pub fn set(&self, members: Members) -> bool {
         self.0.send_if_modified(|current| {
-            let changed = *current != members;
+            let is_changed = *current != members;
             *current = members;
-            changed
+            is_changed
         })
     }
 }
@@ -127,10 +127,12 @@ impl SharedMembership {
 mod tests {
     use super::*;
 
-    fn members(voters: &[&[NodeId]]) -> Members {
-        let voters: Vec<BTreeSet<NodeId>> = voters.iter().map(|set| set.iter().copied().collect()).collect();
-        let addresses = voters.iter().flatten().map(|&node| (node, format!("node-{node}:9080"))).collect();
-        Members { log_index: Some(7), voters, addresses }
+    fn members(voter_sets: &[&[NodeId]]) -> Members {
+        let voter_sets: Vec<BTreeSet<NodeId>> =
+            voter_sets.iter().map(|set| set.iter().copied().collect()).collect();
+        let addresses =
+            voter_sets.iter().flatten().map(|&node| (node, format!("node-{node}:9080"))).collect();
+        Members { log_index: Some(7), voter_sets, addresses }
     }
 
     #[test]

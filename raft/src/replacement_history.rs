@@ -30,7 +30,6 @@ pub struct ReplacementUpdate {
 
 /// Conflict between a requested replacement and an ongoing or completed one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum ReplacementConflict {
     #[error("node {new} was already replaced, and its id cannot be reused: give the new node an unused id")]
     NewIsRetired { new: NodeId },
@@ -234,10 +233,10 @@ mod tests {
 
     #[test]
     fn merge_is_commutative_union() {
-        let (one, other) = (history(&[(3, 4)], &[3]), history(&[(2, 5)], &[2]));
-        let both = one.clone().merge(&other);
-        assert_eq!(both, other.clone().merge(&one));
-        assert!(both.is_superset(&one) && both.is_superset(&other) && !one.is_superset(&other));
+        let (left, right) = (history(&[(3, 4)], &[3]), history(&[(2, 5)], &[2]));
+        let both = left.clone().merge(&right);
+        assert_eq!(both, right.clone().merge(&left));
+        assert!(both.is_superset(&left) && both.is_superset(&right) && !left.is_superset(&right));
         assert_eq!((both.len(), both.retired()), (4, &[2, 3].into()));
     }
 }

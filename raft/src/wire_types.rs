@@ -74,7 +74,7 @@ pub(crate) type RaftMembership = openraft::Membership<NodeId, BasicNode>;
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Membership {
     /// There are two during joint consensus.
-    voters: Vec<BTreeSet<NodeId>>,
+    voter_sets: Vec<BTreeSet<NodeId>>,
     /// Addresses of voters and learners.
     addresses: BTreeMap<NodeId, String>,
 }
@@ -88,16 +88,16 @@ pub(crate) struct InvalidMembership(String);
 impl Membership {
     /// Returns an upper bound on the encoded size of `membership`.
     pub(crate) fn bytes_max(membership: &RaftMembership) -> usize {
-        let voters: usize = membership.get_joint_config().iter().map(|set| 9 + 9 * set.len()).sum();
-        let nodes: usize = membership.nodes().map(|(_, node)| 18 + node.addr.len()).sum();
-        18 + voters + nodes
+        let voter_bytes: usize = membership.get_joint_config().iter().map(|set| 9 + 9 * set.len()).sum();
+        let address_bytes: usize = membership.nodes().map(|(_, node)| 18 + node.addr.len()).sum();
+        18 + voter_bytes + address_bytes
     }
 }
 
 impl From<&RaftMembership> for Membership {
     fn from(membership: &RaftMembership) -> Membership {
         Membership {
-            voters: membership.get_joint_config().clone(),
+            voter_sets: membership.get_joint_config().clone(),
             addresses: membership.nodes().map(|(&id, node)| (id, node.addr.clone())).collect(),
         }
     }
@@ -109,7 +109,8 @@ impl TryFrom<Membership> for RaftMembership {
     fn try_from(membership: Membership) -> Result<RaftMembership, InvalidMembership> {
         let nodes: BTreeMap<NodeId, BasicNode> =
             membership.addresses.into_iter().map(|(id, addr)| (id, BasicNode { addr })).collect();
-        RaftMembership::new(membership.voters, nodes).map_err(|error| InvalidMembership(error.to_string()))
+        RaftMembership::new(membership.voter_sets, nodes)
+            .map_err(|error| InvalidMembership(error.to_string()))
     }
 }
 

@@ -15,9 +15,9 @@ use raft::types::{LeaderId, LogId, SnapshotMeta, StoredMembership};
 const SHARD: ShardId = ShardId(7);
 const CHUNK: usize = 64 << 10;
 /// Buffer size at which the writer flushes.
-const WRITE: usize = 256 << 10;
+const FLUSH_SIZE: usize = 256 << 10;
 /// Content size of the snapshot that the corruption tests damage.
-const CORRUPTED_BYTES: usize = 100_000;
+const CORRUPTION_TEST_BYTES: usize = 100_000;
 /// Content of the golden file in `tests/samples`, which checks that every format remains readable.
 const SAMPLE_CONTENT: &[u8] = b"what a shard was";
 
@@ -31,10 +31,10 @@ fn current_path() -> PathBuf {
 }
 
 fn open(disk: &SimDisk) -> SnapshotStore {
-    SnapshotStore::open(disk.process(), dir()).unwrap()
+    SnapshotStore::open(disk.process_handle(), dir()).unwrap()
 }
 
-fn id(term: u64, index: u64) -> LogId {
+fn log_id(term: u64, index: u64) -> LogId {
     LogId { leader_id: LeaderId { term, node_id: 2 }, index }
 }
 
@@ -42,8 +42,8 @@ fn meta(index: u64) -> SnapshotMeta {
     let nodes = BTreeMap::from([(1, BasicNode::new("one:1")), (2, BasicNode::new("two:2"))]);
     let membership = Membership::new(vec![[1].into(), [1, 2].into()], nodes).unwrap();
     SnapshotMeta {
-        last_log_id: Some(id(3, index)),
-        last_membership: StoredMembership::new(Some(id(1, 4)), membership),
+        last_log_id: Some(log_id(3, index)),
+        last_membership: StoredMembership::new(Some(log_id(1, 4)), membership),
     }
 }
 
@@ -84,9 +84,18 @@ fn current_index(store: &SnapshotStore) -> Option<u64> {
 
 #[test]
 fn content_of_any_length_round_trips() {
-    for bytes in
-        [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK + 17, WRITE - 1, WRITE, 3 * WRITE + 17, 40 * WRITE]
-    {
+    for bytes in [
+        0,
+        1,
+        CHUNK - 1,
+        CHUNK,
+        CHUNK + 1,
+        3 * CHUNK + 17,
+        FLUSH_SIZE - 1,
+        FLUSH_SIZE,
+        3 * FLUSH_SIZE + 17,
+        40 * FLUSH_SIZE,
+    ] {
         let disk = SimDisk::new();
         let written = write(&open(&disk), 9, &content(1, bytes)).unwrap();
         let reopened = open(&disk).current(SHARD).unwrap().unwrap();
@@ -101,17 +110,17 @@ fn content_of_any_length_round_trips() {
 #[test]
 fn small_writes_happen_only_on_explicit_flush() {
     let writes = |flush_eagerly| {
-        let (disk, all) = (SimDisk::new(), content(1, 4 * WRITE));
+        let (disk, data) = (SimDisk::new(), content(1, 4 * FLUSH_SIZE));
         let mut writer = open(&disk).create(SHARD, meta(9)).unwrap();
         let before = disk.writes();
-        for bytes in all.chunks(1_000) {
+        for bytes in data.chunks(1_000) {
             writer.write(bytes).unwrap();
             if flush_eagerly {
                 writer.flush_blocks().unwrap();
             }
         }
         let writes = disk.writes() - before;
-        assert_eq!(read(&writer.finish().unwrap()), all);
+        assert_eq!(read(&writer.finish().unwrap()), data);
         writes
     };
     assert_eq!([false, true].map(writes), [4, 16]);
@@ -120,11 +129,11 @@ fn small_writes_happen_only_on_explicit_flush() {
 #[test]
 fn any_range_can_be_read() {
     let disk = SimDisk::new();
-    let all = content(2, 2 * CHUNK + 100);
-    let file = write(&open(&disk), 9, &all).unwrap();
+    let data = content(2, 2 * CHUNK + 100);
+    let file = write(&open(&disk), 9, &data).unwrap();
     for offset in [0, 1, CHUNK - 1, CHUNK, 2 * CHUNK + 99, 2 * CHUNK + 100, 5 * CHUNK] {
         for max in [0, 1, 100, CHUNK, 10 * CHUNK] {
-            let expected = all.get(offset..).map_or(&[][..], |rest| &rest[..max.min(rest.len())]);
+            let expected = data.get(offset..).map_or(&[][..], |rest| &rest[..max.min(rest.len())]);
             assert_eq!(file.read_at(offset as u64, max).unwrap(), expected, "{offset} {max}");
         }
     }
@@ -164,8 +173,8 @@ fn snapshot_of_another_shard_is_rejected() {
     let store = open(&disk);
     write(&store, 5, b"seven").unwrap();
     assert!(store.current(ShardId(8)).unwrap().is_none());
-    let other = dir().join("shard-00008.snapshot");
-    disk.rename(&current_path(), &other).unwrap();
+    let other_path = dir().join("shard-00008.snapshot");
+    disk.rename(&current_path(), &other_path).unwrap();
     let error = open(&disk).current(ShardId(8)).unwrap_err();
     assert!(error.to_string().contains("another shard"), "{error}");
 }
@@ -197,7 +206,7 @@ fn empty_snapshot_round_trips() {
 
 fn error_after(corrupt: impl FnOnce(&SimDisk)) -> Error {
     let disk = SimDisk::new();
-    write(&open(&disk), 1, &content(1, CORRUPTED_BYTES)).unwrap();
+    write(&open(&disk), 1, &content(1, CORRUPTION_TEST_BYTES)).unwrap();
     corrupt(&disk);
     open(&disk).current(SHARD).expect_err("corruption must be detected")
 }
@@ -205,7 +214,7 @@ fn error_after(corrupt: impl FnOnce(&SimDisk)) -> Error {
 #[test]
 fn bit_flip_is_detected() {
     let disk = SimDisk::new();
-    write(&open(&disk), 1, &content(1, CORRUPTED_BYTES)).unwrap();
+    write(&open(&disk), 1, &content(1, CORRUPTION_TEST_BYTES)).unwrap();
     let len = disk.bytes(&current_path()).len();
     let ends = (0..200).chain(len - 200..len);
     for offset in ends.chain((0..len).step_by(2777)) {
@@ -225,7 +234,7 @@ fn bit_flip_is_detected() {
 #[test]
 fn truncated_file_is_detected() {
     let disk = SimDisk::new();
-    write(&open(&disk), 1, &content(1, CORRUPTED_BYTES)).unwrap();
+    write(&open(&disk), 1, &content(1, CORRUPTION_TEST_BYTES)).unwrap();
     let len = disk.bytes(&current_path()).len();
     for truncated_len in (0..100).chain([len / 2, len - 25, len - 24, len - 1]) {
         let error = error_after(|disk| disk.truncate(&current_path(), truncated_len));
@@ -236,7 +245,7 @@ fn truncated_file_is_detected() {
 #[test]
 fn corruption_after_open_is_detected_on_read() {
     let disk = SimDisk::new();
-    let file = write(&open(&disk), 1, &content(1, CORRUPTED_BYTES)).unwrap();
+    let file = write(&open(&disk), 1, &content(1, CORRUPTION_TEST_BYTES)).unwrap();
     disk.flip_bit(&current_path(), 90_000, 2);
     assert_eq!(file.read_at(0, 1000).unwrap(), content(1, 1000));
     let error = file.read_at(65_536, 1000).unwrap_err();
@@ -252,7 +261,7 @@ fn snapshot_replacement_is_crash_atomic() {
             write(&open(&disk), 1, &content(1, 150_000)).unwrap();
             let store = open(&disk);
             disk.cut_power_after(operations);
-            let finished = write(&store, 2, &content(2, 700_000)).is_ok();
+            let has_finished = write(&store, 2, &content(2, 700_000)).is_ok();
             disk.crash(seed);
 
             let store = open(&disk);
@@ -260,7 +269,7 @@ fn snapshot_replacement_is_crash_atomic() {
                 store.current(SHARD).unwrap_or_else(|error| panic!("{operations}, seed {seed}: {error}"));
             let file = file.expect("the first snapshot is durable");
             let index = current_index(&store).unwrap();
-            assert!(index == 2 || !finished, "{operations}, seed {seed}");
+            assert!(index == 2 || !has_finished, "{operations}, seed {seed}");
             let expected = if index == 2 { content(2, 700_000) } else { content(1, 150_000) };
             assert_eq!(read(&file), expected, "{operations}, seed {seed}");
             assert_eq!(disk.files(), [current_path()], "{operations}, seed {seed}");
@@ -280,8 +289,8 @@ fn failed_sync_keeps_previous_snapshot() {
         assert_eq!(current_index(&store), Some(1));
         // The rename may already have happened, in which case the new file is complete.
         disk.crash(1);
-        let found = current_index(&open(&disk)).unwrap();
-        assert!(found == 1 || syncs == 1, "{found}");
+        let index = current_index(&open(&disk)).unwrap();
+        assert!(index == 1 || syncs == 1, "{index}");
     }
 }
 

@@ -28,9 +28,9 @@ pub(crate) enum Error {
     )]
     SameName { path: PathBuf, name: String },
     #[error(
-        "{path} configures {configured} shards, but the backup has {shards}; the shard count cannot change"
+        "{path} configures {configured} shards, but the backup has {in_backup}; the shard count cannot change"
     )]
-    ShardCountMismatch { path: PathBuf, configured: u16, shards: usize },
+    ShardCountMismatch { path: PathBuf, configured: u16, in_backup: usize },
     #[error(
         "node {node} of cluster {cluster:?} is still running at {http}, so both clusters would process the \
          same payments; stop the old cluster permanently, or restore without [payment] to inspect the data"
@@ -47,7 +47,7 @@ impl Error {
     }
 
     /// Returns whether the error is caused by invalid usage or configuration.
-    pub(crate) fn is_misuse(&self) -> bool {
+    pub(crate) fn is_usage_error(&self) -> bool {
         matches!(
             self,
             Error::NotEmpty { .. }

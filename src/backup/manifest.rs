@@ -62,9 +62,9 @@ impl Manifest {
         dir: &Path,
         cluster: String,
         nodes: Vec<Node>,
-        shards: u16,
+        shard_count: u16,
     ) -> Result<Manifest, Error> {
-        let shards = (0..shards).map(|number| {
+        let shards = (0..shard_count).map(|number| {
             let file = shard_file_name(number);
             let checked = restore::verify_snapshot(&dir.join(&file), ShardId(number))?;
             Ok(Shard { file, bytes: checked.bytes, crc32c: checked.crc32c, log_index: checked.log_index })
@@ -127,8 +127,8 @@ impl Manifest {
         for (number, shard) in (0..).zip(&manifest.shards) {
             let file = dir.join(shard_file_name(number));
             let checked = restore::verify_snapshot(&file, ShardId(number))?;
-            let found = (checked.bytes, checked.crc32c, checked.log_index);
-            if found != (shard.bytes, shard.crc32c, shard.log_index) {
+            let actual = (checked.bytes, checked.crc32c, checked.log_index);
+            if actual != (shard.bytes, shard.crc32c, shard.log_index) {
                 let reason = format!("its size, checksum or log index ({}) differs", checked.log_index);
                 return Err(Error::Mismatch { path: file, reason });
             }

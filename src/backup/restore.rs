@@ -47,8 +47,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         return Err(Error::SameName { path: args.config.clone(), name: manifest.cluster });
     }
     if usize::from(config.cluster.shards) != manifest.shards.len() {
-        let (configured, shards) = (config.cluster.shards, manifest.shards.len());
-        return Err(Error::ShardCountMismatch { path: args.config.clone(), configured, shards });
+        let (configured, in_backup) = (config.cluster.shards, manifest.shards.len());
+        return Err(Error::ShardCountMismatch { path: args.config.clone(), configured, in_backup });
     }
     if config.payment.is_some() {
         ensure_old_cluster_stopped(&manifest)?;
@@ -69,8 +69,10 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
             .collect();
         output::json(&json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": restored }));
     } else {
-        let (name, old, taken_at) = (&config.cluster.name, &manifest.cluster, &manifest.taken_at);
-        output::line(format!("restored cluster {name} from the backup of cluster {old} taken at {taken_at}"));
+        let (name, old_name, taken_at) = (&config.cluster.name, &manifest.cluster, &manifest.taken_at);
+        output::line(format!(
+            "restored cluster {name} from the backup of cluster {old_name} taken at {taken_at}"
+        ));
     }
     Ok(())
 }

@@ -27,7 +27,7 @@ pub(super) const CERTIFICATE_MODE: u32 = 0o644;
 
 /// The signing CA and the bundle of all trusted CA certificates.
 pub(super) struct CertificateAuthority {
-    files: CaPaths,
+    paths: CaPaths,
     issuer: Issuer<'static, KeyPair>,
     pub(super) signing_certificate: CertificateDer<'static>,
     pub(super) trusted: Vec<CertificateDer<'static>>,
@@ -42,8 +42,8 @@ pub(super) struct CaPaths {
 
 impl CertificateAuthority {
     /// Loads the CA, or returns `None` if neither file exists. Blocks.
-    pub(super) fn open(files: &CaPaths) -> Result<Option<CertificateAuthority>, Error> {
-        let CaPaths { certificates, key } = files;
+    pub(super) fn open(paths: &CaPaths) -> Result<Option<CertificateAuthority>, Error> {
+        let CaPaths { certificates, key } = paths;
         let incomplete = |existing: &Path, missing: &Path| Error::IncompleteCa {
             existing: existing.into(),
             missing: missing.into(),
@@ -65,37 +65,37 @@ impl CertificateAuthority {
         let signing_certificate = signing_certificate
             .ok_or_else(|| Error::KeyMismatch { key: key.clone(), certificates: certificates.clone() })?;
         let ca_error = |source| Error::Ca { path: key.clone(), source };
-        let pair = KeyPair::try_from(&private_key).map_err(ca_error)?;
-        let issuer = Issuer::from_ca_cert_der(&signing_certificate, pair).map_err(ca_error)?;
-        Ok(Some(CertificateAuthority { files: files.clone(), issuer, signing_certificate, trusted }))
+        let key_pair = KeyPair::try_from(&private_key).map_err(ca_error)?;
+        let issuer = Issuer::from_ca_cert_der(&signing_certificate, key_pair).map_err(ca_error)?;
+        Ok(Some(CertificateAuthority { paths: paths.clone(), issuer, signing_certificate, trusted }))
     }
 
     /// Creates and writes a new signing CA for `cluster`. The `trusted` certificates stay in the bundle.
     /// Blocks.
     pub(super) fn create(
-        files: &CaPaths,
+        paths: &CaPaths,
         cluster: &str,
         trusted: Vec<CertificateDer<'static>>,
     ) -> Result<CertificateAuthority, Error> {
-        let ca_error = |source| Error::Ca { path: files.key.clone(), source };
+        let ca_error = |source| Error::Ca { path: paths.key.clone(), source };
         let mut params = CertificateParams::default();
-        let today = humantime::format_rfc3339_seconds(UNIX_EPOCH + telemetry::wall_clock::now()).to_string();
-        params.distinguished_name = common_name(&format!("CA of the flashsale cluster {cluster}, {today}"));
+        let now = humantime::format_rfc3339_seconds(UNIX_EPOCH + telemetry::wall_clock::now()).to_string();
+        params.distinguished_name = common_name(&format!("CA of the flashsale cluster {cluster}, {now}"));
         (params.not_before, params.not_after) = validity_period(LIFETIME);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let pair = KeyPair::generate().map_err(ca_error)?;
-        let signing_certificate = params.self_signed(&pair).map_err(ca_error)?.der().clone();
-        let key = pair.serialize_pem();
+        let key_pair = KeyPair::generate().map_err(ca_error)?;
+        let signing_certificate = params.self_signed(&key_pair).map_err(ca_error)?.der().clone();
+        let key = key_pair.serialize_pem();
         let authority = CertificateAuthority {
-            files: files.clone(),
-            issuer: Issuer::new(params, pair),
+            paths: paths.clone(),
+            issuer: Issuer::new(params, key_pair),
             trusted: [vec![signing_certificate.clone()], trusted].concat(),
             signing_certificate,
         };
         // Write the bundle first: after a crash in between, the old key still matches a certificate in it.
         authority.write_certificates()?;
-        write_atomically(&files.key, &key, KEY_MODE)?;
+        write_atomically(&paths.key, &key, KEY_MODE)?;
         Ok(authority)
     }
 
@@ -114,13 +114,13 @@ impl CertificateAuthority {
     ) -> Result<(String, String), rcgen::Error> {
         (params.not_before, params.not_after) = validity_period(lifetime);
         params.use_authority_key_identifier_extension = true;
-        let pair = KeyPair::generate()?;
-        let certificate = params.signed_by(&pair, &self.issuer)?;
-        Ok((certificate.pem(), pair.serialize_pem()))
+        let key_pair = KeyPair::generate()?;
+        let certificate = params.signed_by(&key_pair, &self.issuer)?;
+        Ok((certificate.pem(), key_pair.serialize_pem()))
     }
 
     fn write_certificates(&self) -> Result<(), Error> {
-        write_atomically(&self.files.certificates, &pem::encode(&self.trusted), CERTIFICATE_MODE)
+        write_atomically(&self.paths.certificates, &pem::encode(&self.trusted), CERTIFICATE_MODE)
     }
 }
 

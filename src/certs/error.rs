@@ -44,7 +44,7 @@ impl Error {
     }
 
     /// Returns whether the error is caused by invalid usage or configuration.
-    pub(crate) fn is_misuse(&self) -> bool {
+    pub(crate) fn is_usage_error(&self) -> bool {
         match self {
             Error::Config(_)
             | Error::NoDirectory { .. }

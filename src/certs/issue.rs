@@ -49,9 +49,9 @@ pub(crate) enum IssueMode {
 /// Issues certificates. Blocks.
 pub(crate) fn issue(request: &IssueRequest<'_>) -> Result<IssueReport, Error> {
     private::create_dir(&request.tls.directory).map_err(Error::io("create", &request.tls.directory))?;
-    let bundle = request.tls.files(0).ca;
-    let files = CaPaths { key: bundle.with_extension("key"), certificates: bundle };
-    let (ca, authority) = prepare_ca(request, &files)?;
+    let bundle = request.tls.paths(0).ca;
+    let paths = CaPaths { key: bundle.with_extension("key"), certificates: bundle };
+    let (ca, authority) = prepare_ca(request, &paths)?;
     let nodes: Result<Vec<NodeCertificateReport>, Error> = match request.mode {
         IssueMode::CreateMissing | IssueMode::Renew => {
             request.nodes.iter().map(|node| issue_for_node(request, node, &authority)).collect()
@@ -64,25 +64,25 @@ pub(crate) fn issue(request: &IssueRequest<'_>) -> Result<IssueReport, Error> {
 
 fn prepare_ca(
     request: &IssueRequest<'_>,
-    files: &CaPaths,
+    paths: &CaPaths,
 ) -> Result<(CaReport, CertificateAuthority), Error> {
-    let existing = CertificateAuthority::open(files)?;
+    let existing = CertificateAuthority::open(paths)?;
     let (authority, is_new) = match (existing, request.mode) {
-        (None, _) => (CertificateAuthority::create(files, request.cluster, Vec::new())?, true),
+        (None, _) => (CertificateAuthority::create(paths, request.cluster, Vec::new())?, true),
         (Some(old), IssueMode::NewCa) => {
-            (CertificateAuthority::create(files, request.cluster, old.trusted)?, true)
+            (CertificateAuthority::create(paths, request.cluster, old.trusted)?, true)
         }
         (Some(mut existing), IssueMode::DropOldCa) => {
-            check_renewed(request, &existing, &files.certificates)?;
+            check_renewed(request, &existing, &paths.certificates)?;
             existing.remove_old_cas()?;
             (existing, false)
         }
         (Some(existing), IssueMode::CreateMissing | IssueMode::Renew) => (existing, false),
     };
     let certificates = authority.trusted.iter();
-    let trusted = certificates.map(|certificate| CertificateInfo::parse(certificate, &files.certificates));
+    let trusted = certificates.map(|certificate| CertificateInfo::parse(certificate, &paths.certificates));
     let expires = trusted.map(|parsed| Ok(parsed?.expiry_date())).collect::<Result<_, Error>>()?;
-    let (file, key) = (files.certificates.clone(), files.key.clone());
+    let (file, key) = (paths.certificates.clone(), paths.key.clone());
     Ok((CaReport { file, key, is_new, expires }, authority))
 }
 
@@ -91,10 +91,10 @@ fn prepare_ca(
 fn check_renewed(
     request: &IssueRequest<'_>,
     authority: &CertificateAuthority,
-    file: &Path,
+    bundle: &Path,
 ) -> Result<(), Error> {
-    let ca = CertificateInfo::parse(&authority.signing_certificate, file)?;
-    let certificates = request.nodes.iter().map(|node| request.tls.files(node.id).peer.certificate);
+    let ca = CertificateInfo::parse(&authority.signing_certificate, bundle)?;
+    let certificates = request.nodes.iter().map(|node| request.tls.paths(node.id).peer.certificate);
     for path in certificates.filter(|path| path.exists()) {
         if read_certificate(&path)?.has_other_issuer(&ca) {
             return Err(Error::NotRenewed { path });
@@ -108,12 +108,12 @@ fn issue_for_node(
     node: &NodeSection,
     authority: &CertificateAuthority,
 ) -> Result<NodeCertificateReport, Error> {
-    let files = request.tls.files(node.id);
-    let pair = files.peer;
+    let paths = request.tls.paths(node.id);
+    let pair = paths.peer;
     let is_new = request.mode == IssueMode::Renew || !(pair.certificate.exists() && pair.key.exists());
     if is_new {
         let failed = |source| Error::Node { node: node.id, source };
-        let params = params(request, node).map_err(failed)?;
+        let params = certificate_params(request, node).map_err(failed)?;
         let (certificate, key) = authority.sign(params, request.lifetime).map_err(failed)?;
         write_atomically(&pair.key, &key, KEY_MODE)?;
         write_atomically(&pair.certificate, &certificate, CERTIFICATE_MODE)?;
@@ -126,7 +126,7 @@ fn issue_for_node(
     Ok(NodeCertificateReport {
         node: node.id,
         is_new,
-        ca: files.ca,
+        ca: paths.ca,
         certificate: pair.certificate,
         key: pair.key,
         names,
@@ -148,17 +148,20 @@ fn read_certificate(path: &Path) -> Result<CertificateInfo, Error> {
 
 /// Builds the certificate parameters: a URI that identifies the node to its peers, and host names for
 /// clients.
-fn params(request: &IssueRequest<'_>, node: &NodeSection) -> Result<CertificateParams, rcgen::Error> {
+fn certificate_params(
+    request: &IssueRequest<'_>,
+    node: &NodeSection,
+) -> Result<CertificateParams, rcgen::Error> {
     let mut hosts: Vec<String> = Vec::new();
-    let node_hosts = node.endpoints().filter_map(|(_, endpoint)| endpoint.host());
+    let node_hosts = node.listeners().filter_map(|(_, listener)| listener.host());
     for host in node_hosts.chain(request.names.iter().cloned()).chain(LOOPBACK_NAMES.map(str::to_owned)) {
         if !hosts.contains(&host) {
             hosts.push(host);
         }
     }
     let mut params = CertificateParams::new(hosts)?;
-    let name = Ia5String::try_from(raft::peer::tls::node_uri(request.cluster, node.id))?;
-    params.subject_alt_names.insert(0, SanType::URI(name));
+    let uri = Ia5String::try_from(raft::peer::tls::node_uri(request.cluster, node.id))?;
+    params.subject_alt_names.insert(0, SanType::URI(uri));
     params.distinguished_name =
         common_name(&format!("node {} of the flashsale cluster {}", node.id, request.cluster));
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -216,10 +219,10 @@ impl Display for IssueReport {
         for NodeCertificateReport { node, ca, certificate, key, .. } in nodes {
             writeln!(f, "copy to node {node}: {} {} {}", ca.display(), certificate.display(), key.display())?;
         }
-        let distribute = format!("next: replace the CA file on all nodes and clients with {bundle}");
+        let next_step = format!("next: replace the CA file on all nodes and clients with {bundle}");
         match mode {
-            IssueMode::NewCa => write!(f, "{distribute}, then run --renew"),
-            IssueMode::DropOldCa => f.write_str(&distribute),
+            IssueMode::NewCa => write!(f, "{next_step}, then run --renew"),
+            IssueMode::DropOldCa => f.write_str(&next_step),
             IssueMode::CreateMissing | IssueMode::Renew => {
                 write!(
                     f,

@@ -41,7 +41,7 @@ pub(crate) struct Api {
     /// Index of the node that responded last. Calls start there, so that a hung node delays only the first
     /// call of a series.
     preferred: AtomicUsize,
-    token: Option<HeaderValue>,
+    auth_header: Option<HeaderValue>,
     tls: Arc<ClientConfig>,
     http: reqwest::Client,
 }
@@ -117,13 +117,13 @@ impl Api {
             return Err(Error::Url { url: String::new(), reason: "no URL given".to_owned() });
         }
         let bearer = token.and_then(|token| HeaderValue::try_from(format!("Bearer {}", token.expose())).ok());
-        let token = bearer.map(|mut bearer| {
+        let auth_header = bearer.map(|mut bearer| {
             bearer.set_sensitive(true);
             bearer
         });
         let tls = connect::tls_config(&nodes, ca)?;
         let http = outbound::direct(tls.clone()).build().expect("the TLS configuration is a rustls one");
-        Ok(Api { nodes, preferred: AtomicUsize::new(0), token, tls: Arc::new(tls), http })
+        Ok(Api { nodes, preferred: AtomicUsize::new(0), auth_header, tls: Arc::new(tls), http })
     }
 
     /// Resolves the nodes' addresses, for callers that open their own connections.
@@ -142,7 +142,7 @@ impl Api {
     pub(crate) async fn call(&self, call: Call) -> Result<Reply, Error> {
         let start = Instant::now();
         loop {
-            let mut tried = Vec::new();
+            let mut reasons = Vec::new();
             let mut is_retryable = false;
             let first = self.preferred.load(Ordering::Relaxed);
             for (index, node) in self.nodes.iter().enumerate().cycle().skip(first).take(self.nodes.len()) {
@@ -153,12 +153,12 @@ impl Api {
                     }
                     Err(failure) => {
                         is_retryable |= failure.is_retryable;
-                        tried.push(format!("{}: {}", base_url(node), failure.reason));
+                        reasons.push(format!("{}: {}", base_url(node), failure.reason));
                     }
                 }
             }
             if !is_retryable || start.elapsed() > RETRY_TIMEOUT {
-                return Err(Error::NoResponse { tried: tried.join("; ") });
+                return Err(Error::NoResponse { reasons: reasons.join("; ") });
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
@@ -168,15 +168,15 @@ impl Api {
     pub(crate) async fn download(&self, call: &Call, path: &Path) -> Result<(), Error> {
         let start = Instant::now();
         loop {
-            let mut tried = Vec::new();
+            let mut reasons = Vec::new();
             for node in &self.nodes {
                 match self.download_from(node, call, path).await? {
                     Ok(()) => return Ok(()),
-                    Err(reason) => tried.push(format!("{}: {reason}", base_url(node))),
+                    Err(reason) => reasons.push(format!("{}: {reason}", base_url(node))),
                 }
             }
             if start.elapsed() > RETRY_TIMEOUT {
-                return Err(Error::NoResponse { tried: tried.join("; ") });
+                return Err(Error::NoResponse { reasons: reasons.join("; ") });
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
@@ -196,7 +196,7 @@ impl Api {
                 Err(_) => return Ok(Err(timeout_message(REQUEST_TIMEOUT))),
             };
             if matches!(reply.status, 503 | 504) {
-                return Ok(Err(reply.problem()));
+                return Ok(Err(reply.status_and_code()));
             }
             return reply.error_for_status(&call.resource()).map(|_| Ok(()));
         }
@@ -217,7 +217,7 @@ impl Api {
         };
         // 503 means not executed. 504 means unknown, and the idempotency key makes a retry safe.
         if matches!(reply.status, 503 | 504) {
-            return Ok(Err(NodeFailure { reason: reply.problem(), is_retryable: true }));
+            return Ok(Err(NodeFailure { reason: reply.status_and_code(), is_retryable: true }));
         }
         Ok(Ok(reply))
     }
@@ -238,8 +238,8 @@ impl Api {
                 form_urlencoded::Serializer::for_suffix(url, query_start).extend_pairs(&call.query).finish();
         }
         let mut request = self.http.request(call.method.clone(), &url);
-        if let Some(token) = &self.token {
-            request = request.header(AUTHORIZATION, token.clone());
+        if let Some(auth_header) = &self.auth_header {
+            request = request.header(AUTHORIZATION, auth_header.clone());
         }
         for (name, value) in &call.headers {
             request = request.header(*name, value);

@@ -26,16 +26,16 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let reply = args.target.api()?.call(Call::get("/v1/audit").query("product_id", args.product)).await?;
     let text = reply.text.clone();
     let report: AuditReport = reply.json()?;
-    output::line(if args.target.json { text } else { show(&report) });
+    output::line(if args.target.json { text } else { format_report(&report) });
     if report.ok { Ok(()) } else { Err(Error::Violations { count: report.violations.len() }) }
 }
 
-fn show(report: &AuditReport) -> String {
+fn format_report(report: &AuditReport) -> String {
     let mut table = Table::new(["product", "node", "total", "available", "held", "sold", "orders"]);
     for ProductAudit { product_id, node, total, available, held, sold, orders, .. } in &report.products {
         table.row([product_id, node, total, available, held, sold, orders]);
     }
-    let payments = show_payments(report).map(|section| section + "\n").unwrap_or_default();
+    let payments = format_payments(report).map(|section| section + "\n").unwrap_or_default();
     format!("{}\n{payments}{}", table.render(), summary(report))
 }
 
@@ -67,9 +67,9 @@ fn format_nodes(ids: &[u64]) -> String {
 
 /// Formats per-product counts, currency totals and open alarms. Returns `None` if no product has provider
 /// payments.
-fn show_payments(report: &AuditReport) -> Option<String> {
-    let paid = || report.products.iter().filter(|product| has_payments(&product.payments));
-    paid().next()?;
+fn format_payments(report: &AuditReport) -> Option<String> {
+    let with_payments = || report.products.iter().filter(|product| has_payments(&product.payments));
+    with_payments().next()?;
     let mut table = Table::new([
         "product",
         "node",
@@ -81,7 +81,7 @@ fn show_payments(report: &AuditReport) -> Option<String> {
         "refunds failed",
         "alarms",
     ]);
-    for ProductAudit { product_id, node, payments, .. } in paid() {
+    for ProductAudit { product_id, node, payments, .. } in with_payments() {
         let PaymentCounts { paying, orders, refunds, alarms, .. } = payments;
         table.row([
             product_id,
@@ -136,11 +136,11 @@ fn format_alarms(payments: &PaymentAudit) -> Option<String> {
         table.row([alarm, reservation_id, product_id, attempt, &payment_id.as_deref().unwrap_or_default()]);
     }
     let table = table.render();
-    let more = alarm_count(&payments.counts.alarms).saturating_sub(open.len() as u64);
-    match (open.is_empty(), more) {
+    let unlisted = alarm_count(&payments.counts.alarms).saturating_sub(open.len() as u64);
+    match (open.is_empty(), unlisted) {
         (true, _) => None,
         (false, 0) => Some(format!("\n{table}")),
-        (false, more) => Some(format!("\n{table}\nand {more} more")),
+        (false, unlisted) => Some(format!("\n{table}\nand {unlisted} more")),
     }
 }
 
@@ -173,12 +173,12 @@ mod tests {
 
     #[test]
     fn summary_includes_open_alarms() {
-        let mut good = report(true, &[], &[1, 2, 3], &[]);
-        good.payments.counts.alarms.unsettled = 1;
+        let mut passed = report(true, &[], &[1, 2, 3], &[]);
+        passed.payments.counts.alarms.unsettled = 1;
         let one = "1 payment alarm is open: not a violation, but it needs attention";
-        assert_eq!(summary(&good), format!("audit passed\n{one}"));
-        good.payments.counts.alarms.capture_failed = 6;
-        assert!(summary(&good).starts_with("audit passed\n7 payment alarms are open"));
+        assert_eq!(summary(&passed), format!("audit passed\n{one}"));
+        passed.payments.counts.alarms.capture_failed = 6;
+        assert!(summary(&passed).starts_with("audit passed\n7 payment alarms are open"));
     }
 
     fn payment_report(unsettled: u64) -> AuditReport {
@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn products_without_payments_are_omitted() {
-        let text = show_payments(&payment_report(0)).expect("there are payments");
+        let text = format_payments(&payment_report(0)).expect("there are payments");
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[1], "provider payments");
         let row: Vec<&str> = lines[3].split_whitespace().collect();
@@ -233,11 +233,11 @@ mod tests {
 
     #[test]
     fn open_alarms_are_listed() {
-        let text = show_payments(&payment_report(1)).expect("there are payments");
+        let text = format_payments(&payment_report(1)).expect("there are payments");
         assert!(text.contains("ALARM      reservation  product  try  payment"), "{text}");
         assert!(text.contains("\nunsettled  r-1          shoe       2  pi_1"), "{text}");
         assert!(!text.contains("more"), "{text}");
-        let many = show_payments(&payment_report(7)).expect("there are payments");
+        let many = format_payments(&payment_report(7)).expect("there are payments");
         assert!(many.contains("\nand 6 more"), "{many}");
     }
 
@@ -245,6 +245,6 @@ mod tests {
     fn section_is_omitted_without_payments() {
         let mut report = payment_report(0);
         report.products.remove(0);
-        assert_eq!(show_payments(&report), None);
+        assert_eq!(format_payments(&report), None);
     }
 }

@@ -38,7 +38,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Status { check: true, target } => check(&target).await,
         Command::Status { check: false, target } => {
-            target.call_and_print(Call::get("/v1/cluster"), show).await
+            target.call_and_print(Call::get("/v1/cluster"), format_status).await
         }
         Command::Replace(args) => replace::run(args).await,
     }
@@ -46,35 +46,35 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
 
 /// Prints the status, and fails if a shard has no quorum.
 async fn check(target: &Target) -> Result<(), Error> {
-    let (json, status) = best_view(target).await?;
+    let (json, status) = best_status(target).await?;
     let shards: Vec<String> = leaderless(&status).map(|shard| format!("shard {}", shard.id)).collect();
-    output::line(if target.json { json } else { show(status) });
+    output::line(if target.json { json } else { format_status(status) });
     if shards.is_empty() { Ok(()) } else { Err(Error::NoQuorum { shards: shards.join(", ") }) }
 }
 
 /// Queries all nodes and prefers a status in which every shard has a leader. An isolated node sees no
 /// leaders, even while the others are serving requests.
-async fn best_view(target: &Target) -> Result<(String, ClusterStatus), Error> {
+async fn best_status(target: &Target) -> Result<(String, ClusterStatus), Error> {
     let nodes = target.nodes()?;
     let mut views: FuturesUnordered<_> = nodes
         .iter()
-        .map(|(url, api)| async move { (url, timeout(CHECK_TIMEOUT, view(api)).await) })
+        .map(|(url, api)| async move { (url, timeout(CHECK_TIMEOUT, node_status(api)).await) })
         .collect();
     let (mut degraded, mut refusal, mut failures) = (None, None, Vec::new());
     while let Some((url, view)) = views.next().await {
         match view {
             Ok(Ok(view)) if leaderless(&view.1).next().is_none() => return Ok(view),
             Ok(Ok(view)) => degraded = Some(view),
-            Ok(Err(Error::NoResponse { tried })) => failures.push(tried),
+            Ok(Err(Error::NoResponse { reasons })) => failures.push(reasons),
             Ok(Err(error)) => refusal = Some(error),
             Err(_) => failures.push(format!("{url}: no response within {} s", CHECK_TIMEOUT.as_secs())),
         }
     }
-    degraded.ok_or_else(|| refusal.unwrap_or(Error::NoResponse { tried: failures.join("; ") }))
+    degraded.ok_or_else(|| refusal.unwrap_or(Error::NoResponse { reasons: failures.join("; ") }))
 }
 
 /// Returns one node's status, raw and parsed, after waiting for any election in progress.
-async fn view(api: &Api) -> Result<(String, ClusterStatus), Error> {
+async fn node_status(api: &Api) -> Result<(String, ClusterStatus), Error> {
     let deadline = Instant::now() + ELECTION_WAIT;
     loop {
         let reply = api.call(Call::get("/v1/cluster")).await?;
@@ -94,11 +94,11 @@ fn leaderless(status: &ClusterStatus) -> impl Iterator<Item = &Shard> {
 
 fn has_quorum(shard: &Shard) -> bool {
     let voters = || shard.members.iter().filter(|member| member.role != "learner");
-    let reached = |member: &&Member| shard.replicas.iter().any(|replica| replica.node == member.node);
-    voters().filter(reached).count() * 2 > voters().count()
+    let is_reached = |member: &&Member| shard.replicas.iter().any(|replica| replica.node == member.node);
+    voters().filter(is_reached).count() * 2 > voters().count()
 }
 
-fn show(cluster: ClusterStatus) -> String {
+fn format_status(cluster: ClusterStatus) -> String {
     let warning =
         if cluster.nodes.len() == 1 { format!("\n\nwarning: {NO_FAILOVER}") } else { String::new() };
     let mut nodes = Table::new(["node", "", "http", "peer"]);

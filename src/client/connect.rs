@@ -45,7 +45,7 @@ pub(super) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
 /// Extracts a rustls error from any number of `io::Error` wrappers.
 fn as_tls_error<'e>(error: &'e (dyn std::error::Error + 'static)) -> Option<&'e rustls::Error> {
     match error.downcast_ref::<rustls::Error>() {
-        Some(found) => Some(found),
+        Some(tls_error) => Some(tls_error),
         None => as_tls_error(error.downcast_ref::<std::io::Error>()?.get_ref()?),
     }
 }

@@ -16,10 +16,10 @@ pub(crate) enum Error {
     #[error("FLASHSALE_TOKEN: {source}; set it to one of the cluster's tokens")]
     Token { source: config::SecretError },
     #[error(
-        "no node gave a definite response ({tried}); pass the HTTP address of a running node with --url, \
+        "no node gave a definite response ({reasons}); pass the HTTP address of a running node with --url, \
          which can be repeated"
     )]
-    NoResponse { tried: String },
+    NoResponse { reasons: String },
     #[error("{status} {code}: {detail}")]
     Refused { status: u16, code: String, detail: String },
     #[error("cannot parse the response from {url}: {reason}")]
@@ -58,11 +58,11 @@ pub(crate) enum Error {
 
 impl Error {
     /// Returns whether the error is caused by invalid usage or configuration.
-    pub(crate) fn is_misuse(&self) -> bool {
+    pub(crate) fn is_usage_error(&self) -> bool {
         match self {
             Error::Url { .. } | Error::Token { .. } | Error::ProductFile { .. } | Error::Ca { .. } => true,
             Error::Usage(_) | Error::Config(_) | Error::NoProvider { .. } => true,
-            Error::Backup(error) => error.is_misuse(),
+            Error::Backup(error) => error.is_usage_error(),
             Error::Refused { code, .. } => code == "invalid_request",
             _ => false,
         }

@@ -62,7 +62,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::List { filter, limit, after, target } => {
             let call =
                 filter.call().query("limit", limit.map(|limit| limit.to_string())).query("after", after);
-            target.call_and_print(call, list).await
+            target.call_and_print(call, format_list).await
         }
         Command::Show { id, target } => show(&id, &target).await,
         Command::Export(args) => export::run(args).await,
@@ -74,7 +74,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
     }
 }
 
-fn list(orders: List<OrderDetails>) -> String {
+fn format_list(orders: List<OrderDetails>) -> String {
     let headings = ["order", "status", "units", "amount", "refunded", "buyer", "created", "product", "sku"];
     let mut table = Table::new(headings);
     for OrderDetails { order, product_id, sku, .. } in orders.data {
@@ -115,13 +115,13 @@ async fn show(id: &str, target: &Target) -> Result<(), Error> {
         json["refunds"] = refunds_json.into();
         output::json(&json);
     } else {
-        output::line(details(order));
+        output::line(format_details(order));
         output::line(format_args!("\n{}", refund_table(refunds)));
     }
     Ok(())
 }
 
-fn details(OrderDetails { order, product_id, sku, reference, metadata }: OrderDetails) -> String {
+fn format_details(OrderDetails { order, product_id, sku, reference, metadata }: OrderDetails) -> String {
     let fields = [
         ("status", Some(order.status)),
         ("created", Some(order.created_at)),

@@ -134,13 +134,13 @@ impl Selection {
         let id = self.id.unwrap_or_default();
         match (self.group, body) {
             (Some(group), body) => {
-                let show = |GroupResult { products, changed, skipped }| {
+                let render = |GroupResult { products, changed, skipped }| {
                     format!(
                         "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
                     )
                 };
                 let call = Call::post(format!("/v1/groups/{}{action}", segment(&group)), body);
-                target.call_and_print(call, show).await
+                target.call_and_print(call, render).await
             }
             (None, Some(body)) => {
                 edit::write(&target, &id, precondition.apply(Call::patch(path(&id, ""), body))).await
@@ -177,10 +177,10 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 ("reason", json!(reason)),
             ]);
             let call = Call::post(path(&id, "/stock-adjustments"), Some(body));
-            let show = |adjustment: Adjustment| {
+            let render = |adjustment: Adjustment| {
                 format!("{id}: {:+} units ({})", adjustment.delta, adjustment.reason)
             };
-            target.call_and_print(precondition.apply(call), show).await
+            target.call_and_print(precondition.apply(call), render).await
         }
         Command::Pause(selection) => selection.send("/pause", None).await,
         Command::Resume(selection) => selection.send("/resume", None).await,

@@ -39,7 +39,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
     /// Time zone of a --since without an offset, such as Europe/Berlin.
-    #[arg(long, value_name = "ZONE", value_parser = catalog::time::zone)]
+    #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     timezone: Option<TimeZone>,
     #[command(flatten)]
     target: Target,
@@ -49,16 +49,16 @@ pub(crate) struct Args {
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let config = Config::load(&args.config).map_err(Box::new)?;
     let proxy = config.outbound.proxy;
-    let config = config.payment.ok_or(Error::NoProvider { path: args.config })?;
-    let transport = outbound::provider_transport(&config, proxy.as_ref());
-    let provider = Provider::new(transport.map_err(|source| Error::Provider { source })?, &config);
+    let payment_config = config.payment.ok_or(Error::NoProvider { path: args.config })?;
+    let transport = outbound::provider_transport(&payment_config, proxy.as_ref());
+    let provider = Provider::new(transport.map_err(|source| Error::Provider { source })?, &payment_config);
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
     let since = since.map_or(0, |since| u64::try_from(since.as_second()).unwrap_or(0));
-    let from = since.saturating_sub(LOOKBACK_SECS);
+    let read_from = since.saturating_sub(LOOKBACK_SECS);
     let api = args.target.api()?;
-    let sales = records::list_sales(&api, from, since).await?;
-    let period = Period { since: from, until: unix_secs(SystemTime::now()) };
+    let sales = records::list_sales(&api, read_from, since).await?;
+    let period = Period { since: read_from, until: unix_secs(SystemTime::now()) };
     let mut currencies =
         sales.iter().map(|sale| (sale.intent.to_string(), sale.price.currency.to_string())).collect();
     let result = payment::reconcile::reconcile(&provider, sales, &api, period).await;
@@ -75,7 +75,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     if args.target.json {
         crate::output::json(&report::to_json(&result));
     } else {
-        crate::output::line(report::show(&result, &currencies));
+        crate::output::line(report::to_text(&result, &currencies));
     }
     match result.is_clean() {
         true => Ok(()),

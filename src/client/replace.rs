@@ -52,7 +52,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         let reply = api.call(call.clone()).await?;
         let text = reply.text.clone();
         let progress: Replacement = reply.json()?;
-        let status = show(&progress);
+        let status = format_progress(&progress);
         if status != last_status {
             output::note(format!("{:>6.1} s  {status}", started_at.elapsed().as_secs_f64()));
             last_status.clone_from(&status);
@@ -70,7 +70,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
 }
 
 /// Formats progress as one line: the number of finished shards and the stage of the first unfinished one.
-fn show(progress: &Replacement) -> String {
+fn format_progress(progress: &Replacement) -> String {
     let (done, total) =
         (progress.shards.iter().filter(|shard| is_done(shard)).count(), progress.shards.len());
     let detail =
@@ -92,7 +92,7 @@ fn describe_stage(shard: &ReplacementShard) -> String {
         ("handing_over", ..) => format!("shard {id}: transferring leadership from the old node"),
         ("swapping", ..) => format!("shard {id}: replacing the old voter with the new node"),
         ("waiting", Some(reason), _) => format!("shard {id}: waiting: {reason}"),
-        (other, ..) => format!("shard {id}: {other}"),
+        (stage, ..) => format!("shard {id}: {stage}"),
     }
 }
 
@@ -108,11 +108,14 @@ mod tests {
     fn progress_shows_first_unfinished_shard() {
         let shards = vec![shard(0, "done"), shard(1, "catching_up"), shard(2, "adding")];
         let mut progress = Replacement { done: false, shards, waiting: None };
-        assert_eq!(show(&progress), "1 of 3 shards done; shard 1: the new node is 7 entries behind");
+        assert_eq!(
+            format_progress(&progress),
+            "1 of 3 shards done; shard 1: the new node is 7 entries behind"
+        );
         progress.shards.truncate(1);
-        assert_eq!(show(&progress), "1 of 1 shards done");
+        assert_eq!(format_progress(&progress), "1 of 1 shards done");
         progress.waiting = Some("node 3 does not answer".to_owned());
-        assert_eq!(show(&progress), "1 of 1 shards done; node 3 does not answer");
+        assert_eq!(format_progress(&progress), "1 of 1 shards done; node 3 does not answer");
     }
 
     #[test]

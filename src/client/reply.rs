@@ -57,7 +57,7 @@ impl Reply {
     }
 
     /// Returns the status and problem code, such as `503 unavailable`.
-    pub(super) fn problem(&self) -> String {
+    pub(super) fn status_and_code(&self) -> String {
         let code = self.body.get("code").and_then(Value::as_str).unwrap_or("no code");
         format!("{} {code}", self.status)
     }

@@ -55,10 +55,10 @@ impl Target {
     pub(super) async fn call_and_print<T: serde::de::DeserializeOwned>(
         &self,
         call: Call,
-        show: impl FnOnce(T) -> String,
+        render: impl FnOnce(T) -> String,
     ) -> Result<(), Error> {
         let reply = self.api()?.call(call).await?;
-        output::line(if self.json { reply.text } else { show(reply.json()?) });
+        output::line(if self.json { reply.text } else { render(reply.json()?) });
         Ok(())
     }
 }

@@ -40,7 +40,7 @@ pub(crate) struct JwtConfig {
     /// HS256 secrets shared with the issuer.
     pub(crate) secrets: KeySet,
     /// The key file and the keys that it held at startup.
-    pub(crate) file: Option<(KeyFile, KeySet)>,
+    pub(crate) key_file: Option<(KeyFile, KeySet)>,
 }
 
 pub(super) fn read(settings: &Settings) -> Result<AuthConfig, Error> {
@@ -70,9 +70,10 @@ fn read_jwt(settings: &Settings) -> Result<JwtConfig, Error> {
             settings.reject("auth.jwt.secrets", message)
         })?;
     }
-    let file = section.keys.map(|path| KeyFile::open(&settings.base_dir().join(path))).transpose();
-    let file = file.map_err(|error| settings.reject("auth.jwt.keys", format!("`auth.jwt.keys`: {error}")))?;
-    if secrets.is_empty() && file.is_none() {
+    let key_file = section.keys.map(|path| KeyFile::open(&settings.base_dir().join(path))).transpose();
+    let key_file =
+        key_file.map_err(|error| settings.reject("auth.jwt.keys", format!("`auth.jwt.keys`: {error}")))?;
+    if secrets.is_empty() && key_file.is_none() {
         let message = "`auth.buyers` = \"jwt\", but no verification key is configured; set `auth.jwt.keys` or \
                        `auth.jwt.secrets`";
         return Err(settings.reject("auth.buyers", message));
@@ -82,7 +83,7 @@ fn read_jwt(settings: &Settings) -> Result<JwtConfig, Error> {
         audiences: settings.value("auth.jwt.audiences", non_empty_items)?,
         leeway: settings.value("auth.jwt.leeway", duration::<_, 0, 300_000>)?,
     };
-    Ok(JwtConfig { policy, secrets, file })
+    Ok(JwtConfig { policy, secrets, key_file })
 }
 
 pub(super) fn read_cors(settings: &Settings) -> Result<gateway::Cors, Error> {

@@ -76,7 +76,7 @@ fn row(setting: &Setting, item: &str, node: Option<&NodeSection>, settings: &Set
     let (value, from) = match settings.entries.get(&key) {
         Some((value, origin)) => (mask(setting.kind, value), origin.to_string()),
         None => {
-            let derived = node.and_then(|node| derived(setting, node));
+            let derived = node.and_then(|node| derived_value(setting, node));
             (derived.map_or_else(|| setting.default_value(), Json::from), "default".to_owned())
         }
     };
@@ -90,15 +90,15 @@ fn row(setting: &Setting, item: &str, node: Option<&NodeSection>, settings: &Set
 }
 
 /// Returns the value of a derived setting for `node`.
-fn derived(setting: &Setting, node: &NodeSection) -> Option<String> {
-    let endpoint = match setting.key {
+fn derived_value(setting: &Setting, node: &NodeSection) -> Option<String> {
+    let listener = match setting.key {
         "node.*.data" => return Some(node.data.display().to_string()),
         "node.*.http.advertise" => &node.http,
         "node.*.peer.advertise" => node.peer.as_ref()?,
         "node.*.admin.advertise" => node.admin.as_ref()?,
         _ => return None,
     };
-    Some(endpoint.advertise.clone())
+    Some(listener.advertise.clone())
 }
 
 /// Formats the report as a table with each setting's scope in the first column.

@@ -98,11 +98,11 @@ pub(super) fn read(settings: &Settings) -> Result<LimitsConfig, Error> {
             connections_per_ip,
             unlimited,
             proxies,
-            queue_delay,
+            queue_delay_target: queue_delay,
         },
         challenges: ChallengeConfig {
-            suspicious: limits.suspicious,
-            always: limits.challenge_always,
+            suspicious_rate: limits.suspicious,
+            always_required: limits.challenge_always,
             verifier: None,
         },
         verifier: settings

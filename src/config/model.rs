@@ -106,11 +106,11 @@ impl Config {
 
     /// Returns the node with this id.
     pub(crate) fn node(&self, id: u64) -> Result<&NodeSection, Error> {
-        find(&self.nodes, id)
+        find_node(&self.nodes, id)
     }
 }
 
-fn find(nodes: &[NodeSection], id: u64) -> Result<&NodeSection, Error> {
+fn find_node(nodes: &[NodeSection], id: u64) -> Result<&NodeSection, Error> {
     nodes.iter().find(|node| node.id == id).ok_or_else(|| Error::NoSuchNode {
         node: id,
         known: nodes.iter().map(|node| node.id.to_string()).collect::<Vec<_>>().join(", "),
@@ -123,6 +123,6 @@ impl Topology {
         if ids.is_empty() {
             return Ok(self.nodes.iter().collect());
         }
-        ids.iter().map(|&id| find(&self.nodes, id)).collect()
+        ids.iter().map(|&id| find_node(&self.nodes, id)).collect()
     }
 }

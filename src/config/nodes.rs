@@ -33,7 +33,7 @@ pub(crate) struct ListenerConfig {
 
 impl NodeSection {
     /// Returns the node's listeners with their section names.
-    pub(crate) fn endpoints(&self) -> impl Iterator<Item = (&'static str, &ListenerConfig)> {
+    pub(crate) fn listeners(&self) -> impl Iterator<Item = (&'static str, &ListenerConfig)> {
         let admin = self.admin.as_ref().map(|admin| ("admin", admin));
         let peer = self.peer.as_ref().map(|peer| ("peer", peer));
         [("http", &self.http)].into_iter().chain(peer).chain(admin)
@@ -63,16 +63,16 @@ struct ListenerSection {
 pub(super) fn read(settings: &Settings) -> Result<Vec<NodeSection>, Error> {
     let mut ids: Vec<u64> = settings.items(&NODES).iter().filter_map(|id| id.parse().ok()).collect();
     ids.sort_unstable();
-    ids.iter().map(|&id| node(settings, id, ids.len() > 1)).collect()
+    ids.iter().map(|&id| read_node(settings, id, ids.len() > 1)).collect()
 }
 
-fn node(settings: &Settings, id: u64, has_peers: bool) -> Result<NodeSection, Error> {
+fn read_node(settings: &Settings, id: u64, has_peers: bool) -> Result<NodeSection, Error> {
     let [http, peer, admin, data] = ["http", "peer", "admin", "data"].map(|name| format!("node.{id}.{name}"));
     Ok(NodeSection {
         id,
-        http: listener(settings, &http)?,
-        peer: has_peers.then(|| listener(settings, &peer)).transpose()?,
-        admin: settings.is_set(&admin).then(|| listener(settings, &admin)).transpose()?,
+        http: read_listener(settings, &http)?,
+        peer: has_peers.then(|| read_listener(settings, &peer)).transpose()?,
+        admin: settings.is_set(&admin).then(|| read_listener(settings, &admin)).transpose()?,
         data: match settings.is_set(&data) {
             true => settings.path(&data)?,
             false => settings.path("storage.data")?.join(format!("node-{id}")),
@@ -80,7 +80,7 @@ fn node(settings: &Settings, id: u64, has_peers: bool) -> Result<NodeSection, Er
     })
 }
 
-fn listener(settings: &Settings, section: &str) -> Result<ListenerConfig, Error> {
+fn read_listener(settings: &Settings, section: &str) -> Result<ListenerConfig, Error> {
     let ListenerSection { listen, advertise } = settings.section(section)?;
     let (listen_key, advertise_key) = (format!("{section}.listen"), format!("{section}.advertise"));
     match advertise {

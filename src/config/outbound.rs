@@ -44,8 +44,8 @@ pub(super) fn read(settings: &Settings) -> Result<OutboundConfig, Error> {
         None => return Err(settings.missing("outbound.proxy", "outbound.no_proxy")),
         Some(url) => Some(parse_proxy(url.expose()).ok_or_else(|| settings.invalid("outbound.proxy"))?),
     };
-    let direct = NoProxy::from_string(&[&[LOOPBACK.to_owned()], &no_proxy[..]].concat().join(","));
-    Ok(OutboundConfig { proxy: proxy.map(|proxy| proxy.no_proxy(direct)) })
+    let direct_hosts = NoProxy::from_string(&[&[LOOPBACK.to_owned()], &no_proxy[..]].concat().join(","));
+    Ok(OutboundConfig { proxy: proxy.map(|proxy| proxy.no_proxy(direct_hosts)) })
 }
 
 fn parse_proxy(text: &str) -> Option<Proxy> {

@@ -82,23 +82,23 @@ pub(super) struct SectionList {
     /// Dotted path in the file.
     pub(super) path: &'static str,
     /// The key of the setting that identifies an item.
-    pub(super) name: &'static str,
+    pub(super) name_key: &'static str,
     pub(super) expected: &'static str,
 }
 
 pub(super) const LISTS: &[SectionList] = &[NODES, ACCOUNTS, WEBHOOKS];
 pub(super) const NODES: SectionList =
-    SectionList { path: "node", name: "id", expected: "[[node]] sections, one for each node" };
+    SectionList { path: "node", name_key: "id", expected: "[[node]] sections, one for each node" };
 /// Payment provider accounts.
 pub(super) const ACCOUNTS: SectionList = SectionList {
     path: "payment.account",
-    name: "name",
+    name_key: "name",
     expected: "[[payment.account]] sections, one for each account",
 };
 
 /// Outbound webhook endpoints.
 pub(super) const WEBHOOKS: SectionList =
-    SectionList { path: "webhook", name: "name", expected: "[[webhook]] sections, one for each URL" };
+    SectionList { path: "webhook", name_key: "name", expected: "[[webhook]] sections, one for each URL" };
 
 impl SectionList {
     /// Returns the section key of the item `name`.
@@ -225,7 +225,7 @@ pub(super) fn expected(key: &str) -> &'static str {
 }
 
 /// Returns the names of the settings that are directly in `section`.
-pub(super) fn names(section: &str) -> impl Iterator<Item = &'static str> {
+pub(super) fn setting_names(section: &str) -> impl Iterator<Item = &'static str> {
     let prefix = format!("{}.", pattern(section));
     SETTINGS
         .iter()
@@ -243,10 +243,10 @@ pub(super) fn is_section(key: &str) -> bool {
 /// of such a key, whatever its type.
 pub(super) fn may_hold_secrets(key: &str) -> bool {
     let pattern = pattern(key);
-    let within = |setting: &Setting| {
+    let is_within = |setting: &Setting| {
         setting.key.strip_prefix(&pattern).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
-    SETTINGS.iter().any(|setting| matches!(setting.kind, Secret | Secrets) && within(setting))
+    SETTINGS.iter().any(|setting| matches!(setting.kind, Secret | Secrets) && is_within(setting))
 }
 
 /// Returns the known section or setting with the smallest edit distance to `key`.

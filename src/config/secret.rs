@@ -73,13 +73,13 @@ impl fmt::Debug for Secret {
 
 /// Reads an environment variable, which may have been set with `$(cat FILE)`.
 pub(crate) fn env_var(name: &str) -> Option<String> {
-    std::env::var_os(name).as_deref().map(decode)
+    std::env::var_os(name).as_deref().map(decode_env_value)
 }
 
 /// Converts a variable's value to a string, dropping the byte order mark and line ending that a Windows file
 /// leaves in it. Shells drop NUL bytes, so ASCII text from a UTF-16 file arrives as plain ASCII after the
 /// mark.
-pub(super) fn decode(value: &OsStr) -> String {
+pub(super) fn decode_env_value(value: &OsStr) -> String {
     const MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
     let bytes = value.as_encoded_bytes();
     let bytes = MARKS.into_iter().find_map(|mark| bytes.strip_prefix(mark)).unwrap_or(bytes);

@@ -30,7 +30,7 @@ impl Settings {
     /// Deserializes the settings that are directly in `section`. Other sections' secrets stay unresolved.
     pub(super) fn section<T: DeserializeOwned>(&self, section: &str) -> Result<T, Error> {
         let field = |name| Ok((name, self.resolve(&format!("{section}.{name}"))?));
-        let fields = schema::names(section).map(field).collect::<Result<Vec<_>, Error>>()?;
+        let fields = schema::setting_names(section).map(field).collect::<Result<Vec<_>, Error>>()?;
         let fields = MapDeserializer::<_, serde_json::Error>::new(fields.into_iter());
         // serde's message is dropped, because it may quote a secret.
         serde_path_to_error::deserialize(fields).map_err(|error| {
@@ -40,8 +40,8 @@ impl Settings {
     }
 
     /// Deserializes one setting with a function from [`values`].
-    pub(super) fn value<T>(&self, key: &str, with: fn(Json) -> serde_json::Result<T>) -> Result<T, Error> {
-        with(self.resolve(key)?).map_err(|_| self.invalid(key))
+    pub(super) fn value<T>(&self, key: &str, parse: fn(Json) -> serde_json::Result<T>) -> Result<T, Error> {
+        parse(self.resolve(key)?).map_err(|_| self.invalid(key))
     }
 
     /// Returns a path, resolved against the configuration file's directory.
@@ -111,7 +111,7 @@ impl Settings {
     /// Returns whether the setting `key`, or any setting in the section `key`, is set explicitly.
     pub(super) fn is_set(&self, key: &str) -> bool {
         let prefix = format!("{key}.");
-        self.entries.keys().any(|set| set == key || set.starts_with(&prefix))
+        self.entries.keys().any(|set_key| set_key == key || set_key.starts_with(&prefix))
     }
 
     /// Returns the origin of a key's value, or just the file if the key is not set.

@@ -18,19 +18,20 @@ const ENV_PREFIX: &str = "FLASHSALE__";
 pub(super) fn read(path: &Path) -> Result<Settings, Error> {
     let text =
         catalog::text::read(path).map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
-    let mut file = File { text: &text, settings: Settings { path: path.to_owned(), ..Settings::default() } };
+    let mut reader =
+        FileReader { text: &text, settings: Settings { path: path.to_owned(), ..Settings::default() } };
     let root = DeTable::parse(&text).map_err(|error| {
         let offset = error.span().map_or(0, |span| span.start);
         let (problem, hint) =
-            (error.message().replace('\n', " "), pasted_character(&text, offset).unwrap_or_default());
+            (error.message().replace('\n', " "), pasted_text_hint(&text, offset).unwrap_or_default());
         let message = format!("{problem}{hint}; the configuration must be valid TOML");
-        Error::Rejected { origin: file.origin(offset), message }
+        Error::Rejected { origin: reader.origin(offset), message }
     })?;
-    file.read_table("", root.get_ref())?;
-    let mut settings = file.settings;
+    reader.read_table("", root.get_ref())?;
+    let mut settings = reader.settings;
     // Sorted, so that the first reported error does not depend on the order of the environment.
     let variables: BTreeMap<String, String> = std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, secret::decode(&value))))
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, secret::decode_env_value(&value))))
         .collect();
     variables.iter().try_for_each(|(name, text)| apply_variable(name, text, &mut settings))?;
     Ok(settings)
@@ -42,7 +43,7 @@ fn apply_variable(name: &str, text: &str, settings: &mut Settings) -> Result<(),
     let (key, origin) = (key.to_ascii_lowercase().replace("__", "."), Origin::Env(name.to_owned()));
     let item = LISTS.iter().find_map(|list| Some((list, list.split(&key)?)));
     // A variable can change a list item, but not rename or add one.
-    let renames_item = item.is_some_and(|(list, (_, rest))| rest == list.name);
+    let renames_item = item.is_some_and(|(list, (_, rest))| rest == list.name_key);
     let Some(setting) = schema::find(&key).filter(|_| !renames_item) else {
         return Err(Error::Unknown { origin, nearest: schema::nearest(&key), key });
     };
@@ -52,8 +53,8 @@ fn apply_variable(name: &str, text: &str, settings: &mut Settings) -> Result<(),
         let known = settings.items(list);
         let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
         let expected =
-            format!("the {} of a [[{}]] in {}: {known}", list.name, list.path, settings.path.display());
-        return Err(Error::Invalid { origin, key: list.item(list.name), got: item.to_owned(), expected });
+            format!("the {} of a [[{}]] in {}: {known}", list.name_key, list.path, settings.path.display());
+        return Err(Error::Invalid { origin, key: list.item(list.name_key), got: item.to_owned(), expected });
     }
     let Some(value) = setting.kind.parse(text) else {
         return Err(Error::Invalid {
@@ -69,9 +70,9 @@ fn apply_variable(name: &str, text: &str, settings: &mut Settings) -> Result<(),
 
 /// Returns a hint if the line at `offset` has a non-breaking space or typographic quotes, which often come
 /// from text pasted from a web page or word processor.
-fn pasted_character(text: &str, offset: usize) -> Option<&'static str> {
-    let start = text.get(..offset)?.rfind('\n').map_or(0, |newline| newline + 1);
-    text[start..].lines().next()?.chars().find_map(|character| match character {
+fn pasted_text_hint(text: &str, offset: usize) -> Option<&'static str> {
+    let line_start = text.get(..offset)?.rfind('\n').map_or(0, |newline| newline + 1);
+    text[line_start..].lines().next()?.chars().find_map(|character| match character {
         '\u{a0}' | '\u{202f}' => Some(" (the line has a non-breaking space; use a plain one)"),
         '\u{2018}'..='\u{201e}' => Some(" (the line has typographic quotes; use straight ones)"),
         _ => None,
@@ -79,12 +80,12 @@ fn pasted_character(text: &str, offset: usize) -> Option<&'static str> {
 }
 
 /// The file's text and the settings read so far. Each `start` below is a byte offset in the text.
-struct File<'t> {
+struct FileReader<'t> {
     text: &'t str,
     settings: Settings,
 }
 
-impl File<'_> {
+impl FileReader<'_> {
     fn read_table(&mut self, prefix: &str, table: &DeTable<'_>) -> Result<(), Error> {
         table.iter().try_for_each(|(name, value)| {
             self.read_value(format!("{prefix}{}", name.get_ref()), name.span().start, value.get_ref())
@@ -106,7 +107,7 @@ impl File<'_> {
         let Some(setting) = schema::find(&key) else {
             return Err(Error::Unknown { origin, nearest: schema::nearest(&key), key });
         };
-        let Some(value) = convert(value).filter(|value| setting.kind.accepts(value)) else {
+        let Some(value) = to_json(value).filter(|value| setting.kind.accepts(value)) else {
             return Err(self.wrong_type(start, &key, value, setting.expected));
         };
         self.settings.entries.insert(key, (value, origin));
@@ -115,10 +116,12 @@ impl File<'_> {
 
     fn read_item(&mut self, list: &SectionList, start: usize, item: &DeValue<'_>) -> Result<(), Error> {
         let table = item.as_table().ok_or_else(|| self.wrong_type(start, list.path, item, list.expected))?;
-        let (origin, key) = (self.origin(start), list.item(list.name));
-        let expected = schema::expected(&format!("{}.{}", list.item("*"), list.name));
-        let Some(name) = table.get(list.name) else { return Err(Error::Missing { origin, key, expected }) };
-        let name = match convert(name.get_ref()) {
+        let (origin, key) = (self.origin(start), list.item(list.name_key));
+        let expected = schema::expected(&format!("{}.{}", list.item("*"), list.name_key));
+        let Some(name) = table.get(list.name_key) else {
+            return Err(Error::Missing { origin, key, expected });
+        };
+        let name = match to_json(name.get_ref()) {
             Some(id) if id.as_u64().is_some_and(|id| (1..=u64::from(u32::MAX)).contains(&id)) => {
                 id.to_string()
             }
@@ -127,7 +130,7 @@ impl File<'_> {
             _ => return Err(self.invalid(name.span().start, &key, describe(name.get_ref()), expected)),
         };
         if self.settings.items(list).contains(&name) {
-            let SectionList { path, name: key, .. } = list;
+            let SectionList { path, name_key: key, .. } = list;
             let message = format!("{path} {name} is defined twice; each [[{path}]] needs a unique `{key}`");
             return Err(Error::Rejected { origin, message });
         }
@@ -139,7 +142,7 @@ impl File<'_> {
     fn wrong_type(&self, start: usize, key: &str, value: &DeValue<'_>, expected: &str) -> Error {
         let got = describe(value);
         // The value may be a URL with credentials.
-        let is_secret = got.contains('@') || (schema::may_hold_secrets(key) && convert(value).is_some());
+        let is_secret = got.contains('@') || (schema::may_hold_secrets(key) && to_json(value).is_some());
         self.invalid(start, key, if is_secret { HIDDEN.to_owned() } else { got }, expected)
     }
 
@@ -154,7 +157,7 @@ impl File<'_> {
 }
 
 fn describe(value: &DeValue<'_>) -> String {
-    convert(value).map_or_else(|| format!("a TOML {}", value.type_str()), |value| quote(&value))
+    to_json(value).map_or_else(|| format!("a TOML {}", value.type_str()), |value| quote(&value))
 }
 
 /// Returns whether `text` can be part of an environment variable name and survive case folding.
@@ -165,7 +168,7 @@ fn is_valid_item_name(text: &str) -> bool {
 }
 
 /// Converts a TOML value, or returns `None` if no setting has that type.
-fn convert(value: &DeValue<'_>) -> Option<Json> {
+fn to_json(value: &DeValue<'_>) -> Option<Json> {
     match value {
         DeValue::String(text) => Some(text.to_string().into()),
         DeValue::Boolean(flag) => Some((*flag).into()),

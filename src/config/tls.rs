@@ -74,7 +74,7 @@ impl TlsConfig {
     }
 
     /// Returns the paths for `node`.
-    pub(crate) fn files(&self, node: u64) -> TlsPaths {
+    pub(crate) fn paths(&self, node: u64) -> TlsPaths {
         let file = |name: &str| self.directory.join(name.replace("{node}", &node.to_string()));
         let peer = CertKeyPaths { certificate: file(&self.certificate), key: file(&self.key) };
         let http = self.http.then(|| CertKeyPaths {

@@ -30,11 +30,11 @@ pub(super) fn check(config: &Config, settings: &Settings) -> Result<(), Error> {
 fn check_timeouts(config: &Config, settings: &Settings) -> Result<(), Error> {
     let cluster = &config.cluster;
     let (min, max) = (cluster.election_timeout_min, cluster.election_timeout_max);
-    let rules = [
+    let lower_bounds = [
         ("cluster.election_timeout_min", min, cluster.heartbeat * 2, "two heartbeats"),
         ("cluster.election_timeout_max", max, min, "`cluster.election_timeout_min`"),
     ];
-    for (key, got, min, reason) in rules {
+    for (key, got, min, reason) in lower_bounds {
         if got <= min {
             let [got, min] = [got, min].map(humantime::format_duration);
             let message = format!("`{key}` = {got} is too short; it must be more than {min} ({reason})");
@@ -49,19 +49,19 @@ fn check_timeouts(config: &Config, settings: &Settings) -> Result<(), Error> {
 /// machines.
 fn check_addresses(config: &Config, settings: &Settings) -> Result<(), Error> {
     let claim = |keys_by_address: &mut BTreeMap<String, String>, key: String, address: String| {
-        let Some(other) = keys_by_address.insert(address.clone(), key.clone()) else { return Ok(()) };
+        let Some(other_key) = keys_by_address.insert(address.clone(), key.clone()) else { return Ok(()) };
         let message =
-            format!("`{key}` is {address}, the same as `{other}`; each listener needs its own address");
+            format!("`{key}` is {address}, the same as `{other_key}`; each listener needs its own address");
         Err(settings.reject(&key, message))
     };
     let mut advertised = BTreeMap::new();
     for node in &config.nodes {
         let mut listening = BTreeMap::new();
-        for (section, endpoint) in node.endpoints() {
-            let key = |leaf| format!("node.{}.{section}.{leaf}", node.id);
-            claim(&mut listening, key("listen"), endpoint.listen.to_string())?;
-            let leaf = if settings.is_set(&key("advertise")) { "advertise" } else { "listen" };
-            claim(&mut advertised, key(leaf), endpoint.advertise.clone())?;
+        for (section, listener) in node.listeners() {
+            let key = |name| format!("node.{}.{section}.{name}", node.id);
+            claim(&mut listening, key("listen"), listener.listen.to_string())?;
+            let name = if settings.is_set(&key("advertise")) { "advertise" } else { "listen" };
+            claim(&mut advertised, key(name), listener.advertise.clone())?;
         }
     }
     Ok(())
@@ -85,9 +85,9 @@ fn check_peers(config: &Config, settings: &Settings) -> Result<(), Error> {
 fn check_tokens(config: &Config, settings: &Settings) -> Result<(), Error> {
     let mut keys_by_token = BTreeMap::new();
     for (key, token) in tokens(config) {
-        if let Some(other) = keys_by_token.insert(token, key) {
+        if let Some(other_key) = keys_by_token.insert(token, key) {
             let message =
-                format!("`{key}` has a token that is also in `{other}`; each token may appear only once");
+                format!("`{key}` has a token that is also in `{other_key}`; each token may appear only once");
             return Err(settings.reject(key, message));
         }
     }

@@ -22,8 +22,9 @@ impl Config {
 pub(super) fn collect(config: &Config, nodes: &[&NodeSection]) -> Vec<String> {
     let short = short_tokens(config).map(|(key, length)| short_token(key, length));
     let has_tokens = tokens(config).next().is_some();
-    let is_plain = !config.tls.as_ref().is_some_and(TlsConfig::is_https_enabled);
-    let exposed = nodes.iter().filter(|_| has_tokens && is_plain).flat_map(|node| plaintext_listeners(node));
+    let is_plain_http = !config.tls.as_ref().is_some_and(TlsConfig::is_https_enabled);
+    let exposed =
+        nodes.iter().filter(|_| has_tokens && is_plain_http).flat_map(|node| plaintext_listeners(node));
     short.chain(exposed).chain(unchecked_audience(config)).chain(single_node(config)).collect()
 }
 
@@ -67,7 +68,7 @@ fn unchecked_audience(config: &Config) -> Option<String> {
 /// Warns about each non-loopback listener of `node` that receives tokens over plain HTTP.
 fn plaintext_listeners(node: &NodeSection) -> impl Iterator<Item = String> {
     let listeners =
-        node.endpoints().filter(|(section, listener)| *section != "peer" && !listener.is_loopback());
+        node.listeners().filter(|(section, listener)| *section != "peer" && !listener.is_loopback());
     listeners.map(|(section, listener)| {
         format!(
             "`node.{}.{section}.listen` is {}, and tokens are sent to it in plain HTTP; enable TLS \

@@ -42,10 +42,10 @@ pub(super) fn read(settings: &Settings) -> Result<Vec<WebhookConfig>, Error> {
         let message = format!("found {} [[webhook]] sections; at most {COUNT_MAX} are allowed", names.len());
         return Err(settings.reject("webhook", message));
     }
-    names.iter().map(|name| webhook(settings, &WEBHOOKS.item(name))).collect()
+    names.iter().map(|name| read_webhook(settings, &WEBHOOKS.item(name))).collect()
 }
 
-fn webhook(settings: &Settings, section: &str) -> Result<WebhookConfig, Error> {
+fn read_webhook(settings: &Settings, section: &str) -> Result<WebhookConfig, Error> {
     let WebhookSection { name, url, secrets, events } = settings.section(section)?;
     let key = format!("{section}.secrets");
     if secrets.is_empty() {

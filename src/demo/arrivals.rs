@@ -47,7 +47,7 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
         warming_up = warming_up && is_warming_up(plan, generator, started_at);
         // Pause arrivals while checkout is backlogged, or holds would expire before they are paid.
         let slots = if generator.is_backlogged() { 0 } else { free_slots(generator) };
-        let due = rate.due(now - last_tick, warming_up).min(slots);
+        let due = rate.arrivals_in(now - last_tick, warming_up).min(slots);
         last_tick = now;
         for _ in 0..due {
             if buyer < plan.buyers {
@@ -64,7 +64,7 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
 /// It lasts until the leader is killed, so that the kill happens with units available, holds active and
 /// payments in progress. It also ends after a timeout, or when the stock is nearly gone.
 fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant) -> bool {
-    let timeout = if plan.kill { WARM_UP_MAX } else { WARM_UP };
+    let timeout = if plan.kill_leader { WARM_UP_MAX } else { WARM_UP };
     let has_stock = generator.progress.available(generator.workload.stock) * 5 > i64::from(plan.stock);
     has_stock && !generator.outage.has_started() && started_at.elapsed() < timeout
 }
@@ -73,9 +73,9 @@ fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant
 async fn send_returning_buyers(generator: &Rc<LoadGenerator>, started_at: Instant) {
     while started_at.elapsed() < DemoPlan::SALE_TIMEOUT {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let sold_out = generator.progress.sold.get().unsigned_abs() >= generator.workload.stock;
+        let is_sold_out = generator.progress.sold.get().unsigned_abs() >= generator.workload.stock;
         let is_waitlist_empty = generator.waitlist.borrow().is_empty();
-        if generator.is_idle() && (sold_out || is_waitlist_empty) {
+        if generator.is_idle() && (is_sold_out || is_waitlist_empty) {
             return;
         }
         let available = generator.progress.available(generator.workload.stock);
@@ -110,7 +110,7 @@ impl ArrivalRate {
     }
 
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "small and non-negative")]
-    fn due(&mut self, elapsed: Duration, warming_up: bool) -> usize {
+    fn arrivals_in(&mut self, elapsed: Duration, warming_up: bool) -> usize {
         let seconds = elapsed.as_secs_f64();
         if !warming_up {
             self.ramp_secs += seconds;
@@ -132,7 +132,7 @@ mod tests {
     fn rate_ramps_from_warm_up_to_peak() {
         let mut rate = ArrivalRate::new(100);
         let second = |rate: &mut ArrivalRate, warming_up| {
-            (0..1_000).map(|_| rate.due(TICK, warming_up)).sum::<usize>()
+            (0..1_000).map(|_| rate.arrivals_in(TICK, warming_up)).sum::<usize>()
         };
         assert!((199..=201).contains(&second(&mut rate, true)));
         assert!((30_000..40_000).contains(&second(&mut rate, false)));

@@ -18,10 +18,10 @@ pub(crate) enum Error {
     TemporaryDirectory { source: std::io::Error },
     #[error(transparent)]
     LoadGenerator(#[from] loadgen::Error),
-    #[error("demo verification failed: {reasons}; node data and logs are in {kept}")]
-    VerificationFailed { reasons: String, kept: PathBuf },
-    #[error("{source}; node data and logs are in {kept}")]
-    Aborted { source: Box<Error>, kept: PathBuf },
+    #[error("demo verification failed: {reasons}; node data and logs are in {data_dir}")]
+    VerificationFailed { reasons: String, data_dir: PathBuf },
+    #[error("{source}; node data and logs are in {data_dir}")]
+    Aborted { source: Box<Error>, data_dir: PathBuf },
     #[error("interrupted")]
     Interrupted,
     #[error(transparent)]
@@ -34,10 +34,10 @@ pub(crate) enum Error {
 
 impl Error {
     /// Returns whether the error is caused by invalid usage or configuration.
-    pub(crate) fn is_misuse(&self) -> bool {
+    pub(crate) fn is_usage_error(&self) -> bool {
         match self {
             Error::TooFewBuyers { .. } => true,
-            Error::Up(error) => error.is_misuse(),
+            Error::Up(error) => error.is_usage_error(),
             _ => false,
         }
     }

@@ -26,10 +26,10 @@ pub(super) async fn kill_and_restart(
     outage: &Outage,
 ) -> Result<Option<u64>, Error> {
     let api = cluster.api()?;
-    if !plan.kill || !wait_until(|| progress.granted.get() > 0).await {
+    if !plan.kill_leader || !wait_until(|| progress.granted.get() > 0).await {
         return Ok(None);
     }
-    let Some(leader) = leader(&api).await? else { return Ok(None) };
+    let Some(leader) = find_leader(&api).await? else { return Ok(None) };
     if !wait_until(|| should_kill(plan, progress)).await {
         return Ok(None);
     }
@@ -67,7 +67,7 @@ async fn wait_until(condition: impl Fn() -> bool) -> bool {
 }
 
 /// Returns the leader of the product's shard.
-async fn leader(api: &Api) -> Result<Option<u64>, Error> {
+async fn find_leader(api: &Api) -> Result<Option<u64>, Error> {
     let status: ClusterStatus = api.call(Call::get("/v1/cluster")).await?.json()?;
     let product = ProductId::new(DemoPlan::PRODUCT).expect("the product id is valid");
     let shards = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);

@@ -28,7 +28,7 @@ pub(super) struct LedgerSummary {
 pub(super) async fn verify(provider: &RunningSimulator, api: &Api) -> Result<LedgerSummary, Error> {
     let mut intents: Vec<AuditedIntent> = Vec::new();
     let violations = loadgen::retry_check(SETTLE_TIMEOUT, async || {
-        let orders = loadgen::orders(api, DemoPlan::PRODUCT).await?;
+        let orders = loadgen::fetch_orders(api, DemoPlan::PRODUCT).await?;
         intents = provider.audit().accounts.into_iter().flat_map(|account| account.intents).collect();
         Ok(compare(&orders, &intents))
     });
@@ -58,8 +58,8 @@ fn compare(orders: &[Order], intents: &[AuditedIntent]) -> Vec<String> {
         }
     }
     for order in orders {
-        let found = charged.remove(order.reservation_id.as_str()).unwrap_or_default();
-        let amounts: Vec<i64> = found.iter().map(|intent| intent.captured - intent.refunded).collect();
+        let payments = charged.remove(order.reservation_id.as_str()).unwrap_or_default();
+        let amounts: Vec<i64> = payments.iter().map(|intent| intent.captured - intent.refunded).collect();
         if amounts.len() != 1 || amounts.first().copied() != i64::try_from(order.amount).ok() {
             let money = |amount| catalog::money::display(amount, &order.currency);
             let charges: Vec<String> = amounts.iter().map(|amount| money(amount.unsigned_abs())).collect();
@@ -71,8 +71,8 @@ fn compare(orders: &[Order], intents: &[AuditedIntent]) -> Vec<String> {
         }
     }
     let orphans = charged.into_iter();
-    violations.extend(orphans.map(|(reservation, found)| {
-        format!("reservation {reservation} has no order but was charged {} times", found.len())
+    violations.extend(orphans.map(|(reservation, payments)| {
+        format!("reservation {reservation} has no order but was charged {} times", payments.len())
     }));
     violations
 }

@@ -76,7 +76,7 @@ pub(crate) struct Args {
 pub(super) struct DemoPlan {
     pub(super) stock: u32,
     pub(super) buyers: u32,
-    pub(super) kill: bool,
+    pub(super) kill_leader: bool,
     pub(super) seed: u64,
 }
 
@@ -86,7 +86,7 @@ impl DemoPlan {
     pub(super) const PRICE: u64 = 12_900;
     pub(super) const CURRENCY: &'static str = "usd";
     /// The hold duration, short enough that abandoned units return during the sale.
-    pub(super) const HOLD: Duration = Duration::from_secs(3);
+    pub(super) const HOLD_DURATION: Duration = Duration::from_secs(3);
     /// The provider's rate limits are raised so that one account can process all payments in this time.
     const PAYMENT_WINDOW_SECS: u32 = 60;
     /// Maximum reservation requests in flight across all nodes.
@@ -102,7 +102,7 @@ impl DemoPlan {
         }
         // Six digits, so that the seed is easy to retype.
         let seed = args.seed.unwrap_or_else(|| RandomState::new().hash_one(args.buyers) % 1_000_000);
-        Ok(DemoPlan { stock: args.stock, buyers: args.buyers, kill: !args.no_kill_leader, seed })
+        Ok(DemoPlan { stock: args.stock, buyers: args.buyers, kill_leader: !args.no_kill_leader, seed })
     }
 
     /// Returns the load generator's workload.
@@ -110,8 +110,8 @@ impl DemoPlan {
         Workload {
             product: DemoPlan::PRODUCT.to_owned(),
             stock: self.stock.into(),
-            hold: DemoPlan::HOLD,
-            per_buyer: 1,
+            hold_duration: DemoPlan::HOLD_DURATION,
+            max_per_buyer: 1,
             behavior: BuyerBehavior::Realistic,
             buyer_prefix: "buyer".to_owned(),
             token: None,
@@ -125,8 +125,8 @@ impl DemoPlan {
     pub(super) fn provider_options(&self) -> Result<SimulatorOptions, Error> {
         let faults = FaultScript::parse(&format!("seed = {}\n{FAULTS}", self.seed));
         let defaults = SimulatorOptions::default();
-        let needed = self.stock / DemoPlan::PAYMENT_WINDOW_SECS;
-        let per_endpoint = defaults.per_endpoint.max(needed);
+        let needed_rate = self.stock / DemoPlan::PAYMENT_WINDOW_SECS;
+        let per_endpoint = defaults.per_endpoint.max(needed_rate);
         let faults = faults.map_err(|source| Error::Faults { source })?;
         Ok(SimulatorOptions { faults, per_endpoint, per_second: defaults.per_second.max(per_endpoint * 4) })
     }

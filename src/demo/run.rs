@@ -8,7 +8,7 @@ use super::plan::DemoPlan;
 use super::{Args, Error, arrivals, leader_kill, ledger};
 use crate::client::Call;
 use crate::loadgen::{
-    self, ClientStats, LoadConfig, LoadProgress, LoadReport, Outage, RunConditions, SalesTotals, VerifiedNode,
+    self, ClientStats, LoadConfig, LoadProgress, LoadReport, NodeToVerify, Outage, RunConditions, SalesTotals,
 };
 use crate::output;
 use crate::signals::Signals;
@@ -21,7 +21,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let temp_dir = tempfile::Builder::new().prefix("flashsale-demo-").tempdir();
     let temp_dir = temp_dir.map_err(|source| Error::TemporaryDirectory { source })?;
     output::note(format_args!("{} units, {} buyers, --seed {}", plan.stock, plan.buyers, plan.seed));
-    let ports = Ports::any(DEFAULT_NODES)?;
+    let ports = Ports::pick_free(DEFAULT_NODES)?;
     let (directory, options) = (ClusterDir::open(temp_dir.path(), false)?, LocalClusterOptions::default());
     let mut cluster = LocalCluster::start(directory, ports, plan.provider_options()?, &options).await?;
     let result = tokio::select! {
@@ -35,10 +35,10 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     match result {
         Ok(violations) if violations.is_empty() => Ok(()),
         Ok(violations) => {
-            Err(Error::VerificationFailed { reasons: violations.join("; "), kept: temp_dir.keep() })
+            Err(Error::VerificationFailed { reasons: violations.join("; "), data_dir: temp_dir.keep() })
         }
         Err(Error::Interrupted) => Err(Error::Interrupted),
-        Err(error) => Err(Error::Aborted { source: Box::new(error), kept: temp_dir.keep() }),
+        Err(error) => Err(Error::Aborted { source: Box::new(error), data_dir: temp_dir.keep() }),
     }
 }
 
@@ -46,49 +46,46 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
 async fn sell_and_verify(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,
-    json: bool,
+    as_json: bool,
 ) -> Result<Vec<String>, Error> {
     cluster.wait_ready().await?;
     open_sale(plan, cluster).await?;
     let outage = Arc::default();
-    let (stats, killed) = sell(plan, cluster, &outage).await?;
+    let (stats, killed_node) = sell(plan, cluster, &outage).await?;
     let ledger = ledger::verify(&cluster.provider, &cluster.api()?).await?;
     cluster.wait_ready().await?;
     let workload = plan.workload();
     let verification = loadgen::verify(&workload, &nodes(cluster)?, &stats, true).await?;
     let unreachable = verification.unreachable.clone();
     let verification = verification.with_violations(&ledger.violations).with_violations(&unreachable);
-    let sold = loadgen::stock(&cluster.api()?, DemoPlan::PRODUCT).await?.sold;
+    let sold = loadgen::fetch_stock(&cluster.api()?, DemoPlan::PRODUCT).await?.sold;
     let totals = SalesTotals {
         sold,
         oversold: verification.orders.max(sold).saturating_sub(workload.stock),
         captured: ledger.captured,
         refunded: ledger.refunded,
     };
-    let conditions = RunConditions {
-        buyers: plan.buyers.into(),
-        provider_faults: Some(ledger.faults),
-        killed_node: killed,
-    };
+    let conditions =
+        RunConditions { buyers: plan.buyers.into(), provider_faults: Some(ledger.faults), killed_node };
     let report = LoadReport::new(&workload, conditions, &stats, &outage, totals, verification);
-    output::report(&report, json);
+    output::report(&report, as_json);
     let mut violations = report.violations();
     if sold != workload.stock {
         violations.push(format!("{sold} of {} units were sold", workload.stock));
     }
-    if plan.kill && killed.is_none() {
+    if plan.kill_leader && killed_node.is_none() {
         violations.push("no leader was killed".to_owned());
     }
-    if plan.kill && !report.has_grants_around_kill() {
+    if plan.kill_leader && !report.has_grants_around_kill() {
         violations.push("holds were not granted both before and after the kill".to_owned());
     }
     Ok(violations)
 }
 
-fn nodes(cluster: &LocalCluster) -> Result<Vec<VerifiedNode>, Error> {
+fn nodes(cluster: &LocalCluster) -> Result<Vec<NodeToVerify>, Error> {
     let nodes = cluster.nodes.iter();
     let nodes = nodes.map(|node| {
-        Ok(VerifiedNode { name: format!("node {}", node.id), api: Arc::new(cluster.api_at(node)?) })
+        Ok(NodeToVerify { name: format!("node {}", node.id), api: Arc::new(cluster.api_at(node)?) })
     });
     nodes.collect()
 }
@@ -98,7 +95,7 @@ async fn open_sale(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), Error>
         "name": "A sneaker that everyone wants",
         "price": {"amount": DemoPlan::PRICE, "currency": DemoPlan::CURRENCY},
         "stock": plan.stock,
-        "hold_seconds": DemoPlan::HOLD.as_secs(),
+        "hold_seconds": DemoPlan::HOLD_DURATION.as_secs(),
         "payment": "provider",
     });
     cluster.api()?.call(Call::put(format!("/v1/products/{}", DemoPlan::PRODUCT), product)).await?;
@@ -123,12 +120,12 @@ async fn sell(
     let owned_plan = *plan;
     let stats = loadgen::spawn(config, async move |generator| arrivals::drive(owned_plan, generator).await)?;
     let sale = async {
-        let (stats, killed) =
+        let (stats, killed_node) =
             tokio::join!(stats, leader_kill::kill_and_restart(plan, cluster, &progress, outage));
-        Ok((stats?, killed?))
+        Ok((stats?, killed_node?))
     };
     tokio::select! {
-        sold = sale => sold,
+        result = sale => result,
         never = loadgen::show_progress(plan.buyers.into(), &progress, outage) => match never {},
     }
 }

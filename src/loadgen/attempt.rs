@@ -15,7 +15,7 @@ pub(crate) fn spawn_attempt(generator: &Rc<LoadGenerator>, visit: Visit) {
     generator.task_started();
     let generator = Rc::clone(generator);
     tokio::task::spawn_local(async move {
-        let request = || generator.requests.attempt(visit, &visit.id(&generator.workload));
+        let request = || generator.requests.reserve(visit, &visit.id(&generator.workload));
         let retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;
         let result = generator.attempt_pool.send(request, retry_rejected).await;
         record_result(&generator, visit, &result);
@@ -35,8 +35,8 @@ fn record_result(generator: &Rc<LoadGenerator>, visit: Visit, result: &RetryOutc
     generator.progress.attempts.add(1);
     let sent_at = visit.scheduled_at.unwrap_or(result.first_sent_at);
     generator.stats.borrow_mut().record_attempt(sent_at, done_at, &generator.outage);
-    match &result.outcome {
-        Err(RetryTimeout::Unknown) => generator.stats.borrow_mut().unknown += 1,
+    match &result.response {
+        Err(RetryTimeout::Unknown) => generator.stats.borrow_mut().unknown_outcomes += 1,
         Err(RetryTimeout::NotExecuted) => on_refused(generator, "unavailable"),
         Ok(response) => {
             generator.outage.record_response(result.last_sent_at, done_at);

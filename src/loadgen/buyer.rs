@@ -9,13 +9,13 @@ use super::workload::{BuyerBehavior, Workload};
 pub(crate) struct Visit {
     /// The buyer's number.
     pub(super) buyer: u64,
-    pub(super) returns: u64,
+    pub(super) earlier_visits: u64,
     /// The scheduled send time. If set, latency is measured from here instead of from the first send.
     pub(super) scheduled_at: Option<Instant>,
 }
 
 /// The maximum number of visits after a buyer's first.
-const RETURNS_MAX: u64 = 8;
+const REVISITS_MAX: u64 = 8;
 /// The percentage of `BuyerBehavior::Pay` buyers whose first card is declined.
 const DECLINED_PERCENT: u64 = 5;
 
@@ -35,17 +35,18 @@ pub(super) enum HoldAction {
 impl Visit {
     /// Creates a buyer's first visit.
     pub(crate) fn first(buyer: u64) -> Visit {
-        Visit { buyer, returns: 0, scheduled_at: None }
+        Visit { buyer, earlier_visits: 0, scheduled_at: None }
     }
 
     /// Creates a visit that is scheduled for `scheduled_at`.
-    pub(crate) fn scheduled_at(buyer: u64, returns: u64, scheduled_at: Instant) -> Visit {
-        Visit { buyer, returns, scheduled_at: Some(scheduled_at) }
+    pub(crate) fn scheduled_at(buyer: u64, earlier_visits: u64, scheduled_at: Instant) -> Visit {
+        Visit { buyer, earlier_visits, scheduled_at: Some(scheduled_at) }
     }
 
     /// Returns the buyer's next visit, or `None` after `REVISITS_MAX` repeat visits.
     pub(super) fn next_visit(self) -> Option<Visit> {
-        (self.returns < RETURNS_MAX).then_some(Visit { returns: self.returns + 1, ..self })
+        (self.earlier_visits < REVISITS_MAX)
+            .then_some(Visit { earlier_visits: self.earlier_visits + 1, ..self })
     }
 
     /// Chooses the buyer's action on a hold, deterministically from `seed`.
@@ -57,13 +58,13 @@ impl Visit {
         match behavior {
             BuyerBehavior::HoldOnly => HoldAction::CancelAtEnd,
             BuyerBehavior::Pay => {
-                let first = if roll < DECLINED_PERCENT { Card::Declined } else { Card::Good };
-                HoldAction::Pay { think_time, auth_time, wallet: [first, Card::Good, Card::Good] }
+                let first_card = if roll < DECLINED_PERCENT { Card::Declined } else { Card::Good };
+                HoldAction::Pay { think_time, auth_time, wallet: [first_card, Card::Good, Card::Good] }
             }
             // A returning buyer always pays.
             BuyerBehavior::Realistic => match roll {
-                0..15 if self.returns == 0 => HoldAction::Abandon,
-                15..25 if self.returns == 0 => HoldAction::Cancel { think_time },
+                0..15 if self.earlier_visits == 0 => HoldAction::Abandon,
+                15..25 if self.earlier_visits == 0 => HoldAction::Cancel { think_time },
                 _ => HoldAction::Pay { think_time, auth_time, wallet: random_wallet(&mut random) },
             },
         }
@@ -76,7 +77,7 @@ impl Visit {
 
     /// Returns the idempotency key of this visit's reservation request.
     pub(super) fn idempotency_key(self) -> String {
-        format!("visit-{}-{}", self.buyer, self.returns)
+        format!("visit-{}-{}", self.buyer, self.earlier_visits)
     }
 }
 
@@ -109,7 +110,7 @@ fn random_wallet(random: &mut Random) -> Wallet {
 
 impl Card {
     /// Returns the provider's payment method id.
-    pub(super) fn method(self) -> &'static str {
+    pub(super) fn payment_method(self) -> &'static str {
         match self {
             Card::Good => "pm_card_visa",
             Card::Declined => "pm_card_visa_chargeDeclinedInsufficientFunds",
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn returning_buyer_pays_and_returns_are_bounded() {
+    fn returning_buyer_pays_and_revisits_are_bounded() {
         let mut visit = Visit::first(3);
         let mut visits = 1;
         while let Some(next) = visit.next_visit() {

@@ -26,7 +26,7 @@ pub(super) async fn run(generator: Rc<LoadGenerator>, visit: Visit, reservation:
     let active = ActiveHold { generator: &generator, visit, buyer: &buyer, reservation: &reservation };
     let outcome = match visit.hold_action(generator.workload.behavior, generator.workload.seed) {
         HoldAction::Abandon => {
-            sleep(generator.workload.hold + EXPIRY_MARGIN).await;
+            sleep(generator.workload.hold_duration + EXPIRY_MARGIN).await;
             HoldOutcome::Expired
         }
         HoldAction::CancelAtEnd => {
@@ -67,20 +67,20 @@ struct ActiveHold<'c> {
 impl ActiveHold<'_> {
     /// Tries each card in turn, and cancels the hold if all are declined.
     async fn pay(&self, wallet: Wallet, auth_time: Duration) -> HoldOutcome {
-        for (number, card) in (1..).zip(wallet) {
+        for (try_number, card) in (1..).zip(wallet) {
             self.generator.progress.paying.add(1);
             let pay = |requests: &RequestFactory| {
-                requests.pay(self.visit, self.buyer, self.reservation, number, card)
+                requests.pay(self.visit, self.buyer, self.reservation, try_number, card)
             };
             let outcome = match self.send(pay).await {
                 Some(response) if response.status == 202 => self.await_payment(card, auth_time).await,
-                other => Some(outcome_of_failure(other)),
+                response => Some(outcome_of_failure(response)),
             };
             self.generator.progress.paying.add(-1);
             if let Some(outcome) = outcome {
                 return outcome;
             }
-            self.generator.stats.borrow_mut().declined += 1;
+            self.generator.stats.borrow_mut().declined_cards += 1;
         }
         self.cancel().await
     }
@@ -131,13 +131,13 @@ impl ActiveHold<'_> {
                 Some("expired") => HoldOutcome::Expired,
                 _ => HoldOutcome::Cancelled,
             },
-            other => outcome_of_failure(other),
+            response => outcome_of_failure(response),
         }
     }
 
     /// Sends a request, also retrying on 429 and 503. Returns `None` if the retries time out.
     async fn send(&self, build: impl FnOnce(&RequestFactory) -> RawRequest) -> Option<RawResponse> {
-        self.generator.checkout_pool.send(|| build(&self.generator.requests), true).await.outcome.ok()
+        self.generator.checkout_pool.send(|| build(&self.generator.requests), true).await.response.ok()
     }
 }
 

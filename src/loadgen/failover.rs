@@ -36,7 +36,7 @@ pub(super) struct FailoverClient {
 /// The result of a request after all retries.
 #[derive(Debug)]
 pub(super) struct RetryOutcome {
-    pub(super) outcome: Result<RawResponse, RetryTimeout>,
+    pub(super) response: Result<RawResponse, RetryTimeout>,
     pub(super) first_sent_at: Instant,
     pub(super) last_sent_at: Instant,
 }
@@ -85,7 +85,7 @@ impl FailoverClient {
                 let retry_rejected = retry_rejected || failure == RetryTimeout::Unknown;
                 match connection.send(request).await {
                     Ok(response) if !should_retry(response.status, retry_rejected) => {
-                        return RetryOutcome { outcome: Ok(response), first_sent_at, last_sent_at };
+                        return RetryOutcome { response: Ok(response), first_sent_at, last_sent_at };
                     }
                     Ok(response) if response.status != 504 => {}
                     Ok(_) | Err(NoResponse) => failure = RetryTimeout::Unknown,
@@ -94,7 +94,7 @@ impl FailoverClient {
             // Close the connection on failover, so that a client does not hold one to every node.
             self.connections[node] = None;
             if first_sent_at.elapsed() > RETRY_TIMEOUT {
-                return RetryOutcome { outcome: Err(failure), first_sent_at, last_sent_at };
+                return RetryOutcome { response: Err(failure), first_sent_at, last_sent_at };
             }
             tokio::time::sleep(RETRY_DELAY).await;
             (node, last_sent_at) = (self.next_node(node), Instant::now());

@@ -67,7 +67,7 @@ pub(crate) fn spawn<F>(
 where
     F: AsyncFnOnce(&Rc<LoadGenerator>) + Send + 'static,
 {
-    let (sender, stats) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|source| Error::Runtime { source })?;
     let thread = std::thread::Builder::new().name("crowd".to_owned());
@@ -78,7 +78,7 @@ where
     });
     spawned.map_err(|source| Error::Runtime { source })?;
     let exited_early = || Error::Thread { reason: "exited without a result".to_owned() };
-    Ok(async move { stats.await.unwrap_or_else(|_| Err(exited_early())) })
+    Ok(async move { receiver.await.unwrap_or_else(|_| Err(exited_early())) })
 }
 
 async fn run(config: LoadConfig, drive: impl AsyncFnOnce(&Rc<LoadGenerator>)) -> Result<ClientStats, Error> {

@@ -30,5 +30,5 @@ pub(crate) use outage::Outage;
 pub(crate) use progress::{LoadProgress, show_progress};
 pub(crate) use report::{LoadReport, RunConditions, SalesTotals};
 pub(crate) use stats::ClientStats;
-pub(crate) use verification::{VerifiedNode, orders, retry_check, stock, verify};
+pub(crate) use verification::{NodeToVerify, fetch_orders, fetch_stock, retry_check, verify};
 pub(crate) use workload::{BuyerBehavior, Workload};

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn detects_attempts_overlapping_outage() {
+    fn detects_requests_overlapping_outage() {
         let outage = Outage::default();
         let before = Instant::now();
         assert!(!outage.overlaps(before, before));

@@ -18,7 +18,7 @@ pub(crate) struct ClientPool {
     /// Idle clients, reused in LIFO order to keep the number of open connections low.
     idle: RefCell<Vec<FailoverClient>>,
     /// The number of clients created, used to assign their home nodes round-robin.
-    created: Cell<usize>,
+    client_count: Cell<usize>,
 }
 
 impl ClientPool {
@@ -29,7 +29,7 @@ impl ClientPool {
             permits: Semaphore::new(size),
             waiters: Cell::new(0),
             idle: RefCell::default(),
-            created: Cell::new(0),
+            client_count: Cell::new(0),
         }
     }
 
@@ -55,7 +55,7 @@ impl ClientPool {
     }
 
     fn create_client(&self) -> FailoverClient {
-        let home = self.created.replace(self.created.get() + 1);
+        let home = self.client_count.replace(self.client_count.get() + 1);
         FailoverClient::new(Rc::clone(&self.nodes), home)
     }
 }

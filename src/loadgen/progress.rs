@@ -72,13 +72,13 @@ pub(crate) async fn show_progress(total: u64, progress: &LoadProgress, outage: &
 }
 
 fn message(progress: &LoadProgress, outage: &Outage, rate: u64) -> String {
-    let leader = match (outage.has_started(), outage.duration()) {
+    let outage_note = match (outage.has_started(), outage.duration()) {
         (false, _) => String::new(),
         (true, None) => "  leader killed".to_owned(),
-        (true, Some(length)) => format!("  leader killed, back after {} ms", length.as_millis()),
+        (true, Some(duration)) => format!("  leader killed, back after {} ms", duration.as_millis()),
     };
     format!(
-        "{rate}/s  held {} (paying {})  sold {}  refused {}{leader}",
+        "{rate}/s  held {} (paying {})  sold {}  refused {}{outage_note}",
         progress.held.get(),
         progress.paying.get(),
         progress.sold.get(),

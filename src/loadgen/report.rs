@@ -108,9 +108,9 @@ impl LoadReport {
             attempts: stats.attempts,
             granted: stats.grants_before_kill + stats.grants_after_kill,
             refused: stats.refused.clone(),
-            unknown: stats.unknown,
+            unknown: stats.unknown_outcomes,
             totals,
-            declined: stats.declined,
+            declined: stats.declined_cards,
             provider_faults: conditions.provider_faults,
             leader_kills: u64::from(conditions.killed_node.is_some()),
             killed_node: conditions.killed_node,
@@ -122,7 +122,7 @@ impl LoadReport {
             attempts_in_best_second: stats.peak_rate(),
             latency_ms: Latency::from_histogram(&stats.latency),
             measured: stats.latency.len(),
-            excluded: stats.excluded,
+            excluded: stats.excluded_latencies,
             audit,
         }
     }

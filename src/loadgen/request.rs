@@ -49,7 +49,7 @@ impl RequestFactory {
     }
 
     /// Builds a reservation request for one unit.
-    pub(super) fn attempt(&self, visit: Visit, buyer: &str) -> RawRequest {
+    pub(super) fn reserve(&self, visit: Visit, buyer: &str) -> RawRequest {
         let headers = format!("idempotency-key: {}\r\n{JSON_CONTENT_TYPE}", visit.idempotency_key());
         self.build("POST", &self.reservations_path, buyer, &headers, "{\"quantity\":1}")
     }
@@ -65,12 +65,12 @@ impl RequestFactory {
         visit: Visit,
         buyer: &str,
         reservation: &str,
-        number: u8,
+        try_number: u8,
         card: Card,
     ) -> RawRequest {
         let headers =
-            format!("idempotency-key: pay-{}-{number}\r\n{JSON_CONTENT_TYPE}", visit.idempotency_key());
-        let method = card.method();
+            format!("idempotency-key: pay-{}-{try_number}\r\n{JSON_CONTENT_TYPE}", visit.idempotency_key());
+        let method = card.payment_method();
         let body = format!("{{\"payment_method\":\"{method}\",\"return_url\":\"http://localhost/thanks\"}}");
         self.build("POST", &format!("/v1/reservations/{reservation}/payment"), buyer, &headers, &body)
     }

@@ -20,12 +20,12 @@ pub(crate) struct ClientStats {
     attempts_by_second: Vec<u64>,
     /// Refusal counts by problem code.
     pub(super) refused: BTreeMap<String, u64>,
-    pub(super) unknown: u64,
+    pub(super) unknown_outcomes: u64,
     /// Latencies of reservation requests in microseconds.
     pub(super) latency: Histogram<u64>,
-    pub(super) excluded: u64,
+    pub(super) excluded_latencies: u64,
     pub(super) holds: Vec<HoldRecord>,
-    pub(super) declined: u64,
+    pub(super) declined_cards: u64,
     /// The start of the run.
     pub(crate) started_at: Instant,
     /// The number of reservation requests and the time at the end of the arrival phase.
@@ -42,12 +42,12 @@ impl ClientStats {
             grants_after_kill: 0,
             attempts_by_second: Vec::new(),
             refused: BTreeMap::new(),
-            unknown: 0,
+            unknown_outcomes: 0,
             latency: Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3)
                 .expect("the histogram bounds and precision are valid"),
-            excluded: 0,
+            excluded_latencies: 0,
             holds: Vec::new(),
-            declined: 0,
+            declined_cards: 0,
             started_at: Instant::now(),
             arrivals_end: None,
             finished_at: Instant::now(),
@@ -57,16 +57,16 @@ impl ClientStats {
     /// Counts a completed reservation request, and records its latency unless it overlapped the outage.
     pub(super) fn record_attempt(&mut self, sent_at: Instant, done_at: Instant, outage: &Outage) {
         self.attempts += 1;
-        self.count_second(done_at);
+        self.add_to_second(done_at);
         if outage.overlaps(sent_at, done_at) {
-            self.excluded += 1;
+            self.excluded_latencies += 1;
         } else {
             let micros = u64::try_from((done_at - sent_at).as_micros()).unwrap_or(u64::MAX);
             self.latency.saturating_record(micros);
         }
     }
 
-    fn count_second(&mut self, done_at: Instant) {
+    fn add_to_second(&mut self, done_at: Instant) {
         let second = usize::try_from((done_at - self.started_at).as_secs()).unwrap_or(usize::MAX);
         self.attempts_by_second.resize(self.attempts_by_second.len().max(second + 1), 0);
         self.attempts_by_second[second] += 1;

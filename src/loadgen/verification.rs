@@ -20,7 +20,7 @@ const HOLD_CHECK_CONCURRENCY: usize = 32;
 
 /// A node's name and a client for that node alone.
 #[derive(Clone, Debug)]
-pub(crate) struct VerifiedNode {
+pub(crate) struct NodeToVerify {
     /// The name used in messages.
     pub(crate) name: String,
     pub(crate) api: Arc<Api>,
@@ -56,45 +56,45 @@ impl VerificationReport {
 /// one order per unit.
 pub(crate) async fn verify(
     workload: &Workload,
-    nodes: &[VerifiedNode],
+    nodes: &[NodeToVerify],
     stats: &ClientStats,
-    sold_out: bool,
+    expect_sold_out: bool,
 ) -> Result<VerificationReport, Error> {
     let holds = &stats.holds;
-    let mut result = VerificationReport { holds: holds.len(), ..VerificationReport::default() };
+    let mut report = VerificationReport { holds: holds.len(), ..VerificationReport::default() };
     let mut reachable = Vec::new();
     for node in nodes {
         match retry_check(CATCH_UP_TIMEOUT, async || audit(&node.api, workload).await).await {
-            Err(Error::Client(client::Error::NoResponse { tried })) => result.unreachable.push(tried),
+            Err(Error::Client(client::Error::NoResponse { reasons })) => report.unreachable.push(reasons),
             violations => {
                 let name = &node.name;
                 let violations = violations?.into_iter().map(|violation| format!("{name}: {violation}"));
-                result.violations.extend(violations);
+                report.violations.extend(violations);
                 reachable.push(node.clone());
             }
         }
     }
     if reachable.is_empty() {
-        return Err(client::Error::NoResponse { tried: result.unreachable.join("; ") }.into());
+        return Err(client::Error::NoResponse { reasons: report.unreachable.join("; ") }.into());
     }
-    result.nodes = reachable.len();
-    result.violations.extend(check_holds(&reachable, holds).await?);
-    for VerifiedNode { name, api } in &reachable {
+    report.nodes = reachable.len();
+    report.violations.extend(check_holds(&reachable, holds).await?);
+    for NodeToVerify { name, api } in &reachable {
         let violations = retry_check(CATCH_UP_TIMEOUT, async || {
-            let mut orders = self::orders(api, &workload.product).await?;
+            let mut orders = self::fetch_orders(api, &workload.product).await?;
             orders.retain(|order| workload.has_buyer(&order.buyer_id));
-            result.orders = result.orders.max(orders.len() as u64);
-            Ok(check_orders(workload, &orders, holds, sold_out))
+            report.orders = report.orders.max(orders.len() as u64);
+            Ok(check_orders(workload, &orders, holds, expect_sold_out))
         });
         let violations = violations.await?;
-        result.violations.extend(violations.into_iter().map(|violation| format!("{name}: {violation}")));
+        report.violations.extend(violations.into_iter().map(|violation| format!("{name}: {violation}")));
     }
-    result.ok = result.violations.is_empty();
-    Ok(result)
+    report.ok = report.violations.is_empty();
+    Ok(report)
 }
 
 /// Fetches a product's current stock.
-pub(crate) async fn stock(api: &Api, product: &str) -> Result<Stock, Error> {
+pub(crate) async fn fetch_stock(api: &Api, product: &str) -> Result<Stock, Error> {
     Ok(api.call(Call::get(format!("/v1/products/{product}/stock"))).await?.json()?)
 }
 
@@ -127,7 +127,7 @@ async fn audit(api: &Api, workload: &Workload) -> Result<Vec<String>, Error> {
 
 /// Checks that every acknowledged hold exists and has the outcome that its client saw. Each hold is fetched
 /// from one node.
-async fn check_holds(nodes: &[VerifiedNode], holds: &[HoldRecord]) -> Result<Vec<String>, Error> {
+async fn check_holds(nodes: &[NodeToVerify], holds: &[HoldRecord]) -> Result<Vec<String>, Error> {
     let mut violations = Vec::new();
     for (index, chunk) in holds.chunks(HOLD_CHECK_CONCURRENCY).enumerate() {
         let mut checks = JoinSet::new();
@@ -166,16 +166,21 @@ async fn check_hold(api: &Api, hold: &HoldRecord) -> Result<Option<String>, Erro
 
 /// Checks that no acknowledged order is missing, no buyer exceeds the limit and, with `expect_sold_out`,
 /// there is one order per unit.
-fn check_orders(workload: &Workload, orders: &[Order], holds: &[HoldRecord], sold_out: bool) -> Vec<String> {
+fn check_orders(
+    workload: &Workload,
+    orders: &[Order],
+    holds: &[HoldRecord],
+    expect_sold_out: bool,
+) -> Vec<String> {
     let mut violations = Vec::new();
-    if sold_out && orders.len() as u64 != workload.stock {
+    if expect_sold_out && orders.len() as u64 != workload.stock {
         violations.push(format!("{} orders for {} units", orders.len(), workload.stock));
     }
-    let mut by_buyer: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut units_by_buyer: BTreeMap<&str, u64> = BTreeMap::new();
     for order in orders {
-        *by_buyer.entry(&order.buyer_id).or_default() += order.quantity;
+        *units_by_buyer.entry(&order.buyer_id).or_default() += order.quantity;
     }
-    let over_limit = by_buyer.into_iter().filter(|(_, units)| *units > workload.per_buyer);
+    let over_limit = units_by_buyer.into_iter().filter(|(_, units)| *units > workload.max_per_buyer);
     violations.extend(over_limit.map(|(buyer, units)| format!("{buyer} bought {units} units")));
     let listed: BTreeSet<&str> = orders.iter().map(|order| order.id.as_str()).collect();
     let acknowledged = holds.iter().filter_map(|hold| match &hold.outcome {
@@ -188,7 +193,7 @@ fn check_orders(workload: &Workload, orders: &[Order], holds: &[HoldRecord], sol
 }
 
 /// Fetches every page of a product's orders.
-pub(crate) async fn orders(api: &Api, product: &str) -> Result<Vec<Order>, Error> {
+pub(crate) async fn fetch_orders(api: &Api, product: &str) -> Result<Vec<Order>, Error> {
     let mut orders = Vec::new();
     let mut after = None;
     loop {

@@ -10,9 +10,9 @@ pub(crate) struct Workload {
     pub(crate) product: String,
     /// Units available at the start.
     pub(crate) stock: u64,
-    pub(crate) hold: Duration,
+    pub(crate) hold_duration: Duration,
     /// The limit on units per buyer.
-    pub(crate) per_buyer: u64,
+    pub(crate) max_per_buyer: u64,
     pub(crate) behavior: BuyerBehavior,
     /// The prefix that identifies this run's buyer ids.
     pub(crate) buyer_prefix: String,

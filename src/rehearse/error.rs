@@ -35,10 +35,10 @@ pub(crate) enum Error {
 
 impl Error {
     /// Returns whether the error is caused by invalid usage or configuration.
-    pub(crate) fn is_misuse(&self) -> bool {
+    pub(crate) fn is_usage_error(&self) -> bool {
         match self {
             Error::NotPayable { .. } | Error::NoPaymentStep { .. } => true,
-            Error::Client(error) => error.is_misuse(),
+            Error::Client(error) => error.is_usage_error(),
             _ => false,
         }
     }

@@ -11,8 +11,8 @@ use super::copy::ProductCopy;
 use super::schedule::Schedule;
 use crate::client::{self, Api, Call, Order, Product, Target};
 use crate::loadgen::{
-    self, BuyerBehavior, ClientStats, LoadConfig, LoadProgress, LoadReport, Outage, RunConditions,
-    SalesTotals, VerifiedNode, Workload,
+    self, BuyerBehavior, ClientStats, LoadConfig, LoadProgress, LoadReport, NodeToVerify, Outage,
+    RunConditions, SalesTotals, Workload,
 };
 use crate::output;
 use crate::signals::Signals;
@@ -66,7 +66,7 @@ pub(crate) struct Args {
 }
 
 fn parse_duration(text: &str) -> Result<u64, String> {
-    match catalog::time::seconds(text).map_err(|error| error.to_string())? {
+    match catalog::time::parse_seconds(text).map_err(|error| error.to_string())? {
         seconds @ 1..=3_600 => Ok(seconds),
         _ => Err("must be from 1s to 1h".to_owned()),
     }
@@ -88,7 +88,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let result = match copy.create(&api).await {
         Ok(()) => rehearse(args, &copy.id, &api, &mut signals).await,
         Err(refused @ client::Error::Refused { status: 400..500, .. }) => return Err(refused.into()),
-        Err(unknown) => Err(unknown.into()),
+        Err(error) => Err(error.into()),
     };
     let archived = tokio::select! {
         archived = copy.archive(&api) => archived.map_err(Error::from),
@@ -157,7 +157,7 @@ async fn verify_and_report(
     stats: &ClientStats,
     buyers: u64,
 ) -> Result<(), Error> {
-    let nodes = args.target.nodes()?.into_iter().map(|(name, api)| VerifiedNode { name, api: Arc::new(api) });
+    let nodes = args.target.nodes()?.into_iter().map(|(name, api)| NodeToVerify { name, api: Arc::new(api) });
     let nodes: Vec<_> = nodes.collect();
     let audit = loadgen::verify(workload, &nodes, stats, false).await?;
     for failure in &audit.unreachable {
@@ -179,8 +179,8 @@ fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
     Ok(Workload {
         product: product.id.clone(),
         stock: product.current_stock.available,
-        hold: Duration::from_secs(product.hold_seconds),
-        per_buyer: product.max_per_buyer,
+        hold_duration: Duration::from_secs(product.hold_seconds),
+        max_per_buyer: product.max_per_buyer,
         behavior: if args.pay { BuyerBehavior::Pay } else { BuyerBehavior::HoldOnly },
         buyer_prefix: format!("rehearsal-{seed}"),
         token: Target::token()?,
@@ -214,7 +214,7 @@ async fn sell(
     let stats = tokio::select! {
         stats = stats => stats?,
         never = loadgen::show_progress(attempts, &progress, &outage) => match never {},
-        () = interrupted => return Err(Error::HoldsAbandoned { hold: workload.hold }),
+        () = interrupted => return Err(Error::HoldsAbandoned { hold: workload.hold_duration }),
     };
     let lag_ms = progress.lag_ms_max.get();
     if lag_ms > LAG_WARNING_MS {
@@ -230,7 +230,7 @@ async fn sell(
 async fn sales_totals(workload: &Workload, api: &Api) -> Result<SalesTotals, Error> {
     let mut orders: Vec<Order> = Vec::new();
     let pending = loadgen::retry_check(SETTLE_TIMEOUT, async || {
-        orders = loadgen::orders(api, &workload.product).await?;
+        orders = loadgen::fetch_orders(api, &workload.product).await?;
         orders.retain(|order| workload.has_buyer(&order.buyer_id));
         let pending = orders.iter().filter(|order| order.capture == "pending");
         Ok(pending.map(|order| order.id.clone()).collect())
@@ -239,7 +239,7 @@ async fn sales_totals(workload: &Workload, api: &Api) -> Result<SalesTotals, Err
     if pending > 0 {
         output::note(format_args!("{pending} orders are still awaiting capture"));
     }
-    let stock = loadgen::stock(api, &workload.product).await?;
+    let stock = loadgen::fetch_stock(api, &workload.product).await?;
     let count = |predicate: fn(&&Order) -> bool| orders.iter().filter(predicate).count() as u64;
     Ok(SalesTotals {
         sold: orders.iter().map(|order| order.quantity).sum(),

@@ -113,8 +113,8 @@ mod tests {
         let workload = Workload {
             product: "shoe".to_owned(),
             stock: 0,
-            hold: Duration::from_secs(60),
-            per_buyer: 1,
+            hold_duration: Duration::from_secs(60),
+            max_per_buyer: 1,
             behavior: BuyerBehavior::HoldOnly,
             buyer_prefix: "rehearsal-1".to_owned(),
             token: None,

@@ -16,8 +16,8 @@ use node::{AuditResult, ReplicaReport};
 pub(super) fn common_index(reports: &[ReplicaReport]) -> Option<u64> {
     let mut indexes = reports
         .iter()
-        .filter_map(audited)
-        .map(|audited| audited.hashes.iter().map(|&(index, _)| index).collect::<BTreeSet<u64>>());
+        .filter_map(audit_result)
+        .map(|audit| audit.hashes.iter().map(|&(index, _)| index).collect::<BTreeSet<u64>>());
     let first = indexes.next()?;
     indexes.fold(first, |common, other| &common & &other).last().copied()
 }
@@ -32,14 +32,14 @@ pub(super) fn build_report(nodes: &BTreeSet<u64>, reports: &[(ShardId, Vec<Repli
         }
         shards.push(compare_hashes(*shard, reports, &mut violations));
         for report in reports {
-            let (node, Some(audited)) = (report.node, audited(report)) else { continue };
-            if !audited.hash_matches {
+            let (node, Some(audit)) = (report.node, audit_result(report)) else { continue };
+            if !audit.hash_matches {
                 violations.push(format!("shard {shard} on node {node}: the state does not match its hash"));
             }
-            for recount in &audited.products {
-                products.push(audit_product(node, audited.index, recount, &mut violations));
+            for product_audit in &audit.products {
+                products.push(audit_product(node, audit.index, product_audit, &mut violations));
             }
-            violations.extend(payment_violations(node, audited));
+            violations.extend(payment_violations(node, audit));
         }
     }
     let (reached, not_reached) =
@@ -52,7 +52,7 @@ pub(super) fn build_report(nodes: &BTreeSet<u64>, reports: &[(ShardId, Vec<Repli
 fn sum_payments(reports: &[(ShardId, Vec<ReplicaReport>)]) -> PaymentAudit {
     let (mut counts, mut alarms) = (PaymentStats::default(), OpenAlarms::default());
     for (_, reports) in reports {
-        if let Some(latest) = reports.iter().filter_map(audited).max_by_key(|audited| audited.index) {
+        if let Some(latest) = reports.iter().filter_map(audit_result).max_by_key(|audit| audit.index) {
             latest.products.iter().for_each(|product| counts.add(&product.payments));
             alarms.append(latest.payments.alarms.clone());
         }
@@ -64,14 +64,15 @@ fn has_report(node: u64, (_, reports): &(ShardId, Vec<ReplicaReport>)) -> bool {
     reports.iter().any(|report| report.node == node)
 }
 
-fn audited(report: &ReplicaReport) -> Option<&AuditResult> {
-    report.audited.as_ref()
+fn audit_result(report: &ReplicaReport) -> Option<&AuditResult> {
+    report.audit.as_ref()
 }
 
 fn compare_hashes(shard: ShardId, reports: &[ReplicaReport], violations: &mut Vec<String>) -> ShardAudit {
     let index = common_index(reports);
     let hash_at_index = |report: &ReplicaReport| {
-        let &(_, hash) = audited(report)?.hashes.iter().find(|(at, _)| Some(*at) == index)?;
+        let &(_, hash) =
+            audit_result(report)?.hashes.iter().find(|(hash_index, _)| Some(*hash_index) == index)?;
         Some((report.node, hash))
     };
     let hashes: BTreeMap<_, _> = reports.iter().filter_map(hash_at_index).collect();
@@ -89,8 +90,13 @@ fn compare_hashes(shard: ShardId, reports: &[ReplicaReport], violations: &mut Ve
     ShardAudit { shard: shard.0, index, hashes: hashes.collect() }
 }
 
-fn audit_product(node: u64, index: u64, recount: &EngineAudit, violations: &mut Vec<String>) -> ProductAudit {
-    let EngineAudit { ref product, stock, counted_held, counted_sold, orders, frozen, .. } = *recount;
+fn audit_product(
+    node: u64,
+    index: u64,
+    product_audit: &EngineAudit,
+    violations: &mut Vec<String>,
+) -> ProductAudit {
+    let EngineAudit { ref product, stock, counted_held, counted_sold, orders, frozen, .. } = *product_audit;
     let Stock { total, available, held, sold, .. } = stock;
     let mut violated = |message: &str| {
         violations.push(format!("product {product} on node {node} at log index {index}: {message}"));
@@ -119,17 +125,17 @@ fn audit_product(node: u64, index: u64, recount: &EngineAudit, violations: &mut 
         counted_sold,
         orders,
         frozen,
-        payments: PaymentCounts::from(&recount.payments),
+        payments: PaymentCounts::from(&product_audit.payments),
     }
 }
 
 /// Describes one replica's mismatches between orders and charges: the first ones, then a count of the rest.
-fn payment_violations(node: u64, audited: &AuditResult) -> impl Iterator<Item = String> {
-    let CappedList { count, items: first } = &audited.payments.mismatches;
-    let location = format!("on node {node} at log index {}", audited.index);
-    let more = count.saturating_sub(first.len() as u64);
+fn payment_violations(node: u64, audit: &AuditResult) -> impl Iterator<Item = String> {
+    let CappedList { count, items: listed } = &audit.payments.mismatches;
+    let location = format!("on node {node} at log index {}", audit.index);
+    let more = count.saturating_sub(listed.len() as u64);
     let more = (more > 0).then(|| format!("{more} more mismatches between orders and charges {location}"));
-    first.iter().map(move |mismatch| describe_mismatch(mismatch, &location)).chain(more)
+    listed.iter().map(move |mismatch| describe_mismatch(mismatch, &location)).chain(more)
 }
 
 fn describe_mismatch(Mismatch { reservation, order, kind }: &Mismatch, location: &str) -> String {

@@ -24,8 +24,8 @@ pub(super) fn build(
     verifier: Option<Arc<dyn CaptchaVerifier>>,
 ) -> GatewayConfig {
     GatewayConfig {
-        cluster: config.cluster.name.clone(),
-        buyers: match &config.auth.buyers {
+        cluster_name: config.cluster.name.clone(),
+        buyer_auth: match &config.auth.buyers {
             config::BuyerAuthConfig::Open => BuyerAuth::Open,
             config::BuyerAuthConfig::Service => BuyerAuth::Service,
             config::BuyerAuthConfig::Jwt(settings) => BuyerAuth::Jwt(jwt_keys::build_verifier(settings)),

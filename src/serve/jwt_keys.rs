@@ -16,8 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Builds the JWT verifier with the keys loaded at startup.
 pub(super) fn build_verifier(settings: &config::JwtConfig) -> JwtVerifier {
-    let none = KeySet::default();
-    let file_keys = settings.file.as_ref().map_or(&none, |(_, keys)| keys);
+    let no_keys = KeySet::default();
+    let file_keys = settings.key_file.as_ref().map_or(&no_keys, |(_, keys)| keys);
     JwtVerifier::new(settings.policy.clone(), settings.secrets.merge(file_keys))
 }
 
@@ -34,7 +34,7 @@ async fn poll_key_file(
     interval: Duration,
     stop: CancellationToken,
 ) {
-    let Some((mut file, _)) = settings.file.clone() else { return };
+    let Some((mut file, _)) = settings.key_file.clone() else { return };
     while stop.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
         // Use a blocking thread, so that a hung file system does not stall the runtime.
         let read = tokio::task::spawn_blocking(move || {
@@ -66,7 +66,7 @@ mod tests {
 
     use super::*;
 
-    const OTHER: &str =
+    const OTHER_KEYS: &str =
         r#"{"keys": [{"kty": "oct", "k": "YW5vdGhlci1zZWNyZXQtdGhhdC1pcy1sb25nLWVub3VnaA"}]}"#;
     const KEYS: &str =
         r#"{"keys": [{"kty": "oct", "k": "YS1zZWNyZXQtb2YtbW9yZS10aGFuLTMyLWNoYXJhY3RlcnM"}]}"#;
@@ -79,10 +79,10 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("jwks.json");
         let write = |text: &str| std::fs::write(&path, text).expect("written");
-        write(OTHER);
+        write(OTHER_KEYS);
         let file = Some(KeyFile::open(&path).expect("keys"));
         let settings =
-            config::JwtConfig { policy: ClaimsPolicy::default(), secrets: KeySet::default(), file };
+            config::JwtConfig { policy: ClaimsPolicy::default(), secrets: KeySet::default(), key_file: file };
         let jwt = build_verifier(&settings);
         let is_valid = || jwt.verify(TOKEN.as_bytes(), LogTime(1_790_000_000_000)).is_ok();
         assert!(!is_valid());
@@ -98,7 +98,7 @@ mod tests {
         let both = async { tokio::join!(polling, reloaded) };
         tokio::time::timeout(Duration::from_secs(20), both).await.expect("the new key is loaded");
         write("broken");
-        let (mut file, _) = settings.file.clone().expect("a file");
+        let (mut file, _) = settings.key_file.clone().expect("a file");
         apply_update(file.reload().expect("the file has changed"), &settings.secrets, &jwt);
         assert!(is_valid());
     }

@@ -100,10 +100,10 @@ fn memory_limit() -> u64 {
     // Avoid `/proc/meminfo`, which a sandboxed service may not be able to read.
     let system = rustix::system::sysinfo();
     let physical = system.totalram.saturating_mul(system.mem_unit.into());
-    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let [address_space, data] = [Resource::As, Resource::Data]
         .map(|resource| Some(getrlimit(resource).current?.saturating_sub(ADDRESS_HEADROOM)));
-    [cgroup_limit(&groups, Path::new("/sys/fs/cgroup")), address_space, data]
+    [cgroup_limit(&cgroups, Path::new("/sys/fs/cgroup")), address_space, data]
         .into_iter()
         .flatten()
         .fold(physical, u64::min)
@@ -111,7 +111,7 @@ fn memory_limit() -> u64 {
 
 /// Returns the lowest memory limit of the cgroups and their ancestors. `cgroups` has the format of
 /// `/proc/self/cgroup`.
-fn cgroup_limit(groups: &str, root: &Path) -> Option<u64> {
+fn cgroup_limit(cgroups: &str, root: &Path) -> Option<u64> {
     let line_limit = |line: &str| {
         let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
         let names: &[&str] = match controllers {
@@ -124,7 +124,7 @@ fn cgroup_limit(groups: &str, root: &Path) -> Option<u64> {
         // An unlimited cgroup contains "max", which does not parse.
         files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse::<u64>().ok()).min()
     };
-    groups.lines().filter_map(line_limit).min()
+    cgroups.lines().filter_map(line_limit).min()
 }
 
 /// Disables transparent huge pages for future page faults. Prefaulted huge pages are kept.
@@ -149,14 +149,14 @@ mod tests {
         assert_eq!(capped, [100, 750, 750, 750]);
     }
 
-    fn limit(groups: &str, files: &[(&str, &str)]) -> Option<u64> {
+    fn limit(cgroups: &str, files: &[(&str, &str)]) -> Option<u64> {
         let root = tempfile::tempdir().expect("a directory");
         for (name, text) in files {
             let file = root.path().join(name);
             std::fs::create_dir_all(file.parent().expect("the file has a parent")).expect("created");
             std::fs::write(file, text).expect("written");
         }
-        cgroup_limit(groups, root.path())
+        cgroup_limit(cgroups, root.path())
     }
 
     #[test]

@@ -86,7 +86,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let provider = provider.transpose().map_err(Error::Provider)?;
     let verifier = config.limits.verifier.as_ref().map(|verifier| SiteVerify::open(verifier, proxy));
     let verifier = verifier.transpose().map_err(Error::Verifier)?;
-    let client = events::client(config)?;
+    let webhook_client = events::webhook_client(config)?;
     let admission = provider
         .as_ref()
         .map_or_else(|| Arc::new(AdmitAll) as SharedPaymentAdmission, ProviderHandle::admission);
@@ -100,7 +100,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let payment_worker = provider.map(|provider| Arc::new(PaymentWorker::start(provider, &node)));
     let mut registry = registry(&node, payment_worker.as_ref(), certificates.as_ref());
     let runtime = workers.first().cloned().unwrap_or_else(Handle::current);
-    let feed = EventFeed::start(config, &node, &mut registry, runtime, client);
+    let feed = EventFeed::start(config, &node, &mut registry, runtime, webhook_client);
     let (tls, has_admin_listener) =
         (certificates.as_ref().and_then(NodeCertificates::http), settings.admin.is_some());
     let gateway_settings = gateway_config::build(config, has_admin_listener, tls, workers, verifier);
@@ -122,7 +122,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
         }
     };
     let drain = async {
-        let rejection = tokio::select! {
+        let eviction = tokio::select! {
             () = stop => None,
             reason = node.wait_for_eviction() => Some(reason),
         };
@@ -130,10 +130,10 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
         draining.store(true, Ordering::Release);
         node.transfer_leadership().await;
         shutdown.cancel();
-        rejection
+        eviction
     };
-    let keys = jwt_keys::watch(config, gateway.buyer_auth(), shutdown.clone());
-    let (_drained, (), (), (), rejection) = tokio::join!(public, admin, keys, certificates, drain);
+    let key_watcher = jwt_keys::watch(config, gateway.buyer_auth(), shutdown.clone());
+    let (_drained, (), (), (), eviction) = tokio::join!(public, admin, key_watcher, certificates, drain);
     drop(gateway);
     feed.shutdown().await;
     if let Some(payment_worker) = payment_worker {
@@ -143,7 +143,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     if let Some(trace_exporter) = trace_exporter {
         trace_exporter.shutdown().await;
     }
-    rejection.map_or(Ok(()), |reason| Err(Error::RejectedByPeer { node: id, reason }))
+    eviction.map_or(Ok(()), |reason| Err(Error::RejectedByPeer { node: id, reason }))
 }
 
 async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {
@@ -188,13 +188,13 @@ fn build_gateway(
     draining: &Arc<AtomicBool>,
     payment_worker: Option<&Arc<PaymentWorker>>,
 ) -> NodeGateway {
-    let http: BTreeMap<u64, String> =
+    let http_addresses: BTreeMap<u64, String> =
         config.nodes.iter().map(|node| (node.id, node.http.advertise.clone())).collect();
     let operations = operations::NodeOperations {
         node: Arc::clone(node),
-        http,
+        http_addresses,
         audit_permit: Semaphore::new(1),
-        draining: Arc::clone(draining),
+        is_draining: Arc::clone(draining),
         was_ready: AtomicBool::new(false),
     };
     let backend = Backend {

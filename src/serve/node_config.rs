@@ -11,7 +11,7 @@ pub(super) fn build(config: &Config, node: &NodeSection) -> NodeConfig {
         http: node.http.advertise.clone(),
         members: config.members(),
         shards: config.cluster.shards,
-        data: node.data.clone(),
+        data_dir: node.data.clone(),
         timing: Timing {
             heartbeat: config.cluster.heartbeat,
             election_min: config.cluster.election_timeout_min,
@@ -21,6 +21,6 @@ pub(super) fn build(config: &Config, node: &NodeSection) -> NodeConfig {
         cache_bytes: usize::try_from(config.storage.cache_bytes).unwrap_or(usize::MAX),
         snapshot_log_bytes: config.storage.snapshot_log_bytes,
         retained_entries: NodeConfig::RETAINED_ENTRIES,
-        rules: engine::RULES,
+        max_rules: engine::MAX_RULES,
     }
 }

@@ -34,11 +34,11 @@ const CHUNK_BYTES: usize = 1 << 20;
 pub(super) struct NodeOperations {
     pub(super) node: Arc<Node>,
     /// The advertised HTTP address of each configured node.
-    pub(super) http: BTreeMap<u64, String>,
+    pub(super) http_addresses: BTreeMap<u64, String>,
     /// Limits this node to one audit at a time, because each recounts the whole state of every replica.
     pub(super) audit_permit: Semaphore,
     /// Whether this node is shutting down.
-    pub(super) draining: Arc<AtomicBool>,
+    pub(super) is_draining: Arc<AtomicBool>,
     /// Whether this node has ever been ready.
     pub(super) was_ready: AtomicBool,
 }
@@ -71,7 +71,7 @@ impl NodeOperations {
 }
 
 impl Operations for NodeOperations {
-    async fn cluster(&self) -> ClusterStatus {
+    async fn cluster_status(&self) -> ClusterStatus {
         let requests =
             self.shards().map(|shard| async move { (shard, self.node.reports(shard, false, None).await) });
         let (reports, topology) = tokio::join!(join_all(requests), self.node.topology());
@@ -83,7 +83,12 @@ impl Operations for NodeOperations {
             topology.members.values().flat_map(|members| members.addresses.clone()).collect();
         let nodes = addresses.into_iter().map(|(id, logged_address)| NodeStatus {
             id,
-            http: topology.http.get(&id).or_else(|| self.http.get(&id)).cloned().unwrap_or_default(),
+            http: topology
+                .http_addresses
+                .get(&id)
+                .or_else(|| self.http_addresses.get(&id))
+                .cloned()
+                .unwrap_or_default(),
             peer: self.node.config().members.get(&id).cloned().unwrap_or(logged_address),
             reachable: pids.contains_key(&id),
             pid: pids.get(&id).copied(),
@@ -102,9 +107,9 @@ impl Operations for NodeOperations {
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {
         let _permit = self.audit_permit.acquire().await.expect("the semaphore is never closed");
         let product = product.as_ref();
-        let count = self.node.config().shards;
+        let shard_count = self.node.config().shards;
         let shards: BTreeSet<ShardId> = match product {
-            Some(product) => [product.shard(count)].into(),
+            Some(product) => [product.shard(shard_count)].into(),
             None => self.shards().collect(),
         };
         let requests =
@@ -115,7 +120,7 @@ impl Operations for NodeOperations {
         audit::build_report(&nodes, &reports)
     }
 
-    async fn replace(&self, replacement: Replacement) -> Result<ReplacementStatus, ReplacementError> {
+    async fn replace_node(&self, replacement: Replacement) -> Result<ReplacementStatus, ReplacementError> {
         let Replacement { old, new, peer } = replacement;
         let result = self.node.replace(&node::Replacement { old, new, address: peer }).await;
         let progress = result.map_err(|error| match error {
@@ -125,7 +130,7 @@ impl Operations for NodeOperations {
         let shards = progress.shards.into_iter();
         let shards =
             shards.map(|(shard, stage)| ReplacementShard { id: shard.0, stage: map_stage(stage) }).collect();
-        Ok(ReplacementStatus { old, new, done: progress.done, shards, waiting: progress.waiting })
+        Ok(ReplacementStatus { old, new, done: progress.is_done, shards, waiting: progress.wait_reason })
     }
 
     /// Streams a snapshot that includes every write acknowledged so far.
@@ -145,11 +150,11 @@ impl Operations for NodeOperations {
             let next_offset = offset + chunk.len() as u64;
             io::Result::Ok((!chunk.is_empty()).then_some((chunk, (file, next_offset))))
         });
-        Ok(ShardSnapshot { index, bytes, content: content.boxed() })
+        Ok(ShardSnapshot { index, size_bytes: bytes, content: content.boxed() })
     }
 
-    fn ready(&self) -> Result<(), String> {
-        if self.draining.load(Ordering::Acquire) {
+    fn check_ready(&self) -> Result<(), String> {
+        if self.is_draining.load(Ordering::Acquire) {
             return Err("this node is shutting down".into());
         }
         if let Some(reason) = self.node.disk_shortage() {
@@ -209,11 +214,11 @@ fn shard_status(shard: ShardId, members: &Members, reports: &[ReplicaReport]) ->
 }
 
 fn role(members: &Members, node: u64) -> MemberRole {
-    let goal = members.target_voters();
-    match (members.is_voter(node), goal.contains(&node)) {
+    let target_voters = members.target_voters();
+    match (members.is_voter(node), target_voters.contains(&node)) {
         (false, _) => MemberRole::Learner,
         (true, false) => MemberRole::Leaving,
-        (true, true) if members.voters.iter().all(|set| set.contains(&node)) => MemberRole::Voter,
+        (true, true) if members.voter_sets.iter().all(|set| set.contains(&node)) => MemberRole::Voter,
         (true, true) => MemberRole::Joining,
     }
 }
@@ -244,7 +249,7 @@ mod tests {
     fn members(voters: &[&[u64]]) -> Members {
         let voters: Vec<BTreeSet<u64>> = voters.iter().map(|set| set.iter().copied().collect()).collect();
         let addresses = voters.iter().flatten().map(|&node| (node, String::new())).collect();
-        Members { log_index: Some(1), voters, addresses }
+        Members { log_index: Some(1), voter_sets: voters, addresses }
     }
 
     #[test]
@@ -265,7 +270,7 @@ mod tests {
             last_log_index: 9,
             applied_index: 9 - node,
             snapshot_index: 0,
-            audited: None,
+            audit: None,
         }
     }
 

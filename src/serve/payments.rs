@@ -31,12 +31,11 @@ impl NodePayments {
     ) -> Result<ProviderWebhookOutcome, ProviderWebhookError> {
         let Some(reservation) = event.reservation.filter(|id| id.shard().0 < self.node.config().shards)
         else {
-            debug!(event = %event.event, "provider event does not reference a reservation of this cluster");
+            debug!(event = %event.id, "provider event does not reference a reservation of this cluster");
             return Ok(ProviderWebhookOutcome::UnknownPayment);
         };
         let (intent, refund, kind) = (event.intent, event.operator_refund, event.kind);
-        let command =
-            Command::ProviderEvent(ProviderEvent { event: event.event, reservation, intent, refund });
+        let command = Command::ProviderEvent(ProviderEvent { event: event.id, reservation, intent, refund });
         let result =
             self.node.request(reservation.shard(), ShardOp::Command(command, None), deadline.into()).await;
         match result {
@@ -90,7 +89,7 @@ impl Payments for NodePayments {
         match event.kind {
             ProviderEventKind::Intent | ProviderEventKind::Refund => self.record_event(event, deadline).await,
             ProviderEventKind::Dispute => {
-                warn!(event = %event.event, intent = ?event.intent, "a payment is disputed; review it at the provider");
+                warn!(event = %event.id, intent = ?event.intent, "a payment is disputed; review it at the provider");
                 Ok(ProviderWebhookOutcome::Ignored)
             }
             ProviderEventKind::Other => Ok(ProviderWebhookOutcome::Ignored),

@@ -23,7 +23,7 @@ impl Sale for NodeSale {
     }
 
     fn submit(&self, submission: Submission) -> impl Future<Output = Result<CommandResult, SubmitError>> {
-        let Submission { shard, command, scope, arrived, deadline } = submission;
+        let Submission { shard, command, scope, arrived_at: arrived, deadline } = submission;
         self.node.record_gateway_latency(shard, arrived.elapsed());
         self.node.router().request_without_timeout(shard, ShardOp::Command(command, scope), deadline.into())
     }
@@ -65,7 +65,7 @@ impl Sale for NodeSale {
     }
 
     async fn catch_up(&self, shard: ShardId, sequence: u64) -> Option<()> {
-        self.node.newest_event(shard)?.wait_for(|&newest| newest >= sequence).await.ok()?;
+        self.node.watch_event_sequence(shard)?.wait_for(|&newest| newest >= sequence).await.ok()?;
         self.lists.invalidate();
         Some(())
     }
@@ -73,8 +73,8 @@ impl Sale for NodeSale {
     async fn next_changes(&self) -> StateChanges {
         match self.node.product_cache().changes().next().await {
             None => StateChanges::Unknown,
-            Some(changes::LocalChanges { products, reservations }) => {
-                StateChanges::Known { products, reservations }
+            Some(changes::LocalChanges { any_product_changed: products, reservations }) => {
+                StateChanges::Known { products_changed: products, reservations }
             }
         }
     }
@@ -85,13 +85,13 @@ impl Sale for NodeSale {
         cursor: EventPosition,
         limit: usize,
     ) -> Result<EventPage, ReadEventsError> {
-        let read = self.node.inspect(shard, move |engine| EventPage::read(engine, cursor, limit)).await;
+        let page = self.node.inspect(shard, move |engine| EventPage::read(engine, cursor, limit)).await;
         if cursor == EventPosition::Newest {
             // A consumer that skips to the newest event gets the earlier state from the reservation and order
             // lists, so those must be up to date.
             self.lists.invalidate();
         }
-        read.unwrap_or(Err(ReadEventsError::Unavailable))
+        page.unwrap_or(Err(ReadEventsError::Unavailable))
     }
 
     async fn ticket_key(&self, shard: ShardId) -> Option<[u8; 32]> {

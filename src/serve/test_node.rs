@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Description, LogDuration, LogTime, Money, PaymentMode};
+use engine::{LogDuration, LogTime, Money, PaymentMode, SaleTerms};
 use node::shard::payment_admission::AdmitAll;
 use node::{Config, Node, Timing};
 use tokio::net::TcpListener;
@@ -34,18 +34,18 @@ fn config(id: u64, members: &BTreeMap<u64, String>, data: &Path) -> Config {
         http: String::new(),
         members: members.clone(),
         shards: 1,
-        data: data.join(id.to_string()),
+        data_dir: data.join(id.to_string()),
         timing: Timing { heartbeat: millis(100), election_min: millis(1_000), election_max: millis(2_000) },
         segment_bytes: 1 << 20,
         cache_bytes: 1 << 20,
         snapshot_log_bytes: 1 << 20,
         retained_entries: Config::RETAINED_ENTRIES,
-        rules: engine::RULES,
+        max_rules: engine::MAX_RULES,
     }
 }
 
-pub(super) fn description() -> Description {
-    Description {
+pub(super) fn sale_terms() -> SaleTerms {
+    SaleTerms {
         name: "Shoe".parse().expect("valid name"),
         price: Money { amount: 100, currency: "usd".parse().expect("valid currency") },
         stock: 10,

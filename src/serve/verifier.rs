@@ -49,10 +49,10 @@ impl SiteVerify {
 
     /// Builds the request. Turnstile repeats its result for a token if the `idempotency_key` is the same;
     /// other services do not support that field.
-    fn build_request(&self, token: &str, attempt: Uuid) -> RequestBuilder {
+    fn build_request(&self, token: &str, idempotency_key: Uuid) -> RequestBuilder {
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.append_pair("secret", self.secret.expose()).append_pair("response", token);
-        form.append_pair("idempotency_key", &attempt.to_string());
+        form.append_pair("idempotency_key", &idempotency_key.to_string());
         self.client
             .post(self.url.to_string())
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
@@ -62,9 +62,9 @@ impl SiteVerify {
     async fn send(
         &self,
         token: &str,
-        attempt: Uuid,
+        idempotency_key: Uuid,
     ) -> Result<bool, Box<dyn std::error::Error + Send + Sync>> {
-        let response = self.build_request(token, attempt).send().await?;
+        let response = self.build_request(token, idempotency_key).send().await?;
         let body = Limited::new(reqwest::Body::from(response), RESPONSE_BYTES_MAX).collect().await?;
         Ok(serde_json::from_slice::<SiteVerifyResponse>(&body.to_bytes())?.success)
     }
@@ -75,9 +75,9 @@ impl CaptchaVerifier for SiteVerify {
         &self.site_key
     }
 
-    fn verify<'a>(&'a self, token: &'a str, attempt: Uuid) -> VerifyFuture<'a> {
+    fn verify<'a>(&'a self, token: &'a str, idempotency_key: Uuid) -> VerifyFuture<'a> {
         Box::pin(async move {
-            match tokio::time::timeout(REQUEST_TIMEOUT, self.send(token, attempt)).await {
+            match tokio::time::timeout(REQUEST_TIMEOUT, self.send(token, idempotency_key)).await {
                 Ok(Ok(is_valid)) => Some(is_valid),
                 Ok(Err(error)) => {
                     let error = outbound::root_cause(&*error);
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn token_is_valid_only_for_retries_of_one_attempt() {
+    async fn token_is_valid_only_for_retries_of_one_request() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}/siteverify", listener.local_addr().expect("an address"));
         let redeemed = Arc::<Mutex<Fields>>::default();

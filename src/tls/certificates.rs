@@ -42,13 +42,13 @@ struct ExpiryLabel {
 impl NodeCertificates {
     /// Loads the certificates of node `id`, or returns `None` if TLS is not configured. Blocks briefly.
     pub(crate) fn open(config: &Config, id: u64) -> Result<Option<NodeCertificates>, Error> {
-        let Some(files) = config.tls.as_ref().map(|tls| tls.files(id)) else { return Ok(None) };
+        let Some(paths) = config.tls.as_ref().map(|tls| tls.paths(id)) else { return Ok(None) };
         let (expiry, cluster) = (ExpiryMetric::default(), config.cluster.name.clone());
-        let TlsPaths { ca, peer: CertKeyPaths { certificate, key }, http } = files.clone();
+        let TlsPaths { ca, peer: CertKeyPaths { certificate, key }, http } = paths.clone();
         let metric = expiry.clone();
         let peer = (config.nodes.len() > 1).then(|| {
             Reloader::open("the peer certificates", vec![ca, certificate, key], move || {
-                let (credentials, certificate) = load_peer_credentials(&files, &cluster, id)?;
+                let (credentials, certificate) = load_peer_credentials(&paths, &cluster, id)?;
                 metric.record("nodes", &certificate);
                 Ok(Arc::new(credentials))
             })
@@ -106,14 +106,14 @@ impl NodeCertificates {
 
 /// Loads a node's peer credentials and parses its certificate. Blocks.
 pub(super) fn load_peer_credentials(
-    files: &TlsPaths,
+    paths: &TlsPaths,
     cluster: &str,
     id: u64,
 ) -> Result<(Credentials, CertificateInfo), Error> {
-    let path = &files.peer.certificate;
-    let (chain, key) = (pem::certificates(path)?, pem::key(&files.peer.key)?);
+    let path = &paths.peer.certificate;
+    let (chain, key) = (pem::certificates(path)?, pem::key(&paths.peer.key)?);
     let certificate = CertificateInfo::parse(&chain[0], path)?;
-    let credentials = Credentials::new(cluster, id, chain, key, pem::certificates(&files.ca)?);
+    let credentials = Credentials::new(cluster, id, chain, key, pem::certificates(&paths.ca)?);
     let credentials = credentials.map_err(|source| Error::Credentials { path: path.clone(), source })?;
     Ok((credentials, certificate))
 }

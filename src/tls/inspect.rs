@@ -33,12 +33,12 @@ pub(crate) fn certificates(
     let (mut summaries, mut warnings) = (Vec::new(), Vec::new());
     let Some(tls) = &config.tls else { return Ok((summaries, warnings)) };
     for node in nodes {
-        let files = tls.files(node.id);
-        let peer = node.peer.as_ref().map(|_| &files.peer);
-        if !require_all && peer.or(files.http.as_ref()).is_some_and(|pair| !pair.certificate.exists()) {
+        let paths = tls.paths(node.id);
+        let peer = node.peer.as_ref().map(|_| &paths.peer);
+        if !require_all && peer.or(paths.http.as_ref()).is_some_and(|pair| !pair.certificate.exists()) {
             continue;
         }
-        let clients = files.http.as_ref().filter(|&http| Some(http) != peer);
+        let separate_http = paths.http.as_ref().filter(|&http| Some(http) != peer);
         let mut add = |shown_to, path: &Path, certificate: CertificateInfo| {
             warnings.extend(warning(&certificate, path));
             let (file, expires) = (path.display().to_string(), certificate.expiry_date());
@@ -51,11 +51,11 @@ pub(crate) fn certificates(
             });
         };
         if let Some(peer) = peer {
-            let (_, certificate) = load_peer_credentials(&files, &config.cluster.name, node.id)?;
-            let is_shared = files.http.is_some() && clients.is_none();
+            let (_, certificate) = load_peer_credentials(&paths, &config.cluster.name, node.id)?;
+            let is_shared = paths.http.is_some() && separate_http.is_none();
             add(if is_shared { "nodes and clients" } else { "nodes" }, &peer.certificate, certificate);
         }
-        if let Some(pair) = clients {
+        if let Some(pair) = separate_http {
             let (_, certificate) = load_https_certificate(pair)?;
             add("clients", &pair.certificate, certificate);
         }

@@ -21,9 +21,9 @@ const LINE_LENGTH: usize = 64;
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
     let missing = || Error::Missing { path: path.to_owned(), expected: "certificate" };
     let text = read(path)?;
-    let found: Vec<_> =
+    let parsed: Vec<_> =
         CertificateDer::pem_slice_iter(&text).collect::<Result<_, _>>().map_err(|_| missing())?;
-    if found.is_empty() { Err(missing()) } else { Ok(found) }
+    if parsed.is_empty() { Err(missing()) } else { Ok(parsed) }
 }
 
 /// Reads the first private key in a file. Blocks.

@@ -51,17 +51,17 @@ impl<T: Send + Sync + 'static> Reloader<T> {
     /// Reloads if the files have changed and were stable since the previous poll. Waiting avoids reading a
     /// partly copied file, or a new certificate with its old key. Blocks.
     pub(super) fn poll(&mut self) {
-        let now = stamps(&self.files);
-        let is_stable = now == self.polled_stamps;
-        self.polled_stamps.clone_from(&now);
-        if now == self.loaded_stamps || !is_stable {
+        let current_stamps = stamps(&self.files);
+        let is_stable = current_stamps == self.polled_stamps;
+        self.polled_stamps.clone_from(&current_stamps);
+        if current_stamps == self.loaded_stamps || !is_stable {
             return;
         }
-        self.loaded_stamps = now;
+        self.loaded_stamps = current_stamps;
         let description = self.description;
         match (self.load)() {
-            Ok(new) => {
-                self.latest.send_replace(new);
+            Ok(value) => {
+                self.latest.send_replace(value);
                 tracing::info!("reloaded {description}");
             }
             Err(error) => {

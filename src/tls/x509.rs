@@ -55,7 +55,7 @@ impl CertificateInfo {
     /// Returns whether the key identifiers show an issuer other than `ca`. Returns `false` if either is
     /// missing.
     pub(crate) fn has_other_issuer(&self, ca: &CertificateInfo) -> bool {
-        matches!((&self.authority_key_id, &ca.subject_key_id), (Some(authority_key_id), Some(key)) if authority_key_id != key)
+        matches!((&self.authority_key_id, &ca.subject_key_id), (Some(authority_key_id), Some(ca_key_id)) if authority_key_id != ca_key_id)
     }
 
     /// Returns the expiry date as `YYYY-MM-DD`.

@@ -44,7 +44,7 @@ impl LocalCluster {
         if options.webhook.is_some() {
             settings::ensure_webhook_key(&directory)?;
         }
-        let tls = options.tls;
+        let tls = options.uses_tls;
         let ca = tls.then(|| settings::issue_certificates(&directory)).transpose()?;
         let provider = provider::start(&directory, ports, &provider_options, ca.clone()).await?;
         let admin_token = directory.token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
@@ -52,7 +52,7 @@ impl LocalCluster {
         // Report invalid environment overrides once here, instead of in every node's log.
         Config::load(&directory.config()).map_err(Box::new)?;
         scheduling::use_batch_policy();
-        let nodes = (1..=ports.nodes).map(|id| NodeProcess::start(&directory, id, ports.http(id), tls));
+        let nodes = (1..=ports.node_count).map(|id| NodeProcess::start(&directory, id, ports.http(id), tls));
         let nodes = nodes.collect::<Result<_, _>>()?;
         Ok(LocalCluster { directory, ports, nodes, admin_token, provider, ca })
     }

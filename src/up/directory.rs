@@ -13,7 +13,7 @@ use crate::config::{CLUSTER_SIZES, Secret};
 pub(crate) const DEFAULT_NODES: u64 = 3;
 
 /// `DIRS`, `LOGS` and `FILES` list every top-level entry that `up` writes. Nothing else is ever deleted.
-const DATA: [&str; 9] =
+const DIRS: [&str; 9] =
     ["node-1", "node-2", "node-3", "node-4", "node-5", "node-6", "node-7", "provider", CERTIFICATES];
 const LOGS: [&str; 7] =
     ["node-1.log", "node-2.log", "node-3.log", "node-4.log", "node-5.log", "node-6.log", "node-7.log"];
@@ -58,7 +58,7 @@ impl ClusterDir {
     }
 
     /// Returns the number of nodes to run. If the directory has node data, `requested` must match it.
-    pub(super) fn nodes(&self, requested: Option<u64>) -> Result<u64, Error> {
+    pub(super) fn node_count(&self, requested: Option<u64>) -> Result<u64, Error> {
         let highest = (1..=LOGS.len() as u64).rfind(|node| self.file(&format!("node-{node}")).exists());
         let stored = highest.and_then(|highest| CLUSTER_SIZES.into_iter().find(|&size| size >= highest));
         match (stored, requested) {
@@ -94,11 +94,11 @@ impl ClusterDir {
     /// Stores and returns the token in file `name`: `given` if set, otherwise the stored token or a new one.
     pub(crate) fn token(&self, name: &str, given: Option<String>) -> Result<Secret, Error> {
         let path = self.file(name);
-        let found = match given {
+        let existing = match given {
             None if path.exists() => Some(catalog::text::read(&path).map_err(Error::file(&path))?),
             given => given,
         };
-        let token = match found.as_deref().map(str::trim) {
+        let token = match existing.as_deref().map(str::trim) {
             Some(token) if !token.is_empty() => Secret::new(token),
             _ => Secret::new(&random_token()),
         };
@@ -110,7 +110,7 @@ impl ClusterDir {
     fn clear(&self) -> Result<(), Error> {
         for name in entries().filter(|&name| name != LOCK) {
             let path = self.file(name);
-            let remove = if DATA.contains(&name) { std::fs::remove_dir_all } else { std::fs::remove_file };
+            let remove = if DIRS.contains(&name) { std::fs::remove_dir_all } else { std::fs::remove_file };
             if let Err(source) = remove(&path)
                 && source.kind() != std::io::ErrorKind::NotFound
             {
@@ -122,7 +122,7 @@ impl ClusterDir {
 }
 
 fn entries() -> impl Iterator<Item = &'static str> {
-    DATA.into_iter().chain(LOGS).chain(FILES)
+    DIRS.into_iter().chain(LOGS).chain(FILES)
 }
 
 /// Rejects a directory that `up` did not create.

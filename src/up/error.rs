@@ -60,7 +60,7 @@ impl Error {
     }
 
     /// Returns whether the error is caused by invalid usage or configuration.
-    pub(crate) fn is_misuse(&self) -> bool {
+    pub(crate) fn is_usage_error(&self) -> bool {
         match self {
             Error::ForeignDirectory { .. }
             | Error::NotADirectory { .. }
@@ -68,7 +68,7 @@ impl Error {
             | Error::Config(_)
             | Error::Token { .. }
             | Error::PortRange { .. } => true,
-            Error::Client(error) => error.is_misuse(),
+            Error::Client(error) => error.is_usage_error(),
             _ => false,
         }
     }

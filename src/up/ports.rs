@@ -13,8 +13,8 @@ const PROVIDER_OFFSET: u16 = 2_000;
 /// The loopback ports of a local cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ports {
-    http: u16,
-    pub(super) nodes: u64,
+    first_http: u16,
+    pub(super) node_count: u64,
 }
 
 impl Ports {
@@ -23,41 +23,41 @@ impl Ports {
 
     /// Returns the ports starting at `first_http`, after checking that all are free. Picks free ports if
     /// `first_http` is 0.
-    pub(crate) fn starting_at(http: u16, nodes: u64) -> Result<Ports, Error> {
-        if http == 0 {
-            return Ports::any(nodes);
+    pub(crate) fn starting_at(first_http: u16, node_count: u64) -> Result<Ports, Error> {
+        if first_http == 0 {
+            return Ports::pick_free(node_count);
         }
-        if http > Ports::HTTP_MAX {
-            return Err(Error::PortRange { port: http });
+        if first_http > Ports::HTTP_MAX {
+            return Err(Error::PortRange { port: first_http });
         }
-        let ports = Ports { http, nodes };
+        let ports = Ports { first_http, node_count };
         ports.check_free()?;
         Ok(ports)
     }
 
     /// Picks free ports below the ephemeral range, so that an outgoing connection cannot take a killed node's
     /// port before it restarts.
-    pub(crate) fn any(nodes: u64) -> Result<Ports, Error> {
+    pub(crate) fn pick_free(node_count: u64) -> Result<Ports, Error> {
         let mut candidates = (0..100).map(|_| {
             let random = RandomState::new().hash_one(0) % 20_000;
-            Ports { http: 10_000 + u16::try_from(random).unwrap_or(0), nodes }
+            Ports { first_http: 10_000 + u16::try_from(random).unwrap_or(0), node_count }
         });
         candidates.find(|ports| ports.check_free().is_ok()).ok_or(Error::NoPorts)
     }
 
     /// Returns a node's HTTP address. Ids start at 1.
     pub(crate) fn http(self, node: u64) -> SocketAddr {
-        self.address(self.http, node)
+        self.address(self.first_http, node)
     }
 
     /// Returns a node's peer address. Ids start at 1.
     pub(crate) fn peer(self, node: u64) -> SocketAddr {
-        self.address(self.http + PEER_OFFSET, node)
+        self.address(self.first_http + PEER_OFFSET, node)
     }
 
     /// Returns the provider simulator's address.
     pub(crate) fn provider(self) -> SocketAddr {
-        self.address(self.http + PROVIDER_OFFSET, 1)
+        self.address(self.first_http + PROVIDER_OFFSET, 1)
     }
 
     fn address(self, first: u16, node: u64) -> SocketAddr {
@@ -66,8 +66,8 @@ impl Ports {
     }
 
     fn check_free(self) -> Result<(), Error> {
-        let peers = (1..=self.nodes).filter(|_| self.nodes > 1).map(|node| self.peer(node));
-        let addresses = (1..=self.nodes).map(|node| self.http(node)).chain(peers);
+        let peers = (1..=self.node_count).filter(|_| self.node_count > 1).map(|node| self.peer(node));
+        let addresses = (1..=self.node_count).map(|node| self.http(node)).chain(peers);
         addresses.chain([self.provider()]).try_for_each(|address| {
             let bound = TcpListener::bind(address);
             bound.map(drop).map_err(|source| Error::PortInUse { port: address.port(), source })
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn error_names_port_in_use() {
-        let ports = Ports::any(7).expect("free ports");
+        let ports = Ports::pick_free(7).expect("free ports");
         let _taken = TcpListener::bind(ports.peer(7)).expect("bound");
         let refused = Ports::starting_at(ports.http(1).port(), 7).expect_err("a port is in use");
         assert!(refused.to_string().contains(&ports.peer(7).port().to_string()), "{refused}");

@@ -7,7 +7,7 @@ use simulator::{Account, ApiRateLimits, FaultScript, Options, RunningSimulator, 
 use super::{ClusterDir, Error, Ports};
 
 /// The number of provider accounts.
-const ACCOUNTS: u16 = 4;
+const ACCOUNT_COUNT: u16 = 4;
 
 /// The simulator's faults and rate limits.
 #[derive(Clone, Debug)]
@@ -43,13 +43,13 @@ pub(super) async fn start(
             account: Some(provider_options.per_second),
             endpoint: Some(provider_options.per_endpoint),
         },
-        accounts: (1..=ACCOUNTS).map(Account::numbered).collect(),
+        accounts: (1..=ACCOUNT_COUNT).map(Account::numbered).collect(),
         ca,
         ..Options::new(directory.file("provider"))
     };
     let running = Simulator::start(options).await.map_err(|source| Error::Provider { source })?;
     for (number, account) in (1..).zip(running.accounts()) {
-        let node = u64::from(number - 1) % ports.nodes + 1;
+        let node = u64::from(number - 1) % ports.node_count + 1;
         let url = format!("{scheme}://{}/v1/webhooks/stripe", ports.http(node));
         let secret = running.subscribe(account, url).expect("the account belongs to this simulator");
         directory.write(&secret_file(number), &format!("{secret}\n"))?;
@@ -61,12 +61,12 @@ pub(super) async fn start(
 pub(super) fn config_section(ports: Ports, provider_options: &SimulatorOptions) -> String {
     let SimulatorOptions { per_second, per_endpoint, .. } = provider_options;
     let mut text = format!("\n[payment]\nbase_url = \"http://{}\"\n", ports.provider());
-    for number in 1..=ACCOUNTS {
+    for number in 1..=ACCOUNT_COUNT {
         let account = Account::numbered(number);
-        let (secret, public, file) = (account.secret_key, account.publishable_key, secret_file(number));
+        let (secret, publishable, file) = (account.secret_key, account.publishable_key, secret_file(number));
         text += &format!(
             "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
-             publishable_key = \"{public}\"\nwebhook_secrets = [\"file:{file}\"]\n\
+             publishable_key = \"{publishable}\"\nwebhook_secrets = [\"file:{file}\"]\n\
              requests_per_second = {per_second}\nrequests_per_second_per_endpoint = {per_endpoint}\n"
         );
     }

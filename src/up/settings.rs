@@ -29,9 +29,9 @@ suspicious = \"off\"
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LocalClusterOptions {
     /// Whether the default limits apply to local clients.
-    pub(crate) limits: bool,
+    pub(crate) applies_limits: bool,
     /// Whether all connections use TLS.
-    pub(crate) tls: bool,
+    pub(crate) uses_tls: bool,
     /// The URL that receives webhook events.
     pub(crate) webhook: Option<Uri>,
 }
@@ -42,12 +42,13 @@ pub(super) fn render(
     provider_options: &SimulatorOptions,
     options: &LocalClusterOptions,
 ) -> String {
-    let limits = if options.limits { "" } else { UNLIMITED };
+    let limits = if options.applies_limits { "" } else { UNLIMITED };
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let threads = (processors as u64 / ports.nodes).max(1);
-    let tls = if options.tls { format!("\n[tls]\ndirectory = \"{CERTIFICATES}\"\n") } else { String::new() };
+    let threads = (processors as u64 / ports.node_count).max(1);
+    let tls =
+        if options.uses_tls { format!("\n[tls]\ndirectory = \"{CERTIFICATES}\"\n") } else { String::new() };
     let webhook = options.webhook.as_ref().map(webhook_section).unwrap_or_default();
-    let nodes: String = (1..=ports.nodes).map(|node| node_section(ports, node)).collect();
+    let nodes: String = (1..=ports.node_count).map(|node| node_section(ports, node)).collect();
     format!(
         "# Written by `flashsale up` each time it starts.\n\n\
          [cluster]\nname = \"local\"\n\n\
@@ -95,5 +96,5 @@ pub(super) fn issue_certificates(directory: &ClusterDir) -> Result<PathBuf, Erro
         mode: IssueMode::Renew,
     };
     certs::issue(&request)?;
-    Ok(tls.files(1).ca)
+    Ok(tls.paths(1).ca)
 }

@@ -65,11 +65,15 @@ fn parse_size(text: &str) -> Result<u64, &'static str> {
 pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let mut signals = Signals::install()?;
     let directory = ClusterDir::open(&args.data, args.fresh)?;
-    let ports = Ports::starting_at(args.http_port, directory.nodes(args.nodes)?)?;
-    if ports.nodes == 1 {
+    let ports = Ports::starting_at(args.http_port, directory.node_count(args.nodes)?)?;
+    if ports.node_count == 1 {
         output::note(format_args!("warning: {NO_FAILOVER}"));
     }
-    let options = LocalClusterOptions { limits: args.limits, tls: args.tls, webhook: args.webhook.clone() };
+    let options = LocalClusterOptions {
+        applies_limits: args.limits,
+        uses_tls: args.tls,
+        webhook: args.webhook.clone(),
+    };
     let mut cluster = LocalCluster::start(directory, ports, SimulatorOptions::default(), &options).await?;
     let result = tokio::select! {
         result = supervise(&mut cluster, args.json) => result,
@@ -80,10 +84,10 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
 }
 
 /// Waits until the cluster is ready, then reports nodes that exit until none is left.
-async fn supervise(cluster: &mut LocalCluster, json: bool) -> Result<(), Error> {
+async fn supervise(cluster: &mut LocalCluster, as_json: bool) -> Result<(), Error> {
     cluster.wait_ready().await?;
     create_sample(cluster).await?;
-    print_ready(cluster, json);
+    print_ready(cluster, as_json);
     while !cluster.nodes.is_empty() {
         let (node, status) = cluster.next_exit().await;
         remove_exited(cluster, node, &status);
@@ -97,7 +101,7 @@ async fn create_sample(cluster: &LocalCluster) -> Result<(), Error> {
     let path = format!("/v1/products/{SAMPLE_ID}");
     match api.call(Call::get(&path)).await {
         Err(client::Error::Refused { status: 404, .. }) => {}
-        found => return Ok(found.map(drop)?),
+        result => return Ok(result.map(drop)?),
     }
     let product = json!({"name": "A sample", "price": {"amount": 1999, "currency": "usd"}, "stock": 100});
     api.call(Call::put(path, product)).await?;
@@ -115,20 +119,20 @@ fn sample_curl(cluster: &LocalCluster) -> String {
 }
 
 /// Prints the nodes, token and sample product, followed by the `ready` line.
-fn print_ready(cluster: &LocalCluster, json: bool) {
-    let (token, curl) = (cluster.directory.file("admin.token"), sample_curl(cluster));
-    if json {
+fn print_ready(cluster: &LocalCluster, as_json: bool) {
+    let (token_path, curl) = (cluster.directory.file("admin.token"), sample_curl(cluster));
+    if as_json {
         let node = |node: &NodeProcess| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log});
         let nodes: Vec<_> = cluster.nodes.iter().map(node).collect();
         return output::json(&json!({
-            "nodes": nodes, "product": SAMPLE_ID, "curl": curl, "admin_token": token, "ca": cluster.ca, "ready": true,
+            "nodes": nodes, "product": SAMPLE_ID, "curl": curl, "admin_token": token_path, "ca": cluster.ca, "ready": true,
         }));
     }
     for node in &cluster.nodes {
         let pid = node.pid().unwrap_or_default();
         output::line(format_args!("node {}  {}  pid {pid}  log {}", node.id, node.url(), node.log.display()));
     }
-    output::line(format_args!("admin token in {0}: export FLASHSALE_TOKEN=$(cat {0})", token.display()));
+    output::line(format_args!("admin token in {0}: export FLASHSALE_TOKEN=$(cat {0})", token_path.display()));
     if let Some(ca) = &cluster.ca {
         output::line(format_args!("CA certificate in {}", ca.display()));
     }
@@ -145,7 +149,7 @@ fn remove_exited(cluster: &mut LocalCluster, node: u64, status: &str) {
     output::note(format_args!(
         "node {node} exited ({status}), {}: {last_error}\nto restart it (you must then stop it yourself):\n  \
          {} serve --config {} --node {node}",
-        describe_availability(cluster.nodes.len() as u64, cluster.ports.nodes),
+        describe_availability(cluster.nodes.len() as u64, cluster.ports.node_count),
         program.display(),
         config.display()
     ));

@@ -14,7 +14,7 @@ use prometheus_client::metrics::{MetricType, TypedMetric};
 pub struct Scale {
     bounds: &'static [u64],
     /// Recorded units per exported unit.
-    per_unit: f64,
+    export_divisor: f64,
 }
 
 impl Scale {
@@ -27,12 +27,12 @@ impl Scale {
 
     /// Creates a duration scale from ascending upper bounds in microseconds, plus an overflow bucket.
     pub const fn micros(bounds: &'static [u64]) -> Scale {
-        Scale { bounds, per_unit: 1e6 }
+        Scale { bounds, export_divisor: 1e6 }
     }
 
     /// Like [`Scale::micros`], for unitless values.
     pub const fn counts(bounds: &'static [u64]) -> Scale {
-        Scale { bounds, per_unit: 1.0 }
+        Scale { bounds, export_divisor: 1.0 }
     }
 
     /// Returns the number of buckets, including the overflow bucket.
@@ -53,7 +53,7 @@ impl Scale {
     /// Converts a recorded value to the exported unit.
     #[expect(clippy::cast_precision_loss, reason = "precision beyond 2^53 is irrelevant for metrics")]
     fn to_exported(self, recorded: u64) -> f64 {
-        recorded as f64 / self.per_unit
+        recorded as f64 / self.export_divisor
     }
 }
 
@@ -222,7 +222,7 @@ mod tests {
             "wait_seconds_bucket{le=\"0.001\"} 3",
             "wait_seconds_bucket{le=\"+Inf\"} 4",
         ] {
-            assert!(text.lines().any(|found| found == line), "{line}: {text}");
+            assert!(text.lines().any(|output_line| output_line == line), "{line}: {text}");
         }
     }
 }

@@ -155,14 +155,17 @@ impl TraceParent {
         let (flags, suffix) = flags.split_at_checked(2)?;
         let is_well_formed =
             version.len() == 2 && version != "ff" && (suffix.is_empty() || is_extension(suffix));
-        let (trace, span) = ids.strip_suffix('-')?.split_once('-')?;
+        let (trace_id, span_id) = ids.strip_suffix('-')?.split_once('-')?;
         let is_hex = |text: &str| text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-        if !is_well_formed || trace.len() != 32 || ![version, trace, span, flags].into_iter().all(is_hex) {
+        if !is_well_formed
+            || trace_id.len() != 32
+            || ![version, trace_id, span_id, flags].into_iter().all(is_hex)
+        {
             return None;
         }
-        let (trace, span) = (TraceId::from_hex(trace).ok()?, SpanId::from_hex(span).ok()?);
+        let (trace_id, span_id) = (TraceId::from_hex(trace_id).ok()?, SpanId::from_hex(span_id).ok()?);
         let is_sampled = u8::from_str_radix(flags, 16).ok()? & 1 == 1;
-        let parent = SpanContext::new(trace, span, TraceFlags::SAMPLED, true, TraceState::NONE);
+        let parent = SpanContext::new(trace_id, span_id, TraceFlags::SAMPLED, true, TraceState::NONE);
         parent.is_valid().then(|| (TraceParent::from_span_context(&parent), is_sampled))
     }
 
@@ -178,10 +181,10 @@ impl TraceParent {
     }
 
     fn span_context(&self) -> SpanContext {
-        let (trace, span) = self.0.split_at(16);
-        let trace = TraceId::from_bytes(trace.try_into().expect("16 of 24 bytes"));
-        let span = SpanId::from_bytes(span.try_into().expect("8 of 24 bytes"));
-        SpanContext::new(trace, span, TraceFlags::SAMPLED, true, TraceState::NONE)
+        let (trace_id, span_id) = self.0.split_at(16);
+        let trace_id = TraceId::from_bytes(trace_id.try_into().expect("16 of 24 bytes"));
+        let span_id = SpanId::from_bytes(span_id.try_into().expect("8 of 24 bytes"));
+        SpanContext::new(trace_id, span_id, TraceFlags::SAMPLED, true, TraceState::NONE)
     }
 }
 
@@ -194,11 +197,11 @@ mod tests {
         set_sample_interval(1_000);
         let sampled = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
         let unsampled = sampled.replace("-01", "-00");
-        let traced = |parent: &str, is_trusted| {
+        let count_traced = |parent: &str, is_trusted| {
             (0..1_000).filter(|_| Span::for_request(|| Some(parent), is_trusted).is_some()).count()
         };
-        assert_eq!((traced(sampled, true), traced(&unsampled, true)), (1_000, 0));
-        assert_eq!((traced(sampled, false), traced(&unsampled, false)), (1, 1));
+        assert_eq!((count_traced(sampled, true), count_traced(&unsampled, true)), (1_000, 0));
+        assert_eq!((count_traced(sampled, false), count_traced(&unsampled, false)), (1, 1));
     }
 
     #[test]
@@ -213,17 +216,17 @@ mod tests {
 
     #[test]
     fn malformed_header_is_rejected() {
-        let good = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
-        let zeros = |digits: &str| good.replace(digits, &"0".repeat(digits.len()));
+        let valid = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+        let zeros = |digits: &str| valid.replace(digits, &"0".repeat(digits.len()));
         for invalid in [
             "",
             "00",
-            &good[..54],
-            &format!("{good}-more"),
-            &good.to_uppercase(),
-            &good.replace("00-", "ff-"),
-            &good.replace('-', "_"),
-            &good.replace("0af7", "0xf7"),
+            &valid[..54],
+            &format!("{valid}-more"),
+            &valid.to_uppercase(),
+            &valid.replace("00-", "ff-"),
+            &valid.replace('-', "_"),
+            &valid.replace("0af7", "0xf7"),
             &zeros("0af7651916cd43dd8448eb211c80319c"),
             &zeros("b7ad6b7169203331"),
             "00-0af7651916cd43dd8448eb211c80319c-b7ad6b716920333é-01",

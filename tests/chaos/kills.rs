@@ -18,30 +18,30 @@ const KILLS_PER_ROUND: u64 = 5;
 /// Default for `FLASHSALE_KILLS`. A short run stops after `SHORT_RUN_KILLS` if a kill has interrupted a
 /// request.
 const KILLS: u64 = 10;
-const SHORT_KILLS: u64 = 3;
+const SHORT_RUN_KILLS: u64 = 3;
 
 #[tokio::test]
 async fn invariants_hold_under_random_kills() {
     let kills = env_number("FLASHSALE_KILLS");
-    let (kills_min, kills_max) = (kills.unwrap_or(sized(SHORT_KILLS, KILLS)), kills.unwrap_or(KILLS));
+    let (kills_min, kills_max) = (kills.unwrap_or(sized(SHORT_RUN_KILLS, KILLS)), kills.unwrap_or(KILLS));
     let mut cluster = Cluster::start(Settings::small()).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX);
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    let (mut all_records, mut done) = (Vec::new(), 0);
-    while done < kills_min || (done < kills_max && count_ambiguous(&all_records) == 0) {
-        let goal = if done < kills_min { kills_min } else { kills_max };
-        let count = KILLS_PER_ROUND.min(goal - done);
-        let records = run_round(&mut cluster, &mut probe, &mut rng, done, count).await;
+    let (mut all_records, mut kills_done) = (Vec::new(), 0);
+    while kills_done < kills_min || (kills_done < kills_max && count_ambiguous(&all_records) == 0) {
+        let goal = if kills_done < kills_min { kills_min } else { kills_max };
+        let count = KILLS_PER_ROUND.min(goal - kills_done);
+        let records = run_round(&mut cluster, &mut probe, &mut rng, kills_done, count).await;
         check_state(&cluster, &records).await;
         all_records.extend(records);
-        done += count;
+        kills_done += count;
         let (attempts, granted) = (all_records.len(), count_granted(&all_records));
         let ambiguous = count_ambiguous(&all_records);
         eprintln!(
-            "{done} of {kills_min} kills: {attempts} attempts, {granted} granted, {ambiguous} ambiguous"
+            "{kills_done} of {kills_min} kills: {attempts} attempts, {granted} granted, {ambiguous} ambiguous"
         );
     }
-    if done > kills_min.min(KILLS_PER_ROUND) {
+    if kills_done > kills_min.min(KILLS_PER_ROUND) {
         // Writes acknowledged in earlier rounds must have survived all later kills.
         check_state(&cluster, &all_records).await;
     }
@@ -54,10 +54,10 @@ async fn run_round(
     cluster: &mut Cluster,
     probe: &mut AvailabilityProbe,
     rng: &mut TestRng,
-    done: u64,
+    kills_done: u64,
     count: u64,
 ) -> Vec<AttemptRecord> {
-    let product = Product::new(format!("drop-{done}"), STOCK);
+    let product = Product::new(format!("drop-{kills_done}"), STOCK);
     let profile = LoadProfile { buyers: 32, pause: Duration::from_millis(5), ..LoadProfile::default() };
     let load = BuyerLoad::start_sampled(cluster, product, profile).await;
     for _ in 0..count {

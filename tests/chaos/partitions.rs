@@ -207,8 +207,8 @@ impl PartitionSale {
         // the order of grants can be checked.
         let timeout = Duration::from_millis(700);
         let pause = Duration::from_millis(100);
-        let slow = LoadProfile { buyers: 8, timeout, pause, ..LoadProfile::default() };
-        let profile = LoadProfile { cancel_percent: 0, restock: false, ..slow };
+        let slow_profile = LoadProfile { buyers: 8, timeout, pause, ..LoadProfile::default() };
+        let profile = LoadProfile { cancel_percent: 0, restock: false, ..slow_profile };
         let load = BuyerLoad::start_sampled(&cluster, Product::new(PRODUCT, STOCK), profile).await;
         let sale = PartitionSale { cluster, probe, load };
         sale.wait_for_progress().await;

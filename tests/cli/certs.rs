@@ -29,7 +29,7 @@ id = 3
 http = { listen = "192.0.2.3:8080" }
 peer = { listen = "192.0.2.3:9080" }
 "#;
-const ADMIN: &[(&str, &str)] = &[("ADMIN", "0123456789abcdef")];
+const ADMIN_ENV: &[(&str, &str)] = &[("ADMIN", "0123456789abcdef")];
 
 struct CertsFixture {
     dir: TempDir,
@@ -64,7 +64,7 @@ impl CertsFixture {
     }
 
     fn check(&self, args: &[&str]) -> CliOutput {
-        flashsale(&[&["config", "check", "--config", path_str(&self.config)], args].concat(), ADMIN)
+        flashsale(&[&["config", "check", "--config", path_str(&self.config)], args].concat(), ADMIN_ENV)
     }
 }
 

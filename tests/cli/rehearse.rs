@@ -158,8 +158,8 @@ async fn copy_of_scheduled_product_is_archived_even_after_ctrl_c() {
         .spawn()
         .expect("run flashsale");
     let mut lines = BufReader::new(child.stderr.take().expect("stream is piped")).lines();
-    let started = lines.next_line().await.expect("valid UTF-8").expect("start message is printed");
-    assert!(started.contains("for 600 s"), "{started}");
+    let start_line = lines.next_line().await.expect("valid UTF-8").expect("start message is printed");
+    assert!(start_line.contains("for 600 s"), "{start_line}");
     let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("valid process id");
     kill_process(pid, Signal::INT).expect("send SIGINT");
     child.wait().await.expect("wait for child process");

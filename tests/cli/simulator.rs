@@ -19,7 +19,7 @@ const WEEK_MS: i64 = 7 * 24 * 60 * 60 * 1_000;
 /// A running simulator that has printed its ready line.
 struct SimulatorProcess {
     child: Child,
-    ready: Value,
+    ready_line: Value,
 }
 
 impl SimulatorProcess {
@@ -31,8 +31,8 @@ impl SimulatorProcess {
         BufReader::new(child.stdout.take().expect("stdout is piped"))
             .read_line(&mut line)
             .expect("valid UTF-8");
-        let ready = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line:?}"));
-        SimulatorProcess { child, ready }
+        let ready_line = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line:?}"));
+        SimulatorProcess { child, ready_line }
     }
 
     /// Stops the simulator gracefully.
@@ -44,7 +44,7 @@ impl SimulatorProcess {
 
     /// Sends a GET to `path`, or a POST if `form` is given. Returns the status and the JSON body.
     async fn send(&self, path: &str, form: Option<&'static str>) -> (u16, Value) {
-        let url = format!("{}{path}", self.ready["url"].as_str().expect("ready line has a URL"));
+        let url = format!("{}{path}", self.ready_line["url"].as_str().expect("ready line has a URL"));
         let http = http_client_builder().build().expect("build HTTP client");
         let request = match form {
             Some(form) => {
@@ -52,7 +52,7 @@ impl SimulatorProcess {
             }
             None => http.get(url),
         };
-        let key = self.ready["accounts"][0]["secret_key"].as_str().expect("ready line has a secret key");
+        let key = self.ready_line["accounts"][0]["secret_key"].as_str().expect("ready line has a secret key");
         let response = request.bearer_auth(key).send().await.expect("request succeeds");
         let status = response.status().as_u16();
         (status, serde_json::from_str(&response.text().await.expect("valid UTF-8")).expect("valid JSON"))
@@ -78,10 +78,10 @@ fn frozen_at(now_ms: i64) -> Value {
 async fn virtual_clock_moves_only_when_advanced() {
     let data = tempfile::tempdir().expect("create temp dir");
     let simulator = SimulatorProcess::start(data.path(), &["--virtual-clock=2026-11-27T18:00:00Z"]);
-    assert_eq!(simulator.ready["clock"], frozen_at(START_MS));
-    let hold = "amount=2000&currency=usd&capture_method=manual&payment_method_types[]=card\
+    assert_eq!(simulator.ready_line["clock"], frozen_at(START_MS));
+    let authorization_form = "amount=2000&currency=usd&capture_method=manual&payment_method_types[]=card\
                 &payment_method=pm_card_visa&confirm=true";
-    let (status, intent) = simulator.send("/v1/payment_intents", Some(hold)).await;
+    let (status, intent) = simulator.send("/v1/payment_intents", Some(authorization_form)).await;
     assert_eq!((status, &intent["status"]), (200, &Value::from("requires_capture")), "{intent}");
     assert_eq!(intent["created"], START_MS / 1_000);
     assert_eq!(simulator.clock().await, frozen_at(START_MS), "the clock should be frozen");
@@ -96,7 +96,7 @@ async fn virtual_clock_moves_only_when_advanced() {
     // The authorization's expiry was recorded a week after the start, and a restarted clock never goes back
     // before the last recorded time.
     let restarted = SimulatorProcess::start(data.path(), &["--virtual-clock=2026-11-27T18:00:00Z"]);
-    assert_eq!(restarted.ready["clock"], frozen_at(START_MS + WEEK_MS));
+    assert_eq!(restarted.ready_line["clock"], frozen_at(START_MS + WEEK_MS));
     restarted.stop();
 }
 
@@ -104,7 +104,7 @@ async fn virtual_clock_moves_only_when_advanced() {
 async fn system_clock_cannot_be_advanced() {
     let data = tempfile::tempdir().expect("create temp dir");
     let simulator = SimulatorProcess::start(data.path(), &[]);
-    assert_eq!(simulator.ready["clock"]["virtual"], false);
+    assert_eq!(simulator.ready_line["clock"]["virtual"], false);
     let (status, error) = simulator.send("/_simulator/clock/advance", Some("seconds=1")).await;
     assert_eq!(status, 400);
     assert!(
@@ -115,8 +115,8 @@ async fn system_clock_cannot_be_advanced() {
 
     // Without a start time, the virtual clock is frozen at the current system time.
     let frozen = SimulatorProcess::start(data.path(), &["--virtual-clock"]);
-    assert_eq!(frozen.clock().await, frozen.ready["clock"]);
-    assert!(frozen.ready["clock"]["now_ms"].as_i64() > Some(PAST_MS), "{}", frozen.ready);
+    assert_eq!(frozen.clock().await, frozen.ready_line["clock"]);
+    assert!(frozen.ready_line["clock"]["now_ms"].as_i64() > Some(PAST_MS), "{}", frozen.ready_line);
     frozen.stop();
 }
 
@@ -137,7 +137,7 @@ fn windows_files_and_times_with_an_offset_are_accepted() {
             "--virtual-clock=2026-11-27T19:00:00+01:00",
         ];
         let simulator = SimulatorProcess::start(&data, &options);
-        assert_eq!(simulator.ready["clock"]["now_ms"], START_MS);
+        assert_eq!(simulator.ready_line["clock"]["now_ms"], START_MS);
         simulator.stop();
     }
 }

@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 struct UpProcess {
     child: Child,
     output: BufReader<ChildStdout>,
-    nodes: Vec<Pid>,
+    node_pids: Vec<Pid>,
     /// The URL of the first node.
     url: String,
 }
@@ -31,7 +31,7 @@ impl UpProcess {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("run flashsale");
         let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
-        let mut up = UpProcess { child, output, nodes: Vec::new(), url: String::new() };
+        let mut up = UpProcess { child, output, node_pids: Vec::new(), url: String::new() };
         while !up.read_startup_line() {}
         up
     }
@@ -43,7 +43,7 @@ impl UpProcess {
             self.output.read_line(&mut line).expect("valid UTF-8") > 0,
             "`up` exited before it was ready"
         );
-        self.nodes.extend(parse_pid(&line));
+        self.node_pids.extend(parse_pid(&line));
         if let Some(url) = line.strip_prefix("node 1  ").and_then(|rest| rest.split_whitespace().next()) {
             url.clone_into(&mut self.url);
         }
@@ -60,8 +60,8 @@ impl UpProcess {
         let stderr = self.child.stderr.as_mut().expect("stderr is piped");
         let mut byte = [0];
         while !output.contains(expected) {
-            let read = stderr.read(&mut byte).expect("valid UTF-8");
-            assert!(read > 0, "`up` exited without printing `{expected}`: {output}");
+            let bytes_read = stderr.read(&mut byte).expect("valid UTF-8");
+            assert!(bytes_read > 0, "`up` exited without printing `{expected}`: {output}");
             output.push(char::from(byte[0]));
         }
     }
@@ -77,7 +77,7 @@ impl Drop for UpProcess {
         // that.
         let _ = self.child.kill();
         let _ = self.child.wait();
-        for &node in &self.nodes {
+        for &node in &self.node_pids {
             let _ = kill_process(node, Signal::KILL);
         }
     }
@@ -86,9 +86,9 @@ impl Drop for UpProcess {
 fn poll_until<T>(timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
     let start = Instant::now();
     loop {
-        let found = poll();
-        if found.is_some() || start.elapsed() > timeout {
-            return found;
+        let result = poll();
+        if result.is_some() || start.elapsed() > timeout {
+            return result;
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -122,7 +122,7 @@ fn nodes_use_batch_scheduling() {
     let directory = tempfile::tempdir().expect("create temp dir");
     let up = UpProcess::start(&directory.path().join("data"), &[]);
     assert_eq!(
-        up.nodes.iter().map(|&node| scheduling_policy(node)).collect::<Vec<_>>(),
+        up.node_pids.iter().map(|&node| scheduling_policy(node)).collect::<Vec<_>>(),
         [Some(SCHED_BATCH); 3]
     );
 }
@@ -131,15 +131,15 @@ fn nodes_use_batch_scheduling() {
 fn second_interrupt_kills_hung_node() {
     let directory = tempfile::tempdir().expect("create temp dir");
     let mut up = UpProcess::start(&directory.path().join("data"), &[]);
-    assert_eq!(up.nodes.len(), 3);
-    kill_process(up.nodes[0], Signal::STOP).expect("send SIGSTOP");
+    assert_eq!(up.node_pids.len(), 3);
+    kill_process(up.node_pids[0], Signal::STOP).expect("send SIGSTOP");
     up.signal(Signal::INT);
     up.wait_for_stderr("stopping");
     assert!(up.wait_for_exit(Duration::from_millis(300)).is_none(), "`up` should wait for the hung node");
     up.signal(Signal::INT);
     let status = up.wait_for_exit(EXIT_TIMEOUT).expect("`up` exits promptly");
     assert_eq!(status.code(), Some(0));
-    for &node in &up.nodes {
+    for &node in &up.node_pids {
         assert!(
             poll_until(EXIT_TIMEOUT, || has_exited(node).then_some(())).is_some(),
             "a node outlived `up`: {node:?}"
@@ -174,7 +174,7 @@ fn cluster_size_changes_only_with_fresh() {
     for (options, size) in [(&["--nodes", "5"][..], 5), (&["--nodes", "1", "--fresh", "--tls"], 1), (&[], 1)]
     {
         let mut up = UpProcess::start(&data, options);
-        assert_eq!(up.nodes.len(), size);
+        assert_eq!(up.node_pids.len(), size);
         up.signal(Signal::INT);
         if size == 1 {
             up.wait_for_stderr("no failover");

@@ -7,22 +7,22 @@ use cluster::{Api, Cluster, NODES, Product, ProviderSimulator, ReserveAttempt, S
 use serde_json::Value;
 
 use crate::exchange::{Exchange, get, items, send, text};
-use crate::sale::{self, Receiver, by_id, poll_events};
+use crate::sale::{self, WebhookReceiver, by_id, poll_events};
 use crate::upgrade::{await_current_rules, take_snapshots};
 use crate::{TIMEOUT, cli, fixture};
 
-fn settings(name: &'static str, receiver: &Receiver) -> Settings {
+fn settings(name: &'static str, receiver: &WebhookReceiver) -> Settings {
     Settings {
         name,
-        webhook: Some(receiver.url.clone()),
+        webhook_url: Some(receiver.url.clone()),
         segment_bytes: 1 << 20,
         ..Settings::with_provider()
     }
 }
 
 #[tokio::test]
-async fn released_data_directories_open_whole() {
-    let receiver = Receiver::start().await;
+async fn released_data_directories_open_without_loss() {
+    let receiver = WebhookReceiver::start().await;
     let mut cluster = Cluster::prepare(settings("released", &receiver));
     let _provider = ProviderSimulator::start(&cluster, "").await;
     fixture::unpack(&cluster.file(""), "nodes");
@@ -45,14 +45,18 @@ async fn released_data_directories_open_whole() {
     cluster.kill(&NODES);
     start(&mut cluster, Duration::from_secs(3 * 86_400)).await;
     until("the stored holds expire", TIMEOUT, || async {
-        cluster.api.stock(1, &shoe()).await.is_some_and(|stock| stock["held"] == 0 && stock["sold"] == 4)
+        cluster
+            .api
+            .stock(1, &shoe_product_id())
+            .await
+            .is_some_and(|stock| stock["held"] == 0 && stock["sold"] == 4)
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_released_backup_restores_whole() {
-    let receiver = Receiver::start().await;
+async fn released_backup_restores_without_loss() {
+    let receiver = WebhookReceiver::start().await;
     let mut cluster = Cluster::prepare(settings("restored", &receiver));
     let _provider = ProviderSimulator::start(&cluster, "").await;
     fixture::unpack(&cluster.file(""), "backup");
@@ -67,29 +71,29 @@ async fn a_released_backup_restores_whole() {
 
 /// Starts the nodes with their clocks set to the time of the recording plus `elapsed`, so that the test does
 /// not depend on the date.
-async fn start(cluster: &mut Cluster, later: Duration) {
-    let recorded = humantime::parse_rfc3339(fixture::read("recorded-at.txt").trim()).expect("a time");
+async fn start(cluster: &mut Cluster, elapsed: Duration) {
+    let recorded_at = humantime::parse_rfc3339(fixture::read("recorded-at.txt").trim()).expect("a time");
     let millis = |time: SystemTime| {
         i64::try_from(time.duration_since(UNIX_EPOCH).expect("after 1970").as_millis()).expect("in range")
     };
     for node in NODES {
-        cluster.install_clock(node).set(millis(recorded + later) - millis(SystemTime::now()));
+        cluster.install_clock(node).set(millis(recorded_at + elapsed) - millis(SystemTime::now()));
     }
     cluster.start_all().await;
 }
 
-async fn verify(cluster: &Cluster, responses: &str) {
+async fn verify(cluster: &Cluster, responses_file: &str) {
     check_state(cluster, &[]).await;
-    let mut found = Vec::new();
-    for exchange in fixture::read_jsonl::<Exchange>(responses) {
+    let mut differences = Vec::new();
+    for exchange in fixture::read_jsonl::<Exchange>(responses_file) {
         for node in NODES {
-            found.extend(exchange.verify(&cluster.api, node).await);
+            differences.extend(exchange.verify(&cluster.api, node).await);
         }
     }
-    assert!(found.is_empty(), "{found:#?}");
+    assert!(differences.is_empty(), "{differences:#?}");
 }
 
-fn shoe() -> String {
+fn shoe_product_id() -> String {
     format!("{}.shoe", Product::on_shard(0, "snapshot", 0).id)
 }
 
@@ -99,7 +103,7 @@ async fn verify_limits(cluster: &Cluster) {
     for (buyer, status, code) in
         [("holds", 403, "limit_reached"), ("keeps", 403, "limit_reached"), ("new", 201, "")]
     {
-        let attempt = ReserveAttempt::new(&shoe(), buyer, "another");
+        let attempt = ReserveAttempt::new(&shoe_product_id(), buyer, "another");
         let response = send(&cluster.api, 1, attempt.request()).await;
         assert_eq!((response.status, response.text("code")), (status, code), "{buyer}");
     }
@@ -108,7 +112,7 @@ async fn verify_limits(cluster: &Cluster) {
 #[tokio::test]
 #[ignore = "writes fixtures; run `.ci/extended record`"]
 async fn record() {
-    let receiver = Receiver::start().await;
+    let receiver = WebhookReceiver::start().await;
     let mut cluster = Cluster::prepare(settings("released", &receiver));
     let _provider = ProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
@@ -119,7 +123,7 @@ async fn record() {
     wait_until_caught_up(&cluster).await;
     let events = by_id(&poll_events(&api, 1, &mut cursor).await);
     receiver.await_events(&events).await;
-    receiver.refuse();
+    receiver.refuse_deliveries();
     cli::run(&cluster, "backup --out backup").await;
     fixture::pack(&cluster.file(""), "backup");
     // A restored cluster keeps the events, but rejects the original cluster's event cursors by design.
@@ -145,8 +149,8 @@ async fn record() {
 async fn read_all(api: &Api) -> Vec<Exchange> {
     let mut reads = Vec::new();
     for list in ["products", "reservations", "orders", "events"] {
-        let mut next = Some(format!("/v1/{list}?limit=8"));
-        while let Some(path) = next {
+        let mut next_path = Some(format!("/v1/{list}?limit=8"));
+        while let Some(path) = next_path {
             let exchange = get(api, 1, &path).await;
             let page = &exchange.response;
             for item in items(&page["data"]) {
@@ -156,7 +160,7 @@ async fn read_all(api: &Api) -> Vec<Exchange> {
                     reads.push(get(api, 1, &format!("/v1/refunds/{}", text(&item["data"]["id"]))).await);
                 }
             }
-            next = (page["has_more"] == true)
+            next_path = (page["has_more"] == true)
                 .then(|| format!("/v1/{list}?limit=8&after={}", text(&page["next_cursor"])));
             reads.push(exchange);
         }

@@ -28,14 +28,14 @@ impl Exchange {
     /// Repeats the request and returns the differences. A request with an idempotency key must be replayed.
     pub(crate) async fn verify(&self, api: &Api, node: u64) -> Vec<String> {
         let Exchange { method, path, buyer, key, body, status, response } = self.clone();
-        let at = format!("node {node}: {method} {path} ");
+        let location = format!("node {node}: {method} {path} ");
         let request =
             ApiRequest { buyer, key, body, ..ApiRequest::new(method.parse().expect("a method"), path) };
         let actual = send(api, node, request).await;
-        if (actual.status, actual.replayed) != (status, self.key.is_some()) {
-            return vec![format!("{at}returned {actual:?}")];
+        if (actual.status, actual.is_replay) != (status, self.key.is_some()) {
+            return vec![format!("{location}returned {actual:?}")];
         }
-        differences(&at, &response, &actual.body)
+        differences(&location, &response, &actual.body)
     }
 }
 
@@ -57,26 +57,27 @@ pub(crate) fn items(value: &Value) -> &[Value] {
 }
 
 /// Lists what `actual` removed or changed. Added object members are allowed.
-pub(crate) fn differences(at: &str, expected: &Value, actual: &Value) -> Vec<String> {
+pub(crate) fn differences(location: &str, expected: &Value, actual: &Value) -> Vec<String> {
     match (expected, actual) {
         (Value::Object(expected), Value::Object(actual)) => expected
             .iter()
             .flat_map(|(name, expected)| match actual.get(name) {
-                Some(actual) => differences(&format!("{at}.{name}"), expected, actual),
-                None => vec![format!("{at}.{name} is missing")],
+                Some(actual) => differences(&format!("{location}.{name}"), expected, actual),
+                None => vec![format!("{location}.{name} is missing")],
             })
             .collect(),
         (Value::Array(expected), Value::Array(actual)) if expected.len() == actual.len() => (0..actual.len())
-            .flat_map(|index| differences(&format!("{at}[{index}]"), &expected[index], &actual[index]))
+            .flat_map(|index| differences(&format!("{location}[{index}]"), &expected[index], &actual[index]))
             .collect(),
         // The ticket in the query string depends on the time of the request.
         (Value::String(expected), Value::String(actual))
-            if at.ends_with(".stream_url") && expected.split('=').next() == actual.split('=').next() =>
+            if location.ends_with(".stream_url")
+                && expected.split('=').next() == actual.split('=').next() =>
         {
             Vec::new()
         }
         _ if expected == actual => Vec::new(),
-        _ => vec![format!("{at} was {expected} and is {actual}")],
+        _ => vec![format!("{location} was {expected} and is {actual}")],
     }
 }
 

@@ -44,7 +44,7 @@ pub(crate) fn pack(root: &Path, name: &str) {
         } else {
             let bytes = fs::read(root.join(&name)).expect("readable");
             let compressed = compress(&bytes);
-            assert!(expand(&compressed) == bytes, "{name} does not round-trip");
+            assert!(decompress(&compressed) == bytes, "{name} does not round-trip");
             write(&format!("{name}.rle"), compressed);
             index.push(format!("{name}\n"));
         }
@@ -60,7 +60,7 @@ pub(crate) fn unpack(root: &Path, name: &str) {
             fs::create_dir(root.join(name)).expect("writable");
         } else {
             let compressed = fs::read(path(&format!("{name}.rle"))).expect("readable");
-            fs::write(root.join(name), expand(&compressed)).expect("writable");
+            fs::write(root.join(name), decompress(&compressed)).expect("writable");
         }
     }
 }
@@ -74,7 +74,7 @@ fn compress(bytes: &[u8]) -> Vec<u8> {
         .collect()
 }
 
-fn expand(compressed: &[u8]) -> Vec<u8> {
+fn decompress(compressed: &[u8]) -> Vec<u8> {
     let (mut input, mut bytes) = (compressed.iter(), Vec::new());
     while let Some(&byte) = input.next() {
         let count = if byte == 0 { *input.next().expect("a run length") } else { 1 };

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use crate::exchange::{get, items, text};
-use crate::sale::{self, Receiver, by_id, poll_events};
+use crate::sale::{self, WebhookReceiver, by_id, poll_events};
 use crate::{RELEASE, cli, fixture, openapi};
 
 #[tokio::test]
@@ -29,9 +29,9 @@ async fn released_names_still_exist() {
 #[ignore = "writes fixtures; run `.ci/extended record`"]
 async fn record() {
     let mut git = std::process::Command::new("git");
-    let shown = git.args(["show", &format!("{RELEASE}:docs/metrics.md")]).output().expect("git runs");
-    assert!(shown.status.success(), "{shown:?}");
-    let (names, document) = collect(&String::from_utf8_lossy(&shown.stdout)).await;
+    let output = git.args(["show", &format!("{RELEASE}:docs/metrics.md")]).output().expect("git runs");
+    assert!(output.status.success(), "{output:?}");
+    let (names, document) = collect(&String::from_utf8_lossy(&output.stdout)).await;
     fixture::write("names.txt", names.0.into_iter().map(|name| name + "\n").collect::<String>());
     fixture::write("openapi.json", format!("{document}\n"));
 }
@@ -39,10 +39,10 @@ async fn record() {
 /// Returns the binary's names and its OpenAPI document.
 async fn collect(metrics_reference: &str) -> (Names, Value) {
     // Some metrics exist only with TLS, a provider and a webhook, and only after a sale.
-    let receiver = Receiver::start().await;
+    let receiver = WebhookReceiver::start().await;
     let mut cluster = Cluster::prepare(Settings {
-        tls: true,
-        webhook: Some(receiver.url.clone()),
+        has_tls: true,
+        webhook_url: Some(receiver.url.clone()),
         ..Settings::with_provider()
     });
     let _provider = ProviderSimulator::start(&cluster, "").await;
@@ -54,26 +54,26 @@ async fn collect(metrics_reference: &str) -> (Names, Value) {
     receiver.await_events(&events).await;
 
     let mut names = Names::default();
-    receiver.deliveries().iter().for_each(|delivery| names.fields("webhook ", delivery));
-    names.flags(&cluster).await;
-    names.json_output(&cluster).await;
-    names.exit_codes(&cluster).await;
-    names.label_values(metrics_reference);
+    receiver.deliveries().iter().for_each(|delivery| names.add_fields("webhook ", delivery));
+    names.add_flags(&cluster).await;
+    names.add_json_output(&cluster).await;
+    names.add_exit_codes(&cluster).await;
+    names.add_label_values(metrics_reference);
     for node in NODES {
-        names.metrics(&page(&cluster, node, "/metrics").await);
+        names.add_metrics(&get_text(&cluster, node, "/metrics").await);
     }
-    for link in page(&cluster, 1, "/problems").await.split('"') {
+    for link in get_text(&cluster, 1, "/problems").await.split('"') {
         names.0.extend(link.strip_prefix("/problems/").map(|code| format!("problem {code}")));
     }
     let document = get(&cluster.api, 1, "/openapi.json").await.response;
     cluster.kill(&NODES);
-    names.ready_line(&cluster, "simulator", "--port 0 --virtual-clock").await;
+    names.add_ready_line(&cluster, "simulator", "--port 0 --virtual-clock").await;
     // `--port` is an alias that the help does not list.
-    names.ready_line(&cluster, "up", "--port 0").await;
+    names.add_ready_line(&cluster, "up", "--port 0").await;
     (names, document)
 }
 
-async fn page(cluster: &Cluster, node: u64, path: &str) -> String {
+async fn get_text(cluster: &Cluster, node: u64, path: &str) -> String {
     cluster.api.client.send_for_text(node, &ApiRequest::get(path).admin()).await.expect("a response")
 }
 
@@ -82,7 +82,7 @@ struct Names(BTreeSet<String>);
 
 impl Names {
     /// Adds subcommands, flags, their environment variables and their possible values.
-    async fn flags(&mut self, cluster: &Cluster) {
+    async fn add_flags(&mut self, cluster: &Cluster) {
         let mut pending = vec![String::new()];
         while let Some(command) = pending.pop() {
             let help = cli::run(cluster, &format!("{command} -h")).await;
@@ -109,7 +109,7 @@ impl Names {
     }
 
     /// Adds the fields of `--json` output, and the configuration keys that `config check` lists.
-    async fn json_output(&mut self, cluster: &Cluster) {
+    async fn add_json_output(&mut self, cluster: &Cluster) {
         let orders = get(&cluster.api, 1, "/v1/orders?status=confirmed").await.response;
         let order =
             items(&orders["data"]).iter().find(|order| order["buyer_id"] == "keeps").expect("an order");
@@ -136,14 +136,14 @@ impl Names {
         ] {
             let output = cli::run(cluster, &format!("{command} {args} --json")).await;
             let output: Value = serde_json::from_str(&output).expect("one JSON value");
-            self.fields(&format!("json {command} "), &output);
+            self.add_fields(&format!("json {command} "), &output);
             self.0.extend(
                 items(&output["settings"]).iter().map(|setting| format!("config {}", text(&setting["key"]))),
             );
         }
     }
 
-    async fn exit_codes(&mut self, cluster: &Cluster) {
+    async fn add_exit_codes(&mut self, cluster: &Cluster) {
         for args in ["product show missing", "product show a/b", "product", "config check --config missing"] {
             let output = cli::command(cluster, args).output().await.expect("the binary runs");
             self.0.insert(format!("exit {args}: {}", output.status.code().expect("an exit code")));
@@ -151,27 +151,27 @@ impl Names {
     }
 
     /// Adds the fields of the JSON line that a long-running command prints once it is ready.
-    async fn ready_line(&mut self, cluster: &Cluster, name: &str, args: &str) {
+    async fn add_ready_line(&mut self, cluster: &Cluster, name: &str, args: &str) {
         let mut command = cli::command(cluster, &format!("{name} {args} --json"));
         command.env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576").stdout(Stdio::piped());
         let mut child = command.spawn().expect("the binary runs");
         let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
         let line = lines.next_line().await.expect("UTF-8").expect("the command starts");
-        self.fields(&format!("json {name} "), &serde_json::from_str(&line).expect("valid JSON"));
+        self.add_fields(&format!("json {name} "), &serde_json::from_str(&line).expect("valid JSON"));
         let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("a process id");
         kill_process(pid, Signal::TERM).expect("the command is running");
         child.wait().await.expect("the command exits");
     }
 
     /// Adds the path and type of every JSON value.
-    fn fields(&mut self, at: &str, value: &Value) {
+    fn add_fields(&mut self, path: &str, value: &Value) {
         let kind = match value {
             Value::Object(members) => {
-                members.iter().for_each(|(name, member)| self.fields(&format!("{at}.{name}"), member));
+                members.iter().for_each(|(name, member)| self.add_fields(&format!("{path}.{name}"), member));
                 "object"
             }
             Value::Array(items) => {
-                items.iter().for_each(|item| self.fields(&format!("{at}[]"), item));
+                items.iter().for_each(|item| self.add_fields(&format!("{path}[]"), item));
                 "array"
             }
             Value::String(_) => "string",
@@ -179,11 +179,11 @@ impl Names {
             Value::Bool(_) => "boolean",
             Value::Null => "null",
         };
-        self.0.insert(format!("{at}: {kind}"));
+        self.0.insert(format!("{path}: {kind}"));
     }
 
     /// Adds metric names, types and label names.
-    fn metrics(&mut self, exposition: &str) {
+    fn add_metrics(&mut self, exposition: &str) {
         let mut family = "";
         for line in exposition.lines() {
             if let Some(declared) = line.strip_prefix("# TYPE ") {
@@ -198,7 +198,7 @@ impl Names {
 
     /// Adds the label values in the metrics reference, because one run produces only some of them.
     /// `tests/e2e/metrics` checks the reference.
-    fn label_values(&mut self, reference: &str) {
+    fn add_label_values(&mut self, reference: &str) {
         for row in reference.lines().filter_map(|line| line.strip_prefix("| `")) {
             let [metric, _, labels, ..] = row.split(" | ").collect::<Vec<_>>()[..] else { continue };
             for (label, values) in labels.split("; ").filter_map(|label| label.split_once(": ")) {

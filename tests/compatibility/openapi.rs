@@ -7,101 +7,105 @@ use serde_json::{Value, json};
 use crate::exchange::{items, text};
 use crate::fixture;
 
-const REQUIRED: &str = " is required";
+const REQUIRED_SUFFIX: &str = " is required";
 
 /// Lists the changes from the released document that would break a client.
 pub(crate) fn breaking_changes(current: &Value) -> Vec<String> {
-    let (old, new) = (facts(&released()), facts(current));
-    let is_required_input = |fact: &&String| fact.contains(" request") && fact.ends_with(REQUIRED);
+    let (old, new) = (facts(&released_document()), facts(current));
+    let is_required_input = |fact: &&String| fact.contains(" request") && fact.ends_with(REQUIRED_SUFFIX);
     let has_released_parent =
         |fact: &&String| fact.rsplit_once('.').is_some_and(|(parent, _)| old.contains(parent));
     let removed = old.difference(&new).filter(|fact| !is_required_input(fact));
-    let demanded = new.difference(&old).filter(is_required_input).filter(has_released_parent);
+    let newly_required = new.difference(&old).filter(is_required_input).filter(has_released_parent);
     removed
         .map(|fact| format!("removed: {fact}"))
-        .chain(demanded.map(|fact| format!("new: {fact}")))
+        .chain(newly_required.map(|fact| format!("new: {fact}")))
         .collect()
 }
 
-fn released() -> Value {
+fn released_document() -> Value {
     serde_json::from_str(&fixture::read("openapi.json")).expect("valid JSON")
 }
 
 /// Flattens a document to lines such as `get /v1/orders 200 application/json.data[].id: "string"`.
 fn facts(document: &Value) -> BTreeSet<String> {
-    let mut walk = Walk { document, facts: BTreeSet::new() };
+    let mut collector = FactCollector { document, facts: BTreeSet::new() };
     for (path, operations) in members(&document["paths"]) {
         for (method, operation) in members(operations) {
-            walk.facts.insert(format!("{method} {path} is {}", operation["operationId"]));
+            collector.facts.insert(format!("{method} {path} is {}", operation["operationId"]));
             let request = format!("{method} {path} request");
-            walk.message(&request, &operation["requestBody"]);
+            collector.add_message(&request, &operation["requestBody"]);
             for parameter in items(&operation["parameters"]) {
-                let parameter = walk.resolve(parameter);
-                let at = format!("{request}.{} {}", text(&parameter["in"]), text(&parameter["name"]));
-                walk.schema(&at, &parameter["schema"]);
-                walk.facts.extend((parameter["required"] == true).then(|| at + REQUIRED));
+                let parameter = collector.resolve(parameter);
+                let location = format!("{request}.{} {}", text(&parameter["in"]), text(&parameter["name"]));
+                collector.add_schema(&location, &parameter["schema"]);
+                collector.facts.extend((parameter["required"] == true).then(|| location + REQUIRED_SUFFIX));
             }
             for (status, response) in members(&operation["responses"]) {
-                walk.message(&format!("{method} {path} {status}"), response);
+                collector.add_message(&format!("{method} {path} {status}"), response);
             }
         }
     }
-    walk.facts
+    collector.facts
 }
 
-struct Walk<'a> {
+struct FactCollector<'a> {
     document: &'a Value,
     facts: BTreeSet<String>,
 }
 
-impl<'a> Walk<'a> {
+impl<'a> FactCollector<'a> {
     fn resolve(&self, value: &'a Value) -> &'a Value {
         value["$ref"]
             .as_str()
             .map_or(value, |target| self.document.pointer(&target[1..]).expect("a local reference"))
     }
 
-    fn message(&mut self, at: &str, message: &'a Value) {
-        let message = self.resolve(message);
-        self.facts.insert(at.to_owned());
+    fn add_message(&mut self, location: &str, add_message: &'a Value) {
+        let message = self.resolve(add_message);
+        self.facts.insert(location.to_owned());
         for (name, part) in members(&message["headers"]).chain(members(&message["content"])) {
-            self.schema(&format!("{at} {name}"), &self.resolve(part)["schema"]);
+            self.add_schema(&format!("{location} {name}"), &self.resolve(part)["schema"]);
         }
     }
 
-    fn schema(&mut self, at: &str, schema: &'a Value) {
-        let schema = self.resolve(schema);
-        self.facts.insert(at.to_owned());
+    fn add_schema(&mut self, location: &str, add_schema: &'a Value) {
+        let schema = self.resolve(add_schema);
+        self.facts.insert(location.to_owned());
         for allowed in ["type", "enum", "const"].iter().filter_map(|keyword| schema.get(keyword)) {
             let allowed = if allowed.is_array() { items(allowed) } else { std::slice::from_ref(allowed) };
-            self.facts.extend(allowed.iter().map(|value| format!("{at}: {value}")));
+            self.facts.extend(allowed.iter().map(|value| format!("{location}: {value}")));
         }
-        self.facts
-            .extend(items(&schema["required"]).iter().map(|name| format!("{at}.{}{REQUIRED}", text(name))));
+        self.facts.extend(
+            items(&schema["required"])
+                .iter()
+                .map(|name| format!("{location}.{}{REQUIRED_SUFFIX}", text(name))),
+        );
         for (name, property) in members(&schema["properties"]) {
-            self.schema(&format!("{at}.{name}"), property);
+            self.add_schema(&format!("{location}.{name}"), property);
         }
         if let Some(item) = schema.get("items") {
-            self.schema(&format!("{at}[]"), item);
+            self.add_schema(&format!("{location}[]"), item);
         }
         for part in items(&schema["allOf"]) {
-            self.schema(at, part);
+            self.add_schema(location, part);
         }
-        self.alternatives(at, items(&schema["oneOf"]));
-        self.alternatives(at, items(&schema["anyOf"]));
+        self.add_alternatives(location, items(&schema["oneOf"]));
+        self.add_alternatives(location, items(&schema["anyOf"]));
     }
 
     /// A member is required only if every alternative requires it.
-    fn alternatives(&mut self, at: &str, alternatives: &'a [Value]) {
+    fn add_alternatives(&mut self, location: &str, add_alternatives: &'a [Value]) {
         let facts_of = |schema| {
-            let mut walk = Walk { document: self.document, facts: BTreeSet::new() };
-            walk.schema(at, schema);
-            walk.facts
+            let mut collector = FactCollector { document: self.document, facts: BTreeSet::new() };
+            collector.add_schema(location, schema);
+            collector.facts
         };
-        let each: Vec<_> = alternatives.iter().map(facts_of).collect();
-        let holds =
-            |fact: &&String| !fact.ends_with(REQUIRED) || each.iter().all(|facts| facts.contains(*fact));
-        self.facts.extend(each.iter().flatten().filter(holds).cloned());
+        let per_alternative: Vec<_> = add_alternatives.iter().map(facts_of).collect();
+        let is_guaranteed = |fact: &&String| {
+            !fact.ends_with(REQUIRED_SUFFIX) || per_alternative.iter().all(|facts| facts.contains(*fact))
+        };
+        self.facts.extend(per_alternative.iter().flatten().filter(is_guaranteed).cloned());
     }
 }
 
@@ -116,7 +120,7 @@ fn breaking_changes_are_detected() {
         assert!(!breaking_changes(&serde_json::from_str(&renamed).expect("valid JSON")).is_empty(), "{name}");
     }
     for required in [false, true] {
-        let mut document = released();
+        let mut document = released_document();
         let parameters = document["paths"]["/v1/orders"]["get"]["parameters"].as_array_mut().expect("a list");
         parameters.push(json!({"in": "query", "name": "added", "required": required}));
         assert_eq!(breaking_changes(&document).len(), usize::from(required));

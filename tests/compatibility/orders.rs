@@ -17,7 +17,7 @@ use crate::upgrade::await_current_rules;
 type Row = BTreeMap<String, String>;
 
 const PRODUCTS: [(&str, &str); 3] = [("shirt.m", "Größe-M"), ("shirt.l", "-L"), ("cap", "Cap, \"red\"")];
-const HOSTILE: &str = "Main St 1\nfloor\u{202e} 2\u{1b}[2J\u{9b}";
+const HOSTILE_TEXT: &str = "Main St 1\nfloor\u{202e} 2\u{1b}[2J\u{9b}";
 
 async fn add_products(cluster: &Cluster) {
     await_current_rules(cluster).await;
@@ -46,7 +46,7 @@ fn rows(csv: &[u8]) -> Vec<Row> {
     csv::Reader::from_reader(csv).deserialize().collect::<Result<_, _>>().expect("valid CSV")
 }
 
-fn sorted(rows: &[Row], column: &str) -> Vec<String> {
+fn sorted_column(rows: &[Row], column: &str) -> Vec<String> {
     let mut values: Vec<String> = rows.iter().map(|row| row[column].clone()).collect();
     values.sort();
     values
@@ -67,7 +67,7 @@ async fn orders_are_exported_listed_and_shown() {
     let cluster = Cluster::start(Settings::light()).await;
     add_products(&cluster).await;
     assert_eq!(run(&cluster, "order export").await.lines().count(), 1, "only the header");
-    let metadata = json!({"street": HOSTILE, "phone": "+49 30 1", "=key": "=1+1", "sku": "forged"});
+    let metadata = json!({"street": HOSTILE_TEXT, "phone": "+49 30 1", "=key": "=1+1", "sku": "forged"});
     let id = buy(&cluster, "shirt.m", "ann", metadata.clone()).await;
     for _ in 0..2 {
         assert!(run(&cluster, &format!("order refund {id} --amount 99")).await.contains("0.99 USD"));
@@ -83,7 +83,7 @@ async fn orders_are_exported_listed_and_shown() {
 
 async fn check_formats(cluster: &Cluster, id: &str, metadata: &Value) {
     let all = export(cluster, "").await;
-    assert_eq!(sorted(&all, "sku"), ["'-L", "Cap, \"red\"", "Größe-M"]);
+    assert_eq!(sorted_column(&all, "sku"), ["'-L", "Cap, \"red\"", "Größe-M"]);
     let row = all.iter().find(|row| row["id"] == id).expect("the order is exported");
     for (column, value) in [
         ("status", "partially_refunded"),
@@ -93,7 +93,7 @@ async fn check_formats(cluster: &Cluster, id: &str, metadata: &Value) {
         ("refunded_amount", "1.98"),
         ("currency", "USD"),
         ("reference", "cart/ann"),
-        ("metadata.street", HOSTILE),
+        ("metadata.street", HOSTILE_TEXT),
         ("metadata.phone", "'+49 30 1"),
         ("metadata.=key", "'=1+1"),
     ] {
@@ -122,7 +122,7 @@ async fn check_filters(cluster: &Cluster) {
         ("--buyer cat", &["cap"]),
         ("--group shirt --status confirmed", &["shirt.l"]),
     ] {
-        assert_eq!(sorted(&export(cluster, filter).await, "product_id"), products, "{filter}");
+        assert_eq!(sorted_column(&export(cluster, filter).await, "product_id"), products, "{filter}");
         let list = run(cluster, &format!("order list {filter}")).await;
         assert!(list.contains("10.00 USD"), "{list}");
         for (product, sku) in PRODUCTS {
@@ -135,7 +135,7 @@ async fn check_filters(cluster: &Cluster) {
     let since = local[1]["created_at"].strip_suffix("+09:00").expect("local time");
     let expected: Vec<Row> = local.iter().filter(|row| created(row) >= created(&local[1])).cloned().collect();
     let recent = export(cluster, &format!("--timezone Asia/Tokyo --since {since}")).await;
-    assert_eq!(sorted(&recent, "id"), sorted(&expected, "id"));
+    assert_eq!(sorted_column(&recent, "id"), sorted_column(&expected, "id"));
 }
 
 async fn check_show(cluster: &Cluster, id: &str, metadata: &Value) {
@@ -194,12 +194,12 @@ async fn an_export_is_complete_or_fails() {
 
     let limited = command(&cluster, "order export").env("FLASHSALE_TOKEN", limits[0].1).output().await;
     let limited = rows(&limited.expect("the binary runs").stdout);
-    assert_eq!(sorted(&limited, "id"), ids, "the export waits for the rate limit");
+    assert_eq!(sorted_column(&limited, "id"), ids, "the export waits for the rate limit");
     assert!(limited.iter().any(|row| row["metadata.gift"] == "yes"), "a key on the last page gets a column");
 
     let survived = export_while_killing(&mut cluster, &[1]).await;
     assert!(survived.status.success());
-    assert_eq!(sorted(&rows(&survived.stdout), "id"), ids);
+    assert_eq!(sorted_column(&rows(&survived.stdout), "id"), ids);
     assert_fails(&export_while_killing(&mut cluster, &[2, 3]).await, 1, "the export is incomplete");
 }
 
@@ -208,9 +208,9 @@ async fn an_export_is_complete_or_fails() {
 async fn export_while_killing(cluster: &mut Cluster, nodes: &[u64]) -> Output {
     let mut export = command(cluster, "order export");
     let mut child = export.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary runs");
-    let first = child.stdout.as_mut().expect("piped").read_u8().await.expect("the export starts");
+    let first_byte = child.stdout.as_mut().expect("piped").read_u8().await.expect("the export starts");
     cluster.kill(nodes);
     let mut output = child.wait_with_output().await.expect("it exits");
-    output.stdout.insert(0, first);
+    output.stdout.insert(0, first_byte);
     output
 }

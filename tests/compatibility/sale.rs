@@ -32,7 +32,7 @@ pub(crate) async fn run(api: &Api, node: u64, name: &str) -> Vec<Exchange> {
 
 impl Sale<'_> {
     async fn external_payments(&mut self, group: &str) {
-        let product = self.put(group, "shoe", json!({"max_per_buyer_in_group": 3})).await;
+        let product = self.put_product(group, "shoe", json!({"max_per_buyer_in_group": 3})).await;
         self.reserve(&product, "holds").await;
         let cancelled = self.reserve(&product, "cancels").await;
         Exchange::record(self.api, self.node, ApiRequest::new(Method::DELETE, cancelled)).await;
@@ -58,40 +58,42 @@ impl Sale<'_> {
     }
 
     async fn provider_payments(&mut self, group: &str) {
-        let product = self.put(group, "phone", json!({"payment": "provider"})).await;
+        let product = self.put_product(group, "phone", json!({"payment": "provider"})).await;
         let declined = self.reserve(&product, "declined").await;
         let card = json!({"payment_method": Card::INSUFFICIENT_FUNDS.method, "return_url": "https://shop.example/done"});
         self.post(format!("{declined}/payment"), Some("declined"), Some(card)).await;
-        self.wait(&declined, "/payment/status", "declined").await;
+        self.wait_for_field(&declined, "/payment/status", "declined").await;
 
         let purchase = json!({"quantity": 1, "payment_method": Card::GOOD.method});
         let paying = self.post(format!("{product}/purchases"), Some("charged"), Some(purchase)).await;
-        let paid = self.wait(&format!("/v1/reservations/{}", text(&paying["id"])), "/status", "paid").await;
+        let paid = self
+            .wait_for_field(&format!("/v1/reservations/{}", text(&paying["id"])), "/status", "paid")
+            .await;
         let order = format!("/v1/orders/{}", text(&paid["order_id"]));
-        self.wait(&order, "/capture", "captured").await;
+        self.wait_for_field(&order, "/capture", "captured").await;
         let refund = self.post(format!("{order}/refunds"), None, Some(json!({"amount": 300}))).await;
-        self.wait(&format!("/v1/refunds/{}", text(&refund["id"])), "/status", "succeeded").await;
+        self.wait_for_field(&format!("/v1/refunds/{}", text(&refund["id"])), "/status", "succeeded").await;
     }
 
     async fn product_states(&mut self, group: &str) {
-        self.put(group, "scheduled", json!({})).await;
+        self.put_product(group, "scheduled", json!({})).await;
         let schedule = json!({"opens_at": "2200-01-01T09:00:00Z", "closes_at": "2200-01-02T09:00:00Z"});
-        self.put(group, "scheduled", schedule).await;
+        self.put_product(group, "scheduled", schedule).await;
         for (name, steps) in [("paused", &["pause", "resume", "pause"][..]), ("archived", &["archive"])] {
-            let product = self.put(group, name, json!({})).await;
+            let product = self.put_product(group, name, json!({})).await;
             for step in steps {
                 self.post(format!("{product}/{step}"), None, None).await;
             }
         }
-        let free = self.put(group, "free", json!({"payment": "none", "stock": 1})).await;
+        let free = self.put_product(group, "free", json!({"payment": "none", "stock": 1})).await;
         self.post(format!("{free}/purchases"), Some(&"b".repeat(64)), Some(json!({"quantity": 1}))).await;
-        let brief = self.put(group, "brief", json!({"hold_seconds": 1})).await;
+        let brief = self.put_product(group, "brief", json!({"hold_seconds": 1})).await;
         let expiring = self.reserve(&brief, "leaves").await;
-        self.wait(&expiring, "/status", "expired").await;
+        self.wait_for_field(&expiring, "/status", "expired").await;
     }
 
     /// Creates or updates a product and returns its path.
-    async fn put(&self, group: &str, name: &str, fields: Value) -> String {
+    async fn put_product(&self, group: &str, name: &str, fields: Value) -> String {
         let mut body = json!({
             "name": format!("Größe 42, \"{name}\""), "price": {"amount": 1999, "currency": "eur"}, "stock": 20,
             "max_per_buyer": 2, "hold_seconds": 86_400, "payment": "external",
@@ -119,7 +121,7 @@ impl Sale<'_> {
         exchange.response
     }
 
-    async fn wait(&self, path: &str, pointer: &str, expected: &str) -> Value {
+    async fn wait_for_field(&self, path: &str, pointer: &str, expected: &str) -> Value {
         until_some(&format!("{path} is {expected}"), TIMEOUT, || async {
             let response = get(self.api, self.node, path).await.response;
             (response.pointer(pointer)? == expected).then_some(response)
@@ -129,14 +131,14 @@ impl Sale<'_> {
 }
 
 /// A webhook endpoint that keeps the deliveries it accepts.
-pub(crate) struct Receiver {
+pub(crate) struct WebhookReceiver {
     pub(crate) url: String,
     /// `None` once it refuses deliveries.
     deliveries: Arc<Mutex<Option<Vec<Value>>>>,
 }
 
-impl Receiver {
-    pub(crate) async fn start() -> Receiver {
+impl WebhookReceiver {
+    pub(crate) async fn start() -> WebhookReceiver {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}/", listener.local_addr().expect("an address"));
         let deliveries = Arc::new(Mutex::new(Some(Vec::new())));
@@ -150,10 +152,10 @@ impl Receiver {
             StatusCode::NO_CONTENT
         });
         tokio::spawn(axum::serve(listener, app).into_future());
-        Receiver { url, deliveries }
+        WebhookReceiver { url, deliveries }
     }
 
-    pub(crate) fn refuse(&self) {
+    pub(crate) fn refuse_deliveries(&self) {
         *self.deliveries.lock().expect("not poisoned") = None;
     }
 
@@ -195,7 +197,7 @@ pub(crate) async fn poll_events(api: &Api, node: u64, cursor: &mut Option<String
 
 /// Waits until the webhook is subscribed on every shard. Returns a cursor after which every event reaches the
 /// webhook.
-pub(crate) async fn await_subscription(cluster: &Cluster, receiver: &Receiver) -> Option<String> {
+pub(crate) async fn await_subscription(cluster: &Cluster, receiver: &WebhookReceiver) -> Option<String> {
     let api = &cluster.api;
     for shard in 0..3 {
         let mut product = Product::on_shard(shard, "probe", 1);

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::TIMEOUT;
 use crate::exchange::{Exchange, differences, get, send, text};
-use crate::sale::{self, Receiver, by_id, poll_events};
+use crate::sale::{self, WebhookReceiver, by_id, poll_events};
 
 const SHARDS: [u16; 3] = [0, 1, 2];
 
@@ -28,16 +28,17 @@ enum Build {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
 async fn a_rolling_upgrade_loses_nothing() {
-    let receiver = Receiver::start().await;
+    let receiver = WebhookReceiver::start().await;
     let webhook = Some(receiver.url.clone());
     let extra_log_filter = Settings::small().extra_log_filter;
-    let mut cluster = Cluster::prepare(Settings { webhook, extra_log_filter, ..Settings::with_provider() });
+    let mut cluster =
+        Cluster::prepare(Settings { webhook_url: webhook, extra_log_filter, ..Settings::with_provider() });
     let _provider = ProviderSimulator::start(&cluster, "").await;
-    NODES.into_iter().for_each(|node| install(&mut cluster, node, Build::Released));
+    NODES.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
     cluster.start_all().await;
     let api = cluster.api.clone();
-    let mut start = sale::await_subscription(&cluster, &receiver).await;
-    let consumer = BackgroundTask::spawn(|stop| consume(api.clone(), start.clone(), stop));
+    let mut start_cursor = sale::await_subscription(&cluster, &receiver).await;
+    let consumer = BackgroundTask::spawn(|stop| consume(api.clone(), start_cursor.clone(), stop));
     let mut loads = Vec::new();
     for shard in SHARDS {
         let profile = LoadProfile { buyers: 3, pay_percent: 60, ..LoadProfile::default() };
@@ -57,7 +58,7 @@ async fn a_rolling_upgrade_loses_nothing() {
     restart(&mut cluster, 2, Build::Current).await;
     restart(&mut cluster, 3, Build::Current).await;
     await_current_rules(&cluster).await;
-    for (request, expected) in new_features() {
+    for (request, expected) in new_feature_requests() {
         let response = send(&api, 1, request).await;
         assert!(
             response.status == 201 && differences("", &expected, &response.body).is_empty(),
@@ -67,10 +68,10 @@ async fn a_rolling_upgrade_loses_nothing() {
     verify_replays(&api, &writes).await;
 
     cluster.stop(3).await;
-    install(&mut cluster, 3, Build::Released);
+    select_build(&mut cluster, 3, Build::Released);
     let exit = cluster.start_expecting_exit(3).await;
     assert!(exit.status != 0 && exit.stderr.contains("newer flashsale"), "{exit:?}");
-    install(&mut cluster, 3, Build::Current);
+    select_build(&mut cluster, 3, Build::Current);
     cluster.start_and_wait(&[3]).await;
 
     let mut records = Vec::new();
@@ -80,14 +81,14 @@ async fn a_rolling_upgrade_loses_nothing() {
     }
     check_state(&cluster, &records).await;
     let polled = consumer.stop().await;
-    let stored = poll_events(&api, 3, &mut start).await;
+    let stored = poll_events(&api, 3, &mut start_cursor).await;
     verify_events(&stored, &polled, &receiver, &records).await;
     check_replays(&cluster, &records).await;
     eprintln!("verified {} reservations and {} events", records.len(), stored.len());
 }
 
 /// Selects the binary for a node's next start.
-fn install(cluster: &mut Cluster, node: u64, build: Build) {
+fn select_build(cluster: &mut Cluster, node: u64, build: Build) {
     cluster.timeline.record(format!("node {node} gets the {build:?} build"));
     let released = std::env::var("FLASHSALE_RELEASED_BIN").expect("FLASHSALE_RELEASED_BIN is set");
     cluster.node(node).set_launcher(match build {
@@ -99,7 +100,7 @@ fn install(cluster: &mut Cluster, node: u64, build: Build) {
 
 async fn restart(cluster: &mut Cluster, node: u64, build: Build) {
     assert!(cluster.stop(node).await.success());
-    install(cluster, node, build);
+    select_build(cluster, node, build);
     cluster.start_and_wait(&[node]).await;
 }
 
@@ -112,10 +113,10 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     }
     cluster.kill(&[3]);
     for shard in SHARDS {
-        let behind = replica(api, 1, shard).await.expect("a status").last_log_index;
-        let needed = behind + 2 * node::Config::RETAINED_ENTRIES;
+        let last_index = replica(api, 1, shard).await.expect("a status").last_log_index;
+        let target_index = last_index + 2 * node::Config::RETAINED_ENTRIES;
         until("the log grows", TIMEOUT, || async {
-            replica(api, 1, shard).await.is_some_and(|replica| replica.applied_index > needed)
+            replica(api, 1, shard).await.is_some_and(|replica| replica.applied_index > target_index)
         })
         .await;
     }
@@ -142,7 +143,7 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
 /// Checks a cluster in which node 1 runs the current build and node 3 the released one.
 async fn verify_mixed(cluster: &Cluster, name: &str, writes: &mut Vec<Exchange>) {
     let api = &cluster.api;
-    for (request, _) in new_features() {
+    for (request, _) in new_feature_requests() {
         for (node, status) in [(1, 503), (3, 400)] {
             let response = api.client.send(node, &request.clone().admin()).await.expect("a response");
             assert_eq!(response.status, status, "{request:?}: {response:?}");
@@ -157,7 +158,7 @@ async fn verify_mixed(cluster: &Cluster, name: &str, writes: &mut Vec<Exchange>)
             replica_hashes::violations(&api.audit(node).await.unwrap_or_default(), SHARDS.len(), NODES.len())
         })
         .await;
-        assert!(has_rules(api, node, 1).await, "new rules are active in a mixed cluster");
+        assert!(has_active_rules(api, node, 1).await, "new rules are active in a mixed cluster");
     }
     assert_eq!(send(api, 1, ApiRequest::get("/v1/products/with-sku")).await.status, 404);
     assert_eq!(get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
@@ -172,7 +173,7 @@ async fn verify_replays(api: &Api, writes: &[Exchange]) {
 }
 
 /// Returns requests that need the current rules version, each with a part of its expected response.
-fn new_features() -> [(ApiRequest, Value); 3] {
+fn new_feature_requests() -> [(ApiRequest, Value); 3] {
     let mut product = Product::new("with-sku", 10).to_json();
     product["sku"] = json!("Größe-M");
     let reserve = ApiRequest::post("/v1/products/plain/reservations").key("new");
@@ -199,7 +200,12 @@ async fn consume(api: Api, mut cursor: Option<String>, stop: StopSignal) -> Vec<
 }
 
 /// Checks that every granted reservation has an event, and that both consumers received every event.
-async fn verify_events(stored: &[Value], polled: &[Value], receiver: &Receiver, records: &[AttemptRecord]) {
+async fn verify_events(
+    stored: &[Value],
+    polled: &[Value],
+    receiver: &WebhookReceiver,
+    records: &[AttemptRecord],
+) {
     let subjects: BTreeSet<&str> = stored.iter().map(|event| text(&event["data"]["id"])).collect();
     assert!(records.iter().filter_map(AttemptRecord::reservation).all(|id| subjects.contains(id)));
     let ids: Value = stored.iter().map(|event| (text(&event["id"]), json!({}))).collect();
@@ -208,7 +214,7 @@ async fn verify_events(stored: &[Value], polled: &[Value], receiver: &Receiver, 
     assert_eq!(differences("", &by_id(polled), &by_id(stored)), [""; 0]);
 }
 
-async fn has_rules(api: &Api, node: u64, rules: u64) -> bool {
+async fn has_active_rules(api: &Api, node: u64, rules: u64) -> bool {
     // The metric is summed over the shards.
     api.metric(node, "flashsale_rules", "").await == Some(rules * SHARDS.len() as u64)
 }
@@ -216,7 +222,7 @@ async fn has_rules(api: &Api, node: u64, rules: u64) -> bool {
 pub(crate) async fn await_current_rules(cluster: &Cluster) {
     for node in NODES {
         until("the current rules are active", TIMEOUT, || {
-            has_rules(&cluster.api, node, engine::RULES.into())
+            has_active_rules(&cluster.api, node, engine::MAX_RULES.into())
         })
         .await;
     }

@@ -19,10 +19,10 @@ struct EventStream {
 impl EventStream {
     /// Opens the stream at `path` as a browser would: the only custom header is `Last-Event-ID`, for
     /// reconnects.
-    async fn open(node: SocketAddr, path: &str, last_event: &str) -> EventStream {
+    async fn open(node: SocketAddr, path: &str, last_event_id: &str) -> EventStream {
         let url = format!("http://{node}{path}");
         let http = http_client_builder().build().expect("HTTP client builds");
-        let response = http.get(url).header("Last-Event-ID", last_event).send().await;
+        let response = http.get(url).header("Last-Event-ID", last_event_id).send().await;
         let response = response.expect("node responds");
         assert_eq!(response.status(), StatusCode::OK, "{path}");
         EventStream { response, buffer: String::new() }

@@ -15,7 +15,7 @@ use crate::stats::LoadStats;
 /// The product that all buyers reserve.
 pub(crate) const PRODUCT: &str = "shoe";
 /// Process-wide counter that gives each request a distinct buyer id and idempotency key.
-static NEXT_ATTEMPT: AtomicU64 = AtomicU64::new(0);
+static NEXT_REQUEST: AtomicU64 = AtomicU64::new(0);
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// A buyer. Its backoff does not elapse between calls to [`Buyer::run_until`].
@@ -44,8 +44,8 @@ impl Buyer {
             if !self.backoff.is_zero() {
                 tokio::time::sleep(self.backoff).await;
             }
-            self.backoff = self.attempt(&mut stats).await.unwrap_or_else(|error| {
-                *stats.other.entry(error.to_string()).or_default() += 1;
+            self.backoff = self.reserve(&mut stats).await.unwrap_or_else(|error| {
+                *stats.other_outcomes.entry(error.to_string()).or_default() += 1;
                 self.stream = None;
                 RECONNECT_DELAY
             });
@@ -53,7 +53,7 @@ impl Buyer {
     }
 
     /// Sends one reservation request and returns how long to wait before the next.
-    async fn attempt(&mut self, stats: &mut LoadStats) -> std::io::Result<Duration> {
+    async fn reserve(&mut self, stats: &mut LoadStats) -> std::io::Result<Duration> {
         let stream = match &mut self.stream {
             Some(stream) => stream,
             None => {
@@ -62,7 +62,7 @@ impl Buyer {
                 self.stream.insert(stream)
             }
         };
-        let number = NEXT_ATTEMPT.fetch_add(1, Relaxed);
+        let number = NEXT_REQUEST.fetch_add(1, Relaxed);
         let body = r#"{"quantity":1}"#;
         let request = format!(
             "POST /v1/products/{PRODUCT}/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: b{number}\r\n\
@@ -76,13 +76,13 @@ impl Buyer {
             200..300 => stats.record_grant(sent_at.elapsed()),
             _ if response.code == "overloaded" => stats.shed += 1,
             // For example `unavailable`, if a node was descheduled briefly during an election.
-            status => *stats.other.entry(format!("{status} {}", response.code)).or_default() += 1,
+            status => *stats.other_outcomes.entry(format!("{status} {}", response.code)).or_default() += 1,
         }
         Ok(response.retry_after.unwrap_or_default())
     }
 }
 
-struct AttemptResponse {
+struct ReserveResponse {
     status: u16,
     retry_after: Option<Duration>,
     /// The problem code, or empty if the response is not a problem.
@@ -90,7 +90,7 @@ struct AttemptResponse {
 }
 
 /// Reads one complete response.
-async fn read_response(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> std::io::Result<AttemptResponse> {
+async fn read_response(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> std::io::Result<ReserveResponse> {
     buffer.clear();
     loop {
         let mut headers = [httparse::EMPTY_HEADER; 32];
@@ -108,7 +108,7 @@ async fn read_response(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> std::io:
                 let body: serde_json::Value =
                     serde_json::from_slice(&buffer[head_len..end]).unwrap_or_default();
                 let code = body["code"].as_str().unwrap_or_default().to_owned();
-                return Ok(AttemptResponse { status, retry_after, code });
+                return Ok(ReserveResponse { status, retry_after, code });
             }
         }
         if stream.read_buf(buffer).await? == 0 {

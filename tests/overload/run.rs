@@ -145,8 +145,11 @@ impl OverloadRun {
             sustained >= SUSTAINED_RATIO_MIN,
             "goodput is {sustained:.2} of the peak under sustained overload"
         );
-        let after = self.rounds[0].goodput() / self.baseline.goodput();
-        assert!(after >= SUSTAINED_RATIO_MIN, "baseline goodput fell to {after:.2} of its initial value");
+        let baseline_ratio = self.rounds[0].goodput() / self.baseline.goodput();
+        assert!(
+            baseline_ratio >= SUSTAINED_RATIO_MIN,
+            "baseline goodput fell to {baseline_ratio:.2} of its initial value"
+        );
     }
 
     pub(crate) fn assert_latency_bounded(&self) {

@@ -12,7 +12,7 @@ pub(crate) struct LoadStats {
     /// Number of requests refused as `overloaded`.
     pub(crate) shed: u64,
     /// Counts of all other responses and connection errors.
-    pub(crate) other: BTreeMap<String, u64>,
+    pub(crate) other_outcomes: BTreeMap<String, u64>,
     /// The latency of each granted request.
     latencies: Vec<Duration>,
 }
@@ -42,12 +42,12 @@ impl LoadStats {
 }
 
 impl AddAssign for LoadStats {
-    fn add_assign(&mut self, LoadStats { elapsed, shed, other, latencies }: LoadStats) {
+    fn add_assign(&mut self, LoadStats { elapsed, shed, other_outcomes, latencies }: LoadStats) {
         self.elapsed += elapsed;
         self.shed += shed;
         self.latencies.extend(latencies);
-        for (outcome, count) in other {
-            *self.other.entry(outcome).or_default() += count;
+        for (outcome, count) in other_outcomes {
+            *self.other_outcomes.entry(outcome).or_default() += count;
         }
     }
 }
@@ -56,6 +56,6 @@ impl fmt::Display for LoadStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (median, p99) = (self.tail_latency(500), self.tail_latency(10));
         write!(f, "{:.0} granted per second, median {median:.0?}, p99 {p99:.0?}; ", self.goodput())?;
-        write!(f, "{} granted, {} shed, {:?} other", self.granted(), self.shed, self.other)
+        write!(f, "{} granted, {} shed, {:?} other", self.granted(), self.shed, self.other_outcomes)
     }
 }

@@ -17,7 +17,7 @@ use tokio::time::{MissedTickBehavior, interval};
 /// 4,000 per second.
 const CLIENTS: u32 = 32;
 const INTERVAL: Duration = Duration::from_millis(8);
-const ATTEMPTS: u32 = 1_250;
+const REQUESTS: u32 = 1_250;
 /// Number of single-request connections used to measure connection setup.
 const CONNECTIONS: u32 = 2_000;
 const ROUNDS: usize = 3;
@@ -46,20 +46,20 @@ impl Target {
 async fn send(connection: &mut dyn Connection, request: &str) -> u16 {
     connection.write_all(request.as_bytes()).await.expect("write request");
     let mut response = [0; 4_096];
-    let read = connection.read(&mut response).await.expect("read response");
-    let status = response[..read].get(9..12).and_then(|status| std::str::from_utf8(status).ok());
+    let bytes_read = connection.read(&mut response).await.expect("read response");
+    let status = response[..bytes_read].get(9..12).and_then(|status| std::str::from_utf8(status).ok());
     status.and_then(|status| status.parse().ok()).expect("valid HTTP status line")
 }
 
 /// Sends reservation requests at a fixed rate on one connection, each as a different buyer.
-async fn send_attempts(target: Target, product: &'static str, client: u32, expected: u16) {
+async fn send_reservations(target: Target, product: &'static str, client: u32, expected: u16) {
     let mut connection = target.connect().await;
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
-    for attempt in 0..ATTEMPTS {
+    for number in 0..REQUESTS {
         ticks.tick().await;
         let request = format!(
-            "POST /v1/products/{product}/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: b-{client}-{attempt}\r\n\
+            "POST /v1/products/{product}/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: b-{client}-{number}\r\n\
              Idempotency-Key: k\r\nContent-Type: application/json\r\nContent-Length: 14\r\n\r\n{{\"quantity\":1}}"
         );
         assert_eq!(send(&mut *connection, &request).await, expected);
@@ -94,9 +94,9 @@ async fn cpu_micros_per_op<F: Future<Output = ()> + Send + 'static>(
 async fn cpu_time_with_and_without_tls() {
     eprintln!("CPU time of all nodes, in µs\n          granted   refused   connection");
     for round in 0..2 * ROUNDS {
-        let tls = round % 2 == 1;
-        let cluster = Cluster::start(Settings { tls, ..Settings::exclusive() }).await;
-        let ca = tls.then(|| cluster.certificate_path("ca.crt"));
+        let has_tls = round % 2 == 1;
+        let cluster = Cluster::start(Settings { has_tls, ..Settings::exclusive() }).await;
+        let ca = has_tls.then(|| cluster.certificate_path("ca.crt"));
         let target = |client: u32| {
             let node = NODES[client as usize % NODES.len()];
             Target { node: cluster.ports.http(node), ca: ca.clone() }
@@ -107,20 +107,20 @@ async fn cpu_time_with_and_without_tls() {
         let last_unit = "POST /v1/products/gone/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: first\r\n\
                     Idempotency-Key: k\r\nContent-Type: application/json\r\nContent-Length: 14\r\n\r\n{\"quantity\":1}";
         assert_eq!(send(&mut *first, last_unit).await, 201);
-        let attempts = CLIENTS * ATTEMPTS;
-        let granted = cpu_micros_per_op(&cluster, attempts, |client| {
-            send_attempts(target(client), "shoe", client, 201)
+        let requests = CLIENTS * REQUESTS;
+        let granted = cpu_micros_per_op(&cluster, requests, |client| {
+            send_reservations(target(client), "shoe", client, 201)
         })
         .await;
-        let refused = cpu_micros_per_op(&cluster, attempts, |client| {
-            send_attempts(target(client), "gone", client, 409)
+        let refused = cpu_micros_per_op(&cluster, requests, |client| {
+            send_reservations(target(client), "gone", client, 409)
         })
         .await;
         let connection = cpu_micros_per_op(&cluster, CONNECTIONS / CLIENTS * CLIENTS, |client| {
             open_connections(target(client))
         })
         .await;
-        let name = if tls { "TLS" } else { "plain" };
+        let name = if has_tls { "TLS" } else { "plain" };
         eprintln!("{name:<8} {granted:>8.1}  {refused:>8.1}  {connection:>8.1}");
     }
 }

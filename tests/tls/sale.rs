@@ -52,14 +52,14 @@ async fn assert_untrusted_peers_rejected(cluster: &Cluster, untrusted: [&Path; 2
 
 #[tokio::test]
 async fn sale_survives_leader_kills_and_ca_rotation() {
-    let mut cluster = Cluster::start(Settings { tls: true, ..Settings::default() }).await;
-    let other = cluster.file("other");
-    run_certs(&cluster.config(), &["--out", other.to_str().expect("valid UTF-8")]);
-    let [certificate, key] = ["node-1.crt", "node-1.key"].map(|name| other.join(name));
+    let mut cluster = Cluster::start(Settings { has_tls: true, ..Settings::default() }).await;
+    let other_ca_dir = cluster.file("other");
+    run_certs(&cluster.config_path(), &["--out", other_ca_dir.to_str().expect("valid UTF-8")]);
+    let [certificate, key] = ["node-1.crt", "node-1.key"].map(|name| other_ca_dir.join(name));
     assert_untrusted_peers_rejected(&cluster, [&certificate, &key]).await;
 
-    let (old, old_key) = (cluster.file("old.crt"), cluster.file("old.key"));
-    std::fs::copy(cluster.certificate_path("node-1.crt"), &old).expect("copy file");
+    let (old_certificate, old_key) = (cluster.file("old.crt"), cluster.file("old.key"));
+    std::fs::copy(cluster.certificate_path("node-1.crt"), &old_certificate).expect("copy file");
     std::fs::copy(cluster.certificate_path("node-1.key"), &old_key).expect("copy file");
 
     let mut probe = AvailabilityProbe::start(&cluster).await;
@@ -74,7 +74,7 @@ async fn sale_survives_leader_kills_and_ca_rotation() {
         cluster.start_and_wait(&[leader]).await;
     }
     load.wait_for_grants(50).await;
-    assert_untrusted_peers_rejected(&cluster, [&old, &old_key]).await;
+    assert_untrusted_peers_rejected(&cluster, [&old_certificate, &old_key]).await;
     assert_eq!(cluster.running_nodes(), NODES);
     load.stop_and_check(&cluster).await;
 }

@@ -1,6 +1,6 @@
 //! Harness for end-to-end benchmarks. Runs servers as child processes and measures them in alternating rounds
 //! under the same load.
-#![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs, reason = "benchmarks print and panic")]
+#![allow(clippy::print_stdout, clippy::unwrap_used, reason = "benchmarks print and panic")]
 
 mod comparison;
 pub mod cpu_time;

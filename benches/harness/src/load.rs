@@ -37,7 +37,7 @@ struct LoadRun {
     expected_status: u16,
     /// Requests per second in an open-loop run; `None` in a closed-loop run.
     rate: Option<f64>,
-    scheduled: Cell<u64>,
+    next_index: Cell<u64>,
     result: Rc<RefCell<LoadResult>>,
 }
 
@@ -72,13 +72,13 @@ impl HttpClients {
 
     fn run_load(&mut self, duration: Duration, expected_status: u16, rate: Option<f64>) -> LoadResult {
         LoadResult::measure(|result| {
-            let (started_at, scheduled) = (Instant::now(), Cell::new(0));
-            let run = Rc::new(LoadRun { started_at, duration, expected_status, rate, scheduled, result });
-            let (local, mut tasks) = (LocalSet::new(), JoinSet::new());
+            let (started_at, next_index) = (Instant::now(), Cell::new(0));
+            let run = Rc::new(LoadRun { started_at, duration, expected_status, rate, next_index, result });
+            let (local_set, mut tasks) = (LocalSet::new(), JoinSet::new());
             for stream in self.streams.drain(..) {
-                tasks.spawn_local_on(run_client(stream, Rc::clone(&run)), &local);
+                tasks.spawn_local_on(run_client(stream, Rc::clone(&run)), &local_set);
             }
-            self.streams = local.block_on(&self.runtime, tasks.join_all());
+            self.streams = local_set.block_on(&self.runtime, tasks.join_all());
         })
     }
 }
@@ -89,7 +89,7 @@ impl LoadRun {
         let due = match self.rate {
             None => Instant::now(),
             Some(rate) => {
-                let index = self.scheduled.replace(self.scheduled.get() + 1);
+                let index = self.next_index.replace(self.next_index.get() + 1);
                 let due = self.started_at + Duration::from_secs_f64(index as f64 / rate);
                 tokio::time::sleep_until(due.into()).await;
                 due
@@ -115,11 +115,11 @@ async fn run_client(mut stream: TcpStream, run: Rc<LoadRun>) -> TcpStream {
     let [expected, granted] =
         [run.expected_status, GRANTED].map(|status_code| format!("HTTP/1.1 {status_code}"));
     while let Some(due) = run.next_slot().await {
-        let next = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
-        let is_for_in_stock = run.rate.is_some() && next.is_multiple_of(IN_STOCK_EVERY);
+        let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
+        let is_for_in_stock = run.rate.is_some() && number.is_multiple_of(IN_STOCK_EVERY);
         let (request, expected) =
             if is_for_in_stock { (&mut in_stock_request, &granted) } else { (&mut request, &expected) };
-        tag(request, next);
+        tag(request, number);
         stream.write_all(request).await.unwrap();
         read_response(&mut stream, &mut response).await;
         let is_expected = response.starts_with(expected.as_bytes());
@@ -154,11 +154,11 @@ async fn read_response(stream: &mut TcpStream, response: &mut Vec<u8>) {
         assert!(stream.read_buf(response).await.unwrap() > 0, "the server closed the connection");
         let mut headers = [httparse::EMPTY_HEADER; 32];
         let mut parsed = httparse::Response::new(&mut headers);
-        if let httparse::Status::Complete(head) = parsed.parse(response).unwrap() {
+        if let httparse::Status::Complete(head_len) = parsed.parse(response).unwrap() {
             let length =
                 parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"));
             let length: usize = str::from_utf8(length.unwrap().value).unwrap().parse().unwrap();
-            if response.len() == head + length {
+            if response.len() == head_len + length {
                 return;
             }
         }

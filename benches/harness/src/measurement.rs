@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use rustix::time::{ClockId, clock_gettime};
 
-const PAGE: usize = 4_096;
+const PAGE_BYTES: usize = 4_096;
 const PAGES: usize = 256;
 
 /// The result of a load run.
@@ -53,7 +53,7 @@ impl LoadResult {
     }
 
     /// Converts a CPU time to microseconds per expected result.
-    pub fn micros_per_attempt(&self, nanos: u64) -> f64 {
+    pub fn micros_per_request(&self, nanos: u64) -> f64 {
         nanos as f64 / 1e3 / self.expected as f64
     }
 }
@@ -82,16 +82,16 @@ pub fn ratio<R>(rounds: &[R], baseline: &[R], metric: impl Fn(&R) -> f64) -> [f6
 /// throughput depends on this latency.
 pub fn sync_micros() -> f64 {
     let file = tempfile::tempfile().unwrap();
-    let write_all = |byte| {
-        let timed = |page| {
+    let write_pages = |byte| {
+        let write_page = |page| {
             let started_at = Instant::now();
-            file.write_all_at(&[byte; PAGE], (page * PAGE) as u64).unwrap();
+            file.write_all_at(&[byte; PAGE_BYTES], (page * PAGE_BYTES) as u64).unwrap();
             file.sync_data().unwrap();
             started_at.elapsed()
         };
-        (0..PAGES).map(timed).collect::<Vec<_>>()
+        (0..PAGES).map(write_page).collect::<Vec<_>>()
     };
     // Allocate the file's blocks before measuring, as the log does for its segments.
-    write_all(0);
-    min_median_max(&write_all(1), |elapsed| elapsed.as_secs_f64() * 1e6)[1]
+    write_pages(0);
+    min_median_max(&write_pages(1), |elapsed| elapsed.as_secs_f64() * 1e6)[1]
 }

@@ -86,8 +86,8 @@ impl PeerClient {
     /// Granted holds count as expected results, and latency is per chunk.
     pub fn run_closed_loop(
         &self,
-        callers: usize,
-        chunk: usize,
+        task_count: usize,
+        chunk_size: usize,
         duration: Duration,
         after_hold: AfterHold,
     ) -> LoadResult {
@@ -97,23 +97,25 @@ impl PeerClient {
             caller.leader_info.set(self.runtime.block_on(find_leader(&caller.peers, caller.shard)));
         }
         LoadResult::measure(|result| {
-            let (deadline, local, mut tasks) = (Instant::now() + duration, LocalSet::new(), JoinSet::new());
-            for caller in self.callers.iter().cycle().take(callers) {
+            let (deadline, local_set, mut tasks) =
+                (Instant::now() + duration, LocalSet::new(), JoinSet::new());
+            for caller in self.callers.iter().cycle().take(task_count) {
                 let (caller, result) = (Rc::clone(caller), Rc::clone(&result));
-                let run = async move { caller.run_closed_loop(chunk, deadline, after_hold, &result).await };
-                tasks.spawn_local_on(run, &local);
+                let run =
+                    async move { caller.run_closed_loop(chunk_size, deadline, after_hold, &result).await };
+                tasks.spawn_local_on(run, &local_set);
             }
-            local.block_on(&self.runtime, tasks.join_all());
+            local_set.block_on(&self.runtime, tasks.join_all());
         })
     }
 
     /// Creates at least `count` holds and keeps them. Replaces holds that are rejected, for example by a
     /// leader that just lost its shard.
-    pub fn hold_all(&self, count: usize, chunk: usize) {
+    pub fn create_holds(&self, count: usize, chunk_size: usize) {
         let mut missing = count;
         self.runtime.block_on(async {
-            for caller in self.callers.iter().cycle().take(2 * count.div_ceil(chunk)) {
-                missing = missing.saturating_sub(caller.hold_chunk(chunk).await.1);
+            for caller in self.callers.iter().cycle().take(2 * count.div_ceil(chunk_size)) {
+                missing = missing.saturating_sub(caller.hold_chunk(chunk_size).await.1);
                 if missing == 0 {
                     return;
                 }
@@ -127,7 +129,7 @@ impl ShardCaller {
     /// Sends chunks back to back until `deadline` and records the outcomes in `result`.
     async fn run_closed_loop(
         &self,
-        chunk: usize,
+        chunk_size: usize,
         deadline: Instant,
         after_hold: AfterHold,
         result: &RefCell<LoadResult>,
@@ -135,27 +137,27 @@ impl ShardCaller {
         while let sent_at = Instant::now()
             && sent_at < deadline
         {
-            let (first, held) = self.hold_chunk(chunk).await;
-            result.borrow_mut().record(sent_at, held as u64, (chunk - held) as u64);
+            let (first, held) = self.hold_chunk(chunk_size).await;
+            result.borrow_mut().record(sent_at, held as u64, (chunk_size - held) as u64);
             if after_hold == AfterHold::Cancel {
-                self.cancel_chunk(first, chunk).await;
+                self.cancel_chunk(first, chunk_size).await;
             }
         }
     }
 
     /// Sends one chunk of holds. Returns the first hold's sequence number and the number granted.
-    async fn hold_chunk(&self, chunk: usize) -> (u64, usize) {
-        let first = self.next_number.replace(self.next_number.get() + chunk as u64);
-        (first, self.forward((first..).take(chunk).map(|number| self.reserve_op(number))).await)
+    async fn hold_chunk(&self, chunk_size: usize) -> (u64, usize) {
+        let first = self.next_number.replace(self.next_number.get() + chunk_size as u64);
+        (first, self.forward((first..).take(chunk_size).map(|number| self.reserve_op(number))).await)
     }
 
-    async fn cancel_chunk(&self, first: u64, chunk: usize) {
+    async fn cancel_chunk(&self, first: u64, chunk_size: usize) {
         let cancel = |number| {
             let reservation = ReservationId::new(self.shard, ID_TIMESTAMP_MS, number);
             ShardOp::Command(Command::Cancel(Cancel { reservation, buyer: None }), None)
         };
-        let done = self.forward((first..).take(chunk).map(cancel)).await;
-        assert_eq!(done, chunk, "some holds were not cancelled");
+        let cancelled = self.forward((first..).take(chunk_size).map(cancel)).await;
+        assert_eq!(cancelled, chunk_size, "some holds were not cancelled");
     }
 
     /// Sends `ops` to the leader and returns how many succeeded.
@@ -164,7 +166,7 @@ impl ShardCaller {
         let not_after = LogTime(now.0 + 10_000);
         let request = |op| Request { op, leader_term, sent_at: now, not_after };
         let requests: Vec<Request> = ops.map(request).collect();
-        let body = ForwardRequest { requests, traces: Vec::new(), has_vote: false }.to_bytes();
+        let body = ForwardRequest { requests, traces: Vec::new(), sender_votes_for_leader: false }.to_bytes();
         let response = call(&self.peers, leader_term.node, self.shard, call::FORWARD, body).await;
         let ForwardResponse { leader_info, replies } = codec::decode(&response).unwrap();
         let leader_info = match leader_info {
@@ -194,7 +196,7 @@ impl ShardCaller {
             quantity: 1,
             metadata: Default::default(),
             reference: None,
-            purchase: false,
+            order_immediately: false,
         };
         let command = Command::Reserve(reserve);
         let key = Fingerprint::new(&self.leader_info.get().secret.0, &scope, &command);

@@ -69,7 +69,7 @@ impl BenchTarget {
         let after = cpu_times();
         let (name, status) = (self.name, self.expected_status);
         assert_eq!(result.unexpected, 0, "{name}: some responses had a status other than {status}");
-        let attempts = result.expected as f64;
+        let requests = result.expected as f64;
         let (mut process_cpu, mut thread_group_cpu) = (Vec::new(), BTreeMap::new());
         for (before, after) in before.iter().zip(after) {
             let mut process_micros = 0.0;
@@ -77,7 +77,7 @@ impl BenchTarget {
                 // The CPU time of a thread that exits moves to the "rest" group, so a group's time can
                 // decrease.
                 let before = before.get(group).copied().unwrap_or(0);
-                let micros = (nanos as f64 - before as f64) / 1e3 / attempts;
+                let micros = (nanos as f64 - before as f64) / 1e3 / requests;
                 process_micros += micros;
                 *thread_group_cpu.entry(group).or_insert(0.0) += micros;
             }
@@ -88,7 +88,7 @@ impl BenchTarget {
             rate: result.rate(),
             p50: latency(0.5),
             p99: latency(0.99),
-            client_cpu: result.micros_per_attempt(result.client_cpu),
+            client_cpu: result.micros_per_request(result.client_cpu),
             process_cpu,
             thread_group_cpu,
         });
@@ -111,8 +111,8 @@ impl BenchTarget {
     }
 
     /// Returns the minimum, median and maximum of the per-round ratios of `metric` to that of `baseline`.
-    pub fn ratio_to(&self, other: &BenchTarget, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
-        ratio(&self.rounds, &other.rounds, metric)
+    pub fn ratio_to(&self, baseline: &BenchTarget, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
+        ratio(&self.rounds, &baseline.rounds, metric)
     }
 
     /// Returns the median CPU time of each process.
@@ -128,9 +128,9 @@ impl BenchTarget {
 
     /// Returns all measurements as JSON, with ratios to each of `baselines`.
     pub fn to_json(&self, baselines: &[&BenchTarget]) -> Value {
-        let ratios = baselines.iter().map(|other| {
-            let ratio = |metric: fn(&Round) -> f64| self.ratio_to(other, metric);
-            (other.name, json!({"attempts": ratio(|round| round.rate), "cpu": ratio(Round::cpu)}))
+        let ratios = baselines.iter().map(|baseline| {
+            let ratio = |metric: fn(&Round) -> f64| self.ratio_to(baseline, metric);
+            (baseline.name, json!({"attempts": ratio(|round| round.rate), "cpu": ratio(Round::cpu)}))
         });
         json!({
             "name": self.name,

@@ -1,16 +1,16 @@
 //! CSV with any common separator.
 
-use super::{Builder, HEADER_WITHIN};
+use super::{Builder, HEADER_SEARCH_ROWS};
 use crate::Error;
-use crate::row::{Kind, Sheet};
+use crate::row::{CellKind, Sheet};
 
 /// Tries each separator, and uses the first with which a header row is recognized.
 pub(super) fn read(text: &str) -> Result<Sheet, Error> {
     let text = text.replace("\r\r\n", "\n").replace("\r\n", "\n").replace('\r', "\n");
     for separator in *b",;\t|" {
-        let (bytes, unclosed) = normalize(&text, separator);
+        let (bytes, unclosed_row) = normalize(&text, separator);
         let Some(sheet) = parse(&bytes, separator)? else { continue };
-        return match unclosed {
+        return match unclosed_row {
             None => Ok(sheet),
             Some(row) => Err(Error::Unreadable(format!(
                 "row {row} has a quote that is not closed; close it, or export the file again if it was cut off"
@@ -28,11 +28,11 @@ fn parse(bytes: &[u8], separator: u8) -> Result<Option<Sheet>, Error> {
     for (number, record) in (1..).zip(reader.records()) {
         let record = record.map_err(|error| Error::Unreadable(error.to_string()))?;
         for (column, text) in record.iter().enumerate() {
-            builder.push(number, column, Kind::Text, text)?;
+            builder.push(number, column, CellKind::Text, text)?;
         }
         if builder.rows.len() > widths.len() {
             widths.insert(number, record.len());
-            if widths.len() == HEADER_WITHIN
+            if widths.len() == HEADER_SEARCH_ROWS
                 && builder.rows.iter().all(|row| crate::layout::detect(row).is_none())
             {
                 return Ok(None);
@@ -44,14 +44,15 @@ fn parse(bytes: &[u8], separator: u8) -> Result<Option<Sheet>, Error> {
     // Tolerate programs that add a trailing separator to every row except the header, or omit trailing empty
     // cells.
     let all_wider = sheet.rows.iter().all(|row| widths[&row.number] > expected);
-    let narrower = sheet.rows.iter().filter(|row| widths[&row.number] < expected).count();
-    let last = sheet.rows.last().map(|row| row.number).filter(|_| narrower == 1 && !bytes.ends_with(b"\n"));
+    let narrow_rows = sheet.rows.iter().filter(|row| widths[&row.number] < expected).count();
+    let truncated_row =
+        sheet.rows.last().map(|row| row.number).filter(|_| narrow_rows == 1 && !bytes.ends_with(b"\n"));
     for row in &mut sheet.rows {
         let width = widths[&row.number];
         let remedy =
             if width > expected && (!all_wider || row.cells.iter().any(|cell| cell.column >= expected)) {
                 "put quotes around values that contain the separator"
-            } else if width < expected && last == Some(row.number) {
+            } else if width < expected && truncated_row == Some(row.number) {
                 "check whether the file was cut off"
             } else {
                 continue;
@@ -77,7 +78,7 @@ fn normalize(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
         Closed,
     }
     let mut bytes = Vec::with_capacity(text.len());
-    let (mut state, mut row, mut multiline, mut unclosed) = (State::Start, 1, false, None);
+    let (mut state, mut row, mut is_multiline, mut unclosed_row) = (State::Start, 1, false, None);
     for byte in text.bytes() {
         state = match (state, byte) {
             (State::Quoted, b'"') => State::Closed,
@@ -89,14 +90,14 @@ fn normalize(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
             }
             _ if byte == separator => State::Start,
             (State::Start, b' ' | b'\t') => continue,
-            (State::Closed, _) if multiline && byte != b' ' => {
-                unclosed.get_or_insert(row);
+            (State::Closed, _) if is_multiline && byte != b' ' => {
+                unclosed_row.get_or_insert(row);
                 State::Unquoted
             }
             _ => State::Unquoted,
         };
-        multiline = state != State::Start && (multiline || byte == b'\n');
+        is_multiline = state != State::Start && (is_multiline || byte == b'\n');
         bytes.push(byte);
     }
-    (bytes, unclosed.or((state == State::Quoted).then_some(row)))
+    (bytes, unclosed_row.or((state == State::Quoted).then_some(row)))
 }

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use super::{Builder, COLUMNS_MAX, is_padding};
 use crate::product::Price;
-use crate::row::{Cell, Kind, Row, Sheet};
+use crate::row::{Cell, CellKind, Row, Sheet};
 use crate::{Error, money};
 
 type Object = Map<String, Value>;
@@ -20,14 +20,14 @@ pub(super) fn read(text: &str) -> Result<Sheet, Error> {
             .map_err(|error| Error::Unreadable(format!("invalid JSON: {error}")))?;
         (1..)
             .zip(objects)
-            .try_for_each(|(number, object)| add(&mut builder, &mut columns, number, object))?;
+            .try_for_each(|(number, object)| add_row(&mut builder, &mut columns, number, object))?;
     } else {
         let lines = text
             .split(if text.contains('\n') { '\n' } else { '\r' })
             .map(|line| line.trim_matches(is_padding));
         for (number, line) in (1..).zip(lines).filter(|(_, line)| !line.is_empty()) {
             match serde_json::from_str(line) {
-                Ok(object) => add(&mut builder, &mut columns, number, object)?,
+                Ok(object) => add_row(&mut builder, &mut columns, number, object)?,
                 Err(error) => {
                     let defect =
                         format!("invalid JSON at character {}; write one object per line", error.column());
@@ -43,13 +43,13 @@ pub(super) fn read(text: &str) -> Result<Sheet, Error> {
     }
     let mut cells: Vec<_> = columns
         .into_iter()
-        .map(|(key, column)| Cell { column, kind: Kind::Text, text: key.into() })
+        .map(|(key, column)| Cell { column, kind: CellKind::Text, text: key.into() })
         .collect();
     cells.sort_by_key(|cell| cell.column);
     Ok(Sheet { header: Row { cells, ..Row::default() }, rows: builder.rows })
 }
 
-fn add(
+fn add_row(
     builder: &mut Builder,
     columns: &mut HashMap<String, usize>,
     row: usize,
@@ -69,20 +69,20 @@ fn add(
     for (key, value) in object {
         let (kind, text) = match (value, &price) {
             (_, Some(price)) if key == "price" => {
-                (Kind::Number, money::major_units(price.amount, &price.currency))
+                (CellKind::Number, money::major_units(price.amount, &price.currency))
             }
-            (Value::Null, _) => (Kind::Null, String::new()),
-            (Value::Number(number), _) => (Kind::Number, number.to_string()),
-            (Value::String(text), _) => (Kind::Text, text),
-            (other, _) => (Kind::Text, other.to_string()),
+            (Value::Null, _) => (CellKind::Null, String::new()),
+            (Value::Number(number), _) => (CellKind::Number, number.to_string()),
+            (Value::String(text), _) => (CellKind::Text, text),
+            (other, _) => (CellKind::Text, other.to_string()),
         };
-        let next = columns.len();
-        if next > COLUMNS_MAX {
+        let next_column = columns.len();
+        if next_column > COLUMNS_MAX {
             return Err(Error::Unreadable(format!(
                 "the file has more than {COLUMNS_MAX} different keys; remove unused ones"
             )));
         }
-        builder.push(row, *columns.entry(key).or_insert(next), kind, &text)?;
+        builder.push(row, *columns.entry(key).or_insert(next_column), kind, &text)?;
     }
     Ok(())
 }

@@ -9,13 +9,13 @@ use std::borrow::Cow;
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
-use crate::row::{Cell, Kind, Row, Sheet};
+use crate::row::{Cell, CellKind, Row, Sheet};
 use crate::{CELLS_MAX, EXPANDED_BYTES_MAX, Error, FILE_BYTES_MAX, Options, ROWS_MAX, Report, layout, text};
 
 /// Excel's limit.
 const COLUMNS_MAX: usize = 16_384;
 /// How many non-blank rows are searched for the header.
-const HEADER_WITHIN: usize = 100;
+const HEADER_SEARCH_ROWS: usize = 100;
 
 /// Detects the format from the content, because uploads and pipes have no reliable file name.
 pub(crate) fn read(bytes: &[u8], options: &Options, report: &mut Report) -> Result<Sheet, Error> {
@@ -32,8 +32,8 @@ pub(crate) fn read(bytes: &[u8], options: &Options, report: &mut Report) -> Resu
         let (text, encoding) = decode(bytes, options.encoding.as_deref())?;
         report.encoding = Some(encoding);
         let mut lines = text.lines().map(|line| line.trim_start_matches(|c| is_padding(c) || c == '['));
-        let first = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '/', '`']));
-        let is_json = first.is_some_and(|line| line.starts_with('{'));
+        let first_line = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '/', '`']));
+        let is_json = first_line.is_some_and(|line| line.starts_with('{'));
         if is_json { json::read(&text)? } else { delimited::read(&text)? }
     };
     match sheet.rows.len() {
@@ -61,17 +61,17 @@ impl Builder {
         if self.rows.last().is_none_or(|row| row.number != number) {
             self.rows.push(Row { number, ..Row::default() });
         }
-        let fits = self.rows.len() <= ROWS_MAX + HEADER_WITHIN;
+        let fits = self.rows.len() <= ROWS_MAX + HEADER_SEARCH_ROWS;
         self.rows.last_mut().filter(|_| fits).ok_or(Error::TooLarge)
     }
 
-    fn push(&mut self, row: usize, column: usize, kind: Kind, text: &str) -> Result<(), Error> {
+    fn push(&mut self, row: usize, column: usize, kind: CellKind, text: &str) -> Result<(), Error> {
         self.bytes += text.len();
         let text = text.trim_matches(is_padding);
         if self.bytes > EXPANDED_BYTES_MAX || self.cells >= CELLS_MAX {
             return Err(Error::TooLarge);
         }
-        if !text.is_empty() || kind != Kind::Text {
+        if !text.is_empty() || kind != CellKind::Text {
             self.cells += 1;
             self.row(row)?.cells.push(Cell { column, kind, text: text::nfc(text).into() });
         }
@@ -83,7 +83,7 @@ impl Builder {
     fn take_sheet(&mut self) -> Option<Sheet> {
         let mut rows = std::mem::take(&mut self.rows);
         let is_header = |row: &Row| row.cells.len() <= COLUMNS_MAX && layout::detect(row).is_some();
-        let position = rows.iter().take(HEADER_WITHIN).position(is_header)?;
+        let position = rows.iter().take(HEADER_SEARCH_ROWS).position(is_header)?;
         let header = rows.drain(..=position).next_back()?;
         rows.retain(|row| {
             !row.cells.iter().map(|cell| &cell.text).eq(header.cells.iter().map(|cell| &cell.text))
@@ -100,8 +100,8 @@ fn decode<'a>(bytes: &'a [u8], label: Option<&str>) -> Result<(Cow<'a, str>, &'s
         })?,
         None => detect_encoding(bytes),
     };
-    let (text, encoding, malformed) = encoding.decode(bytes);
-    if malformed {
+    let (text, encoding, is_malformed) = encoding.decode(bytes);
+    if is_malformed {
         let line =
             1 + text.chars().take_while(|&c| c != char::REPLACEMENT_CHARACTER).filter(|&c| c == '\n').count();
         return Err(Error::Unreadable(format!(

@@ -6,7 +6,7 @@ use std::io::{self, Cursor, Read};
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
 use super::Builder;
-use crate::row::{Kind, Sheet};
+use crate::row::{CellKind, Sheet};
 use crate::{EXPANDED_BYTES_MAX, Error};
 
 /// Reads the worksheet named `wanted`, or the only visible one that has products.
@@ -25,26 +25,26 @@ pub(super) fn read(bytes: &[u8], wanted: Option<&str>) -> Result<Sheet, Error> {
         )));
     }
     let mut builder = Builder::default();
-    let mut found = None;
+    let mut selected = None;
     for name in candidates.iter().map(|sheet| &sheet.name) {
         // `worksheet_range` would allocate the whole rectangle, which one stray cell can make huge.
         let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
         while let Some(cell) = cells.next_cell_with_formula().map_err(unreadable)? {
             let (kind, text) = match (cell.value, cell.formula) {
-                (DataRef::Empty, Some(formula)) => (Kind::Error, format!("={formula}")),
+                (DataRef::Empty, Some(formula)) => (CellKind::Error, format!("={formula}")),
                 (value, _) => convert(value),
             };
             builder.push(cell.pos.0 as usize + 1, cell.pos.1 as usize, kind, &text)?;
         }
         if let Some(sheet) = builder.take_sheet()
-            && let Some((other, _)) = found.replace((name, sheet))
+            && let Some((previous, _)) = selected.replace((name, sheet))
         {
             return Err(Error::Option(format!(
-                "the worksheets {other:?} and {name:?} both have products; choose one with --sheet"
+                "the worksheets {previous:?} and {name:?} both have products; choose one with --sheet"
             )));
         }
     }
-    found.map(|(_, sheet)| sheet).ok_or(Error::NoHeader)
+    selected.map(|(_, sheet)| sheet).ok_or(Error::NoHeader)
 }
 
 /// Measures the size by decompressing every entry, because the sizes that an archive declares can be false.
@@ -58,30 +58,35 @@ fn check_size(bytes: &[u8], mut budget: u64) -> Result<(), Error> {
     Ok(())
 }
 
-fn convert(value: DataRef<'_>) -> (Kind, String) {
+fn convert(value: DataRef<'_>) -> (CellKind, String) {
     match value {
-        DataRef::Empty => (Kind::Text, String::new()),
-        DataRef::Int(number) => (Kind::Number, number.to_string()),
+        DataRef::Empty => (CellKind::Text, String::new()),
+        DataRef::Int(number) => (CellKind::Number, number.to_string()),
         // Excel keeps 15 significant digits. Longer integers have lost digits; in fractions, the rest is rounding noise.
         DataRef::Float(number) if number >= 1e15 => {
-            (Kind::Number, format!("{number:.5E}").replace('E', "E+"))
+            (CellKind::Number, format!("{number:.5E}").replace('E', "E+"))
         }
         DataRef::Float(number) => {
-            (Kind::Number, format!("{number:.14e}").parse().unwrap_or(number).to_string())
+            (CellKind::Number, format!("{number:.14e}").parse().unwrap_or(number).to_string())
         }
-        DataRef::Bool(value) => (Kind::Text, value.to_string()),
-        DataRef::SharedString(text) => (Kind::Text, text.to_owned()),
-        DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => (Kind::Text, text),
+        DataRef::Bool(value) => (CellKind::Text, value.to_string()),
+        DataRef::SharedString(text) => (CellKind::Text, text.to_owned()),
+        DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => {
+            (CellKind::Text, text)
+        }
         // Times are counted in days, and Excel's calendar ends with the year 9999.
         DataRef::DateTime(time) if time.is_duration() || !(1.0..2_958_466.0).contains(&time.as_f64()) => {
-            (Kind::Text, format!("{:.0}s", time.as_f64() * 86_400.0))
+            (CellKind::Text, format!("{:.0}s", time.as_f64() * 86_400.0))
         }
         DataRef::DateTime(time) => {
             let (year, month, day, hour, minute, second, milli) = time.to_ymd_hms_milli();
             let fraction = if milli == 0 { String::new() } else { format!(".{milli:03}") };
-            (Kind::Text, format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}{fraction}"))
+            (
+                CellKind::Text,
+                format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}{fraction}"),
+            )
         }
-        DataRef::Error(error) => (Kind::Error, error.to_string()),
+        DataRef::Error(error) => (CellKind::Error, error.to_string()),
     }
 }
 

@@ -36,7 +36,7 @@ fn shopify_variants_inherit_from_their_article() {
         "camp-mug",
         "winter-tent"
     ]);
-    assert_eq!(column(&old, "/id"), ids);
+    assert_eq!(pluck(&old, "/id"), ids);
     let expected = json!({
         "sku": "Trail Runner - 43", "name": "Trail Runner - 43", "stock": 10, "payment": "provider",
         "price": {"amount": 13450, "currency": "eur"}, "image_url": "https://shop.example/runner.jpg",
@@ -44,7 +44,7 @@ fn shopify_variants_inherit_from_their_article() {
     });
     assert_eq!(old["products"][2]["product"], expected);
     assert_eq!(old["products"][4]["sku"], "004217");
-    assert_eq!(column(&old, "/product/paused"), json!([null, null, null, null, null, null, true]));
+    assert_eq!(pluck(&old, "/product/paused"), json!([null, null, null, null, null, null, true]));
     assert_eq!(old["ignored_columns"], json!(["Vendor", "Option1 Name", "Option2 Name"]));
     assert_invalid(&old, 10, "Variant Inventory Qty", "negative");
 
@@ -57,31 +57,31 @@ fn shopify_variants_inherit_from_their_article() {
 #[test]
 fn woocommerce_imports_simple_products_and_variations() {
     let plan = try_plan(WOOCOMMERCE, Options { stock: Some(9), ..euros() }, &[]).expect("a plan");
-    assert_eq!(column(&plan, "/id"), json!(["cap.cap-red", "cap.cap-blue", "song"]));
-    assert_eq!(column(&plan, "/product/price/amount"), json!([800, 1000, 200]));
-    assert_eq!(column(&plan, "/product/stock"), json!([4, 0, 9]));
-    assert_eq!(column(&plan, "/product/paused"), json!([true, true, null]));
-    assert_eq!(column(&plan, "/product/description")[0], "One\nTwo");
-    assert_eq!(column(&plan, "/product/image_url")[0], "https://a.example/1.jpg");
+    assert_eq!(pluck(&plan, "/id"), json!(["cap.cap-red", "cap.cap-blue", "song"]));
+    assert_eq!(pluck(&plan, "/product/price/amount"), json!([800, 1000, 200]));
+    assert_eq!(pluck(&plan, "/product/stock"), json!([4, 0, 9]));
+    assert_eq!(pluck(&plan, "/product/paused"), json!([true, true, null]));
+    assert_eq!(pluck(&plan, "/product/description")[0], "One\nTwo");
+    assert_eq!(pluck(&plan, "/product/image_url")[0], "https://a.example/1.jpg");
     assert_invalid(&plan, 5, "Stock", "share");
 }
 
 #[test]
-fn vendure_rows_continue_the_article_above() {
+fn unnamed_vendure_rows_are_variants_of_the_row_above() {
     let plan = plan(VENDURE);
-    assert_eq!(column(&plan, "/id"), json!(["desk.oak_120", "desk.oak_160", "Lamp"]));
-    assert_eq!(column(&plan, "/product/name")[1], "Desk - oak / 160");
-    assert_eq!(column(&plan, "/product/description"), json!(["Oak, oiled", "Oak, oiled", null]));
-    assert_eq!(column(&plan, "/product/image_url")[0], Value::Null);
+    assert_eq!(pluck(&plan, "/id"), json!(["desk.oak_120", "desk.oak_160", "Lamp"]));
+    assert_eq!(pluck(&plan, "/product/name")[1], "Desk - oak / 160");
+    assert_eq!(pluck(&plan, "/product/description"), json!(["Oak, oiled", "Oak, oiled", null]));
+    assert_eq!(pluck(&plan, "/product/image_url")[0], Value::Null);
 }
 
 #[test]
 fn json_lines_accept_both_forms_of_a_price() {
     assert_invalid(&plan(format!("// Winter\n{JSON_LINES}")), 1, "", "invalid JSON");
     let plan = plan(JSON_LINES);
-    assert_eq!(column(&plan, "/product/price/amount"), json!([125, 1250]));
-    assert_eq!(column(&plan, "/product/metadata"), json!([{"size": "42"}, null]));
-    assert_eq!(column(&plan, "/product/hold_seconds"), json!([null, 300]));
+    assert_eq!(pluck(&plan, "/product/price/amount"), json!([125, 1250]));
+    assert_eq!(pluck(&plan, "/product/metadata"), json!([{"size": "42"}, null]));
+    assert_eq!(pluck(&plan, "/product/hold_seconds"), json!([null, 300]));
     assert_invalid(&plan, 4, "", "invalid JSON");
 }
 
@@ -102,27 +102,30 @@ fn workbooks_have_typed_cells() {
         texts("b B"),
     );
     let plan = plan(workbook(&["", &rows]));
-    assert_eq!(column(&plan, "/product/price/amount"), json!([1999]));
-    assert_eq!(column(&plan, "/product/opens_at"), json!(["2031-01-01T09:00:00.000Z"]));
+    assert_eq!(pluck(&plan, "/product/price/amount"), json!([1999]));
+    assert_eq!(pluck(&plan, "/product/opens_at"), json!(["2031-01-01T09:00:00.000Z"]));
     assert_invalid(&plan, 5, "price", "formula");
 
-    let two = workbook(&[&rows, &rows]);
-    assert!(matches!(try_plan(&two, euros(), &[]), Err(Error::Option(_))));
-    assert_eq!(try_plan(&two, Options { sheet: Some("S1".to_owned()), ..euros() }, &[]).ok(), Some(plan));
+    let two_sheets = workbook(&[&rows, &rows]);
+    assert!(matches!(try_plan(&two_sheets, euros(), &[]), Err(Error::Option(_))));
+    assert_eq!(
+        try_plan(&two_sheets, Options { sheet: Some("S1".to_owned()), ..euros() }, &[]).ok(),
+        Some(plan)
+    );
 }
 
 #[test]
 fn separator_encoding_case_and_title_make_no_difference() {
-    let expected = column(&plan("sku,name,price,stock\nGröße-M,Mütze,19.99,5"), "/product");
+    let expected = pluck(&plan("sku,name,price,stock\nGröße-M,Mütze,19.99,5"), "/product");
     assert_eq!(expected[0]["sku"], "Größe-M");
     for separator in [";", "\t", "|"] {
         let text = "Prices, winter\r\n\r\n SKU ;Name;Price (EUR);STOCK\r\n;;;\r\nGröße-M;Mütze;19,99 €;5\r\n"
             .replace(';', separator);
-        let marked = format!("\u{feff}{text}");
-        let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        for bytes in [marked.as_bytes(), &utf16, &utf16[2..], &encoding_rs::WINDOWS_1252.encode(&text).0] {
+        let with_bom = format!("\u{feff}{text}");
+        let utf16: Vec<u8> = with_bom.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [with_bom.as_bytes(), &utf16, &utf16[2..], &encoding_rs::WINDOWS_1252.encode(&text).0] {
             let plan = plan(bytes);
-            assert_eq!((column(&plan, "/product"), column(&plan, "/row")), (expected.clone(), json!([5])));
+            assert_eq!((pluck(&plan, "/product"), pluck(&plan, "/row")), (expected.clone(), json!([5])));
         }
     }
 }
@@ -136,10 +139,10 @@ fn decomposed_accents_give_the_same_product() {
 #[test]
 fn a_header_can_name_its_time_zone() {
     let plan = plan("sku,name,price,stock,Opens at (UTC)\na,A,1,1,2031-01-01 10:00");
-    assert_eq!(column(&plan, "/product/opens_at"), json!(["2031-01-01T10:00:00.000Z"]));
+    assert_eq!(pluck(&plan, "/product/opens_at"), json!(["2031-01-01T10:00:00.000Z"]));
 }
 
-fn priced(price: &str, currency: &str) -> Value {
+fn plan_with_price(price: &str, currency: &str) -> Value {
     plan(format!("sku;name;Price;stock;currency\na;A;{price};1;{currency}"))
 }
 
@@ -160,7 +163,11 @@ fn prices_are_exact_or_rejected() {
         ("500", "ugx", 50_000),
         ("500", "mga", 500),
     ] {
-        assert_eq!(column(&priced(price, currency), "/product/price/amount"), json!([amount]), "{price}");
+        assert_eq!(
+            pluck(&plan_with_price(price, currency), "/product/price/amount"),
+            json!([amount]),
+            "{price}"
+        );
     }
     for (price, cause) in [
         ("1.299", "ambiguous"),
@@ -176,18 +183,18 @@ fn prices_are_exact_or_rejected() {
         ("99999999999999999999", "too large"),
         ("#N/A", "formula"),
     ] {
-        assert_invalid(&priced(price, "eur"), 2, "Price", cause);
+        assert_invalid(&plan_with_price(price, "eur"), 2, "Price", cause);
     }
-    assert_invalid(&priced("5", "eru"), 2, "currency", "ISO 4217");
+    assert_invalid(&plan_with_price("5", "eru"), 2, "currency", "ISO 4217");
 }
 
 #[test]
-fn other_prices_or_an_option_settle_a_thousands_separator() {
+fn other_prices_or_option_resolve_ambiguous_separator() {
     let file = "sku;name;price;stock\na;A;1.299;1.000\n";
     let explicit = try_plan(file, Options { decimal_separator: Some(','), ..euros() }, &[]).expect("a plan");
     for plan in [explicit, plan(format!("{file}b;B;9,50;1"))] {
-        assert_eq!(column(&plan, "/product/price/amount")[0], 129_900);
-        assert_eq!(column(&plan, "/product/stock")[0], 1000);
+        assert_eq!(pluck(&plan, "/product/price/amount")[0], 129_900);
+        assert_eq!(pluck(&plan, "/product/stock")[0], 1000);
     }
     assert_invalid(&plan(format!("{file}b;B;9,50;1\nc;C;9.50;1")), 2, "stock", "ambiguous");
 }
@@ -198,7 +205,7 @@ fn damaged_files_are_not_misread() {
     assert_invalid(&plan(file("a,A,19,99,5")), 2, "", "5 cells");
     assert_invalid(&plan(file("a,A,19.99,5\nb,B,1")), 3, "", "cut off");
     assert_invalid(&plan(file("4.00638E+12,A,1,5")), 2, "sku", "rounded");
-    for (bytes, words) in [
+    for (bytes, fragment) in [
         (file("a,\"A,1,1\nb,B,1,1\n"), "row 2 has a quote"),
         (file("a,\"A,1,1\nb,\"B\",1,1\n"), "row 2 has a quote"),
         ([file("a,Größe,1,1\n"), vec![0xff]].concat(), "line 3 is not valid UTF-8"),
@@ -207,8 +214,8 @@ fn damaged_files_are_not_misread() {
         (b"sku,price,Price\na,1,2".to_vec(), "same field"),
         (b"a,b\n1,2".to_vec(), "no header"),
     ] {
-        let error = try_plan(bytes, euros(), &[]).expect_err(words).to_string();
-        assert!(error.contains(words), "{error}");
+        let error = try_plan(bytes, euros(), &[]).expect_err(fragment).to_string();
+        assert!(error.contains(fragment), "{error}");
     }
 }
 
@@ -226,17 +233,17 @@ proptest! {
     #[test]
     fn mutated_files_never_panic(sample in 0..4_usize, edits in prop::collection::vec((any::<usize>(), "[\",;.\n'€<( 0-9-]{0,3}|.", 0..3_usize), 1..8)) {
         let mut bytes = [SHOPIFY, WOOCOMMERCE, VENDURE, JSON_LINES][sample].as_bytes().to_vec();
-        for (at, text, removed) in edits {
-            let at = at % (bytes.len() - removed);
-            bytes.splice(at..at + removed, text.bytes());
+        for (offset, text, removed) in edits {
+            let offset = offset % (bytes.len() - removed);
+            bytes.splice(offset..offset + removed, text.bytes());
         }
         let _ = try_plan(bytes, euros(), &[]);
     }
 
     #[test]
     fn displayed_prices_import_exactly(amount in 50..99_999_999_u64, currency in "eur|jpy|isk|mga") {
-        let plan = priced(&crate::money::display(amount, &currency), &currency);
-        prop_assert_eq!(column(&plan, "/product/price/amount"), json!([amount]));
+        let plan = plan_with_price(&crate::money::display(amount, &currency), &currency);
+        prop_assert_eq!(pluck(&plan, "/product/price/amount"), json!([amount]));
     }
 
     #[test]
@@ -252,9 +259,9 @@ proptest! {
 
 #[test]
 fn a_sheet_with_groups_is_plain_despite_a_regular_price() {
-    assert_eq!(column(&plan("sku,name,regular price,stock,group\ns,A,1,1,tee"), "/id"), json!(["tee.s"]));
+    assert_eq!(pluck(&plan("sku,name,regular price,stock,group\ns,A,1,1,tee"), "/id"), json!(["tee.s"]));
     assert_eq!(
-        column(&plan("ID,Type,SKU,Name,Regular price,Stock,Group\n7,simple,s,A,1,1,tee"), "/id"),
+        pluck(&plan("ID,Type,SKU,Name,Regular price,Stock,Group\n7,simple,s,A,1,1,tee"), "/id"),
         json!(["s"])
     );
 }
@@ -262,16 +269,16 @@ fn a_sheet_with_groups_is_plain_despite_a_regular_price() {
 #[test]
 fn an_option_that_repeats_the_title_is_not_appended() {
     let file = "Handle,Title,Option1 Value,Variant Price,Variant Inventory Qty\nwrench,Wrench,Wrench,5,1";
-    assert_eq!(column(&plan(file), "/product/name"), json!(["Wrench"]));
+    assert_eq!(pluck(&plan(file), "/product/name"), json!(["Wrench"]));
 }
 
 #[test]
 fn a_json_price_object_needs_whole_minor_units() {
-    let priced = |amount| {
+    let plan_with_price = |amount| {
         plan(format!(
             r#"{{"sku": "a", "name": "A", "stock": 1, "price": {{"amount": {amount}, "currency": "eur"}}}}"#
         ))
     };
-    assert_eq!(column(&priced("1999.0"), "/product/price/amount"), json!([1999]));
-    assert_invalid(&priced("19.99"), 1, "price", "whole minor units");
+    assert_eq!(pluck(&plan_with_price("1999.0"), "/product/price/amount"), json!([1999]));
+    assert_invalid(&plan_with_price("19.99"), 1, "price", "whole minor units");
 }

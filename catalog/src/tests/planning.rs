@@ -1,7 +1,7 @@
 //! Ids, validation, and imports over existing products.
 
 use super::*;
-use crate::StockIs;
+use crate::StockMeaning;
 
 /// A product with the SKU `a`, 2 units held and 3 sold.
 fn existing(id: &str, status: &str) -> Product {
@@ -19,15 +19,14 @@ fn reimport(file: &str, status: &str, options: Options) -> Value {
 }
 
 #[track_caller]
-fn assert_warns(plan: &Value, words: &str) {
-    assert!(plan["warnings"].to_string().contains(words), "{plan}");
+fn assert_warns(plan: &Value, fragment: &str) {
+    assert!(plan["warnings"].to_string().contains(fragment), "{plan}");
 }
 
 #[test]
 fn ids_do_not_depend_on_other_rows() {
-    let ids = |skus: &[&str]| {
-        column(&plan(format!("sku,name,price,stock\n{},A,1,1", skus.join(",A,1,1\n"))), "/id")
-    };
+    let ids =
+        |skus: &[&str]| pluck(&plan(format!("sku,name,price,stock\n{},A,1,1", skus.join(",A,1,1\n"))), "/id");
     assert_eq!(
         ids(&["404.068.14", "404.290.14", "404-068-14"]),
         json!(["404-068-14-cf233ad6f3a8", "404-290-14-3c671fcf1568", "404-068-14"])
@@ -38,7 +37,7 @@ fn ids_do_not_depend_on_other_rows() {
 }
 
 #[test]
-fn what_the_server_would_reject_is_invalid() {
+fn rows_that_the_server_would_reject_are_invalid() {
     for (field, value, cause) in [
         ("currency", "kpw", "does not support"),
         ("max_per_buyer", "1000000", "at most 199999"),
@@ -59,7 +58,7 @@ fn what_the_server_would_reject_is_invalid() {
 }
 
 #[test]
-fn a_full_shard_takes_no_new_products() {
+fn full_shard_rejects_new_products() {
     let products: Vec<_> =
         (1..engine::limits::PRODUCTS_PER_SHARD).map(|n| existing(&n.to_string(), "open")).collect();
     let plan = try_plan("sku,name,price,stock\nb,B,1,1\nc,C,1,1", euros(), &products).expect("a plan");
@@ -71,20 +70,20 @@ fn only_filled_cells_change_and_stock_is_kept() {
     let plan =
         reimport("sku,name,price,stock,metadata.Color\na,,600,99,red", "scheduled", Options::default());
     let patch = json!({"price": {"amount": 600, "currency": "jpy"}, "metadata": {"k": "v", "Color": "red"}});
-    assert_eq!(column(&plan, "/id"), json!(["shoe.a"]));
-    assert_eq!((column(&plan, "/patch"), column(&plan, "/adjustment")), (json!([patch]), json!([null])));
+    assert_eq!(pluck(&plan, "/id"), json!(["shoe.a"]));
+    assert_eq!((pluck(&plan, "/patch"), pluck(&plan, "/adjustment")), (json!([patch]), json!([null])));
     assert_warns(&plan, "stock is left unchanged");
 }
 
 #[test]
 fn a_reimport_never_starts_a_sale() {
     let plan = reimport("sku,published\na,true", "paused", euros());
-    assert_eq!(column(&plan, "/action"), json!(["unchanged"]));
+    assert_eq!(pluck(&plan, "/action"), json!(["unchanged"]));
     assert_warns(&plan, "stays paused");
 
     let options = Options { opens_at: "2030-01-01T00:00Z".parse().ok(), ..euros() };
     let plan = reimport("sku,opens_at\na,", "scheduled", options);
-    assert_eq!(column(&plan, "/action"), json!(["unchanged"]));
+    assert_eq!(pluck(&plan, "/action"), json!(["unchanged"]));
     assert_warns(&plan, "only to new products");
 
     for file in ["sku,opens_at\na,2030-01-01", "\n{\"sku\": \"a\", \"opens_at\": null}"] {
@@ -93,24 +92,24 @@ fn a_reimport_never_starts_a_sale() {
     assert_warns(&reimport("sku,opens_at\na,2032-01-01", "scheduled", euros()), "rescheduled");
 
     let variant = |status| {
-        column(&reimport("group,sku,name,price,stock\nshoe,b,B,1,1", status, euros()), "/product/paused")
+        pluck(&reimport("group,sku,name,price,stock\nshoe,b,B,1,1", status, euros()), "/product/paused")
     };
     assert_eq!(["scheduled", "open"].map(variant), [json!([true]), json!([null])]);
 }
 
 #[test]
-fn stock_is_set_only_within_what_is_uncommitted() {
-    let set = |cells: &str, meaning| {
+fn stock_cannot_be_set_below_held_and_sold_units() {
+    let set_stock = |cells: &str, meaning| {
         let options = Options { stock_is: Some(meaning), ..euros() };
         reimport(&format!("sku,stock,expected_sold\na,{cells}"), "open", options)
     };
-    assert_eq!(column(&set("5,", StockIs::Total), "/adjustment/total"), json!([5]));
-    assert_eq!(column(&set("2,", StockIs::OnHand), "/adjustment/expected_sold"), json!([3]));
-    assert_eq!(column(&set("7,", StockIs::OnHand), "/action"), json!(["unchanged"]));
-    assert_invalid(&set("4,", StockIs::Total), 2, "stock", "2 held and 3 sold");
-    assert_invalid(&set("1,", StockIs::OnHand), 2, "stock", "2 held and 3 sold");
-    assert_invalid(&set("20,1", StockIs::OnHand), 2, "expected_sold", "3 units are sold");
-    assert_warns(&set("10,1", StockIs::Total), "expected_sold is outdated");
+    assert_eq!(pluck(&set_stock("5,", StockMeaning::Total), "/adjustment/total"), json!([5]));
+    assert_eq!(pluck(&set_stock("2,", StockMeaning::OnHand), "/adjustment/expected_sold"), json!([3]));
+    assert_eq!(pluck(&set_stock("7,", StockMeaning::OnHand), "/action"), json!(["unchanged"]));
+    assert_invalid(&set_stock("4,", StockMeaning::Total), 2, "stock", "2 held and 3 sold");
+    assert_invalid(&set_stock("1,", StockMeaning::OnHand), 2, "stock", "2 held and 3 sold");
+    assert_invalid(&set_stock("20,1", StockMeaning::OnHand), 2, "expected_sold", "3 units are sold");
+    assert_warns(&set_stock("10,1", StockMeaning::Total), "expected_sold is outdated");
 }
 
 #[test]
@@ -123,7 +122,7 @@ fn a_row_cannot_change_the_wrong_product() {
         try_plan(file, Options::default(), &[existing("x", status), existing("y", "open")]).expect("a plan")
     };
     assert_invalid(&with_second("open"), 2, "sku", "both have this SKU");
-    assert_eq!(column(&with_second("archived"), "/id"), json!(["y"]));
+    assert_eq!(pluck(&with_second("archived"), "/id"), json!(["y"]));
 }
 
 #[test]
@@ -134,6 +133,6 @@ fn a_sku_does_not_take_over_a_product_with_that_id() {
     };
     assert_invalid(&import("sku,name\nmug,Other"), 2, "sku", "belongs to");
     assert_warns(&import("sku,price\nmug,600"), "gets this SKU");
-    assert_eq!(column(&import("sku,name\nmug,A"), "/patch"), json!([{"sku": "mug"}]));
-    assert_eq!(column(&import("id,sku,name\nmug,mug,Other"), "/patch/name"), json!(["Other"]));
+    assert_eq!(pluck(&import("sku,name\nmug,A"), "/patch"), json!([{"sku": "mug"}]));
+    assert_eq!(pluck(&import("id,sku,name\nmug,mug,Other"), "/patch/name"), json!(["Other"]));
 }

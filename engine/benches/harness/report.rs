@@ -68,8 +68,8 @@ impl Options {
     pub(crate) fn from_args() -> Options {
         rustix::thread::disable_transparent_huge_pages(true)
             .expect("failed to disable transparent huge pages");
-        let has = |name: &str| std::env::args().any(|arg| arg == name);
-        Options { quick: has("--quick"), json: has("--json") }
+        let has_flag = |name: &str| std::env::args().any(|arg| arg == name);
+        Options { quick: has_flag("--quick"), json: has_flag("--json") }
     }
 
     /// Returns `size`, divided by 100 in quick mode.

@@ -2,8 +2,8 @@
 
 use engine::command::{InitShard, PutProduct, Reserve};
 use engine::{
-    Batch, Command, Description, Event, Fingerprint, INITIAL_RULES, LogDuration, LogTime, Money, OrderId,
-    Outcome, PaymentMode, ProductId, Proposal, ReservationId, Shard, ShardId, limits,
+    Batch, Command, Event, Fingerprint, INITIAL_RULES, LogDuration, LogTime, Money, OrderId, Outcome,
+    PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId, limits,
 };
 
 use super::{BATCH, Timing};
@@ -77,7 +77,7 @@ impl Shop {
     }
 
     /// Builds a batch of the next `count` reservation requests, optionally with idempotency keys.
-    pub(crate) fn attempts(&mut self, count: u64, buyers: Buyers, keyed: bool) -> Batch {
+    pub(crate) fn attempts(&mut self, count: u64, buyers: Buyers, with_keys: bool) -> Batch {
         let numbers = self.next_number..self.next_number + count;
         self.next_number = numbers.end;
         let proposals = numbers.map(|number| {
@@ -85,7 +85,10 @@ impl Shop {
                 Buyers::New => number,
                 Buyers::Known(population) => scatter(number) % population,
             };
-            Proposal { key: keyed.then(|| key(number)), ..Proposal::new(self.attempt(number, buyer)) }
+            Proposal {
+                key: with_keys.then(|| fingerprint(number)),
+                ..Proposal::new(self.attempt(number, buyer))
+            }
         });
         self.batch(proposals.collect())
     }
@@ -99,7 +102,7 @@ impl Shop {
             quantity: 1,
             metadata: Default::default(),
             reference: None,
-            purchase: false,
+            order_immediately: false,
         })
     }
 
@@ -122,16 +125,16 @@ impl Shop {
 
     /// Advances time by one millisecond and applies `count` reservation requests. The batch is built just
     /// before, so it is in the CPU cache, as a freshly decoded one would be.
-    pub(crate) fn reserve(&mut self, count: u64, buyers: Buyers, keyed: bool) -> Timing {
+    pub(crate) fn reserve(&mut self, count: u64, buyers: Buyers, with_keys: bool) -> Timing {
         self.now.0 += 1;
-        let batch = self.attempts(count, buyers, keyed);
+        let batch = self.attempts(count, buyers, with_keys);
         self.apply_all(&batch)
     }
 
     /// Reserves one unit per new buyer until the shop has made `live` reservations in total.
-    pub(crate) fn fill(&mut self, live: u64, keyed: bool) {
+    pub(crate) fn fill(&mut self, live: u64, with_keys: bool) {
         while self.next_number < live {
-            self.reserve(BATCH.min(live - self.next_number), Buyers::New, keyed);
+            self.reserve(BATCH.min(live - self.next_number), Buyers::New, with_keys);
         }
     }
 }
@@ -145,7 +148,7 @@ pub(crate) fn order(number: u64) -> OrderId {
 }
 
 /// Returns a distinct idempotency fingerprint for each number.
-pub(crate) fn key(number: u64) -> Fingerprint {
+pub(crate) fn fingerprint(number: u64) -> Fingerprint {
     let half = scatter(number).to_le_bytes();
     let [a, b, c, d, e, f, g, h] = half;
     Fingerprint { scope: [a, b, c, d, e, f, g, h, h, g, f, e, d, c, b, a], request: [h; 16] }
@@ -169,7 +172,7 @@ pub(crate) fn scatter(number: u64) -> u64 {
 }
 
 fn put(product: ProductId, stock: u64, hold: LogDuration, payment: PaymentMode) -> Command {
-    let description = Description {
+    let terms = SaleTerms {
         name: text("A shoe"),
         price: price(100),
         stock,
@@ -181,5 +184,5 @@ fn put(product: ProductId, stock: u64, hold: LogDuration, payment: PaymentMode) 
         payment,
         lanes: 1,
     };
-    Command::PutProduct(Box::new(PutProduct { product, description, if_revision: None }))
+    Command::PutProduct(Box::new(PutProduct { product, terms, if_revision: None }))
 }

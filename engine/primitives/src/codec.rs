@@ -148,8 +148,8 @@ pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
 /// # Errors
 /// Same as [`decode`].
 pub fn decode_bare<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
-    let (value, used) = decode_limited(bytes)?;
-    match bytes.len() - used {
+    let (value, bytes_read) = decode_limited(bytes)?;
+    match bytes.len() - bytes_read {
         0 => Ok(value),
         left => Err(Error::Trailing { bytes: bytes.len(), left }),
     }
@@ -191,9 +191,9 @@ mod tests {
 
     #[test]
     fn unused_extension_keeps_released_bytes() {
-        for next in [0, 250, 255, 65_535, u64::MAX] {
-            assert_eq!(encode(&(Extension(0_u8), next)), encode(&next));
-            for value in [(Extension(0_u8), next), (Extension(255), next)] {
+        for next_field in [0, 250, 255, 65_535, u64::MAX] {
+            assert_eq!(encode(&(Extension(0_u8), next_field)), encode(&next_field));
+            for value in [(Extension(0_u8), next_field), (Extension(255), next_field)] {
                 assert_eq!(decode(&encode(&value)), Ok(value));
             }
         }

@@ -9,58 +9,58 @@ pub enum Bug {
     /// The log reports entries as durable before syncing them.
     AckBeforeSync = 1,
     /// A vote is not persisted.
-    VoteForgotten,
+    VoteNotPersisted,
     /// A leader responds before the first entry of its term is applied.
-    AnswerBeforeBlank,
+    ReplyBeforeReady,
     /// A leader refuses requests without confirming its leadership with a quorum.
-    NoConfirmation,
+    NoLeadershipCheck,
     /// A leader uses its wall clock as log time.
     WallClock,
     /// A delayed duplicate of a refused request is accepted.
-    LateTwin,
+    DelayedDuplicate,
     /// A cancelled hold releases its units twice.
-    UnitsTwice,
+    DoubleRelease,
     /// Snapshots omit the idempotency records.
     KeysNotInSnapshot,
     /// Reservation requests within a batch are proposed newest first.
     NewestFirst,
     /// Every provider call uses a new idempotency key, including retries.
-    FreshKeys,
+    NewKeyPerCall,
     /// Creating an intent charges the card immediately, instead of capturing the recorded intent later, and
     /// each retry after a timeout uses a new idempotency key.
-    ChargedAtOnce,
+    ChargeOnCreate,
 }
 
 impl Bug {
     /// All bugs.
     pub const ALL: [Bug; 11] = [
         Bug::AckBeforeSync,
-        Bug::VoteForgotten,
-        Bug::AnswerBeforeBlank,
-        Bug::NoConfirmation,
+        Bug::VoteNotPersisted,
+        Bug::ReplyBeforeReady,
+        Bug::NoLeadershipCheck,
         Bug::WallClock,
-        Bug::LateTwin,
-        Bug::UnitsTwice,
+        Bug::DelayedDuplicate,
+        Bug::DoubleRelease,
         Bug::KeysNotInSnapshot,
         Bug::NewestFirst,
-        Bug::FreshKeys,
-        Bug::ChargedAtOnce,
+        Bug::NewKeyPerCall,
+        Bug::ChargeOnCreate,
     ];
 
     /// Returns the bug's command-line name.
     pub fn name(self) -> &'static str {
         match self {
             Bug::AckBeforeSync => "ack-before-sync",
-            Bug::VoteForgotten => "vote-forgotten",
-            Bug::AnswerBeforeBlank => "answer-before-blank",
-            Bug::NoConfirmation => "no-confirmation",
+            Bug::VoteNotPersisted => "vote-forgotten",
+            Bug::ReplyBeforeReady => "answer-before-blank",
+            Bug::NoLeadershipCheck => "no-confirmation",
             Bug::WallClock => "wall-clock",
-            Bug::LateTwin => "late-twin",
-            Bug::UnitsTwice => "units-twice",
+            Bug::DelayedDuplicate => "late-twin",
+            Bug::DoubleRelease => "units-twice",
             Bug::KeysNotInSnapshot => "keys-not-in-snapshot",
             Bug::NewestFirst => "newest-first",
-            Bug::FreshKeys => "fresh-keys",
-            Bug::ChargedAtOnce => "charged-at-once",
+            Bug::NewKeyPerCall => "fresh-keys",
+            Bug::ChargeOnCreate => "charged-at-once",
         }
     }
 

@@ -22,7 +22,7 @@ fn seed(product: &ProductId) -> [u8; 16] {
 mod tests {
     use super::*;
 
-    fn homes(product: &str, lanes: u16) -> Vec<u16> {
+    fn home_lanes(product: &str, lanes: u16) -> Vec<u16> {
         let product = product.parse().expect("valid id");
         let buyer = |number: u32| format!("buyer-{number}").parse().expect("valid id");
         (0..1_600).map(|number| home_lane(&product, &buyer(number), lanes)).collect()
@@ -30,20 +30,20 @@ mod tests {
 
     #[test]
     fn home_lane_is_stable() {
-        assert_eq!(homes("shoe.42", 16)[..12], HOMES);
+        assert_eq!(home_lanes("shoe.42", 16)[..12], RELEASED_LANES);
     }
 
     /// The released assignment. Changing it would reset the limits of buyers with existing holds.
-    const HOMES: [u16; 12] = [2, 10, 2, 3, 3, 3, 9, 7, 4, 15, 12, 11];
+    const RELEASED_LANES: [u16; 12] = [2, 10, 2, 3, 3, 3, 9, 7, 4, 15, 12, 11];
 
     #[test]
     fn buyers_spread_evenly_and_differently_per_product() {
-        let (one, other) = (homes("shoe.42", 16), homes("shoe.43", 16));
+        let (one, other) = (home_lanes("shoe.42", 16), home_lanes("shoe.43", 16));
         for lane in 0..16 {
             let count = one.iter().filter(|assigned| **assigned == lane).count();
             assert!((60..=150).contains(&count), "{count} of 1,600 buyers at lane {lane} of 16");
         }
-        let same = one.iter().zip(&other).filter(|(one, other)| one == other).count();
-        assert!(same < 200, "{same} of 1,600 buyers have the same lane for both products");
+        let same_count = one.iter().zip(&other).filter(|(one, other)| one == other).count();
+        assert!(same_count < 200, "{same_count} of 1,600 buyers have the same lane for both products");
     }
 }

@@ -119,8 +119,8 @@ impl Rebalancer {
     }
 
     fn decide(&self, previous: Option<Vec<LaneView>>, views: Vec<LaneView>) -> Phase {
-        let at_home = views[usize::from(self.home)].stock.available;
-        let needed = u64::from(self.quantity).saturating_sub(at_home);
+        let home_units = views[usize::from(self.home)].stock.available;
+        let needed = u64::from(self.quantity).saturating_sub(home_units);
         if needed == 0 {
             return Phase::Finished(StockCheck::Enough);
         }
@@ -143,14 +143,14 @@ impl Rebalancer {
         // Prefer transfers to the home lane: until one is settled, its source cannot send another to that
         // lane.
         if let Some((from, (to, neighbour))) = in_transit.min_by_key(|(_, (to, _))| *to != self.home) {
-            let (number, units) = (neighbour.sent, neighbour.in_transit);
+            let (number, units) = (neighbour.last_sent, neighbour.in_transit);
             return Phase::Transfer(self.transfer(from.lane, to, number, units), TransferStep::Receive);
         }
         let others = views.iter().filter(|lane| lane.lane != self.home);
         match others.max_by_key(|lane| lane.stock.available).filter(|lane| lane.stock.available > 0) {
             Some(source) => {
                 let units = needed.max(source.stock.available / 2).min(source.stock.available);
-                let number = source.neighbours[usize::from(self.home)].sent + 1;
+                let number = source.neighbours[usize::from(self.home)].last_sent + 1;
                 Phase::Transfer(self.transfer(source.lane, self.home, number, units), TransferStep::Send)
             }
             None => Phase::collect(None),

@@ -59,10 +59,10 @@ pub fn total_units(lanes: &[LaneView]) -> u64 {
 fn in_transit(lanes: &[LaneView]) -> u64 {
     let from = |from: &LaneView| {
         let last_received = |to: &LaneView| {
-            to.neighbours.get(usize::from(from.lane)).map_or(0, |neighbour| neighbour.received)
+            to.neighbours.get(usize::from(from.lane)).map_or(0, |neighbour| neighbour.last_received)
         };
         let pairs = from.neighbours.iter().zip(lanes);
-        let undelivered = pairs.filter(|(neighbour, to)| last_received(to) < neighbour.sent);
+        let undelivered = pairs.filter(|(neighbour, to)| last_received(to) < neighbour.last_sent);
         undelivered.map(|(neighbour, _)| neighbour.in_transit).fold(0, u64::saturating_add)
     };
     lanes.iter().map(from).fold(0, u64::saturating_add)

@@ -30,7 +30,7 @@ impl Index {
 
     /// Updates the index from snapshot `old`, which it must currently reflect, to `new`.
     pub(super) fn update<T: Record>(&mut self, old: &StateSnapshot, new: &StateSnapshot) {
-        for (slot, before, after) in T::all(new).changes(T::all(old)) {
+        for (slot, before, after) in T::all(new).diff(T::all(old)) {
             let entries = |make_entry: fn(&StateSnapshot, Slot, &T) -> Entry| {
                 (
                     before.map(|record| make_entry(old, slot, record)),
@@ -53,11 +53,11 @@ impl Index {
         filter: &Filter<T::Status>,
         after: Option<ListCursor>,
     ) -> impl Iterator<Item = impl Iterator<Item = Entry> + use<'a, T>> + use<'a, T> {
-        let hashed = |text: &str| vec![short_hash(hashing::of_text(&state.hash_key(), text))];
+        let hashed_owner = |text: &str| vec![short_hash(hashing::of_text(&state.hash_key(), text))];
         let (entries, owners) = match filter {
             // Prefer the buyer index, so that a buyer's request never scans the records of others.
-            Filter { buyer: Some(buyer), .. } => (&self.by_buyer, hashed(buyer)),
-            Filter { reference: Some(reference), .. } => (&self.by_reference, hashed(reference)),
+            Filter { buyer: Some(buyer), .. } => (&self.by_buyer, hashed_owner(buyer)),
+            Filter { reference: Some(reference), .. } => (&self.by_reference, hashed_owner(reference)),
             Filter { product: Some(id), .. } => {
                 (&self.by_product, products.get(id).copied().into_iter().collect())
             }
@@ -73,11 +73,11 @@ impl Index {
 
     /// Returns the products that have records. In a large catalog most have none.
     fn products(&self) -> Vec<Slot> {
-        let first_from = |product| {
+        let next_product = |product| {
             let start = Entry { bucket: Bucket::new(product, 0), cursor: ListCursor::FIRST, slot: 0 };
             self.by_product.range(start..).next().map(|entry| entry.bucket.owner())
         };
-        std::iter::successors(first_from(0), |product| first_from(product + 1)).collect()
+        std::iter::successors(next_product(0), |product| next_product(product + 1)).collect()
     }
 }
 

@@ -52,10 +52,10 @@ fn update_slots<K: Ord + Clone, T>(
     slots: &mut BTreeMap<K, Slot>,
     old: &PagesSnapshot<T>,
     new: &PagesSnapshot<T>,
-    id: fn(&T) -> &K,
+    id_of: fn(&T) -> &K,
 ) {
-    for (slot, before, after) in new.changes(old) {
-        let (before, after) = (before.map(id), after.map(id));
+    for (slot, before, after) in new.diff(old) {
+        let (before, after) = (before.map(id_of), after.map(id_of));
         if before == after {
             continue;
         }
@@ -92,7 +92,7 @@ pub fn reservations<'a>(
         let saga = lists.sagas.get(&reservation.id).map(|&slot| lists.state.sagas.at(slot));
         lists.state.reservation_view(reservation, saga)
     };
-    read::<Reservation, _>(shards, filter, after, limit, |lists| &lists.reservations, view)
+    read_page::<Reservation, _>(shards, filter, after, limit, |lists| &lists.reservations, view)
 }
 
 /// Like [`reservations`], for orders.
@@ -103,10 +103,10 @@ pub fn orders<'a>(
     limit: usize,
 ) -> Page<OrderView> {
     let view = |lists: &ShardLists, order: &Order| lists.state.order_view(order);
-    read::<Order, _>(shards, filter, after, limit, |lists| &lists.orders, view)
+    read_page::<Order, _>(shards, filter, after, limit, |lists| &lists.orders, view)
 }
 
-fn read<'a, T: Record + 'a, View>(
+fn read_page<'a, T: Record + 'a, View>(
     shards: impl IntoIterator<Item = &'a ShardLists>,
     filter: &Filter<T::Status>,
     after: Option<ListCursor>,

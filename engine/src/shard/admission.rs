@@ -40,15 +40,15 @@ impl Shard {
 
     /// Refuses a new key if the buyer has reached the limit on idempotency records.
     pub(super) fn check_buyer_key_limit(&self, has_key: bool, buyer: Option<Slot>) -> Result<(), Refusal> {
-        let keys = buyer.map_or(0, |buyer| self.buyers.key_count(buyer));
-        if has_key && keys >= KEYS_PER_BUYER { Err(Refusal::TooManyKeys) } else { Ok(()) }
+        let key_count = buyer.map_or(0, |buyer| self.buyers.key_count(buyer));
+        if has_key && key_count >= KEYS_PER_BUYER { Err(Refusal::TooManyKeys) } else { Ok(()) }
     }
 
     /// Returns the next time at which a hold or payment times out, or a sale opens or closes. The end of a
     /// retention period is not a deadline: the next batch purges expired records, so an idle shard need not
     /// wake up.
     pub fn next_deadline(&self) -> Option<LogTime> {
-        let (timer, window) = (self.timers.first(), self.products.next_window());
+        let (timer, window) = (self.timers.next_deadline(), self.products.next_window());
         timer.into_iter().chain(window).min()
     }
 
@@ -57,12 +57,12 @@ impl Shard {
     /// nothing is due.
     pub fn capped_time(&self, now: LogTime, max: usize) -> LogTime {
         let is_due = |&(at, _): &(LogTime, usize)| at <= now;
-        let holds = cap(self.timers.instants().take_while(is_due), max);
-        let windows = cap(self.products.windows().map(|at| (at, 1)).take_while(is_due), max);
+        let holds = time_at_count(self.timers.deadline_counts().take_while(is_due), max);
+        let windows = time_at_count(self.products.windows().map(|at| (at, 1)).take_while(is_due), max);
         let retained = self.timers.retained().map(|slot| (self.reservations.at(slot).retained_until(), 1));
-        let retained = cap(retained.take_while(is_due), max);
+        let retained = time_at_count(retained.take_while(is_due), max);
         let records = self.idempotency.nth_expiry(max.saturating_sub(1));
-        let rechecks = cap(self.pending_tasks.expiries().map(|at| (at, 1)).take_while(is_due), max);
+        let rechecks = time_at_count(self.pending_tasks.expiries().map(|at| (at, 1)).take_while(is_due), max);
         [holds, windows, retained, records, rechecks].into_iter().flatten().fold(now, LogTime::min)
     }
 
@@ -120,7 +120,7 @@ impl Shard {
             }
             PaymentStart::Purchase(purchase) => {
                 self.check_attempt(command.attempt()?, has_key).ok()?;
-                let hold = self.product(&purchase.reserve.product)?.description.hold;
+                let hold = self.product(&purchase.reserve.product)?.terms.hold;
                 LogDuration(hold.0.saturating_add(PROVIDER_GRACE.0))
             }
         };
@@ -129,11 +129,11 @@ impl Shard {
 }
 
 /// Returns the instant at which the cumulative count reaches `max`.
-fn cap(instants: impl Iterator<Item = (LogTime, usize)>, max: usize) -> Option<LogTime> {
-    let mut due = 0_usize;
+fn time_at_count(instants: impl Iterator<Item = (LogTime, usize)>, max: usize) -> Option<LogTime> {
+    let mut total = 0_usize;
     let mut instants = instants.take(max.max(1));
     instants.find_map(|(at, count)| {
-        due = due.saturating_add(count);
-        (due >= max).then_some(at)
+        total = total.saturating_add(count);
+        (total >= max).then_some(at)
     })
 }

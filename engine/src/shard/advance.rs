@@ -19,9 +19,9 @@ impl Shard {
         self.expire_rechecks();
         self.purge_expired();
         let mut ctx = ApplyContext::new(self, events);
-        while let Some(at) = ctx.shard.next_deadline().filter(|&at| at <= ctx.now()) {
-            ctx.fire_timers(at);
-            ctx.fire_sale_windows(at);
+        while let Some(deadline) = ctx.shard.next_deadline().filter(|&deadline| deadline <= ctx.now()) {
+            ctx.fire_timers(deadline);
+            ctx.fire_sale_windows(deadline);
         }
     }
 
@@ -50,7 +50,7 @@ impl Shard {
             }
             self.prefetch_removals(&due);
             for slot in due {
-                self.timers.release(slot);
+                self.timers.end_retention(slot);
                 self.purge_reservation(slot);
             }
         }
@@ -76,32 +76,33 @@ impl Shard {
 
 impl ApplyContext<'_> {
     /// Times out the holds and payments due at `at`, in id order because slots differ between replicas.
-    fn fire_timers(&mut self, at: LogTime) {
+    fn fire_timers(&mut self, due_at: LogTime) {
         let id = |slot: Slot| self.shard.reservations.at(slot).id;
-        let mut due = self.shard.timers.at(at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();
+        let mut due = self.shard.timers.due_at(due_at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();
         due.sort_unstable();
         for due in due.chunks(PREFETCH_WINDOW) {
             self.shard.prefetch_timeouts(due.iter().map(|&(_, slot)| slot));
-            due.iter().for_each(|&(_, slot)| self.fire_timer(at, slot));
+            due.iter().for_each(|&(_, slot)| self.fire_timer(due_at, slot));
         }
-        self.shard.timers.clear(at);
+        self.shard.timers.clear(due_at);
     }
 
     /// Expires a hold, or lets the saga handle the timeout if a provider payment is in progress.
-    fn fire_timer(&mut self, at: LogTime, slot: Slot) {
+    fn fire_timer(&mut self, due_at: LogTime, slot: Slot) {
         let deadline = self.shard.reservation_deadline(slot);
-        let hold_check = if deadline == Some(at) { self.check_hold(slot) } else { Err(InvariantViolation) };
-        self.shard.timers.disarm(at, slot);
+        let hold_check =
+            if deadline == Some(due_at) { self.check_hold(slot) } else { Err(InvariantViolation) };
+        self.shard.timers.disarm(due_at, slot);
         if deadline.is_none() {
             return self.freeze(self.shard.reservations.at(slot).product);
         }
-        if !self.on_timeout(at, slot, hold_check) {
+        if !self.on_timeout(due_at, slot, hold_check) {
             self.expire(slot, hold_check);
         }
     }
 
-    fn fire_sale_windows(&mut self, at: LogTime) {
-        while let Some(product) = self.shard.products.pop_window(at) {
+    fn fire_sale_windows(&mut self, due_at: LogTime) {
+        while let Some(product) = self.shard.products.pop_window(due_at) {
             self.shard.products.change(product);
             self.emit_product(product);
         }

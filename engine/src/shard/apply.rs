@@ -44,10 +44,10 @@ impl Shard {
         &mut self,
         proposal: &Proposal,
         buyer_hash: Option<u64>,
-        rules: u16,
+        batch_rules: u16,
         events: Option<&mut Vec<Event>>,
     ) -> Outcome {
-        if !self.is_ready(&proposal.command, rules) {
+        if !self.is_ready(&proposal.command, batch_rules) {
             return Outcome::Refused(Refusal::NotReady);
         }
         let recorded = proposal.key.as_ref().and_then(|key| self.lookup_key(key));
@@ -69,8 +69,8 @@ impl Shard {
         }
     }
 
-    fn is_ready(&self, command: &Command, rules: u16) -> bool {
+    fn is_ready(&self, command: &Command, batch_rules: u16) -> bool {
         let is_initialized = self.secret.is_some() || matches!(command, Command::InitShard(_));
-        is_initialized && (command.rules()..=self.rules).contains(&rules)
+        is_initialized && (command.required_rules()..=self.rules).contains(&batch_rules)
     }
 }

@@ -17,7 +17,7 @@ pub(crate) struct ApplyContext<'a> {
     /// The keyed hash of a reservation request's buyer, if prefetching already computed it.
     pub(crate) buyer_hash: Option<u64>,
     /// The number of reservation events emitted so far.
-    pub(crate) reservation_events: u32,
+    pub(crate) reservation_event_count: u32,
 }
 
 /// The object that a command's idempotency record refers to.
@@ -45,7 +45,7 @@ impl<'a> ApplyContext<'a> {
             key: None,
             is_key_reused: false,
             buyer_hash: None,
-            reservation_events: 0,
+            reservation_event_count: 0,
         }
     }
 
@@ -55,12 +55,16 @@ impl<'a> ApplyContext<'a> {
 
     /// Emits an event. The payload is built only if the caller or an outbox consumer needs it.
     pub(crate) fn emit(&mut self, payload: impl FnOnce(&Shard) -> EventPayload) {
-        self.shard.sequence += 1;
+        self.shard.event_sequence += 1;
         let has_consumers = self.shard.outbox.has_consumers();
         if self.events.is_none() && !has_consumers {
             return;
         }
-        let event = Event { sequence: self.shard.sequence, at: self.shard.now, payload: payload(self.shard) };
+        let event = Event {
+            sequence: self.shard.event_sequence,
+            occurred_at: self.shard.now,
+            payload: payload(self.shard),
+        };
         if has_consumers {
             self.shard.outbox.append(&event, &mut self.shard.digest);
         }
@@ -116,7 +120,7 @@ impl<'a> ApplyContext<'a> {
     }
 
     pub(crate) fn emit_reservation(&mut self, slot: Slot) {
-        self.reservation_events += 1;
+        self.reservation_event_count += 1;
         self.emit(|shard| EventPayload::Reservation(Box::new(shard.reservation_view(slot))));
     }
 
@@ -147,7 +151,8 @@ impl<'a> ApplyContext<'a> {
         if let CommandTarget::Reservation(slot) = target {
             self.extend_retention(slot);
         }
-        let record = IdempotencyRecord { key, at: self.shard.now, subject, owner, kind: result_kind(done) };
+        let record =
+            IdempotencyRecord { key, created_at: self.shard.now, subject, owner, kind: result_kind(done) };
         self.shard.add_idempotency_record(record);
     }
 

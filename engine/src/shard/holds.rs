@@ -37,7 +37,7 @@ impl ApplyContext<'_> {
 
     /// Puts an order's units back on sale and removes them from the buyer's usage. The caller must mark the
     /// order as restocked.
-    pub(crate) fn return_units(&mut self, order: Slot) -> Result<(), InvariantViolation> {
+    pub(crate) fn restock_units(&mut self, order: Slot) -> Result<(), InvariantViolation> {
         let order = self.shard.orders.at(order);
         let (product, buyer, quantity) = (order.product, order.buyer, order.quantity);
         self.shard.products.move_units(product, Pool::Sold, Pool::Available, quantity)?;
@@ -58,12 +58,12 @@ impl ApplyContext<'_> {
     /// Switches a reservation between `Held` and `Paying`, and re-arms its timer.
     pub(crate) fn set_live_status(&mut self, slot: Slot, status: ReservationStatus) {
         let shard = &mut *self.shard;
-        if let Some(at) = shard.reservation_deadline(slot) {
-            shard.timers.disarm(at, slot);
+        if let Some(deadline) = shard.reservation_deadline(slot) {
+            shard.timers.disarm(deadline, slot);
         }
         shard.change_reservation(slot, |reservation| reservation.status = status);
-        if let Some(at) = shard.reservation_deadline(slot) {
-            shard.timers.arm(at, slot);
+        if let Some(deadline) = shard.reservation_deadline(slot) {
+            shard.timers.arm(deadline, slot);
         }
         self.emit_reservation(slot);
     }
@@ -74,8 +74,8 @@ impl ApplyContext<'_> {
         let shard = &mut *self.shard;
         let reservation = shard.reservations.at(slot);
         let (product, buyer, quantity) = (reservation.product, reservation.buyer, reservation.quantity);
-        if let Some(at) = shard.reservation_deadline(slot) {
-            shard.timers.disarm(at, slot);
+        if let Some(deadline) = shard.reservation_deadline(slot) {
+            shard.timers.disarm(deadline, slot);
         }
         let usage_key = shard.usage_key(product);
         shard.buyers.unlink_live(buyer, usage_key, slot);

@@ -26,11 +26,11 @@ impl Shard {
 
     pub(crate) fn change_reservation(&mut self, slot: Slot, change: impl FnOnce(&mut Reservation)) {
         let before = self.reservations.at(slot);
-        let (old, status) = (self.reservation_digest(before), before.status);
+        let (old_digest, old_status) = (self.reservation_digest(before), before.status);
         change(self.reservations.at_mut(slot));
         let after = self.reservations.at(slot);
-        self.digest.replace(old, self.reservation_digest(after));
-        self.stats.move_reservation(after.product, Some(status), Some(after.status));
+        self.digest.replace(old_digest, self.reservation_digest(after));
+        self.stats.move_reservation(after.product, Some(old_status), Some(after.status));
     }
 
     /// Adds a payment attempt to a held reservation and returns its number.
@@ -61,8 +61,8 @@ impl Shard {
         self.schedule_saga(id);
         let new_deadline = self.reservation_deadline(slot);
         if new_deadline != old_deadline {
-            old_deadline.into_iter().for_each(|at| self.timers.disarm(at, slot));
-            new_deadline.into_iter().for_each(|at| self.timers.arm(at, slot));
+            old_deadline.into_iter().for_each(|deadline| self.timers.disarm(deadline, slot));
+            new_deadline.into_iter().for_each(|deadline| self.timers.arm(deadline, slot));
         }
     }
 
@@ -114,20 +114,20 @@ impl Shard {
     }
 
     pub(crate) fn change_order(&mut self, slot: Slot, change: impl FnOnce(&mut Order)) {
-        let old = self.order_digest(self.orders.at(slot));
+        let old_digest = self.order_digest(self.orders.at(slot));
         self.stats.remove_order(self.orders.at(slot));
         self.orders.change(slot, change);
         self.stats.add_order(self.orders.at(slot));
-        let new = self.order_digest(self.orders.at(slot));
-        self.digest.replace(old, new);
+        let new_digest = self.order_digest(self.orders.at(slot));
+        self.digest.replace(old_digest, new_digest);
     }
 
     pub(crate) fn add_refund(&mut self, refund: Refund) -> Slot {
         let order = self.orders.at(refund.order);
         self.digest.add(refund.digest(order.id));
-        let is_by_provider = refund.provider.is_some();
+        let is_provider_refund = refund.provider.is_some();
         let slot = self.refunds.add(refund);
-        if is_by_provider {
+        if is_provider_refund {
             self.schedule_refund(slot);
         }
         slot
@@ -135,32 +135,32 @@ impl Shard {
 
     pub(crate) fn change_refund(&mut self, slot: Slot, change: impl FnOnce(&mut Refund)) {
         let order = self.orders.at(self.refunds.at(slot).order).id;
-        let old = self.refunds.at(slot).digest(order);
+        let old_digest = self.refunds.at(slot).digest(order);
         change(self.refunds.at_mut(slot));
-        self.digest.replace(old, self.refunds.at(slot).digest(order));
+        self.digest.replace(old_digest, self.refunds.at(slot).digest(order));
         self.schedule_refund(slot);
     }
 
     pub(crate) fn add_idempotency_record(&mut self, record: IdempotencyRecord) {
-        self.digest.add(self.record_digest(&record));
+        self.digest.add(self.idempotency_digest(&record));
         if record.owner != NO_SLOT {
-            self.buyers.add_key(record.owner);
+            self.buyers.add_idempotency_ref(record.owner);
         }
         self.idempotency.add(record);
     }
 
     /// Releases the references of an expired idempotency record that was just removed from the store.
     pub(crate) fn release_idempotency_record(&mut self, record: &IdempotencyRecord) {
-        self.digest.subtract(self.record_digest(record));
+        self.digest.subtract(self.idempotency_digest(record));
         if record.kind == ResultKind::Stored {
             self.idempotency.remove_result(record.subject);
         }
         if record.owner != NO_SLOT {
-            self.buyers.remove_key(record.owner);
+            self.buyers.remove_idempotency_ref(record.owner);
         }
     }
 
-    pub(crate) fn record_digest(&self, record: &IdempotencyRecord) -> u64 {
+    pub(crate) fn idempotency_digest(&self, record: &IdempotencyRecord) -> u64 {
         let subject = match record.kind.subject() {
             Subject::Stored => self.idempotency.stored_result(record.subject).map_or(0, digest_of_result),
             Subject::Refund => digest::of_id(self.refunds.at(record.subject).id.0),

@@ -42,14 +42,14 @@ impl Shard {
 
     /// Returns the oldest cursor that is still readable, or the newest sequence if the outbox is empty.
     pub fn oldest_cursor(&self) -> u64 {
-        self.outbox.oldest().map_or(self.sequence, |first| first.saturating_sub(1))
+        self.outbox.oldest().map_or(self.event_sequence, |first| first.saturating_sub(1))
     }
 
     /// Returns the starting cursor for a reader that wants the whole history. If the outbox is nearly full,
     /// it skips the oldest events, which would be dropped before the reader's next request.
     pub fn earliest_safe_cursor(&self) -> u64 {
         let oldest = self.oldest_cursor();
-        let margin = if self.outbox.is_nearly_full() { (self.sequence - oldest) / 8 } else { 0 };
+        let margin = if self.outbox.is_nearly_full() { (self.event_sequence - oldest) / 8 } else { 0 };
         oldest + margin
     }
 

@@ -39,11 +39,11 @@ impl Shard {
         &self,
         id: ReservationId,
         status: ReservationStatus,
-        payment: impl FnOnce(Option<&Saga>, LogTime) -> Option<PaymentView>,
+        payment_view: impl FnOnce(Option<&Saga>, LogTime) -> Option<PaymentView>,
     ) -> ShardResponse {
         let Some(slot) = self.reservations.find(id) else { return ShardResponse::Empty };
         let release_by = self.reservations.at(slot).release_by();
-        let payment = payment(self.sagas.find(id), release_by);
+        let payment = payment_view(self.sagas.find(id), release_by);
         ShardResponse::Reservation(Box::new(self.reservation_view_with(slot, status, payment)))
     }
 
@@ -84,7 +84,7 @@ impl Shard {
                     ShardResponse::Refunds(page.map(|slot| self.refund_view(slot)).collect())
                 })
             }
-            Query::EventSequence => Some(ShardResponse::EventSequence(self.sequence)),
+            Query::EventSequence => Some(ShardResponse::EventSequence(self.event_sequence)),
         };
         response.ok_or(Refusal::NotFound)
     }

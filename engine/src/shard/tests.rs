@@ -14,9 +14,9 @@ use crate::types::command::{
 use crate::types::saga::{PaymentParams, ProviderResult, Task, TaskReport, TaskStep};
 use crate::types::view::ReservationStatus;
 use crate::types::{
-    AdjustmentId, Batch, ConflictState, Description, Event, EventPayload, INITIAL_RULES, LogDuration,
-    LogTime, Money, OrderId, Outcome, PaymentMode, ProductId, ProductStatus, Proposal, RefundId, Refusal,
-    ReservationId, ShardId, Stock,
+    AdjustmentId, Batch, ConflictState, Event, EventPayload, INITIAL_RULES, LogDuration, LogTime, Money,
+    OrderId, Outcome, PaymentMode, ProductId, ProductStatus, Proposal, RefundId, Refusal, ReservationId,
+    SaleTerms, ShardId, Stock,
 };
 
 const START: LogTime = LogTime(1_000_000);
@@ -40,7 +40,7 @@ fn order(number: u64) -> OrderId {
 
 fn put() -> Command {
     let price = Money { amount: 100, currency: text("usd") };
-    let description = Description {
+    let terms = SaleTerms {
         name: text("Thing"),
         price,
         stock: 10,
@@ -52,7 +52,7 @@ fn put() -> Command {
         payment: PaymentMode::External,
         lanes: 1,
     };
-    Command::PutProduct(Box::new(PutProduct { product: product(), description, if_revision: None }))
+    Command::PutProduct(Box::new(PutProduct { product: product(), terms, if_revision: None }))
 }
 
 fn reserve(number: u64) -> Command {
@@ -64,7 +64,7 @@ fn reserve(number: u64) -> Command {
         quantity: 2,
         metadata: Default::default(),
         reference: None,
-        purchase: false,
+        order_immediately: false,
     })
 }
 
@@ -248,9 +248,9 @@ fn frozen_product_can_only_be_archived() {
 /// an order awaiting capture, and 4 is an order with a pending refund.
 fn provider_shard() -> Shard {
     let mut shard = Shard::new(ShardId(0));
-    let Command::PutProduct(mut product) = put() else { panic!("expected PutProduct") };
-    product.description.payment = PaymentMode::Provider;
-    let mut commands = vec![Command::InitShard(InitShard { secret: [1; 16] }), Command::PutProduct(product)];
+    let Command::PutProduct(mut put) = put() else { panic!("expected PutProduct") };
+    put.terms.payment = PaymentMode::Provider;
+    let mut commands = vec![Command::InitShard(InitShard { secret: [1; 16] }), Command::PutProduct(put)];
     for number in 1..=4 {
         let Command::Reserve(reserve) = reserve(number) else { panic!("expected Reserve") };
         let params = PaymentParams { account: text("main"), method: text("visa"), return_url: None };
@@ -308,21 +308,21 @@ fn payment_results_are_recorded_on_inconsistent_stock() {
     assert_freezes_and_continues(START, Some(failed), 3, is_cancelling);
     let succeeded = report(4, ProviderResult::RefundSucceeded(RefundId::new(ShardId(0), 0, 4)));
     assert_freezes_and_continues(START, Some(succeeded), 4, <[Task]>::is_empty);
-    let end = START.after(HOLD).after(crate::limits::PROVIDER_GRACE);
-    assert_freezes_and_continues(end, None, 1, is_cancelling);
+    let release_by = START.after(HOLD).after(crate::limits::PROVIDER_GRACE);
+    assert_freezes_and_continues(release_by, None, 1, is_cancelling);
 }
 
 #[test]
 fn payment_without_timer_is_not_committed() {
     let mut shard = provider_shard();
     let slot = slot_of(&shard, 1);
-    let at = shard.reservation_deadline(slot).expect("the reservation is live");
-    shard.timers.disarm(at, slot);
+    let deadline = shard.reservation_deadline(slot).expect("the reservation is live");
+    shard.timers.disarm(deadline, slot);
     let authorized = report(1, ProviderResult::Authorized { capture_before: None });
     apply(&mut shard, START, vec![authorized]);
     assert_eq!(status(&shard), ProductStatus::Frozen);
     assert_eq!(shard.reservations.at(slot).order, NO_SLOT);
-    assert!(shard.reservation_deadline(slot) > Some(at), "a cancelling payment still has a deadline");
+    assert!(shard.reservation_deadline(slot) > Some(deadline), "a cancelling payment still has a deadline");
     apply(&mut shard, START.after(HOLD).after(crate::limits::PROVIDER_GRACE), vec![]);
     assert_eq!(shard.reservations.at(slot).status, ReservationStatus::Expired);
 }

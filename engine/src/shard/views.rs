@@ -60,7 +60,7 @@ impl Shard {
 
     /// Returns the unsettled transfers from this shard's lanes, so that a new leader can complete them.
     /// Receiving a transfer twice has no effect. Cost: O(products).
-    pub fn transfers(&self) -> Vec<Transfer> {
+    pub fn unsettled_transfers(&self) -> Vec<Transfer> {
         self.products.in_order().flat_map(pending_transfers).collect()
     }
 }
@@ -72,7 +72,7 @@ fn pending_transfers(product: &Product) -> Vec<Transfer> {
         product: product.id.clone(),
         from: lane.index,
         to,
-        number: neighbour.sent,
+        number: neighbour.last_sent,
         units: neighbour.in_transit,
     })
     .collect()

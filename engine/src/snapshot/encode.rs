@@ -36,7 +36,7 @@ impl StateSnapshot {
         let (header, end) = (Section::Header(self.header()), Section::End(self.end()));
         let results =
             sections(self.stored_results, 8, &ranks, Section::StoredResults, |_, done| Done::clone(done));
-        let keys = sections(
+        let idempotency = sections(
             self.idempotency_records,
             40,
             &ranks,
@@ -54,7 +54,7 @@ impl StateSnapshot {
             .chain(sections(self.refunds, 48, &ranks, Section::Refunds, RankMaps::refund))
             .chain(provider_refunds)
             .chain(results)
-            .chain(keys.filter(|_| includes_idempotency_records()))
+            .chain(idempotency.filter(|_| includes_idempotency_records()))
             .chain(consumers)
             .chain(outbox)
             .chain(iter::once(end))
@@ -100,15 +100,15 @@ impl StateSnapshot {
 /// Splits the records of one kind into sections of `pages_per_section` pages each.
 fn sections<T, Row, F: Fn(&RankMaps, &T) -> Row>(
     records: PagesSnapshot<T>,
-    pages: usize,
+    pages_per_section: usize,
     ranks: &Arc<RankMaps>,
     section: fn(Vec<Row>) -> Section,
     row: F,
 ) -> impl Iterator<Item = Section> + use<T, Row, F> {
     let ranks = Arc::clone(ranks);
-    let mut rest = records.pages.into_pages();
+    let mut remaining = records.pages.into_pages();
     iter::from_fn(move || {
-        let batch = rest.by_ref().take(pages).collect::<Vec<Arc<Page<T>>>>();
+        let batch = remaining.by_ref().take(pages_per_section).collect::<Vec<Arc<Page<T>>>>();
         (!batch.is_empty()).then_some(batch)
     })
     .map(move |pages| {
@@ -126,14 +126,15 @@ fn sparse_sections<T, Row>(
     row: fn(&RankMaps, Slot, &T) -> Option<Row>,
 ) -> impl Iterator<Item = Section> + use<T, Row> {
     let ranks = Arc::clone(ranks);
-    let mut rest = records.pages.clone().into_pages().peekable();
-    let mut next = 0;
+    let mut remaining = records.pages.clone().into_pages().peekable();
+    let mut next_slot = 0;
     iter::from_fn(move || {
-        rest.peek()?;
-        let rows = rest.by_ref().take(pages_per_section).flat_map(|page| {
-            let first = next;
-            next += Slot::try_from(PAGE_LEN).unwrap_or(Slot::MAX);
-            let rows = page.enumerate().filter_map(|(offset, record)| row(&ranks, first + offset, record));
+        remaining.peek()?;
+        let rows = remaining.by_ref().take(pages_per_section).flat_map(|page| {
+            let first_slot = next_slot;
+            next_slot += Slot::try_from(PAGE_LEN).unwrap_or(Slot::MAX);
+            let rows =
+                page.enumerate().filter_map(|(offset, record)| row(&ranks, first_slot + offset, record));
             rows.collect::<Vec<_>>()
         });
         Some(rows.collect::<Vec<_>>())

@@ -33,7 +33,7 @@ pub enum Error {
     },
     /// A record refers to a missing record.
     #[error("a snapshot record refers to a missing record")]
-    Dangling,
+    DanglingReference,
     /// Two records have the same id.
     #[error("two snapshot records have the same id")]
     Duplicate,

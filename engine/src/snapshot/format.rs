@@ -16,8 +16,8 @@ use crate::state::refund::ProviderRefund;
 use crate::state::saga::Saga;
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{
-    BuyerId, ConsumerName, Description, Details, Done, Fingerprint, LogTime, Metadata, Money, OrderId,
-    PaymentReference, ProductId, Reference, RefundId, ReservationId, ShardId, Sku, Stock,
+    BuyerId, ConsumerName, Details, Done, Fingerprint, LogTime, Metadata, Money, OrderId, PaymentReference,
+    ProductId, Reference, RefundId, ReservationId, SaleTerms, ShardId, Sku, Stock,
 };
 
 /// One chunk. [`Section::position`] defines the write order, which puts referenced records first. Add new
@@ -55,7 +55,7 @@ pub(super) struct Header {
 #[derive(Encode, Decode)]
 pub(super) struct ProductRow {
     pub(super) id: ProductId,
-    pub(super) description: Description,
+    pub(super) terms: SaleTerms,
     pub(super) details: Extension<Details>,
     pub(super) revision: u64,
     pub(super) stock: Stock,
@@ -83,7 +83,7 @@ pub(super) struct ReservationRow {
     pub(super) product: u32,
     pub(super) buyer: u32,
     pub(super) quantity: u32,
-    pub(super) hold: u32,
+    pub(super) hold_ms: u32,
     pub(super) status: ReservationStatus,
 }
 
@@ -131,7 +131,7 @@ pub(super) struct ProviderRefundRow {
 #[derive(Encode, Decode)]
 pub(super) struct IdempotencyRow {
     pub(super) key: Fingerprint,
-    pub(super) at: LogTime,
+    pub(super) created_at: LogTime,
     pub(super) subject: u32,
     /// The buyer, or `None` for operators.
     pub(super) owner: Option<u32>,

@@ -84,7 +84,7 @@ impl Loader {
             return Err(Error::CountMismatch);
         }
         if self.sagas_linked != self.shard.sagas.len() || !self.are_lanes_complete() {
-            return Err(Error::Dangling);
+            return Err(Error::DanglingReference);
         }
         self.link_live();
         self.retain_finished()?;
@@ -118,7 +118,7 @@ impl Loader {
         self.shard.now = header.now;
         self.shard.rules = header.rules;
         self.shard.secret = header.secret;
-        self.shard.sequence = header.sequence;
+        self.shard.event_sequence = header.sequence;
         Ok(())
     }
 
@@ -137,7 +137,7 @@ impl Loader {
     /// Returns whether every multi-lane product has lane state, and no other product does.
     fn are_lanes_complete(&self) -> bool {
         let mut products = self.shard.products.in_order();
-        products.all(|product| (product.description.lanes > 1) == product.lane.is_some())
+        products.all(|product| (product.terms.lanes > 1) == product.lane.is_some())
     }
 
     fn link_live(&mut self) {
@@ -155,7 +155,7 @@ impl Loader {
         for &(_, slot) in &self.finished {
             let reservation = self.shard.reservations.at(slot);
             if reservation.status == ReservationStatus::Paid && reservation.order == NO_SLOT {
-                return Err(Error::Dangling);
+                return Err(Error::DanglingReference);
             }
             self.shard.timers.retain(slot);
         }

@@ -30,7 +30,7 @@ impl Loader {
             paused: row.paused,
             frozen: row.frozen,
             archived: row.archived,
-            ..Product::new(row.id, row.description, row.created_at).with_details(row.details.0)
+            ..Product::new(row.id, row.terms, row.created_at).with_details(row.details.0)
         };
         let slot = self.shard.products.add(&secret, product);
         self.shard.products.schedule(slot, self.shard.now);
@@ -41,9 +41,9 @@ impl Loader {
         check_in_range(row.product, self.shard.products.len())?;
         let product = self.shard.products.at(row.product);
         check_absent(product.lane.as_ref())?;
-        let lanes = product.description.lanes;
+        let lanes = product.terms.lanes;
         if row.lane.index >= lanes || row.lane.neighbours.len() != usize::from(lanes) {
-            return Err(Error::Dangling);
+            return Err(Error::DanglingReference);
         }
         self.shard.products.set_lane(row.product, row.lane);
         Ok(())
@@ -70,7 +70,7 @@ impl Loader {
             buyer: row.buyer,
             quantity: row.quantity,
             order: NO_SLOT,
-            hold: row.hold,
+            hold_ms: row.hold_ms,
             currency: row.price.currency,
             status: row.status,
         };
@@ -79,9 +79,9 @@ impl Loader {
         let slot = self.shard.add_reservation(reservation);
         match deadline {
             None => self.finished.push((row.sequence_or_expiry, slot)),
-            Some(at) => {
+            Some(deadline) => {
                 self.live.push((row.sequence_or_expiry, slot));
-                self.shard.timers.arm(at, slot);
+                self.shard.timers.arm(deadline, slot);
                 let usage_key = self.shard.usage_key(row.product);
                 self.shard.buyers.add_units(row.buyer, usage_key, row.quantity);
             }
@@ -94,8 +94,8 @@ impl Loader {
         check_in_range(row.buyer, self.shard.buyers.len())?;
         check_absent(self.shard.orders.find(row.id))?;
         // Reuse the product's SKU string if it is equal, to avoid one allocation per order.
-        let current = &self.shard.products.at(row.product).details.sku;
-        let sku = if *row.sku == *current { current.clone() } else { row.sku.0 };
+        let product_sku = &self.shard.products.at(row.product).details.sku;
+        let sku = if *row.sku == *product_sku { product_sku.clone() } else { row.sku.0 };
         let slot = self.shard.add_order(Order {
             id: row.id,
             reservation: row.reservation,
@@ -169,43 +169,49 @@ impl Loader {
 
     pub(super) fn consumer(&mut self, (name, sequence): (ConsumerName, u64)) -> Result<(), Error> {
         check_absent(self.shard.consumer_cursor(&name))?;
-        if sequence > self.shard.sequence || self.shard.consumers().count() >= CONSUMERS_MAX {
-            return Err(Error::Dangling);
+        if sequence > self.shard.event_sequence || self.shard.consumers().count() >= CONSUMERS_MAX {
+            return Err(Error::DanglingReference);
         }
         self.shard.set_cursor(&name, sequence);
         Ok(())
     }
 
     pub(super) fn outbox_page(&mut self, page: Page) -> Result<(), Error> {
-        if !page.is_valid() || !self.shard.outbox.is_next_page(&page) || !self.shard.outbox.has_consumers() {
-            return Err(Error::Dangling);
+        if !page.is_valid() || !self.shard.outbox.can_append_page(&page) || !self.shard.outbox.has_consumers()
+        {
+            return Err(Error::DanglingReference);
         }
         self.shard.digest.add(self.shard.outbox.restore(page));
-        if self.shard.outbox.newest().is_some_and(|newest| newest > self.shard.sequence) {
-            return Err(Error::Dangling);
+        if self.shard.outbox.newest().is_some_and(|newest| newest > self.shard.event_sequence) {
+            return Err(Error::DanglingReference);
         }
         Ok(())
     }
 
     pub(super) fn idempotency_record(&mut self, row: &IdempotencyRow) -> Result<(), Error> {
-        let subjects = match row.kind.subject() {
+        let subject_count = match row.kind.subject() {
             Subject::Stored => self.shard.idempotency.stored_results_len(),
             Subject::Refund => self.shard.refunds.len(),
             Subject::Reservation => self.shard.reservations.len(),
         };
-        check_in_range(row.subject, subjects)?;
+        check_in_range(row.subject, subject_count)?;
         if let Some(owner) = row.owner {
             check_in_range(owner, self.shard.buyers.len())?;
         }
         if self.shard.idempotency.find(&row.key.scope).is_some() {
             return Err(Error::Duplicate);
         }
-        if self.shard.idempotency.newest_time().is_some_and(|newest| newest > row.at) {
+        if self.shard.idempotency.newest_time().is_some_and(|newest| newest > row.created_at) {
             return Err(Error::Unordered);
         }
         let owner = row.owner.unwrap_or(NO_SLOT);
-        let record =
-            IdempotencyRecord { key: row.key, at: row.at, subject: row.subject, owner, kind: row.kind };
+        let record = IdempotencyRecord {
+            key: row.key,
+            created_at: row.created_at,
+            subject: row.subject,
+            owner,
+            kind: row.kind,
+        };
         self.shard.add_idempotency_record(record);
         Ok(())
     }
@@ -217,9 +223,9 @@ impl Loader {
 }
 
 fn check_in_range(rank: u32, len: usize) -> Result<(), Error> {
-    if (rank as usize) < len { Ok(()) } else { Err(Error::Dangling) }
+    if (rank as usize) < len { Ok(()) } else { Err(Error::DanglingReference) }
 }
 
-fn check_absent<T>(found: Option<T>) -> Result<(), Error> {
-    if found.is_none() { Ok(()) } else { Err(Error::Duplicate) }
+fn check_absent<T>(existing: Option<T>) -> Result<(), Error> {
+    if existing.is_none() { Ok(()) } else { Err(Error::Duplicate) }
 }

@@ -34,7 +34,7 @@ impl RankMaps {
             product: self.products.of(record.product),
             buyer: self.buyers.of(record.buyer),
             quantity: record.quantity,
-            hold: record.hold,
+            hold_ms: record.hold_ms,
             status: record.status,
         }
     }
@@ -89,7 +89,7 @@ impl RankMaps {
         };
         IdempotencyRow {
             key: record.key,
-            at: record.at,
+            created_at: record.created_at,
             subject: ranks.of(record.subject),
             owner: (record.owner != NO_SLOT).then(|| self.buyers.of(record.owner)),
             kind: record.kind,
@@ -100,7 +100,7 @@ impl RankMaps {
 pub(super) fn product(record: &Product) -> ProductRow {
     ProductRow {
         id: record.id.clone(),
-        description: record.description.clone(),
+        terms: record.terms.clone(),
         details: record.details.clone(),
         revision: record.revision,
         stock: record.stock,

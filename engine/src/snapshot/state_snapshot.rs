@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::shard::{Shard, scalars_digest};
-use crate::state::digest::{self, Digest};
+use crate::state::digest::{self, DigestSum};
 use crate::state::idempotency::{IdempotencyRecord, Subject, digest_of_result};
 use crate::state::order::Order;
 use crate::state::outbox::{Outbox, digest_of_consumer};
 use crate::state::pages::PagesSnapshot;
-use crate::state::product::{Product, digest_of_description};
+use crate::state::product::{Product, digest_of_catalog_data};
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
@@ -47,7 +47,7 @@ impl Shard {
             now: self.now,
             rules: self.rules,
             secret: self.secret,
-            sequence: self.sequence,
+            sequence: self.event_sequence,
             hash: self.hash(),
             products: self.products.snapshot(),
             buyers: self.buyers.snapshot(),
@@ -68,11 +68,6 @@ impl StateSnapshot {
         self.hash
     }
 
-    /// Returns the log time of the snapshot.
-    pub fn now(&self) -> LogTime {
-        self.now
-    }
-
     /// Drops the data that lists do not need, so that the shard does not have to copy those pages on write.
     pub(crate) fn for_lists(self) -> StateSnapshot {
         let (refunds, idempotency_records, stored_results) =
@@ -82,7 +77,7 @@ impl StateSnapshot {
 
     /// Recomputes the state hash from every object. Cost: O(state size).
     pub fn recomputed_hash(&self) -> u64 {
-        let mut digest = Digest::default();
+        let mut digest = DigestSum::default();
         self.products.iter().for_each(|product| digest.add(self.product_digest(product)));
         for reservation in self.reservations.iter() {
             digest.add(
@@ -95,7 +90,7 @@ impl StateSnapshot {
             digest.add(order.digest(self.product_hash(order.product), self.buyer_hash(order.buyer)));
         }
         self.refunds.iter().for_each(|refund| digest.add(refund.digest(self.orders.at(refund.order).id)));
-        self.idempotency_records.iter().for_each(|record| digest.add(self.record_digest(record)));
+        self.idempotency_records.iter().for_each(|record| digest.add(self.idempotency_digest(record)));
         self.outbox.pages().for_each(|page| digest.add(page.digest()));
         for (consumer, &sequence) in self.outbox.consumers() {
             digest.add(digest_of_consumer(consumer, sequence));
@@ -104,11 +99,11 @@ impl StateSnapshot {
     }
 
     fn product_digest(&self, product: &Product) -> u64 {
-        let description_digest = digest_of_description(&product.id, &product.description, &product.details);
-        Product { description_digest, ..product.clone() }.digest()
+        let catalog_digest = digest_of_catalog_data(&product.id, &product.terms, &product.details);
+        Product { catalog_digest, ..product.clone() }.digest()
     }
 
-    fn record_digest(&self, record: &IdempotencyRecord) -> u64 {
+    fn idempotency_digest(&self, record: &IdempotencyRecord) -> u64 {
         let subject = match record.kind.subject() {
             Subject::Stored => digest_of_result(self.stored_results.at(record.subject)),
             Subject::Refund => digest::of_id(self.refunds.at(record.subject).id.0),

@@ -53,8 +53,8 @@ impl Buyers {
     /// Prefetches the buyer's id string and first live reservation.
     pub(crate) fn prefetch_referenced(&self, slot: Slot) {
         black_box(self.ids.at(slot).as_bytes().first());
-        if let Some(BuyerUsage::One(product)) = self.usage(slot) {
-            self.live.prefetch(product.live);
+        if let Some(BuyerUsage::One(entry)) = self.usage(slot) {
+            self.live.prefetch(entry.live_head);
         }
     }
 
@@ -95,13 +95,13 @@ impl Buyers {
     }
 
     /// Counts a new idempotency record, which also references the buyer.
-    pub(crate) fn add_key(&mut self, slot: Slot) {
+    pub(crate) fn add_idempotency_ref(&mut self, slot: Slot) {
         let counters = self.counters.at_mut(slot);
         counters.key_count += 1;
         counters.ref_count += 1;
     }
 
-    pub(crate) fn remove_key(&mut self, slot: Slot) {
+    pub(crate) fn remove_idempotency_ref(&mut self, slot: Slot) {
         let counters = self.counters.at_mut(slot);
         counters.key_count = counters.key_count.saturating_sub(1);
         self.remove_ref(slot);
@@ -109,7 +109,7 @@ impl Buyers {
 
     /// Returns the buyer's units of one product that count against the limit.
     pub(crate) fn units(&self, slot: Slot, usage_key: UsageKey) -> u32 {
-        self.usage(slot).and_then(|usage| usage.get(usage_key)).map_or(0, |product| product.units)
+        self.usage(slot).and_then(|usage| usage.get(usage_key)).map_or(0, |entry| entry.units)
     }
 
     /// Like [`Buyers::units`], across all products of a group.
@@ -127,30 +127,30 @@ impl Buyers {
 
     /// Adds a reservation to the buyer's live list. Its units must already be added.
     pub(crate) fn link_live(&mut self, slot: Slot, usage_key: UsageKey, reservation: Slot) {
-        if let Some(product) = self.counters.at_mut(slot).usage.get_mut(usage_key) {
-            self.live.push(&mut product.live, reservation);
+        if let Some(entry) = self.counters.at_mut(slot).usage.get_mut(usage_key) {
+            self.live.push(&mut entry.live_head, reservation);
         }
     }
 
     /// Removes a reservation from the buyer's live list. Call this before removing its units.
     pub(crate) fn unlink_live(&mut self, slot: Slot, usage_key: UsageKey, reservation: Slot) {
-        if let Some(product) = self.counters.at_mut(slot).usage.get_mut(usage_key) {
-            self.live.remove(&mut product.live, reservation);
+        if let Some(entry) = self.counters.at_mut(slot).usage.get_mut(usage_key) {
+            self.live.remove(&mut entry.live_head, reservation);
         }
     }
 
     /// Iterates over the buyer's live reservations of one product, newest first.
     pub(crate) fn live(&self, slot: Slot, usage_key: UsageKey) -> impl Iterator<Item = Slot> {
-        let product = self.usage(slot).and_then(|usage| usage.get(usage_key));
-        self.live.iter_back(product.map_or(NO_SLOT, |product| product.live))
+        let entry = self.usage(slot).and_then(|usage| usage.get(usage_key));
+        self.live.iter_back(entry.map_or(NO_SLOT, |entry| entry.live_head))
     }
 
     /// Iterates over the buyer's live reservations in a group, by product age and then newest first.
     pub(crate) fn live_of_group(&self, slot: Slot, group: u32) -> impl Iterator<Item = Slot> {
         /// Bounds the scan. Holds on further products are not listed.
         const PRODUCTS_SCANNED_MAX: usize = 1_000;
-        let products = self.usage(slot).into_iter().flat_map(move |products| products.of_group(group));
-        products.take(PRODUCTS_SCANNED_MAX).flat_map(|product| self.live.iter_back(product.live))
+        let entries = self.usage(slot).into_iter().flat_map(move |entries| entries.of_group(group));
+        entries.take(PRODUCTS_SCANNED_MAX).flat_map(|entry| self.live.iter_back(entry.live_head))
     }
 
     pub(crate) fn len(&self) -> usize {

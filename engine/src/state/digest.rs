@@ -92,9 +92,9 @@ pub(crate) fn of_id(id: [u8; 16]) -> u64 {
 
 /// The sum of all object digests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Digest(u64);
+pub(crate) struct DigestSum(u64);
 
-impl Digest {
+impl DigestSum {
     pub(crate) fn add(&mut self, object: u64) {
         self.0 = self.0.wrapping_add(object);
     }
@@ -129,15 +129,15 @@ mod tests {
     #[test]
     fn kind_length_and_absence_change_the_hash() {
         let mix = Mixer::new(Kind::Text);
-        let all = [
+        let hashes = [
             mix.text(None).finish(),
             mix.text(Some("")).finish(),
             mix.text(Some("a")).finish(),
             mix.text(Some("a\0")).finish(),
             Mixer::new(Kind::Order).text(Some("a")).finish(),
         ];
-        for (at, hash) in all.iter().enumerate() {
-            assert!(!all[at + 1..].contains(hash));
+        for (index, hash) in hashes.iter().enumerate() {
+            assert!(!hashes[index + 1..].contains(hash));
         }
     }
 }

@@ -78,7 +78,7 @@ impl<T> PageDirectory<T> {
     /// Iterates over the pages that are not shared with `old`, as (number, old page, new page). Neither
     /// directory may have had pages removed. Cost: one comparison per group, and one per page in the groups
     /// that differ.
-    pub(crate) fn changes<'a>(
+    pub(crate) fn diff<'a>(
         &'a self,
         old: &'a PageDirectory<T>,
     ) -> impl Iterator<Item = (usize, Option<&'a Page<T>>, Option<&'a Page<T>>)> {
@@ -128,7 +128,7 @@ mod tests {
         page
     }
 
-    fn all(directory: &PageDirectory<usize>) -> Vec<usize> {
+    fn values(directory: &PageDirectory<usize>) -> Vec<usize> {
         directory.iter().flat_map(Page::iter).copied().collect()
     }
 
@@ -146,10 +146,10 @@ mod tests {
             assert_eq!(directory.get(0).and_then(|page| page.get(0)), Some(&first).filter(|_| number > 0));
             assert!(directory.get(directory.len()).is_none());
         }
-        assert_eq!(all(&directory), (334..1_000).collect::<Vec<_>>());
+        assert_eq!(values(&directory), (334..1_000).collect::<Vec<_>>());
         assert_eq!(directory.groups.len(), 1_000_usize.div_ceil(GROUP_LEN) - 334 / GROUP_LEN);
         (0..700).for_each(|_| directory.pop_front());
-        assert!(directory.len() == 0 && all(&directory).is_empty() && directory.groups.len() <= 1);
+        assert!(directory.len() == 0 && values(&directory).is_empty() && directory.groups.len() <= 1);
     }
 
     #[test]
@@ -165,7 +165,7 @@ mod tests {
         let copied = new.iter().flatten().zip(old.iter().flatten()).filter(|(a, b)| !Arc::ptr_eq(a, b));
         assert_eq!(copied.count(), 1);
         directory.pop_front();
-        assert_eq!(all(&snapshot), (0..200).collect::<Vec<_>>());
+        assert_eq!(values(&snapshot), (0..200).collect::<Vec<_>>());
         assert_eq!(snapshot.into_pages().count(), 200);
     }
 }

@@ -97,7 +97,7 @@ impl Partition {
             let bucket = &self.buckets[number];
             let found =
                 bucket.with_tag(tag).map(|position| bucket.slots[position]).find(|&slot| is_match(slot));
-            if found.is_some() || bucket.overflowed == 0 {
+            if found.is_some() || bucket.overflow_count == 0 {
                 return found;
             }
             number = self.next_bucket(number);
@@ -173,19 +173,19 @@ struct Bucket {
     slots: [Slot; BUCKET_WIDTH],
     len: u16,
     /// The number of entries that overflowed past this bucket. Once saturated, it never decreases.
-    overflowed: u16,
+    overflow_count: u16,
 }
 
 impl Bucket {
     /// Iterates over the positions of the entries with this tag.
     fn with_tag(&self, tag: u16) -> impl Iterator<Item = usize> + use<> {
-        let equal = || {
+        let match_mask = || {
             (0..BUCKET_WIDTH)
-                .fold(0_u32, |equal, position| equal | u32::from(self.tags[position] == tag) << position)
+                .fold(0_u32, |mask, position| mask | u32::from(self.tags[position] == tag) << position)
         };
         // Fast path: a lookup of a new buyer, key or id matches no tag, which a few SIMD instructions detect.
         let has_match = self.tags.iter().fold(false, |has_match, &other| has_match | (other == tag));
-        let mut remaining = if has_match { equal() & ((1 << self.len) - 1) } else { 0 };
+        let mut remaining = if has_match { match_mask() & ((1 << self.len) - 1) } else { 0 };
         std::iter::from_fn(move || {
             let position = remaining.trailing_zeros() as usize;
             remaining &= remaining.wrapping_sub(1);
@@ -195,14 +195,14 @@ impl Bucket {
 
     /// Returns whether an unsuccessful lookup or an insert continues to the next bucket.
     fn spills(&self) -> bool {
-        (self.overflowed > 0) | (usize::from(self.len) == BUCKET_WIDTH)
+        (self.overflow_count > 0) | (usize::from(self.len) == BUCKET_WIDTH)
     }
 
     /// Adds an entry. If the bucket is full, counts an overflow and returns `false`.
     fn put(&mut self, tag: u16, slot: Slot) -> bool {
         let position = usize::from(self.len);
         if position == BUCKET_WIDTH {
-            self.overflowed = self.overflowed.saturating_add(1);
+            self.overflow_count = self.overflow_count.saturating_add(1);
             return false;
         }
         (self.tags[position], self.slots[position]) = (tag, slot);
@@ -217,8 +217,8 @@ impl Bucket {
     }
 
     fn decrement_overflow(&mut self) {
-        if self.overflowed < u16::MAX {
-            self.overflowed -= 1;
+        if self.overflow_count < u16::MAX {
+            self.overflow_count -= 1;
         }
     }
 }
@@ -254,7 +254,7 @@ mod tests {
                 .partitions
                 .iter()
                 .flat_map(|partition| &partition.buckets)
-                .all(|bucket| bucket.len + bucket.overflowed == 0)
+                .all(|bucket| bucket.len + bucket.overflow_count == 0)
         );
     }
 
@@ -291,9 +291,9 @@ mod tests {
         let mut index = HashIndex::default();
         let bytes = (0..4_000_000).filter_map(|slot| {
             index.insert(hash(slot), slot);
-            let sampled = slot > 1_000_000 && slot % 100_000 == 0;
+            let is_sampled = slot > 1_000_000 && slot % 100_000 == 0;
             let buckets = || index.partitions.iter().map(|partition| partition.buckets.len()).sum::<usize>();
-            sampled.then(|| buckets() as f64 * 64.0 / f64::from(slot))
+            is_sampled.then(|| buckets() as f64 * 64.0 / f64::from(slot))
         });
         assert!(bytes.into_iter().all(|bytes| (8.0..=10.1).contains(&bytes)));
     }

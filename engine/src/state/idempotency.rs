@@ -70,7 +70,7 @@ pub(crate) enum Subject {
 #[derive(Clone)]
 pub(crate) struct IdempotencyRecord {
     pub(crate) key: Fingerprint,
-    pub(crate) at: LogTime,
+    pub(crate) created_at: LogTime,
     /// A reservation, a refund or a stored result.
     pub(crate) subject: Slot,
     /// The buyer whose key limit the record counts against, or [`NO_SLOT`] for operators.
@@ -80,7 +80,7 @@ pub(crate) struct IdempotencyRecord {
 
 impl IdempotencyRecord {
     pub(crate) fn expires_at(&self) -> LogTime {
-        self.at.after(RETENTION)
+        self.created_at.after(RETENTION)
     }
 
     /// `subject` is the subject's digest, and `owner` is the keyed hash of the buyer's id.
@@ -88,7 +88,7 @@ impl IdempotencyRecord {
         Mixer::new(Kind::Idempotency)
             .id(self.key.scope)
             .id(self.key.request)
-            .word(self.at.0)
+            .word(self.created_at.0)
             .word(self.kind.hash_code())
             .word(subject)
             .word(owner)
@@ -146,7 +146,7 @@ impl IdempotencyStore {
 
     /// Returns the creation time of the newest record.
     pub(crate) fn newest_time(&self) -> Option<LogTime> {
-        Some(self.records.nth(self.records.len().checked_sub(1)?)?.at)
+        Some(self.records.nth(self.records.len().checked_sub(1)?)?.created_at)
     }
 
     /// Returns the number of records that belong to operators.

@@ -37,8 +37,8 @@ impl Lane {
 
     pub(crate) fn digest(&self, mix: Mixer) -> Mixer {
         let mix = mix.word(u64::from(self.index)).word(self.gain_count);
-        self.neighbours.iter().fold(mix, |mix, Neighbour { sent, in_transit, received }| {
-            mix.word(*sent).word(*in_transit).word(*received)
+        self.neighbours.iter().fold(mix, |mix, Neighbour { last_sent, in_transit, last_received }| {
+            mix.word(*last_sent).word(*in_transit).word(*last_received)
         })
     }
 }

@@ -25,7 +25,7 @@ pub(crate) struct Charge {
     /// The amount in pending refunds, in minor units.
     pub(crate) refunding: u64,
     /// Whether a succeeded refund requested a restock, which happens once the order is fully refunded.
-    pub(crate) restock: bool,
+    pub(crate) wants_restock: bool,
 }
 
 #[derive(Clone)]
@@ -125,7 +125,7 @@ impl Order {
                 .text(Some(&charge.account))
                 .text(Some(&charge.intent))
                 .pair(u32::from(charge.attempt), charge.capture as u32)
-                .pair(0, u32::from(charge.restock))
+                .pair(0, u32::from(charge.wants_restock))
                 .word(charge.refunding)
                 .finish(),
         }

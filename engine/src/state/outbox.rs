@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use super::digest::{Digest, Kind, Mixer};
+use super::digest::{DigestSum, Kind, Mixer};
 use crate::codec;
 use crate::types::limits::OUTBOX_BYTES_MAX;
 use crate::types::{ConsumerName, Event};
@@ -24,27 +24,31 @@ const LAST_EVENT_BYTES: usize = 1 << 10;
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Page {
     /// The sequence of the first event.
-    first: u64,
+    first_sequence: u64,
     /// The end offset of each event in `bytes`.
     ends: Vec<u32>,
     bytes: Vec<u8>,
 }
 
 impl Page {
-    fn new(first: u64) -> Page {
-        Page { first, ends: Vec::with_capacity(PAGE_BYTES / 128), bytes: Vec::with_capacity(PAGE_BYTES) }
+    fn new(first_sequence: u64) -> Page {
+        Page {
+            first_sequence,
+            ends: Vec::with_capacity(PAGE_BYTES / 128),
+            bytes: Vec::with_capacity(PAGE_BYTES),
+        }
     }
 
     /// Returns the sequence after the last event.
     fn end(&self) -> u64 {
-        self.first.saturating_add(self.ends.len() as u64)
+        self.first_sequence.saturating_add(self.ends.len() as u64)
     }
 
     /// Iterates over the sequences and bytes of the events. Out-of-range offsets yield empty slices.
     fn events(&self) -> impl Iterator<Item = (u64, &[u8])> {
         let starts = std::iter::once(0).chain(self.ends.iter().copied());
         let spans = starts.zip(&self.ends).map(|(start, &end)| self.bytes.get(start as usize..end as usize));
-        (self.first..).zip(spans.map(Option::unwrap_or_default))
+        (self.first_sequence..).zip(spans.map(Option::unwrap_or_default))
     }
 
     /// Returns the events' contribution to the state hash.
@@ -55,7 +59,7 @@ impl Page {
 
     /// Returns whether the page holds only consecutive, decodable events, as [`Outbox::append`] writes them.
     pub(crate) fn is_valid(&self) -> bool {
-        let fits = self.first.checked_add(self.ends.len() as u64).is_some();
+        let fits = self.first_sequence.checked_add(self.ends.len() as u64).is_some();
         let is_complete = fits && self.ends.last().is_some_and(|&last| last as usize == self.bytes.len());
         let has_sequence =
             |sequence, bytes| codec::decode(bytes).is_ok_and(|event: Event| event.sequence == sequence);
@@ -94,7 +98,7 @@ impl Outbox {
     }
 
     /// Adds a consumer or moves its cursor, and updates `state_hash`.
-    pub(crate) fn set_cursor(&mut self, consumer: &ConsumerName, sequence: u64, state_hash: &mut Digest) {
+    pub(crate) fn set_cursor(&mut self, consumer: &ConsumerName, sequence: u64, state_hash: &mut DigestSum) {
         let before = self.consumers.insert(consumer.clone(), sequence);
         let removed = before.map_or(0, |before| digest_of_consumer(consumer, before));
         state_hash.replace(removed, digest_of_consumer(consumer, sequence));
@@ -102,14 +106,14 @@ impl Outbox {
     }
 
     /// Removes a consumer, if it exists, and updates `state_hash`.
-    pub(crate) fn remove(&mut self, consumer: &ConsumerName, state_hash: &mut Digest) {
+    pub(crate) fn remove(&mut self, consumer: &ConsumerName, state_hash: &mut DigestSum) {
         let Some(sequence) = self.consumers.remove(consumer) else { return };
         state_hash.subtract(digest_of_consumer(consumer, sequence));
         self.drop_acknowledged(state_hash);
     }
 
     /// Appends an event and updates `state_hash`.
-    pub(crate) fn append(&mut self, event: &Event, state_hash: &mut Digest) {
+    pub(crate) fn append(&mut self, event: &Event, state_hash: &mut DigestSum) {
         let is_full = |entry: &HashedPage| entry.page.bytes.len() > PAGE_BYTES - LAST_EVENT_BYTES;
         if self.pages.back().is_none_or(is_full) {
             self.pages.push_back(HashedPage { page: Arc::new(Page::new(event.sequence)), digest: 0 });
@@ -125,7 +129,7 @@ impl Outbox {
         *digest = digest.wrapping_add(added);
         state_hash.add(added);
         while self.bytes > OUTBOX_BYTES_MAX && self.pages.len() > 1 {
-            self.drop_first(state_hash);
+            self.drop_oldest_page(state_hash);
         }
     }
 
@@ -149,8 +153,8 @@ impl Outbox {
         digest
     }
 
-    pub(crate) fn is_next_page(&self, page: &Page) -> bool {
-        self.pages.back().is_none_or(|last| last.page.end() == page.first)
+    pub(crate) fn can_append_page(&self, page: &Page) -> bool {
+        self.pages.back().is_none_or(|last| last.page.end() == page.first_sequence)
     }
 
     /// Returns whether the size limit will soon drop the oldest events.
@@ -160,7 +164,7 @@ impl Outbox {
 
     /// Returns the sequence of the oldest retained event.
     pub(crate) fn oldest(&self) -> Option<u64> {
-        self.pages.front().map(|entry| entry.page.first)
+        self.pages.front().map(|entry| entry.page.first_sequence)
     }
 
     /// Returns the sequence of the newest retained event.
@@ -168,14 +172,14 @@ impl Outbox {
         self.pages.back().map(|entry| entry.page.end().saturating_sub(1))
     }
 
-    fn drop_acknowledged(&mut self, state_hash: &mut Digest) {
+    fn drop_acknowledged(&mut self, state_hash: &mut DigestSum) {
         let min_cursor = self.consumers.values().min().copied().unwrap_or(u64::MAX);
         while self.pages.front().is_some_and(|entry| entry.page.end() <= min_cursor.saturating_add(1)) {
-            self.drop_first(state_hash);
+            self.drop_oldest_page(state_hash);
         }
     }
 
-    fn drop_first(&mut self, state_hash: &mut Digest) {
+    fn drop_oldest_page(&mut self, state_hash: &mut DigestSum) {
         let Some(HashedPage { page, digest }) = self.pages.pop_front() else { return };
         self.bytes -= page.bytes.len();
         state_hash.subtract(digest);

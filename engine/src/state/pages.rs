@@ -124,11 +124,11 @@ impl<T> PagesSnapshot<T> {
     }
 
     /// Iterates over all records in pages that are not shared with `old`, as (slot, old, new).
-    pub(crate) fn changes<'a>(
+    pub(crate) fn diff<'a>(
         &'a self,
         old: &'a PagesSnapshot<T>,
     ) -> impl Iterator<Item = (Slot, Option<&'a T>, Option<&'a T>)> {
-        self.pages.changes(&old.pages).flat_map(|(number, old, new)| {
+        self.pages.diff(&old.pages).flat_map(|(number, old, new)| {
             (0..PAGE_LEN).filter_map(move |offset| {
                 let [old, new] = [old, new].map(|page| page?.get(offset));
                 (old.is_some() || new.is_some()).then_some((slot_of(number, offset), old, new))
@@ -139,9 +139,9 @@ impl<T> PagesSnapshot<T> {
     /// Returns a map from each occupied slot to its dense index.
     pub(crate) fn ranks(&self) -> Ranks {
         let starts = self.pages.iter().scan(0, |start, page| {
-            let this = *start;
+            let page_start = *start;
             *start += page.len();
-            Some((this, page.occupied()))
+            Some((page_start, page.occupied()))
         });
         Ranks { starts: starts.collect() }
     }
@@ -202,15 +202,15 @@ mod tests {
         pages.insert(100_000);
         pages.insert(100_001);
         let new = pages.snapshot();
-        let changed = new.changes(&old).filter(|(_, old, new)| old != new).collect::<Vec<_>>();
+        let changed = new.diff(&old).filter(|(_, old, new)| old != new).collect::<Vec<_>>();
         let expected = [
             (70_000, Some(&70_000), Some(&7)),
             (99_999, Some(&99_999), Some(&100_000)),
             (100_000, None, Some(&100_001)),
         ];
         assert_eq!(changed, expected);
-        assert_eq!(new.changes(&old).count(), 2 * PAGE_LEN + 1);
-        assert_eq!(new.changes(&new).count(), 0);
+        assert_eq!(new.diff(&old).count(), 2 * PAGE_LEN + 1);
+        assert_eq!(new.diff(&new).count(), 0);
         assert!(new.enumerate().all(|(slot, &number)| slot == number || slot == 70_000 || slot > 99_998));
     }
 

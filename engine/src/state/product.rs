@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::digest::{Digest, Kind, Mixer};
+use super::digest::{DigestSum, Kind, Mixer};
 use super::hash_index::HashIndex;
 use super::lane::{self, Lane};
 use super::pages::{Pages, PagesSnapshot};
@@ -11,13 +11,13 @@ use super::{InvariantViolation, Slot, hashing};
 use crate::codec::Extension;
 use crate::types::view::ProductView;
 use crate::types::{
-    ConflictState, Description, Details, GroupId, LogTime, ProductId, ProductStatus, Refusal, Stock,
+    ConflictState, Details, GroupId, LogTime, ProductId, ProductStatus, Refusal, SaleTerms, Stock,
 };
 
 #[derive(Clone)]
 pub(crate) struct Product {
     pub(crate) id: ProductId,
-    pub(crate) description: Description,
+    pub(crate) terms: SaleTerms,
     pub(crate) details: Extension<Details>,
     pub(crate) revision: u64,
     pub(crate) stock: Stock,
@@ -30,32 +30,32 @@ pub(crate) struct Product {
     /// The keyed hash of the id.
     pub(crate) hash: u64,
     /// The cached digest of the id, sale terms and details, which rarely change.
-    pub(crate) description_digest: u64,
+    pub(crate) catalog_digest: u64,
     /// The lane state of a multi-lane product. Boxed because most products have none.
     pub(crate) lane: Option<Box<Lane>>,
-    pub(crate) changes: ChangeState,
+    pub(crate) tracking: ChangeTracking,
 }
 
 /// Change tracking for a product. Not replicated.
 #[derive(Clone, Default)]
-pub(crate) struct ChangeState {
+pub(crate) struct ChangeTracking {
     /// The product's current contribution to the state hash, or 0 before the first flush.
     flushed_digest: u64,
     /// Whether the product changed since the last flush.
-    dirty: bool,
+    is_dirty: bool,
     /// Whether the product changed since the last [`Products::take_changed`].
-    unreported: bool,
+    is_unreported: bool,
 }
 
 impl Product {
-    pub(crate) fn new(id: ProductId, description: Description, now: LogTime) -> Product {
-        let units = description.stock;
+    pub(crate) fn new(id: ProductId, terms: SaleTerms, now: LogTime) -> Product {
+        let units = terms.stock;
         Product {
             stock: Stock { total: units, available: units, held: 0, sold: 0, version: 1 },
-            description_digest: digest_of_description(&id, &description, &Extension::default()),
+            catalog_digest: digest_of_catalog_data(&id, &terms, &Extension::default()),
             details: Extension::default(),
             id,
-            description,
+            terms,
             lane: None,
             revision: 1,
             created_at: now,
@@ -64,34 +64,30 @@ impl Product {
             archived: false,
             group: 0,
             hash: 0,
-            changes: ChangeState::default(),
+            tracking: ChangeTracking::default(),
         }
     }
 
     /// Creates one lane of a multi-lane product, with its share of the stock.
-    pub(crate) fn of_lane(id: ProductId, description: Description, lane: u16, now: LogTime) -> Product {
-        let lanes = description.lanes;
-        let units = lane::share(description.stock, lanes, lane);
+    pub(crate) fn of_lane(id: ProductId, terms: SaleTerms, lane: u16, now: LogTime) -> Product {
+        let lanes = terms.lanes;
+        let units = lane::share(terms.stock, lanes, lane);
         Product {
             stock: Stock { total: units, available: units, held: 0, sold: 0, version: 1 },
             lane: Some(Box::new(Lane::new(lane, lanes))),
-            ..Product::new(id, description, now)
+            ..Product::new(id, terms, now)
         }
     }
 
     pub(crate) fn with_details(self, details: Details) -> Product {
         let details = Extension(details);
-        Product {
-            description_digest: digest_of_description(&self.id, &self.description, &details),
-            details,
-            ..self
-        }
+        Product { catalog_digest: digest_of_catalog_data(&self.id, &self.terms, &details), details, ..self }
     }
 
-    pub(crate) fn revise(&mut self, description: Description, details: Details) {
+    pub(crate) fn revise(&mut self, terms: SaleTerms, details: Details) {
         self.details = Extension(details);
-        self.description_digest = digest_of_description(&self.id, &description, &self.details);
-        self.description = description;
+        self.catalog_digest = digest_of_catalog_data(&self.id, &terms, &self.details);
+        self.terms = terms;
         self.revision += 1;
     }
 
@@ -112,9 +108,9 @@ impl Product {
             ProductStatus::Frozen
         } else if self.paused {
             ProductStatus::Paused
-        } else if self.description.closes_at.is_some_and(|closes_at| now >= closes_at) {
+        } else if self.terms.closes_at.is_some_and(|closes_at| now >= closes_at) {
             ProductStatus::Closed
-        } else if now < self.description.opens_at {
+        } else if now < self.terms.opens_at {
             ProductStatus::Scheduled
         } else if self.stock.available == 0 {
             ProductStatus::SoldOut
@@ -125,13 +121,13 @@ impl Product {
 
     /// Returns the refusal for a command that the product's payment mode does not support.
     pub(crate) fn payment_mode_mismatch(&self, now: LogTime) -> Refusal {
-        Refusal::Conflict(ConflictState::PaymentModeMismatch(self.status(now), self.description.payment))
+        Refusal::Conflict(ConflictState::PaymentModeMismatch(self.status(now), self.terms.payment))
     }
 
     pub(crate) fn view(&self, now: LogTime) -> ProductView {
         ProductView {
             id: self.id.clone(),
-            description: self.description.clone(),
+            terms: self.terms.clone(),
             details: self.details.clone(),
             revision: self.revision,
             status: self.status(now),
@@ -144,7 +140,7 @@ impl Product {
         let Stock { total, available, held, sold, version } = self.stock;
         let flags = u64::from(self.paused) | u64::from(self.frozen) << 1 | u64::from(self.archived) << 2;
         let numbers = [
-            self.description_digest,
+            self.catalog_digest,
             self.revision,
             total,
             available,
@@ -159,12 +155,8 @@ impl Product {
     }
 }
 
-pub(crate) fn digest_of_description(
-    id: &ProductId,
-    description: &Description,
-    details: &Extension<Details>,
-) -> u64 {
-    Mixer::new(Kind::Text).text(Some(id)).encoded(&(description, details)).finish()
+pub(crate) fn digest_of_catalog_data(id: &ProductId, terms: &SaleTerms, details: &Extension<Details>) -> u64 {
+    Mixer::new(Kind::Text).text(Some(id)).encoded(&(terms, details)).finish()
 }
 
 /// All products of a shard. They are never removed, so slots are in creation order.
@@ -174,11 +166,11 @@ pub(crate) struct Products {
     index: HashIndex,
     by_id: BTreeMap<ProductId, Slot>,
     groups: BTreeMap<String, u32>,
-    windows: BTreeSet<(LogTime, ProductId)>,
+    window_timers: BTreeSet<(LogTime, ProductId)>,
     dirty: Vec<Slot>,
     unreported: Vec<Slot>,
     /// The product that changed last. During a flash sale, most lookups are for it.
-    latest: Option<Slot>,
+    last_changed: Option<Slot>,
 }
 
 impl Products {
@@ -189,7 +181,7 @@ impl Products {
     /// Finds a product by id. Skips hashing and lookup for the product that changed last.
     pub(crate) fn find(&self, secret: &[u8; 16], id: &str) -> Option<Slot> {
         let is_match = |slot| &*self.pages.at(slot).id == id;
-        self.latest
+        self.last_changed
             .filter(|&slot| is_match(slot))
             .or_else(|| self.index.find(hashing::of_text(secret, id), is_match))
     }
@@ -200,13 +192,13 @@ impl Products {
 
     /// Returns a product for writing, increments its stock version and marks it as changed.
     pub(crate) fn change(&mut self, slot: Slot) -> &mut Product {
-        self.latest = Some(slot);
+        self.last_changed = Some(slot);
         let product = self.pages.at_mut(slot);
         product.stock.version = product.stock.version.saturating_add(1);
-        if !std::mem::replace(&mut product.changes.dirty, true) {
+        if !std::mem::replace(&mut product.tracking.is_dirty, true) {
             self.dirty.push(slot);
         }
-        if !std::mem::replace(&mut product.changes.unreported, true) {
+        if !std::mem::replace(&mut product.tracking.is_unreported, true) {
             self.unreported.push(slot);
         }
         product
@@ -230,7 +222,7 @@ impl Products {
     pub(crate) fn add(&mut self, secret: &[u8; 16], mut product: Product) -> Slot {
         product.hash = hashing::of_text(secret, &product.id);
         product.group = self.group_number(product.id.group());
-        product.changes = ChangeState { dirty: true, unreported: true, flushed_digest: 0 };
+        product.tracking = ChangeTracking { is_dirty: true, is_unreported: true, flushed_digest: 0 };
         let (id, hash) = (product.id.clone(), product.hash);
         let slot = self.pages.insert(product);
         self.index.insert(hash, slot);
@@ -251,27 +243,27 @@ impl Products {
         if product.archived {
             return;
         }
-        for at in window_times(&product.description).filter(|&at| at > now) {
-            self.windows.insert((at, product.id.clone()));
+        for at in window_times(&product.terms).filter(|&at| at > now) {
+            self.window_timers.insert((at, product.id.clone()));
         }
     }
 
     /// Removes the timers set by [`Products::schedule`].
     pub(crate) fn unschedule(&mut self, slot: Slot) {
         let product = self.pages.at(slot);
-        for at in window_times(&product.description) {
-            self.windows.remove(&(at, product.id.clone()));
+        for at in window_times(&product.terms) {
+            self.window_timers.remove(&(at, product.id.clone()));
         }
     }
 
     /// Returns the next time at which a sale opens or closes.
     pub(crate) fn next_window(&self) -> Option<LogTime> {
-        self.windows.first().map(|&(at, _)| at)
+        self.window_timers.first().map(|&(at, _)| at)
     }
 
     /// Iterates over all opening and closing times in order.
     pub(crate) fn windows(&self) -> impl Iterator<Item = LogTime> {
-        self.windows.iter().map(|&(at, _)| at)
+        self.window_timers.iter().map(|&(at, _)| at)
     }
 
     /// Removes the earliest window timer if it is due at `at`, and returns its product.
@@ -279,24 +271,25 @@ impl Products {
         if self.next_window() != Some(at) {
             return None;
         }
-        let (_, id) = self.windows.pop_first()?;
+        let (_, id) = self.window_timers.pop_first()?;
         self.by_id.get(&id).copied()
     }
 
     /// Updates the state hash for the products that changed.
-    pub(crate) fn flush_digests(&mut self, digest: &mut Digest) {
+    pub(crate) fn flush_digests(&mut self, digest: &mut DigestSum) {
         for slot in self.dirty.drain(..) {
             let product = self.pages.at_mut(slot);
             let new_digest = product.digest();
-            digest.replace(product.changes.flushed_digest, new_digest);
-            product.changes = ChangeState { flushed_digest: new_digest, dirty: false, ..product.changes };
+            digest.replace(product.tracking.flushed_digest, new_digest);
+            product.tracking =
+                ChangeTracking { flushed_digest: new_digest, is_dirty: false, ..product.tracking };
         }
     }
 
     /// Returns the products that changed since the last call.
     pub(crate) fn take_changed(&mut self) -> Vec<Slot> {
         let unreported = std::mem::take(&mut self.unreported);
-        unreported.iter().for_each(|&slot| self.pages.at_mut(slot).changes.unreported = false);
+        unreported.iter().for_each(|&slot| self.pages.at_mut(slot).tracking.is_unreported = false);
         unreported
     }
 
@@ -324,6 +317,6 @@ impl Products {
     }
 }
 
-fn window_times(description: &Description) -> impl Iterator<Item = LogTime> + use<> {
-    [Some(description.opens_at), description.closes_at].into_iter().flatten()
+fn window_times(terms: &SaleTerms) -> impl Iterator<Item = LogTime> + use<> {
+    [Some(terms.opens_at), terms.closes_at].into_iter().flatten()
 }

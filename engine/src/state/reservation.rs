@@ -26,14 +26,14 @@ pub(crate) struct Reservation {
     /// The resulting order. Derived from the order, which stores the reservation's id.
     pub(crate) order: Slot,
     /// The hold duration in milliseconds, at most one day.
-    pub(crate) hold: u32,
+    pub(crate) hold_ms: u32,
     pub(crate) currency: Currency,
     pub(crate) status: ReservationStatus,
 }
 
 impl Reservation {
     pub(crate) fn expires_at(&self) -> LogTime {
-        self.created_at.after(LogDuration(u64::from(self.hold)))
+        self.created_at.after(LogDuration(u64::from(self.hold_ms)))
     }
 
     /// Returns the deadline for confirming an external payment, regardless of when the payment started.
@@ -100,7 +100,7 @@ impl Reservation {
             .word(self.sequence_or_expiry)
             .word(self.created_at.0)
             .word(self.amount)
-            .pair(self.quantity, self.hold)
+            .pair(self.quantity, self.hold_ms)
             .pair(u32::from_le_bytes([a, b, c, 0]), self.status as u32)
             .word(product)
             .word(buyer);

@@ -44,7 +44,7 @@ pub(crate) enum Stage {
     /// Irrevocable: the amount should not have been captured and is being refunded.
     Compensating,
     /// Nothing is authorized, and any captured amount was refunded.
-    Dead,
+    Closed,
 }
 
 /// One attempt to pay a reservation through the provider.
@@ -61,7 +61,7 @@ pub(crate) struct PaymentAttempt {
     pub(crate) started_at: Option<LogTime>,
     /// The earliest time at which the provider may have seen the current operation. Once a compensating
     /// refund has succeeded, the time of that success.
-    pub(crate) since: LogTime,
+    pub(crate) step_started_at: LogTime,
     pub(crate) stage: Stage,
     pub(crate) intent: Option<IntentId>,
     pub(crate) capture_before: Option<LogTime>,
@@ -80,7 +80,7 @@ impl PaymentAttempt {
             order,
             requested_at: now,
             started_at: None,
-            since: now,
+            step_started_at: now,
             stage: Stage::Queued,
             intent: None,
             capture_before: None,
@@ -115,8 +115,10 @@ impl PaymentAttempt {
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         match self.stage {
             Stage::Captured => None,
-            Stage::Dead if self.needs_poll() => Some(LogTime::NEVER),
-            Stage::Dead => self.compensation.as_ref().map(|_| self.since.after(REFUND_RECHECK_PERIOD)),
+            Stage::Closed if self.needs_poll() => Some(LogTime::NEVER),
+            Stage::Closed => {
+                self.compensation.as_ref().map(|_| self.step_started_at.after(REFUND_RECHECK_PERIOD))
+            }
             _ => Some(LogTime::NEVER),
         }
     }
@@ -135,7 +137,7 @@ impl PaymentAttempt {
     /// Returns the attempt's alarms, each 0 or 1. Refunding a late capture clears `capture_failed`.
     pub(crate) fn alarms(&self) -> Alarms {
         let capture_failed = matches!(self.error, Some(PaymentError::CaptureFailed(_)));
-        let is_refunded = self.stage == Stage::Dead && self.compensation.is_some();
+        let is_refunded = self.stage == Stage::Closed && self.compensation.is_some();
         Alarms {
             unsettled: u64::from(self.stage == Stage::Unsettled),
             compensating: u64::from(self.stage == Stage::Compensating),
@@ -161,7 +163,7 @@ impl PaymentAttempt {
             Stage::Authorized | Stage::Captured => PaymentStatus::Authorized,
             Stage::Cancelling => PaymentStatus::Cancelling,
             Stage::Compensating if is_paying => PaymentStatus::Cancelling,
-            Stage::Declined | Stage::Dead => PaymentStatus::Declined,
+            Stage::Declined | Stage::Closed => PaymentStatus::Declined,
             Stage::Unsettled | Stage::Compensating => PaymentStatus::Unsettled,
         }
     }
@@ -308,9 +310,9 @@ impl Sagas {
     }
 
     fn update_alarms(&mut self, before: &Alarms, after: &Alarms) {
-        let all = &mut self.alarms;
-        all.unsettled = all.unsettled + after.unsettled - before.unsettled;
-        all.compensating = all.compensating + after.compensating - before.compensating;
-        all.capture_failed = all.capture_failed + after.capture_failed - before.capture_failed;
+        let total = &mut self.alarms;
+        total.unsettled = total.unsettled + after.unsettled - before.unsettled;
+        total.compensating = total.compensating + after.compensating - before.compensating;
+        total.capture_failed = total.capture_failed + after.capture_failed - before.capture_failed;
     }
 }

@@ -18,7 +18,7 @@ pub(crate) struct StatsByProduct {
 struct TrackedStats {
     stats: SalesStats,
     /// Whether the statistics changed since the last [`StatsByProduct::take_changed`].
-    changed: bool,
+    is_changed: bool,
 }
 
 impl StatsByProduct {
@@ -64,7 +64,7 @@ impl StatsByProduct {
         let changed = std::mem::take(&mut self.changed);
         let take_stats = |slot| {
             let entry = self.pages.at_mut(slot);
-            entry.changed = false;
+            entry.is_changed = false;
             (slot, entry.stats.clone())
         };
         changed.into_iter().map(take_stats).collect()
@@ -76,7 +76,7 @@ impl StatsByProduct {
             self.pages.insert(TrackedStats::default());
         }
         let entry = self.pages.at_mut(product);
-        if !std::mem::replace(&mut entry.changed, true) {
+        if !std::mem::replace(&mut entry.is_changed, true) {
             self.changed.push(product);
         }
         &mut entry.stats

@@ -31,35 +31,35 @@ impl Default for Timers {
 
 impl Timers {
     /// Arms a live reservation's timer.
-    pub(crate) fn arm(&mut self, at: LogTime, slot: Slot) {
+    pub(crate) fn arm(&mut self, deadline: LogTime, slot: Slot) {
         // Fast path: holds on one product have the same duration, so most share the latest deadline.
-        let mut last = self.deadlines.last_entry().filter(|last| *last.key() == at);
+        let mut last = self.deadlines.last_entry().filter(|last| *last.key() == deadline);
         let bucket = match &mut last {
             Some(last) => last.get_mut(),
-            None => self.deadlines.entry(at).or_insert(Bucket { first: NO_SLOT, count: 0 }),
+            None => self.deadlines.entry(deadline).or_insert(Bucket { first: NO_SLOT, count: 0 }),
         };
         self.lists.push(&mut bucket.first, slot);
         bucket.count += 1;
     }
 
     /// Removes a timer set by [`Timers::arm`].
-    pub(crate) fn disarm(&mut self, at: LogTime, slot: Slot) {
-        let Some(bucket) = self.deadlines.get_mut(&at) else { return };
+    pub(crate) fn disarm(&mut self, deadline: LogTime, slot: Slot) {
+        let Some(bucket) = self.deadlines.get_mut(&deadline) else { return };
         if !self.lists.contains(slot) {
             return;
         }
         self.lists.remove(&mut bucket.first, slot);
         bucket.count = bucket.count.saturating_sub(1);
         if bucket.first == NO_SLOT {
-            self.deadlines.remove(&at);
+            self.deadlines.remove(&deadline);
         }
     }
 
     /// Checks that the reservation has a timer at `deadline`, as far as that is possible without scanning the
     /// list.
-    pub(crate) fn check(&self, at: LogTime, slot: Slot) -> Result<(), InvariantViolation> {
-        let armed = self.lists.contains(slot) && self.deadlines.contains_key(&at);
-        if armed { Ok(()) } else { Err(InvariantViolation) }
+    pub(crate) fn check(&self, deadline: LogTime, slot: Slot) -> Result<(), InvariantViolation> {
+        let is_armed = self.lists.contains(slot) && self.deadlines.contains_key(&deadline);
+        if is_armed { Ok(()) } else { Err(InvariantViolation) }
     }
 
     pub(crate) fn prefetch(&self, slot: Slot) {
@@ -67,19 +67,19 @@ impl Timers {
     }
 
     /// Returns the earliest deadline.
-    pub(crate) fn first(&self) -> Option<LogTime> {
-        self.deadlines.first_key_value().map(|(&at, _)| at)
+    pub(crate) fn next_deadline(&self) -> Option<LogTime> {
+        self.deadlines.first_key_value().map(|(&deadline, _)| deadline)
     }
 
     /// Iterates over the reservations with this deadline.
-    pub(crate) fn at(&self, at: LogTime) -> impl Iterator<Item = Slot> {
-        let first = self.deadlines.get(&at).map_or(NO_SLOT, |bucket| bucket.first);
+    pub(crate) fn due_at(&self, due_at: LogTime) -> impl Iterator<Item = Slot> {
+        let first = self.deadlines.get(&due_at).map_or(NO_SLOT, |bucket| bucket.first);
         self.lists.iter(first)
     }
 
     /// Removes all remaining timers with this deadline.
-    pub(crate) fn clear(&mut self, at: LogTime) {
-        let Some(mut bucket) = self.deadlines.remove(&at) else { return };
+    pub(crate) fn clear(&mut self, deadline: LogTime) {
+        let Some(mut bucket) = self.deadlines.remove(&deadline) else { return };
         while bucket.first != NO_SLOT {
             let slot = bucket.first;
             self.lists.remove(&mut bucket.first, slot);
@@ -87,8 +87,8 @@ impl Timers {
     }
 
     /// Iterates over the deadlines in order, each with its number of timers.
-    pub(crate) fn instants(&self) -> impl Iterator<Item = (LogTime, usize)> {
-        self.deadlines.iter().map(|(&at, bucket)| (at, bucket.count as usize))
+    pub(crate) fn deadline_counts(&self) -> impl Iterator<Item = (LogTime, usize)> {
+        self.deadlines.iter().map(|(&deadline, bucket)| (deadline, bucket.count as usize))
     }
 
     /// Starts or restarts a final reservation's retention by moving it to the end of the list.
@@ -98,7 +98,7 @@ impl Timers {
     }
 
     /// Removes a reservation from the retention list.
-    pub(crate) fn release(&mut self, slot: Slot) {
+    pub(crate) fn end_retention(&mut self, slot: Slot) {
         self.lists.remove(&mut self.retained, slot);
     }
 
@@ -113,15 +113,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn instants_are_sorted_with_counts() {
+    fn deadlines_are_sorted_with_counts() {
         let mut timers = Timers::default();
-        for (at, slot) in [(30, 0), (10, 1), (30, 2), (20, 3)] {
-            timers.arm(LogTime(at), slot);
+        for (deadline, slot) in [(30, 0), (10, 1), (30, 2), (20, 3)] {
+            timers.arm(LogTime(deadline), slot);
         }
         timers.disarm(LogTime(20), 3);
-        assert_eq!(timers.instants().collect::<Vec<_>>(), [(LogTime(10), 1), (LogTime(30), 2)]);
-        assert_eq!(timers.first(), Some(LogTime(10)));
-        assert_eq!(timers.at(LogTime(30)).collect::<Vec<_>>(), [0, 2]);
+        assert_eq!(timers.deadline_counts().collect::<Vec<_>>(), [(LogTime(10), 1), (LogTime(30), 2)]);
+        assert_eq!(timers.next_deadline(), Some(LogTime(10)));
+        assert_eq!(timers.due_at(LogTime(30)).collect::<Vec<_>>(), [0, 2]);
     }
 
     #[test]
@@ -142,7 +142,7 @@ mod tests {
         (0..3).for_each(|slot| timers.retain(slot));
         timers.retain(0);
         assert_eq!(timers.retained().collect::<Vec<_>>(), [1, 2, 0]);
-        timers.release(1);
+        timers.end_retention(1);
         assert_eq!(timers.retained().next(), Some(2));
     }
 
@@ -151,7 +151,7 @@ mod tests {
         let mut timers = Timers::default();
         (0..3).for_each(|slot| timers.arm(LogTime(10), slot));
         timers.clear(LogTime(10));
-        assert_eq!(timers.first(), None);
+        assert_eq!(timers.next_deadline(), None);
         assert_eq!(timers.check(LogTime(10), 1), Err(InvariantViolation));
     }
 }

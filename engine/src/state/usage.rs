@@ -18,7 +18,7 @@ pub(crate) struct ProductUsage {
     /// Units in live holds and in orders that were not restocked.
     pub(crate) units: u32,
     /// The head of the list of the buyer's live reservations of this product.
-    pub(crate) live: Slot,
+    pub(crate) live_head: Slot,
 }
 
 /// Maximum number of entries searched linearly. Beyond it, a tree is used.
@@ -92,7 +92,7 @@ impl BuyerUsage {
         }
         match self.get_mut(key) {
             Some(entry) => entry.units = entry.units.saturating_add(units),
-            None => self.insert(ProductUsage { key, units, live: NO_SLOT }),
+            None => self.insert(ProductUsage { key, units, live_head: NO_SLOT }),
         }
     }
 
@@ -100,7 +100,7 @@ impl BuyerUsage {
     pub(crate) fn subtract(&mut self, key: UsageKey, units: u32) {
         let Some(entry) = self.get_mut(key) else { return };
         entry.units = entry.units.saturating_sub(units);
-        let is_empty = entry.units == 0 && entry.live == NO_SLOT;
+        let is_empty = entry.units == 0 && entry.live_head == NO_SLOT;
         if let BuyerUsage::Many(tree) = self {
             let sum = tree.units_by_group.entry(key.group).or_default();
             *sum = sum.saturating_sub(u64::from(units));
@@ -122,8 +122,8 @@ impl BuyerUsage {
                 *self = BuyerUsage::Few(entries);
             }
             BuyerUsage::Few(entries) if entries.len() < LINEAR_SEARCH_MAX => {
-                let at = entries.partition_point(|other| other.key < entry.key);
-                entries.insert(at, entry);
+                let index = entries.partition_point(|other| other.key < entry.key);
+                entries.insert(index, entry);
             }
             BuyerUsage::Few(entries) => *self = BuyerUsage::Many(Box::new(UsageTree::new(entries, entry))),
             BuyerUsage::Many(tree) => {

@@ -12,7 +12,7 @@ use super::time::LogTime;
 /// The newest rules version that this build supports. A rules version fixes which commands exist and how they
 /// are applied. Each batch is applied under the version in [`Batch::rules`], so the behaviour of a released
 /// version must never change.
-pub const RULES: u16 = 2;
+pub const MAX_RULES: u16 = 2;
 
 /// The rules version of a new shard, until [`Command::ActivateRules`] raises it.
 pub const INITIAL_RULES: u16 = 1;
@@ -55,7 +55,7 @@ impl Batch {
     /// [`Shard::apply`]: crate::Shard::apply
     pub fn activated_rules(&self) -> Option<u16> {
         let versions = self.proposals.iter().filter_map(|proposal| match &proposal.command {
-            Command::ActivateRules(rules) => Some(rules.version),
+            Command::ActivateRules(activate) => Some(activate.version),
             _ => None,
         });
         versions.max()

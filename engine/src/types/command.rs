@@ -6,7 +6,7 @@ use super::id::{AdjustmentId, OrderId, RefundId, ReservationId};
 use super::lane::Transfer;
 use super::metadata::Metadata;
 use super::money::Money;
-use super::product::{Description, Details};
+use super::product::{Details, SaleTerms};
 use super::saga::{PaymentParams, TaskReport};
 use super::text::{
     BuyerId, ConsumerName, GroupId, IntentId, PaymentReference, ProductId, ProviderEventId, Reason,
@@ -122,7 +122,7 @@ pub struct PutProduct {
     /// The product.
     pub product: ProductId,
     /// The new sale terms.
-    pub description: Description,
+    pub terms: SaleTerms,
     /// The required revision. 0 requires that the product does not exist yet.
     pub if_revision: Option<u64>,
 }
@@ -250,11 +250,11 @@ pub struct Reserve {
     pub reference: Option<Reference>,
     /// Whether the buyer requests an immediate order without a payment method. Only products with payment
     /// mode `None` allow this.
-    pub purchase: bool,
+    pub order_immediately: bool,
 }
 
 impl Reserve {
-    pub(super) fn rules(&self) -> u16 {
+    pub(super) fn required_rules(&self) -> u16 {
         if !self.metadata.is_empty() {
             return 2;
         }

@@ -12,7 +12,7 @@ pub struct Event {
     /// The position among the shard's events, starting at 1 and without gaps.
     pub sequence: u64,
     /// The log time of the change.
-    pub at: LogTime,
+    pub occurred_at: LogTime,
     /// The changed object.
     pub payload: EventPayload,
 }
@@ -21,7 +21,7 @@ impl Event {
     /// Returns the event's unique id, which is the same on every node. The id includes the time because a
     /// shard restored from a backup reuses sequence numbers.
     pub fn id(&self, shard: ShardId) -> EventId {
-        EventId::new(shard, self.at.0, self.sequence)
+        EventId::new(shard, self.occurred_at.0, self.sequence)
     }
 }
 

@@ -74,7 +74,7 @@ mod tests {
             quantity,
             metadata: Default::default(),
             reference: None,
-            purchase: false,
+            order_immediately: false,
         })
     }
 

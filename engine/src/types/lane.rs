@@ -33,11 +33,11 @@ pub struct Transfer {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Neighbour {
     /// The number of the last transfer sent to the other lane.
-    pub sent: u64,
+    pub last_sent: u64,
     /// The units of that transfer, or 0 once it is settled. They count as available at the destination.
     pub in_transit: u64,
     /// The number of the last transfer received from the other lane.
-    pub received: u64,
+    pub last_received: u64,
 }
 
 /// A point-in-time view of a lane.

@@ -20,7 +20,7 @@ pub mod text;
 pub mod time;
 pub mod view;
 
-pub use batch::{Batch, INITIAL_RULES, Proposal, RULES};
+pub use batch::{Batch, INITIAL_RULES, MAX_RULES, Proposal};
 pub use command::Command;
 pub use event::{Event, EventPayload};
 pub use id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ShardId};
@@ -28,7 +28,7 @@ pub use idempotency::{Fingerprint, IdempotencyScope};
 pub use metadata::{InvalidMetadata, Metadata};
 pub use money::{Currency, Money};
 pub use outcome::{CommandResult, Done, Outcome, SubmitError};
-pub use product::{Description, Details, PaymentMode, ProductFilter, ProductStatus, Stock};
+pub use product::{Details, PaymentMode, ProductFilter, ProductStatus, SaleTerms, Stock};
 pub use query::{Query, ShardResponse};
 pub use refusal::{ConflictState, Field, Refusal};
 pub use stats::{Revenue, SalesStats};

@@ -55,10 +55,10 @@ impl<'a> PaymentStart<'a> {
 impl Command {
     /// Returns the rules version that this command requires. It must not be proposed or sent to another node
     /// until that version is active.
-    pub fn rules(&self) -> u16 {
+    pub fn required_rules(&self) -> u16 {
         match self {
-            Command::Reserve(reserve) => reserve.rules(),
-            Command::Purchase(purchase) => purchase.reserve.rules(),
+            Command::Reserve(reserve) => reserve.required_rules(),
+            Command::Purchase(purchase) => purchase.reserve.required_rules(),
             Command::Cancel(Cancel { buyer, .. })
             | Command::Checkout(Checkout { buyer, .. })
             | Command::Confirm(Confirm { buyer, .. })
@@ -92,7 +92,7 @@ impl Command {
     #[inline]
     pub fn policy(&self) -> Policy<'_> {
         let plain = Policy::default();
-        let changes =
+        let targeting =
             |reservation: ReservationId| Policy { target: Some(Target::Reservation(reservation)), ..plain };
         match self {
             Command::Reserve(reserve) => Policy { attempt: Some(Attempt::from(reserve)), ..plain },
@@ -101,12 +101,14 @@ impl Command {
                 payment: Some(PaymentStart::Purchase(purchase)),
                 ..plain
             },
-            Command::Pay(pay) => Policy { payment: Some(PaymentStart::Pay(pay)), ..changes(pay.reservation) },
+            Command::Pay(pay) => {
+                Policy { payment: Some(PaymentStart::Pay(pay)), ..targeting(pay.reservation) }
+            }
             Command::Cancel(Cancel { reservation, .. }) | Command::Confirm(Confirm { reservation, .. }) => {
-                Policy { is_idempotent: true, ..changes(*reservation) }
+                Policy { is_idempotent: true, ..targeting(*reservation) }
             }
             Command::Checkout(Checkout { reservation, .. })
-            | Command::Release(Release { reservation, .. }) => changes(*reservation),
+            | Command::Release(Release { reservation, .. }) => targeting(*reservation),
             Command::Refund(refund) => Policy { target: Some(Target::Order(refund.order)), ..plain },
             Command::Report(_) | Command::ProviderEvent(_) => Policy { is_idempotent: true, ..plain },
             Command::InitShard(_)

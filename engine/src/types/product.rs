@@ -20,7 +20,7 @@ pub enum PaymentMode {
 
 /// A product's name and sale terms, set by the merchant.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Description {
+pub struct SaleTerms {
     /// The display name.
     pub name: Name,
     /// The unit price. Existing holds keep their original price.

@@ -32,7 +32,7 @@ pub enum Query {
 
 impl Query {
     /// Returns the rules version that a leader needs to decode this query.
-    pub fn rules(&self) -> u16 {
+    pub fn required_rules(&self) -> u16 {
         match self {
             Query::Product(_) | Query::Refund(_) => 1,
             Query::Reservation(_, buyer) | Query::Order(_, buyer) => rules_for_id(buyer.as_deref()),

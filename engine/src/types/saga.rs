@@ -43,7 +43,7 @@ pub struct Task {
     pub price: Money,
     /// The earliest time at which the provider may have seen this attempt or refund. The provider expires
     /// idempotency keys, so a key is not reused more than 23 hours after this time.
-    pub since: LogTime,
+    pub step_started_at: LogTime,
     /// The deadline. The earliest runs first, and [`LogTime::NEVER`] means retry indefinitely.
     pub due: LogTime,
     /// The number of the latest webhook event, if no poll has covered it yet. If set, poll the intent or
@@ -171,13 +171,13 @@ pub enum ProviderResult {
     /// The amount can no longer be captured.
     CaptureFailed(DeclineCode),
     /// The compensating refund was created with this id.
-    CompensationMade(ProviderRefundId),
+    CompensationCreated(ProviderRefundId),
     /// The compensating refund succeeded.
     Compensated,
     /// The compensating refund failed, so another one is needed.
     CompensationFailed(DeclineCode),
     /// A refund was created with this provider id.
-    RefundMade(RefundId, ProviderRefundId),
+    RefundCreated(RefundId, ProviderRefundId),
     /// A refund succeeded.
     RefundSucceeded(RefundId),
     /// A refund failed permanently.

@@ -299,12 +299,14 @@ impl GroupId {
     ) -> impl Iterator<Item = &'a T> + use<'a, T> {
         // The ids are not contiguous: `shoe-red` sorts between `shoe` and `shoe.42`.
         let after = after.map_or("", |id| id);
-        let bare = products.get(&**self).filter(|_| &**self > after);
+        let exact_match = products.get(&**self).filter(|_| &**self > after);
         let prefix = format!("{self}.");
         let start =
             if after < prefix.as_str() { Bound::Included(prefix.as_str()) } else { Bound::Excluded(after) };
         let rest = products.range::<str, _>((start, Bound::Unbounded));
-        bare.into_iter().chain(rest.take_while(|(id, _)| id.group() == &**self).map(|(_, member)| member))
+        exact_match
+            .into_iter()
+            .chain(rest.take_while(|(id, _)| id.group() == &**self).map(|(_, member)| member))
     }
 }
 

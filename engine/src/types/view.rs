@@ -5,7 +5,7 @@ use bincode::{Decode, Encode};
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId};
 use super::metadata::Metadata;
 use super::money::Money;
-use super::product::{Description, Details, ProductStatus, Stock};
+use super::product::{Details, ProductStatus, SaleTerms, Stock};
 use super::text::{BuyerId, DeclineCode, NextAction, PaymentReference, ProductId, Reason, Reference, Sku};
 use super::time::LogTime;
 use crate::codec::Extension;
@@ -16,7 +16,7 @@ pub struct ProductView {
     /// The product's id.
     pub id: ProductId,
     /// The name and sale terms.
-    pub description: Description,
+    pub terms: SaleTerms,
     /// The catalog data.
     pub details: Extension<Details>,
     /// The revision of the sale terms and details, starting at 1.

@@ -2,13 +2,11 @@
 //! shard.
 
 use engine::command::{AdjustStock, Confirm, Reserve};
-use engine::{
-    Command, Description, Done, Field, LogTime, Outcome, Proposal, Refusal, Shard, ShardId, limits,
-};
+use engine::{Command, Done, Field, LogTime, Outcome, Proposal, Refusal, SaleTerms, Shard, ShardId, limits};
 
 use crate::fixtures::{
     INIT, START, adjustment_id, apply, cancel, one_unit, order_id, proposal, put_product, reservation_id,
-    terms, text, usd,
+    sale_terms, text, usd,
 };
 
 struct Shop {
@@ -40,7 +38,7 @@ impl Shop {
 }
 
 fn put(product: &str) -> Command {
-    put_product(product, Description { opens_at: START, ..terms(1_000, 1) })
+    put_product(product, SaleTerms { opens_at: START, ..sale_terms(1_000, 1) })
 }
 
 fn reserve(buyer: &str, number: u64, quantity: u32) -> Command {
@@ -71,24 +69,28 @@ fn buyer_key_limit_refuses_instead_of_evicting() {
         shop.execute(Some(2 * key + 1), cancel(number));
         shop.now.0 += 1;
     }
-    let full = Outcome::Refused(Refusal::TooManyKeys);
-    assert_eq!(shop.send(Some(9_000), reserve("alice", 9_000, 1)), full);
+    let too_many_keys = Outcome::Refused(Refusal::TooManyKeys);
+    assert_eq!(shop.send(Some(9_000), reserve("alice", 9_000, 1)), too_many_keys);
     assert_eq!(
         shop.send(Some(9_000), reserve("alice", 9_000, 0)),
-        full,
+        too_many_keys,
         "takes precedence over an invalid field"
     );
-    assert_eq!(shop.send(Some(0), reserve("alice", 9_000, 2)), full, "takes precedence over a reused key");
-    let another = one_unit(9_000, "thing", "alice");
+    assert_eq!(
+        shop.send(Some(0), reserve("alice", 9_000, 2)),
+        too_many_keys,
+        "takes precedence over a reused key"
+    );
+    let request = one_unit(9_000, "thing", "alice");
     let check =
-        |has_key| shop.shard.check_attempt(&another, has_key).map(|availability| availability.available);
+        |has_key| shop.shard.check_attempt(&request, has_key).map(|availability| availability.available);
     assert_eq!(
         (check(true), check(false)),
         (Err(Refusal::TooManyKeys), Ok(1_000)),
         "the leader's check should agree with apply"
     );
-    let first = Done::Reserved(reservation_id(0));
-    assert_eq!(shop.send(Some(0), reserve("alice", 9_000, 1)), Outcome::Replayed(first));
+    let first_result = Done::Reserved(reservation_id(0));
+    assert_eq!(shop.send(Some(0), reserve("alice", 9_000, 1)), Outcome::Replayed(first_result));
 
     // The limit does not affect requests without a key, other buyers or operators.
     shop.execute(None, reserve("alice", 9_000, 1));
@@ -102,7 +104,7 @@ fn buyer_key_limit_refuses_instead_of_evicting() {
     shop.now = START.after(limits::RETENTION);
     shop.execute(Some(9_003), reserve("alice", 9_003, 1));
     shop.execute(Some(9_004), cancel(9_003));
-    assert_eq!(shop.send(Some(9_005), reserve("alice", 9_005, 1)), full);
+    assert_eq!(shop.send(Some(9_005), reserve("alice", 9_005, 1)), too_many_keys);
 
     // A confirmation is accepted at the limit because the buyer has already paid.
     shop.execute(None, reserve("alice", 9_006, 1));
@@ -155,16 +157,16 @@ fn prefetching_does_not_change_outcomes() {
         let attempt = |number: u32| proposal(Some(number), reserve(&buyer(number), u64::from(number), 1));
         apply(&mut shop.shard, shop.now, (0..BUYERS).map(attempt)).assert_done();
     }
-    let number = |command: u32| u64::from(command).wrapping_mul(7_919) % u64::from(BUYERS);
-    let mixed_command = |command: u32| match command % 8 {
-        0 => proposal(Some(command), cancel(number(command))),
-        1 => proposal(None, confirm(number(command))),
-        2 => proposal(Some(command / 2), reserve(&buyer(command / 2), u64::from(command / 2), 1)),
-        3 => proposal(None, reserve(&buyer(command), u64::from(BUYERS + command), 1)),
-        4 => proposal(None, reserve(&buyer(BUYERS + command), u64::from(BUYERS + command), 1)),
-        5 => proposal(None, reserve("another-buyer", number(command), 1)),
-        6 => proposal(Some(command), cancel(u64::from(3 * BUYERS + command))),
-        _ => proposal(Some(BUYERS + command), adjust(1)),
+    let number = |index: u32| u64::from(index).wrapping_mul(7_919) % u64::from(BUYERS);
+    let mixed_command = |index: u32| match index % 8 {
+        0 => proposal(Some(index), cancel(number(index))),
+        1 => proposal(None, confirm(number(index))),
+        2 => proposal(Some(index / 2), reserve(&buyer(index / 2), u64::from(index / 2), 1)),
+        3 => proposal(None, reserve(&buyer(index), u64::from(BUYERS + index), 1)),
+        4 => proposal(None, reserve(&buyer(BUYERS + index), u64::from(BUYERS + index), 1)),
+        5 => proposal(None, reserve("another-buyer", number(index), 1)),
+        6 => proposal(Some(index), cancel(u64::from(3 * BUYERS + index))),
+        _ => proposal(Some(BUYERS + index), adjust(1)),
     };
     let commands = || (0..BUYERS).map(mixed_command);
     let outcomes = batched.apply(commands().collect());

@@ -5,8 +5,8 @@ use std::str::FromStr;
 
 use engine::command::{Cancel, InitShard, PutProduct, Reserve};
 use engine::{
-    AdjustmentId, Batch, Command, Description, Event, Fingerprint, INITIAL_RULES, IdempotencyScope, Loader,
-    LogDuration, LogTime, Money, OrderId, Outcome, PaymentMode, Proposal, RefundId, ReservationId, Shard,
+    AdjustmentId, Batch, Command, Event, Fingerprint, INITIAL_RULES, IdempotencyScope, Loader, LogDuration,
+    LogTime, Money, OrderId, Outcome, PaymentMode, Proposal, RefundId, ReservationId, SaleTerms, Shard,
     ShardId, snapshot,
 };
 
@@ -41,8 +41,8 @@ pub(crate) fn adjustment_id(number: u64) -> AdjustmentId {
 }
 
 /// The terms of a product that is on sale from the start. The stored samples depend on these values.
-pub(crate) fn terms(stock: u64, max_per_buyer: u32) -> Description {
-    Description {
+pub(crate) fn sale_terms(stock: u64, max_per_buyer: u32) -> SaleTerms {
+    SaleTerms {
         name: text("A thing"),
         price: usd(100),
         stock,
@@ -56,8 +56,8 @@ pub(crate) fn terms(stock: u64, max_per_buyer: u32) -> Description {
     }
 }
 
-pub(crate) fn put_product(product: &str, description: Description) -> Command {
-    Command::PutProduct(Box::new(PutProduct { product: text(product), description, if_revision: None }))
+pub(crate) fn put_product(product: &str, terms: SaleTerms) -> Command {
+    Command::PutProduct(Box::new(PutProduct { product: text(product), terms, if_revision: None }))
 }
 
 /// A request to reserve one unit. Its reservation and order ids derive from `number`.
@@ -70,7 +70,7 @@ pub(crate) fn one_unit(number: u64, product: &str, buyer: &str) -> Reserve {
         quantity: 1,
         metadata: Default::default(),
         reference: None,
-        purchase: false,
+        order_immediately: false,
     }
 }
 

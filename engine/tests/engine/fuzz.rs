@@ -13,7 +13,9 @@ use engine::command::{
     ActivateRules, AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, Reserve, SaveProduct,
     StatusChange, StockChange,
 };
-use engine::{Batch, Command, Details, Extension, LogTime, Metadata, Outcome, Proposal, RULES, Shard, codec};
+use engine::{
+    Batch, Command, Details, Extension, LogTime, MAX_RULES, Metadata, Outcome, Proposal, Shard, codec,
+};
 
 use crate::fixtures::{START, env_number, text};
 use crate::sample;
@@ -28,7 +30,8 @@ const LOADER_BYTES: usize = 512 * 1_024;
 #[test]
 fn command_and_batch_decoders_never_panic() {
     run(&batches(), |bytes| {
-        let (command, batch) = (bounded(bytes, 0, entry::command), bounded(bytes, 0, entry::batch));
+        let (command, batch) =
+            (decode_bounded(bytes, 0, entry::decode_command), decode_bounded(bytes, 0, entry::decode_batch));
         batch.iter().for_each(entry::apply);
         command.is_some() || batch.is_some()
     });
@@ -39,8 +42,8 @@ fn snapshot_loader_never_panics() {
     let samples = [sample::shard(), sample::shard_with_payments(), catalog_shard()]
         .map(|shard| entry::framed(&sample::chunks(&shard)));
     run(&samples, |bytes| {
-        let loaded = bounded(bytes, LOADER_BYTES, entry::snapshot);
-        loaded.iter().for_each(entry::check);
+        let loaded = decode_bounded(bytes, LOADER_BYTES, entry::load_snapshot);
+        loaded.iter().for_each(entry::check_hash);
         loaded.is_some()
     });
 }
@@ -50,10 +53,10 @@ fn snapshot_loader_never_panics() {
 #[test]
 fn smallest_commands_decode_at_any_batch_length() {
     let smallest = Proposal { not_after: LogTime(0), ..Proposal::new(Command::ResumeProduct(text("x"))) };
-    let batch = |count| Batch { now: LogTime(0), rules: RULES, proposals: vec![smallest.clone(); count] };
+    let batch = |count| Batch { now: LogTime(0), rules: MAX_RULES, proposals: vec![smallest.clone(); count] };
     let command_len = codec::encode(&batch(2)).len() - codec::encode(&batch(1)).len();
-    for longest in [0x400, 0x1000, 0x4000, 0x1_0000] {
-        for count in longest / command_len - 4..=longest / command_len + 1 {
+    for threshold in [0x400, 0x1000, 0x4000, 0x1_0000] {
+        for count in threshold / command_len - 4..=threshold / command_len + 1 {
             let bytes = codec::encode(&batch(count));
             assert_eq!(codec::decode(&bytes).as_ref(), Ok(&batch(count)), "{} bytes", bytes.len());
         }
@@ -63,22 +66,23 @@ fn smallest_commands_decode_at_any_batch_length() {
 /// Runs `decodes` on mutated samples. Asserts that it never panics and rejects at least one input.
 fn run(samples: &[Vec<u8>], decodes: impl Fn(&[u8]) -> bool) {
     samples.iter().for_each(|sample| assert!(decodes(sample), "unmodified samples should decode"));
-    let (first, cases) = (env_number("FUZZ_SEED").unwrap_or(1), env_number("FUZZ_CASES").unwrap_or(30_000));
-    let mut errors = 0;
-    for seed in first..first + cases {
+    let (first_seed, cases) =
+        (env_number("FUZZ_SEED").unwrap_or(1), env_number("FUZZ_CASES").unwrap_or(30_000));
+    let mut rejections = 0;
+    for seed in first_seed..first_seed + cases {
         let mut random = Random(seed);
         let bytes = random.input(samples);
-        let value = catch_unwind(AssertUnwindSafe(|| decodes(&bytes)));
-        let Ok(value) = value else {
+        let result = catch_unwind(AssertUnwindSafe(|| decodes(&bytes)));
+        let Ok(is_decoded) = result else {
             panic!("reproduce with FUZZ_SEED={seed} FUZZ_CASES=1; input: {bytes:02x?}")
         };
-        errors += u64::from(!value);
+        rejections += u64::from(!is_decoded);
     }
-    assert!(errors > 0, "no input was rejected");
+    assert!(rejections > 0, "no input was rejected");
 }
 
 /// Runs `decode` and asserts that its peak memory stays within the common allowance plus `extra`.
-fn bounded<T>(bytes: &[u8], extra: usize, decode: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+fn decode_bounded<T>(bytes: &[u8], extra: usize, decode: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
     let mut value = None;
     let used = measure(|| value = decode(bytes)).bytes_max;
     let limit = (extra + BASE_BYTES + BYTES_PER_INPUT_BYTE * bytes.len()) as u64;
@@ -89,11 +93,11 @@ fn bounded<T>(bytes: &[u8], extra: usize, decode: impl Fn(&[u8]) -> Option<T>) -
 /// Returns encoded samples: each command alone and in its own batch, an empty batch, and a batch of all
 /// commands.
 fn batches() -> Vec<Vec<u8>> {
-    let batch = |proposals| codec::encode(&Batch { now: START, rules: RULES, proposals });
+    let batch = |proposals| codec::encode(&Batch { now: START, rules: MAX_RULES, proposals });
     let all = sample::commands()
         .into_iter()
-        .chain(sample::payments())
-        .chain(catalog())
+        .chain(sample::payment_commands())
+        .chain(catalog_commands())
         .map(Proposal::new)
         .collect::<Vec<_>>();
     let singles =
@@ -102,7 +106,7 @@ fn batches() -> Vec<Vec<u8>> {
 }
 
 /// Commands that use every field and variant added in rules version 2.
-fn catalog() -> Vec<Command> {
+fn catalog_commands() -> Vec<Command> {
     let metadata = Metadata::new([("city".to_owned(), "Köln".to_owned())].into()).expect("metadata");
     let (sku, description, image_url) =
         ("Größe M".parse().ok(), "a\nb".parse().ok(), "https://a/b".parse().ok());
@@ -136,11 +140,12 @@ fn catalog() -> Vec<Command> {
 }
 
 fn catalog_shard() -> Shard {
-    let mut commands = catalog();
-    commands.insert(1, Command::ActivateRules(ActivateRules { version: RULES }));
+    let mut commands = catalog_commands();
+    commands.insert(1, Command::ActivateRules(ActivateRules { version: MAX_RULES }));
     let (mut shard, mut outcomes) = (Shard::new(sample::SHARD), Vec::new());
     for command in commands {
-        let batch = Batch { now: START, rules: shard.rules(), proposals: vec![Proposal::new(command)] };
+        let batch =
+            Batch { now: START, rules: shard.active_rules(), proposals: vec![Proposal::new(command)] };
         shard.apply_without_events(&batch, &mut outcomes);
     }
     assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
@@ -179,22 +184,22 @@ impl Random {
     }
 
     fn mutate(&mut self, bytes: &mut Vec<u8>, samples: &[Vec<u8>]) {
-        let at = self.below(bytes.len());
+        let offset = self.below(bytes.len());
         match self.below(6) {
             _ if bytes.is_empty() => bytes.push(self.byte()),
-            0 => bytes.truncate(at),
-            1 => bytes[at] ^= 1 << self.below(8),
-            2 => bytes[at] = self.byte(),
-            3 => bytes.insert(at, self.byte()),
+            0 => bytes.truncate(offset),
+            1 => bytes[offset] ^= 1 << self.below(8),
+            2 => bytes[offset] = self.byte(),
+            3 => bytes.insert(offset, self.byte()),
             4 => {
-                let to = (at + self.below(16)).min(bytes.len());
-                bytes.drain(at..to);
+                let to = (offset + self.below(16)).min(bytes.len());
+                bytes.drain(offset..to);
             }
             _ => {
                 let other = &samples[self.below(samples.len())];
                 let from = self.below(other.len());
                 let to = (from + self.below(200)).min(other.len());
-                bytes.splice(at..at, other[from..to].iter().copied());
+                bytes.splice(offset..offset, other[from..to].iter().copied());
             }
         }
     }

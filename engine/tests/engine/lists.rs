@@ -8,7 +8,7 @@ use engine::lists::{self, Filter, ListCursor, ShardLists};
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{Command, LogDuration, OrderId, Proposal, ReservationId, Shard, ShardId};
 
-use crate::fixtures::{self, START, one_unit, put_product, terms, text};
+use crate::fixtures::{self, START, one_unit, put_product, sale_terms, text};
 
 const SHARDS: u16 = 3;
 
@@ -18,7 +18,7 @@ fn shards() -> Vec<Shard> {
     for shard in &mut shards {
         let secret = [u8::try_from(shard.id().0).expect("the value is small"); 16];
         apply(shard, 0, Command::InitShard(InitShard { secret }));
-        apply(shard, 0, put_product(&format!("thing-{}", shard.id()), terms(1_000, 100)));
+        apply(shard, 0, put_product(&format!("thing-{}", shard.id()), sale_terms(1_000, 100)));
     }
     for number in 0..60 {
         let shard = &mut shards[usize::try_from(number % u64::from(SHARDS)).expect("the value is small")];
@@ -93,15 +93,15 @@ fn cursor_of_purged_record_is_approximated() {
 fn status_change_is_listed_after_update() {
     let mut shards = shards();
     let mut lists = ShardLists::new(shards[1].snapshot());
-    let held = |lists: &ShardLists| {
+    let held_count = |lists: &ShardLists| {
         let filter = Filter { status: Some(ReservationStatus::Held), ..Filter::default() };
         lists::reservations([lists], &filter, None, 100).items.len()
     };
     let cancel = Cancel { reservation: id(ShardId(1), 1), buyer: None };
     apply(&mut shards[1], 61, Command::Cancel(cancel));
-    assert_eq!(held(&lists), 20, "the lists should not change until they are updated");
+    assert_eq!(held_count(&lists), 20, "the lists should not change until they are updated");
     lists.update(shards[1].snapshot());
-    assert_eq!(held(&lists), 19);
+    assert_eq!(held_count(&lists), 19);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use engine::{
 };
 use proptest::prelude::*;
 
-use crate::fixtures::{INIT, START, apply, put_product, reloaded, terms, text};
+use crate::fixtures::{INIT, START, apply, put_product, reloaded, sale_terms, text};
 
 const SHARD: ShardId = ShardId(3);
 
@@ -35,7 +35,7 @@ enum Action {
 impl World {
     fn new() -> World {
         let mut world = World { shard: Shard::new(SHARD), events: Vec::new(), cursors: BTreeMap::new() };
-        world.apply(vec![INIT, put_product("shoe", terms(1, 1))]);
+        world.apply(vec![INIT, put_product("shoe", sale_terms(1, 1))]);
         world
     }
 
@@ -171,8 +171,9 @@ fn event_ids_are_unique() {
     let mut world = World::new();
     world.apply(vec![adjust(), adjust()]);
     let ids = |shard, offset| -> Vec<EventId> {
-        let at = |event: &Event| Event { at: LogTime(event.at.0 + offset), ..event.clone() };
-        world.events.iter().map(|event| at(event).id(shard)).collect()
+        let shifted =
+            |event: &Event| Event { occurred_at: LogTime(event.occurred_at.0 + offset), ..event.clone() };
+        world.events.iter().map(|event| shifted(event).id(shard)).collect()
     };
     let histories = [ids(SHARD, 0), ids(SHARD, 1), ids(ShardId(4), 0)];
     let unique: BTreeSet<EventId> = histories.iter().flatten().copied().collect();
@@ -188,7 +189,7 @@ fn consumers_per_shard_are_limited() {
     let (accepted, last) = outcomes.split_at(16);
     assert!(accepted.iter().all(|outcome| matches!(outcome, Outcome::Done(_))));
     assert_eq!(last, [Outcome::Refused(Refusal::Invalid(Field::Consumers))]);
-    let future = world.shard.event_sequence() + 1;
-    let outcomes = world.apply(vec![acknowledge(0, future)]);
+    let future_sequence = world.shard.event_sequence() + 1;
+    let outcomes = world.apply(vec![acknowledge(0, future_sequence)]);
     assert_eq!(outcomes, [Outcome::Refused(Refusal::Invalid(Field::Sequence))]);
 }

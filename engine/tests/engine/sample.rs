@@ -5,11 +5,10 @@ use engine::command::{
 };
 use engine::saga::{PaymentParams, ProviderResult, TaskReport};
 use engine::{
-    AdjustmentId, Command, Description, LogTime, OrderId, PaymentMode, RefundId, ReservationId, Shard,
-    ShardId,
+    AdjustmentId, Command, LogTime, OrderId, PaymentMode, RefundId, ReservationId, SaleTerms, Shard, ShardId,
 };
 
-use crate::fixtures::{INIT, START, apply, one_unit, proposal, put_product, terms, text, usd};
+use crate::fixtures::{INIT, START, apply, one_unit, proposal, put_product, sale_terms, text, usd};
 
 pub(crate) const SHARD: ShardId = ShardId(3);
 
@@ -28,7 +27,7 @@ pub(crate) fn shard() -> Shard {
 /// unsettled and retried, authorized, and captured with refunds.
 pub(crate) fn shard_with_payments() -> Shard {
     let mut shard = shard();
-    for (number, command) in (100_u32..).zip(payments()) {
+    for (number, command) in (100_u32..).zip(payment_commands()) {
         let is_client_request = !matches!(command, Command::Report(_) | Command::ProviderEvent(_));
         let now = LogTime(START.0 + 30_000 + 1_000 * u64::from(number));
         apply(&mut shard, now, [proposal(is_client_request.then_some(number), command)]).assert_done();
@@ -37,8 +36,8 @@ pub(crate) fn shard_with_payments() -> Shard {
 }
 
 /// Returns the commands that [`shard_with_payments`] applies on top of [`shard`].
-pub(crate) fn payments() -> Vec<Command> {
-    let code = || text("insufficient_funds");
+pub(crate) fn payment_commands() -> Vec<Command> {
+    let decline_code = || text("insufficient_funds");
     let refund_id = |number| RefundId::new(SHARD, START.0, number);
     let mut commands = vec![put("card", PaymentMode::Provider, START)];
     commands.extend((10..16).map(|number| purchase(&format!("buyer-{number}"), number)));
@@ -49,17 +48,17 @@ pub(crate) fn payments() -> Vec<Command> {
     commands.extend((11..16).flat_map(create_intent));
     commands.extend([
         report(11, ProviderResult::ActionRequired(text(r#"{"type":"redirect"}"#))),
-        report(12, ProviderResult::Declined(code())),
+        report(12, ProviderResult::Declined(decline_code())),
         pay(12),
         report(12, ProviderResult::Authorized { capture_before: None }),
         report(13, ProviderResult::Processing),
         report(14, ProviderResult::Authorized { capture_before: Some(LogTime(START.0 + 600_000_000)) }),
         report(15, ProviderResult::Captured),
         refund(15, 10, Some(40), false),
-        report(15, ProviderResult::RefundMade(refund_id(10), text("re-10"))),
+        report(15, ProviderResult::RefundCreated(refund_id(10), text("re-10"))),
         report(15, ProviderResult::RefundSucceeded(refund_id(10))),
         refund(15, 11, Some(30), false),
-        report(15, ProviderResult::RefundFailed(refund_id(11), code())),
+        report(15, ProviderResult::RefundFailed(refund_id(11), decline_code())),
         refund(15, 12, None, true),
         provider_event(13),
     ]);
@@ -99,7 +98,10 @@ fn reservation(number: u64) -> ReservationId {
 }
 
 fn put(product: &str, payment: PaymentMode, opens_at: LogTime) -> Command {
-    put_product(product, Description { max_per_buyer_in_group: Some(6), opens_at, payment, ..terms(20, 4) })
+    put_product(
+        product,
+        SaleTerms { max_per_buyer_in_group: Some(6), opens_at, payment, ..sale_terms(20, 4) },
+    )
 }
 
 fn reserve(product: &str, buyer: &str, number: u64) -> Reserve {

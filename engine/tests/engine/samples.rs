@@ -9,11 +9,11 @@ use std::path::Path;
 use engine::{Batch, INITIAL_RULES, Proposal, Shard, codec};
 
 use crate::fixtures::{self, START};
-use crate::sample::{SHARD, chunks, commands, payments, shard, shard_with_payments};
+use crate::sample::{SHARD, chunks, commands, payment_commands, shard, shard_with_payments};
 
 #[test]
 fn reads_format_1_batches() {
-    for (name, commands) in [("batch-1.hex", commands()), ("batch-1-payments.hex", payments())] {
+    for (name, commands) in [("batch-1.hex", commands()), ("batch-1-payments.hex", payment_commands())] {
         let proposals = commands.into_iter().map(Proposal::new).collect();
         let batch = Batch { now: START, rules: INITIAL_RULES, proposals };
         let stored = read_sample(name, || vec![codec::encode(&batch)]);
@@ -40,10 +40,10 @@ fn load(chunks: &[Vec<u8>]) -> Shard {
     fixtures::load(SHARD, chunks).expect("the sample should load")
 }
 
-fn read_sample(name: &str, make: impl FnOnce() -> Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+fn read_sample(name: &str, generate: impl FnOnce() -> Vec<Vec<u8>>) -> Vec<Vec<u8>> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples").join(name);
     if !path.exists() && std::env::var_os("WRITE_SAMPLES").is_some() {
-        let lines = make().iter().map(|bytes| hex(bytes)).collect::<String>();
+        let lines = generate().iter().map(|bytes| hex(bytes)).collect::<String>();
         std::fs::write(&path, lines).expect("failed to write the sample");
     }
     let text = std::fs::read_to_string(&path).expect("failed to read the sample");
@@ -55,6 +55,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 fn unhex(line: &str) -> Vec<u8> {
-    let digits = |at: usize| u8::from_str_radix(&line[at..at + 2], 16).expect("hexadecimal digits");
-    (0..line.len()).step_by(2).map(digits).collect()
+    let byte_at =
+        |offset: usize| u8::from_str_radix(&line[offset..offset + 2], 16).expect("hexadecimal digits");
+    (0..line.len()).step_by(2).map(byte_at).collect()
 }

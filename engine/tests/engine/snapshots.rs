@@ -60,12 +60,12 @@ fn listed_views_match_queries() {
 }
 
 #[test]
-fn loaded_shard_reports_products_once() {
+fn loaded_shard_reports_products_as_changed_once() {
     let mut loaded = reloaded(&shard());
-    let all = loaded.products().map(|view| view.id).collect::<Vec<_>>();
+    let product_ids = loaded.products().map(|view| view.id).collect::<Vec<_>>();
     let mut changed = loaded.take_changed_products().into_iter().map(|view| view.id).collect::<Vec<_>>();
     changed.sort();
-    assert_eq!(changed, all);
+    assert_eq!(changed, product_ids);
     assert!(loaded.take_changed_products().is_empty());
 }
 
@@ -75,12 +75,16 @@ fn every_bit_flip_is_detected() {
     let chunks = chunks(&shard);
     let mut undetected = 0;
     for (index, chunk) in chunks.iter().enumerate() {
-        for at in 0..chunk.len() {
+        for offset in 0..chunk.len() {
             for bit in 0..8 {
                 let mut corrupted = chunks.clone();
-                corrupted[index][at] ^= 1 << bit;
+                corrupted[index][offset] ^= 1 << bit;
                 if let Ok(loaded) = load(&corrupted) {
-                    assert_eq!(loaded.recomputed_hash(), shard.hash(), "chunk {index}, byte {at}, bit {bit}");
+                    assert_eq!(
+                        loaded.recomputed_hash(),
+                        shard.hash(),
+                        "chunk {index}, byte {offset}, bit {bit}"
+                    );
                     undetected += 1;
                 }
             }
@@ -93,12 +97,12 @@ fn every_bit_flip_is_detected() {
 fn feeding_after_an_error_does_not_panic() {
     let chunks = chunks(&shard());
     for index in 0..chunks.len() {
-        for at in 0..chunks[index].len() {
+        for offset in 0..chunks[index].len() {
             let mut loader = Loader::new(SHARD);
             for (number, chunk) in chunks.iter().enumerate() {
                 let mut chunk = chunk.clone();
                 if number == index {
-                    chunk[at] = chunk[at].wrapping_add(0x5b);
+                    chunk[offset] = chunk[offset].wrapping_add(0x5b);
                 }
                 // The loader must not panic even if the caller ignores its errors.
                 let _ = loader.feed(&chunk);
@@ -144,8 +148,8 @@ fn wrong_shard_and_unknown_format_have_distinct_errors() {
     assert_eq!(loader.feed(&chunks[0]), Err(Error::WrongShard { found: SHARD, expected: ShardId(4) }));
     let mut newer = chunks[0].clone();
     newer[0] = 2;
-    let unknown = Error::Codec(codec::Error::UnknownFormat { found: 2 });
-    assert_eq!(Loader::new(SHARD).feed(&newer), Err(unknown));
+    let unknown_format = Error::Codec(codec::Error::UnknownFormat { found: 2 });
+    assert_eq!(Loader::new(SHARD).feed(&newer), Err(unknown_format));
 }
 
 #[test]
@@ -156,7 +160,7 @@ fn loader_rejects_unsupported_rules_version() {
     let batch = Batch { now: LogTime(1), rules: 1, proposals: commands.map(Proposal::new).into() };
     assert_eq!(batch.activated_rules(), Some(2));
     shard.apply(&batch, &mut Vec::new(), &mut Vec::new());
-    assert_eq!(shard.rules(), 2);
+    assert_eq!(shard.active_rules(), 2);
     let chunks = chunks(&shard);
     assert_eq!(
         Loader::new(SHARD).with_max_rules(1).feed(&chunks[0]),
@@ -171,14 +175,14 @@ fn loader_rejects_unsupported_rules_version() {
 fn snapshot_ignores_later_changes() {
     let mut shard = shard();
     let snapshot = shard.snapshot();
-    let (before, sequence) = (shard.hash(), shard.event_sequence());
+    let (hash_before, sequence) = (shard.hash(), shard.event_sequence());
     let later =
         Batch { now: LogTime(shard.now().0 + 10_000_000_000), rules: INITIAL_RULES, proposals: Vec::new() };
     shard.apply(&later, &mut Vec::new(), &mut Vec::new());
-    assert_ne!(shard.hash(), before);
-    assert_eq!((snapshot.hash(), snapshot.recomputed_hash()), (before, before));
+    assert_ne!(shard.hash(), hash_before);
+    assert_eq!((snapshot.hash(), snapshot.recomputed_hash()), (hash_before, hash_before));
     let loaded = load(&snapshot.chunks().collect::<Vec<_>>()).expect("a fresh snapshot should load");
-    assert_eq!((loaded.hash(), loaded.event_sequence()), (before, sequence));
+    assert_eq!((loaded.hash(), loaded.event_sequence()), (hash_before, sequence));
 }
 
 #[test]

@@ -10,7 +10,7 @@ pub(crate) struct Stats {
     pub(crate) states: usize,
     pub(crate) final_states: usize,
     /// The largest number of transfers in any final state.
-    pub(crate) transfers: u64,
+    pub(crate) max_transfers: u64,
     /// The largest numbers of granted and of refused buyers, each over all final states.
     pub(crate) max_granted: usize,
     pub(crate) max_refused: usize,
@@ -21,8 +21,8 @@ impl Stats {
         self.states += 1;
         if world.is_final() {
             self.final_states += 1;
-            let (granted, refused) = world.outcome();
-            self.transfers = self.transfers.max(world.transfers());
+            let (granted, refused) = world.granted_and_refused();
+            self.max_transfers = self.max_transfers.max(world.transfers());
             self.max_granted = self.max_granted.max(granted);
             self.max_refused = self.max_refused.max(refused);
         }
@@ -33,7 +33,7 @@ impl Stats {
     #[track_caller]
     pub(crate) fn assert_outcomes(&self, max_granted: usize, max_refused: usize) {
         assert_eq!((self.max_granted, self.max_refused), (max_granted, max_refused), "{self:?}");
-        assert!(self.transfers > 0 && self.states > 1_000, "{self:?}");
+        assert!(self.max_transfers > 0 && self.states > 1_000, "{self:?}");
     }
 }
 
@@ -107,13 +107,13 @@ impl Graph {
 
     /// Returns a state that cannot reach a final state, if there is one.
     fn find_stuck(&self) -> Option<usize> {
-        let mut reaches = vec![false; self.parents.len()];
+        let mut reaches_final = vec![false; self.parents.len()];
         let mut stack = self.final_states.clone();
         while let Some(index) = stack.pop() {
-            if !std::mem::replace(&mut reaches[index], true) {
+            if !std::mem::replace(&mut reaches_final[index], true) {
                 stack.extend(&self.predecessors[index]);
             }
         }
-        reaches.iter().position(|reaches| !reaches)
+        reaches_final.iter().position(|reaches_final| !reaches_final)
     }
 }

@@ -14,11 +14,11 @@ use explore::explore;
 use world::{BuyerPlan, Scenario};
 
 fn reserves(home: u16, quantity: u32) -> BuyerPlan {
-    BuyerPlan { home, quantity, cancels: false }
+    BuyerPlan { home_lane: home, quantity, cancels: false }
 }
 
 fn reserves_and_cancels(home: u16, quantity: u32) -> BuyerPlan {
-    BuyerPlan { home, quantity, cancels: true }
+    BuyerPlan { home_lane: home, quantity, cancels: true }
 }
 
 /// A unit is released on one lane just before one is reserved on another. Two scans of all lanes can then

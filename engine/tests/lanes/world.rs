@@ -6,9 +6,9 @@ use std::rc::Rc;
 use engine::command::{PutLane, PutProduct, Reserve};
 use engine::lane::LaneView;
 use engine::lanes::{RebalanceAction, Rebalancer, available_units, total_units};
-use engine::{Command, Description, Outcome, ProductId, Proposal, Refusal, Shard, ShardId};
+use engine::{Command, Outcome, ProductId, Proposal, Refusal, SaleTerms, Shard, ShardId};
 
-use crate::fixtures::{self, INIT, START, cancel, one_unit, terms};
+use crate::fixtures::{self, INIT, START, cancel, one_unit, sale_terms};
 
 const PRODUCT: &str = "shoe";
 
@@ -30,7 +30,7 @@ pub(crate) struct Scenario {
 /// A buyer's request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BuyerPlan {
-    pub(crate) home: u16,
+    pub(crate) home_lane: u16,
     pub(crate) quantity: u32,
     /// Whether the buyer cancels the hold afterwards.
     pub(crate) cancels: bool,
@@ -72,8 +72,8 @@ pub(crate) struct World {
     views: Vec<LaneView>,
     hashes: Vec<u64>,
     buyers: Vec<BuyerState>,
-    lost_responses: u8,
-    crashes: u8,
+    losses_left: u8,
+    crashes_left: u8,
 }
 
 impl World {
@@ -84,13 +84,13 @@ impl World {
             views: Vec::new(),
             hashes: Vec::new(),
             buyers: vec![BuyerState::New; scenario.buyers.len()],
-            lost_responses: scenario.lost_responses,
-            crashes: scenario.crashes,
+            losses_left: scenario.lost_responses,
+            crashes_left: scenario.crashes,
             scenario,
         };
         for lane in 0..world.scenario.lanes {
-            let description = Description { lanes: world.scenario.lanes, ..terms(world.scenario.stock, 100) };
-            let put = PutProduct { product: product(), description, if_revision: None };
+            let terms = SaleTerms { lanes: world.scenario.lanes, ..sale_terms(world.scenario.stock, 100) };
+            let put = PutProduct { product: product(), terms, if_revision: None };
             let log = vec![INIT, Command::PutLane(Box::new(PutLane { put, lane }))];
             let (shard, outcomes) = replay(lane, &log);
             assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
@@ -103,7 +103,7 @@ impl World {
 
     /// Returns a key that identifies this state.
     pub(crate) fn key(&self) -> String {
-        format!("{:?} {:?} {} {}", self.hashes, self.buyers, self.lost_responses, self.crashes)
+        format!("{:?} {:?} {} {}", self.hashes, self.buyers, self.losses_left, self.crashes_left)
     }
 
     pub(crate) fn moves(&self) -> Vec<Move> {
@@ -114,20 +114,20 @@ impl World {
                 BuyerState::Holding if self.scenario.buyers[index].cancels => moves.push(Move::Step(index)),
                 BuyerState::Holding | BuyerState::Cancelled | BuyerState::Refused => {}
                 BuyerState::Rebalancing { rebalancer, .. } => {
-                    let sends = matches!(
+                    let sends_units = matches!(
                         rebalancer.next_action(),
                         RebalanceAction::Propose(_, Command::SendUnits(_))
                     );
-                    if sends && self.transfers() >= self.scenario.max_transfers {
+                    if sends_units && self.transfers() >= self.scenario.max_transfers {
                         continue;
                     }
                     moves.push(Move::Step(index));
-                    if self.lost_responses > 0
+                    if self.losses_left > 0
                         && matches!(rebalancer.next_action(), RebalanceAction::Propose(..))
                     {
                         moves.push(Move::LoseResponse(index));
                     }
-                    if self.crashes > 0 {
+                    if self.crashes_left > 0 {
                         moves.push(Move::Crash(index));
                     }
                 }
@@ -144,11 +144,11 @@ impl World {
         match step {
             Move::Step(index) => self.step(index, true)?,
             Move::LoseResponse(index) => {
-                self.lost_responses -= 1;
+                self.losses_left -= 1;
                 self.step(index, false)?;
             }
             Move::Crash(index) => {
-                self.crashes -= 1;
+                self.crashes_left -= 1;
                 if let BuyerState::Rebalancing { min_available, .. } = self.buyers[index] {
                     self.buyers[index] =
                         BuyerState::Rebalancing { rebalancer: self.rebalancer(index), min_available };
@@ -171,7 +171,7 @@ impl World {
             .all(|buyer| matches!(buyer, BuyerState::Holding | BuyerState::Cancelled | BuyerState::Refused))
     }
 
-    pub(crate) fn outcome(&self) -> (usize, usize) {
+    pub(crate) fn granted_and_refused(&self) -> (usize, usize) {
         let count = |state: BuyerState| self.buyers.iter().filter(|buyer| **buyer == state).count();
         (count(BuyerState::Holding) + count(BuyerState::Cancelled), count(BuyerState::Refused))
     }
@@ -183,15 +183,15 @@ impl World {
 
     /// Returns the number of transfers sent.
     pub(crate) fn transfers(&self) -> u64 {
-        self.views.iter().flat_map(|view| &view.neighbours).map(|neighbour| neighbour.sent).sum()
+        self.views.iter().flat_map(|view| &view.neighbours).map(|neighbour| neighbour.last_sent).sum()
     }
 
     fn step(&mut self, index: usize, gets_response: bool) -> Result<(), String> {
         let plan = self.scenario.buyers[index];
         match self.buyers[index].clone() {
-            BuyerState::New => self.attempt(index, plan),
+            BuyerState::New => self.reserve(index, plan),
             BuyerState::Holding => {
-                self.apply(plan.home, cancel(index as u64 + 1));
+                self.apply(plan.home_lane, cancel(index as u64 + 1));
                 self.buyers[index] = BuyerState::Cancelled;
             }
             BuyerState::Cancelled | BuyerState::Refused => {}
@@ -207,7 +207,7 @@ impl World {
                     }
                     self.buyers[index] = BuyerState::Rebalancing { rebalancer, min_available };
                 }
-                RebalanceAction::Available => self.attempt(index, plan),
+                RebalanceAction::Available => self.reserve(index, plan),
                 RebalanceAction::SoldOut { available, .. } => {
                     if min_available >= u64::from(plan.quantity) {
                         return Err(format!(
@@ -222,10 +222,10 @@ impl World {
         Ok(())
     }
 
-    fn attempt(&mut self, index: usize, plan: BuyerPlan) {
+    fn reserve(&mut self, index: usize, plan: BuyerPlan) {
         let reserve = one_unit(index as u64 + 1, PRODUCT, &format!("buyer-{index}"));
         let reserve = Reserve { quantity: plan.quantity, ..reserve };
-        self.buyers[index] = match self.apply(plan.home, Command::Reserve(reserve)) {
+        self.buyers[index] = match self.apply(plan.home_lane, Command::Reserve(reserve)) {
             Outcome::Done(_) => BuyerState::Holding,
             Outcome::Refused(Refusal::SoldOut { .. }) => {
                 // The request is still in progress, so the current availability counts.
@@ -237,19 +237,19 @@ impl World {
     }
 
     fn rebalancer(&self, index: usize) -> Rebalancer {
-        let BuyerPlan { home, quantity, .. } = self.scenario.buyers[index];
-        Rebalancer::new(product(), self.scenario.lanes, home, quantity)
+        let BuyerPlan { home_lane, quantity, .. } = self.scenario.buyers[index];
+        Rebalancer::new(product(), self.scenario.lanes, home_lane, quantity)
     }
 
     fn apply(&mut self, lane: u16, command: Command) -> Outcome {
-        let at = usize::from(lane);
-        Rc::make_mut(&mut self.logs[at]).push(command);
-        let (shard, outcomes) = replay(lane, &self.logs[at]);
-        (self.views[at], self.hashes[at]) = (view(&shard), shard.hash());
+        let index = usize::from(lane);
+        Rc::make_mut(&mut self.logs[index]).push(command);
+        let (shard, outcomes) = replay(lane, &self.logs[index]);
+        (self.views[index], self.hashes[index]) = (view(&shard), shard.hash());
         let outcome = outcomes.into_iter().next_back().expect("one outcome per command");
         if matches!(outcome, Outcome::Refused(_)) {
             // A refused command has no effect, so it need not be replayed.
-            Rc::make_mut(&mut self.logs[at]).pop();
+            Rc::make_mut(&mut self.logs[index]).pop();
         }
         outcome
     }

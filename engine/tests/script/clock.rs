@@ -44,9 +44,9 @@ pub(crate) fn format_time(LogTime(at): LogTime) -> String {
 
 /// Parses a duration such as `500ms`, `90s`, `10m`, `1h` or `2d`.
 pub(crate) fn parse_duration(text: &str) -> Option<LogDuration> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let number = text[..digits].parse::<u64>().ok()?;
-    let unit = match &text[digits..] {
+    let digit_count = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
+    let number = text[..digit_count].parse::<u64>().ok()?;
+    let unit_ms = match &text[digit_count..] {
         "ms" => 1,
         "s" => 1_000,
         "m" => 60_000,
@@ -54,5 +54,5 @@ pub(crate) fn parse_duration(text: &str) -> Option<LogDuration> {
         "d" => DAY,
         _ => return None,
     };
-    Some(LogDuration(number * unit))
+    Some(LogDuration(number * unit_ms))
 }

@@ -4,14 +4,14 @@ use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ShardId};
 
 /// The shard encoded in all ids.
 pub(crate) const SHARD: ShardId = ShardId(3);
-const MILLIS: u64 = 1_795_737_600_000;
+const ID_TIMESTAMP_MS: u64 = 1_795_737_600_000;
 
 /// Defines the parser and the formatter for one id type.
 macro_rules! names {
     ($read:ident, $write:ident, $kind:ident, $letter:literal) => {
         pub(crate) fn $read(text: &str) -> Option<$kind> {
             let number = text.strip_prefix($letter)?.parse().ok()?;
-            Some($kind::new(SHARD, MILLIS, number))
+            Some($kind::new(SHARD, ID_TIMESTAMP_MS, number))
         }
 
         pub(crate) fn $write(id: $kind) -> String {

@@ -8,13 +8,13 @@ use engine::command::{
 use engine::lane::Transfer;
 use engine::saga::PaymentParams;
 use engine::{
-    BuyerId, Command, Description, Details, IdempotencyScope, LogTime, Metadata, OrderId, PaymentMode,
-    ProductId, Proposal, Query, ReservationId, Shard,
+    BuyerId, Command, Details, IdempotencyScope, LogTime, Metadata, OrderId, PaymentMode, ProductId,
+    Proposal, Query, ReservationId, SaleTerms, Shard,
 };
 
 use super::words::Words;
 use super::{names, provider};
-use crate::fixtures::{one_unit, terms, text, usd};
+use crate::fixtures::{one_unit, sale_terms, text, usd};
 
 /// A parsed command and its options.
 pub(crate) struct Request {
@@ -39,7 +39,7 @@ pub(crate) fn request(line: &str, shard: &Shard, now: LogTime) -> Request {
     let principal = options.principal.unwrap_or_else(|| "operator".into());
     let proposal = Proposal { command, key: None, not_after: options.not_after.unwrap_or(LogTime::NEVER) };
     let scope = options.key.map(|key| IdempotencyScope { principal, route, key });
-    Request { proposal, scope, rules: options.rules.unwrap_or(shard.rules()) }
+    Request { proposal, scope, rules: options.rules.unwrap_or(shard.active_rules()) }
 }
 
 fn command(verb: &str, words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Command {
@@ -88,24 +88,24 @@ fn command(verb: &str, words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Co
 
 fn put(words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Command {
     let product = words.parse::<ProductId>("a product");
-    let defaults = Description { price: usd(10_000), opens_at: now, ..terms(10, 1) };
-    let mut description = shard.product(&product).map_or(defaults, |view| view.description);
+    let defaults = SaleTerms { price: usd(10_000), opens_at: now, ..sale_terms(10, 1) };
+    let mut terms = shard.product(&product).map_or(defaults, |view| view.terms);
     let (mut if_revision, mut lane) = (None, None);
     let (mut details, mut paused) = (None::<Details>, None);
     while let Some(word) = words.next() {
         match word {
-            "name" => description.name = words.parse("a name"),
-            "stock" => description.stock = words.parse("units"),
-            "price" => description.price = words.money(),
-            "limit" => description.max_per_buyer = words.parse("units"),
-            "group-limit" => description.max_per_buyer_in_group = Some(words.parse("units")),
-            "hold" => description.hold = words.duration(),
-            "opens" => description.opens_at = words.time(),
-            "closes" => description.closes_at = Some(words.time()),
-            "free" => description.payment = PaymentMode::None,
-            "card" => description.payment = PaymentMode::Provider,
-            "outside" => description.payment = PaymentMode::External,
-            "lanes" => description.lanes = words.parse("a number"),
+            "name" => terms.name = words.parse("a name"),
+            "stock" => terms.stock = words.parse("units"),
+            "price" => terms.price = words.money(),
+            "limit" => terms.max_per_buyer = words.parse("units"),
+            "group-limit" => terms.max_per_buyer_in_group = Some(words.parse("units")),
+            "hold" => terms.hold = words.duration(),
+            "opens" => terms.opens_at = words.time(),
+            "closes" => terms.closes_at = Some(words.time()),
+            "free" => terms.payment = PaymentMode::None,
+            "card" => terms.payment = PaymentMode::Provider,
+            "outside" => terms.payment = PaymentMode::External,
+            "lanes" => terms.lanes = words.parse("a number"),
             "lane" => lane = Some(words.parse("a number")),
             "sku" => details.get_or_insert_default().sku = Some(words.parse("a SKU")),
             "metadata" => details.get_or_insert_default().metadata = metadata(words),
@@ -115,7 +115,7 @@ fn put(words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Command {
             _ => words.option(word),
         }
     }
-    let put = PutProduct { product, description, if_revision };
+    let put = PutProduct { product, terms, if_revision };
     if details.is_some() || paused.is_some() {
         let details = details.unwrap_or_default();
         return Command::SaveProduct(Box::new(SaveProduct { put, details, paused }));
@@ -155,7 +155,7 @@ pub(crate) fn reserve(words: &mut Words<'_>) -> (Reserve, Option<PaymentParams>)
             "reference" => reserve.reference = Some(words.parse("a reference")),
             "order" => reserve.order = words.order(),
             "metadata" => reserve.metadata.0 = metadata(words),
-            "purchase" => reserve.purchase = true,
+            "purchase" => reserve.order_immediately = true,
             "with" => params = Some(payment_params(words)),
             "as" => {
                 reserve.reservation = words.reservation();

@@ -53,12 +53,12 @@ pub(crate) fn stock(stock: &Stock) -> String {
 }
 
 pub(crate) fn product(view: &ProductView) -> String {
-    let description = &view.description;
+    let terms = &view.terms;
     let status = to_words(view.status);
-    let mut text = format!("{} {status} at {}", view.id, money(description.price));
-    text.push_str(&format!(", limit {}", description.max_per_buyer));
-    text += &optional(", group limit ", description.max_per_buyer_in_group.as_ref());
-    match description.payment {
+    let mut text = format!("{} {status} at {}", view.id, money(terms.price));
+    text.push_str(&format!(", limit {}", terms.max_per_buyer));
+    text += &optional(", group limit ", terms.max_per_buyer_in_group.as_ref());
+    match terms.payment {
         PaymentMode::None => text.push_str(", free of payment"),
         PaymentMode::Provider => text.push_str(", by card"),
         PaymentMode::External => {}
@@ -121,17 +121,21 @@ pub(crate) fn task(task: &Task) -> String {
             format!("compensate {intent}{}", optional(" by ", provider_refund.as_ref()))
         }
         TaskStep::Refund { refund, intent, amount, provider_refund } => {
-            let by = optional(" by ", provider_refund.as_ref());
-            format!("refund {} of {intent} as {}{by}", self::amount(*amount), names::refund_name(*refund))
+            let provider_suffix = optional(" by ", provider_refund.as_ref());
+            format!(
+                "refund {} of {intent} as {}{provider_suffix}",
+                self::amount(*amount),
+                names::refund_name(*refund)
+            )
         }
         TaskStep::Recheck { provider_refund, refund } => {
-            let of = optional(" of ", refund.map(names::refund_name));
-            format!("recheck {provider_refund}{of} periodically")
+            let refund_suffix = optional(" of ", refund.map(names::refund_name));
+            format!("recheck {provider_refund}{refund_suffix} periodically")
         }
     };
     let id = names::reservation_name(task.reservation);
     let mut text = format!("{id} try {} at {}: {step}", task.attempt, task.account);
-    text.push_str(&format!(" (since {}", clock::format_time(task.since)));
+    text.push_str(&format!(" (since {}", clock::format_time(task.step_started_at)));
     if task.due != LogTime::NEVER {
         text.push_str(&format!(", due {}", clock::format_time(task.due)));
     }
@@ -226,13 +230,13 @@ pub(crate) fn refusal(refusal: &Refusal) -> String {
         }
         Refusal::LimitReached { limit, in_group, live } => {
             let live = live.iter().map(|&id| names::reservation_name(id)).collect::<Vec<_>>().join(" ");
-            let of = if *in_group { "of the group " } else { "" };
+            let group_label = if *in_group { "of the group " } else { "" };
             let live = if live.is_empty() { "none" } else { &live };
-            format!("limit {of}reached, it is {limit}; live: {live}")
+            format!("limit {group_label}reached, it is {limit}; live: {live}")
         }
         Refusal::SoldOut { available, may_return } => {
-            let outlook = if *may_return { "may return" } else { "none will return" };
-            format!("sold out, {available} available, {outlook}")
+            let may_return_text = if *may_return { "may return" } else { "none will return" };
+            format!("sold out, {available} available, {may_return_text}")
         }
         Refusal::Conflict(status) => conflict(status),
         Refusal::StockCommitted { held, sold } => format!("stock committed, {held} held and {sold} sold"),
@@ -313,7 +317,7 @@ pub(crate) fn lane(view: &LaneView) -> Vec<String> {
     )];
     let neighbours = (0_u16..).zip(&view.neighbours);
     lines.extend(neighbours.filter(|(peer, _)| *peer != lane).map(|(peer, neighbour)| {
-        let Neighbour { sent, in_transit, received } = neighbour;
+        let Neighbour { last_sent: sent, in_transit, last_received: received } = neighbour;
         format!("of lane {peer}: {sent} sent, {in_transit} units in transit, {received} received")
     }));
     lines

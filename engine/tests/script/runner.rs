@@ -27,10 +27,10 @@ pub(crate) fn run(path: &Path, text: &str, mut world: World) -> String {
 }
 
 /// Runs one line. Consecutive commands that start with a dash are collected and sent as one batch.
-fn run_line<'a>(line: &'a str, world: &mut World, batch: &mut Vec<&'a str>, next: &str) -> Vec<String> {
+fn run_line<'a>(line: &'a str, world: &mut World, batch: &mut Vec<&'a str>, next_line: &str) -> Vec<String> {
     if let Some(command) = line.strip_prefix("- ") {
         batch.push(command);
-        return if next.starts_with("- ") { Vec::new() } else { world.send(&std::mem::take(batch)) };
+        return if next_line.starts_with("- ") { Vec::new() } else { world.send(&std::mem::take(batch)) };
     }
     if let Some((times, command)) = line.split_once(" times ") {
         let times = times.parse().expect("expected a number before 'times'");
@@ -55,10 +55,10 @@ fn run_repeated(times: u32, command: &str, world: &mut World) -> Vec<String> {
 }
 
 /// Returns a diff of the steps whose output differs.
-pub(crate) fn diff(expected: &str, result: &str) -> String {
-    let (expected, result) = (blocks(expected), blocks(result));
+pub(crate) fn diff(expected: &str, actual: &str) -> String {
+    let (expected, actual) = (blocks(expected), blocks(actual));
     let mut text = String::new();
-    for (old, new) in expected.iter().zip(&result).filter(|(old, new)| old != new) {
+    for (old, new) in expected.iter().zip(&actual).filter(|(old, new)| old != new) {
         text.push_str(&format!("  {}\n", new[0]));
         old[1..]
             .iter()
@@ -69,8 +69,8 @@ pub(crate) fn diff(expected: &str, result: &str) -> String {
             .filter(|line| !old.contains(line))
             .for_each(|line| text.push_str(&format!("  + {line}\n")));
     }
-    if expected.len() != result.len() {
-        text.push_str(&format!("  expected {} steps, got {}\n", expected.len(), result.len()));
+    if expected.len() != actual.len() {
+        text.push_str(&format!("  expected {} steps, got {}\n", expected.len(), actual.len()));
     }
     text
 }

@@ -19,7 +19,7 @@ pub(crate) struct World {
     shard: Shard,
     now: LogTime,
     printed_stock: BTreeMap<ProductId, Stock>,
-    tasks: BTreeMap<ReservationId, Vec<String>>,
+    printed_tasks: BTreeMap<ReservationId, Vec<String>>,
     reloads: bool,
 }
 
@@ -31,7 +31,7 @@ impl World {
             shard: Shard::new(SHARD),
             now,
             printed_stock: BTreeMap::new(),
-            tasks: BTreeMap::new(),
+            printed_tasks: BTreeMap::new(),
             reloads: false,
         };
         world.apply(vec![Proposal::new(INIT)], INITIAL_RULES);
@@ -99,7 +99,7 @@ impl World {
             "lane" => {
                 shard.lane(&words.parse("a product")).as_ref().map_or(vec!["no lane".into()], print::lane)
             }
-            "transfers" => shard.transfers().iter().map(print::transfer).collect(),
+            "transfers" => shard.unsettled_transfers().iter().map(print::transfer).collect(),
             _ => return None,
         })
     }
@@ -174,7 +174,7 @@ impl World {
         let mut lines = Vec::new();
         for saga in self.shard.take_changed_tasks() {
             let tasks = saga.tasks.iter().map(print::task).collect::<Vec<_>>();
-            let previous = self.tasks.insert(saga.reservation, tasks.clone()).unwrap_or_default();
+            let previous = self.printed_tasks.insert(saga.reservation, tasks.clone()).unwrap_or_default();
             lines.extend(
                 tasks.iter().filter(|task| !previous.contains(task)).map(|task| format!("to do: {task}")),
             );
@@ -182,13 +182,13 @@ impl World {
                 lines.push(format!("nothing more to do for {}", names::reservation_name(saga.reservation)));
             }
         }
-        self.tasks.retain(|_, tasks| !tasks.is_empty());
-        let all = self
+        self.printed_tasks.retain(|_, tasks| !tasks.is_empty());
+        let pending = self
             .shard
             .tasks(None)
             .map(|saga| (saga.reservation, saga.tasks.iter().map(print::task).collect::<Vec<_>>()));
-        let all = all.filter(|(_, tasks)| !tasks.is_empty()).collect::<BTreeMap<_, _>>();
-        assert_eq!(all, self.tasks, "every task change should be reported");
+        let pending = pending.filter(|(_, tasks)| !tasks.is_empty()).collect::<BTreeMap<_, _>>();
+        assert_eq!(pending, self.printed_tasks, "every task change should be reported");
         lines
     }
 

@@ -20,7 +20,7 @@ pub(super) fn run(address: &str, count: u64) {
     let address: SocketAddr = address.parse().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     LocalSet::new().block_on(&runtime, async {
-        let fan_out = Rc::new(FanOut { streams: count, ..FanOut::default() });
+        let fan_out = Rc::new(FanOut { stream_count: count, ..FanOut::default() });
         let mut tasks = Vec::new();
         for first in (0..count).step_by(CONNECT_CONCURRENCY) {
             let connects =
@@ -37,20 +37,20 @@ pub(super) fn run(address: &str, count: u64) {
 /// Delivery progress across all streams.
 #[derive(Default)]
 struct FanOut {
-    streams: u64,
+    stream_count: u64,
     /// The highest `held` value that any stream has received.
     held: Cell<u64>,
-    received_by: Cell<u64>,
+    receiver_count: Cell<u64>,
 }
 
 impl FanOut {
     fn record(&self, held: u64) {
         if held > self.held.get() {
             self.held.set(held);
-            self.received_by.set(0);
+            self.receiver_count.set(0);
         }
-        self.received_by.set(self.received_by.get() + u64::from(held == self.held.get()));
-        if held > 0 && self.received_by.get() == self.streams {
+        self.receiver_count.set(self.receiver_count.get() + u64::from(held == self.held.get()));
+        if held > 0 && self.receiver_count.get() == self.stream_count {
             println!("{}", now_ms());
         }
     }

@@ -11,7 +11,7 @@ use super::form::Field;
 use crate::problem::Problem;
 
 pub(super) const CURRENCY: &str = "a three-letter ISO 4217 code, like \"usd\" or \"EUR\"";
-pub(super) const LINE: &str = "1 to 200 characters of text without control characters";
+pub(super) const SINGLE_LINE: &str = "1 to 200 characters of text without control characters";
 pub(super) const METADATA: Field =
     ("metadata", "an object with up to 50 keys and string values of up to 500 characters (quote numbers)");
 
@@ -20,13 +20,13 @@ pub(super) type MetadataForm = BTreeMap<String, Option<String>>;
 
 pub(super) fn validate_metadata(form: Option<MetadataForm>) -> Result<Metadata, Problem> {
     let Some(form) = form else { return Ok(Metadata::default()) };
-    let new =
+    let to_metadata =
         |entries| Metadata::new(entries).map_err(|error| Problem::invalid(format!("`metadata`: {error}")));
     // Validate the keys of `null` values too, although they are not stored.
     for (key, _) in form.iter().filter(|(_, value)| value.is_none()) {
-        new(BTreeMap::from([(key.clone(), String::new())]))?;
+        to_metadata(BTreeMap::from([(key.clone(), String::new())]))?;
     }
-    new(form.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
+    to_metadata(form.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
 }
 
 /// For `deserialize_with` together with `default`: distinguishes an omitted field (`None`) from `null`
@@ -38,7 +38,7 @@ pub(super) fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 }
 
 /// 2^53. Above it, `f64` cannot represent every integer.
-const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
+const F64_EXACT_INTEGER_MAX: f64 = 9_007_199_254_740_992.0;
 
 /// For `deserialize_with`: accepts an integer, also in forms such as `2.0`, because some clients write every
 /// number as a float.
@@ -82,7 +82,7 @@ impl<T: TryFrom<i128>> Visitor<'_> for IntegerVisitor<T> {
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<Integer<T>, E> {
-        if number.fract() != 0.0 || number.abs() > EXACT_MAX {
+        if number.fract() != 0.0 || number.abs() > F64_EXACT_INTEGER_MAX {
             return Err(E::invalid_value(Unexpected::Float(number), &self));
         }
         #[expect(

@@ -83,12 +83,12 @@ fn to_problem<T: Form>(bytes: &[u8], error: &serde_json::Error) -> Problem {
         Err(error) => error.path().to_string(),
         Ok(_) => ".".to_owned(),
     };
-    Problem::invalid(data_error::<T>(&path, &error.to_string()))
+    Problem::invalid(describe_data_error::<T>(&path, &error.to_string()))
 }
 
 /// Rewrites a serde data error. `path` points to the field if it is unknown or has the wrong type, and to the
 /// enclosing object if the field is missing or duplicated.
-fn data_error<T: Form>(path: &str, message: &str) -> String {
+fn describe_data_error<T: Form>(path: &str, message: &str) -> String {
     if message.starts_with("unknown field") {
         let name: String = path.chars().take(ECHO_CHARACTERS_MAX).collect();
         return format!("unknown field `{name}`; this endpoint accepts {}", field_list::<T>());

@@ -4,8 +4,8 @@ use std::str::FromStr;
 
 use engine::command::GroupChange;
 use engine::{
-    Currency, Description, Details, ImageUrl, LogDuration, LogTime, LongText, Metadata, Money, Name,
-    PaymentMode, Sku, limits,
+    Currency, Details, ImageUrl, LogDuration, LogTime, LongText, Metadata, Money, Name, PaymentMode,
+    SaleTerms, Sku, limits,
 };
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 
 use super::card::is_http_url;
 use super::fields::{
-    CURRENCY, LINE, METADATA, MetadataForm, integer, integer_or_null, present, validate_metadata,
+    CURRENCY, METADATA, MetadataForm, SINGLE_LINE, integer, integer_or_null, present, validate_metadata,
 };
 use super::form::{Field, Form, Object};
 use crate::api_enum::ApiEnum;
@@ -90,10 +90,10 @@ pub(crate) struct ProductForm {
 /// A validated product. In each optional field, `None` keeps the stored value.
 #[derive(Clone)]
 pub(crate) struct ProductInput {
-    pub(crate) description: Description,
+    pub(crate) terms: SaleTerms,
     pub(crate) paused: Option<bool>,
     sku: Option<Option<Sku>>,
-    text: Option<Option<LongText>>,
+    description: Option<Option<LongText>>,
     image_url: Option<Option<ImageUrl>>,
     metadata: Option<Metadata>,
 }
@@ -104,7 +104,7 @@ impl ProductInput {
     pub(crate) fn has_only_terms(&self) -> bool {
         matches!(
             self,
-            ProductInput { paused: None, sku: None, text: None, image_url: None, metadata: None, .. }
+            ProductInput { paused: None, sku: None, description: None, image_url: None, metadata: None, .. }
         )
     }
 
@@ -112,7 +112,7 @@ impl ProductInput {
     pub(crate) fn details(&self, stored: Details) -> Details {
         Details {
             sku: self.sku.clone().unwrap_or(stored.sku),
-            description: self.text.clone().unwrap_or(stored.description),
+            description: self.description.clone().unwrap_or(stored.description),
             image_url: self.image_url.clone().unwrap_or(stored.image_url),
             metadata: self.metadata.clone().unwrap_or(stored.metadata),
         }
@@ -132,7 +132,7 @@ pub(super) struct PriceForm {
 
 impl Form for ProductForm {
     const FIELDS: &'static [Field] = &[
-        ("name", LINE),
+        ("name", SINGLE_LINE),
         ("price", "an object with `amount` and `currency`"),
         ("price.amount", "an integer from 0 to 5000000000, in the smallest currency unit"),
         ("price.currency", CURRENCY),
@@ -156,7 +156,7 @@ impl ProductForm {
     /// Rejects a body whose `id` names another product, because it would overwrite this product's name, price
     /// and SKU.
     pub(crate) fn check_id(self, id: &str) -> Result<ProductForm, Problem> {
-        if self.id.as_ref().is_some_and(|own| own != id) {
+        if self.id.as_ref().is_some_and(|body_id| body_id != id) {
             return Err(Problem::invalid(
                 "`id` differs from the id in the path; correct the path, or remove the read-only fields to \
                  copy the product",
@@ -170,10 +170,10 @@ impl ProductForm {
         let image_url = parse_clearable::<ImageUrl>("image_url", &self.image_url)?;
         Self::check("image_url", image_url.iter().flatten().all(is_image_url))?;
         Ok(ProductInput {
-            description: self.terms()?,
+            terms: self.terms()?,
             paused: self.paused,
             sku: parse_clearable("sku", &self.sku)?,
-            text: parse_clearable("description", &self.description)?,
+            description: parse_clearable("description", &self.description)?,
             image_url,
             metadata: self.metadata.map(validate_metadata).transpose()?,
         })
@@ -189,11 +189,11 @@ impl ProductForm {
             ("revision", self.revision.map(|_| IgnoredAny)),
             ("created_at", self.created_at),
         ];
-        let written = fields.into_iter().find(|(_, value)| value.is_some() && self.id.is_none());
-        written.and_then(|(name, _)| read_only_error(name)).map_or(Ok(()), Err)
+        let read_only_field = fields.into_iter().find(|(_, value)| value.is_some() && self.id.is_none());
+        read_only_field.and_then(|(name, _)| read_only_error(name)).map_or(Ok(()), Err)
     }
 
-    fn terms(&self) -> Result<Description, Problem> {
+    fn terms(&self) -> Result<SaleTerms, Problem> {
         let max_per_buyer = self.max_per_buyer.unwrap_or(1);
         let name: Name = Self::parse_field("name", &self.name)?;
         let price = parse_price(&self.price.0)?;
@@ -207,7 +207,7 @@ impl ProductForm {
             Some(mode) => PaymentMode::from_api_name(mode).ok_or_else(|| Self::invalid_field("payment"))?,
         };
         Self::check("lanes", matches!(self.lanes, None | Some(1)))?;
-        Ok(Description {
+        Ok(SaleTerms {
             name,
             price,
             stock: self.stock,

@@ -31,8 +31,8 @@ impl ProductPatch {
             match (&mut product[name], value.clone()) {
                 (Value::Object(stored), Value::Object(changes)) => {
                     // As in Stripe, an empty string deletes a metadata key.
-                    let unset_empty = |(key, value)| (key, if value == "" { Value::Null } else { value });
-                    stored.extend(changes.into_iter().map(unset_empty));
+                    let empty_to_null = |(key, value)| (key, if value == "" { Value::Null } else { value });
+                    stored.extend(changes.into_iter().map(empty_to_null));
                 }
                 (stored, value) => *stored = value,
             }

@@ -41,8 +41,8 @@ impl ReplacementForm {
 
 fn is_address(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
-    let is_port = port.parse::<u16>().is_ok_and(|port| port > 0) && !port.starts_with('+');
-    is_port
+    let is_port_valid = port.parse::<u16>().is_ok_and(|port| port > 0) && !port.starts_with('+');
+    is_port_valid
         && !host.is_empty()
         && text.len() <= PEER_BYTES_MAX
         && text.bytes().all(|byte| byte.is_ascii_graphic())

@@ -69,10 +69,10 @@ impl<B: RequestBody> HttpBody for SharedBody<B> {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
         let mut body = lock(&self.0);
-        let (frame, connection) = wake_filter::read_frame(|| Pin::new(&mut *body).poll_frame(context));
+        let (frame, suppressed) = wake_filter::read_frame(|| Pin::new(&mut *body).poll_frame(context));
         // The connection needs a wakeup only if it has more to read.
-        if let Some(connection) = connection.filter(|_| !body.is_end_stream()) {
-            connection.wake();
+        if let Some(waker) = suppressed.filter(|_| !body.is_end_stream()) {
+            waker.wake();
         }
         frame
     }

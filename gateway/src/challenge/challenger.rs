@@ -63,7 +63,7 @@ impl Challenger {
         }
         let solution = single(headers, &CHALLENGE_SOLUTION, SOLUTION_FORMAT)?.map(HeaderValue::as_bytes);
         if let Some(verifier) = &self.config.verifier {
-            return self.enforce_token(verifier, solution, scope).await;
+            return self.enforce_captcha(verifier, solution, scope).await;
         }
         let difficulty = suspicion_level.checked_ilog2().unwrap_or(0);
         let proof_of_work =
@@ -71,12 +71,12 @@ impl Challenger {
         let proof_of_work = proof_of_work.await.map_err(|()| SubmitError::Unavailable)?;
         let detail = match solution.map(|solution| proof_of_work.verify(solution, scope, difficulty)) {
             Some(Ok(())) => {
-                self.metrics.challenge("solved");
+                self.metrics.record_challenge("solved");
                 return Ok(());
             }
             None => SOLVE_HINT.to_owned(),
             Some(Err(error)) => {
-                self.metrics.challenge("wrong");
+                self.metrics.record_challenge("wrong");
                 format!("{error}; {SOLVE_HINT}")
             }
         };
@@ -86,7 +86,7 @@ impl Challenger {
 
     /// Verifies a CAPTCHA token and caches success. Tokens are single-use at the CAPTCHA service, but the
     /// client may retry the request.
-    async fn enforce_token(
+    async fn enforce_captcha(
         &self,
         verifier: &Arc<dyn CaptchaVerifier>,
         token: Option<&[u8]>,
@@ -99,28 +99,28 @@ impl Challenger {
         let token = token.ok_or_else(token_required)?;
         let id = scope.id_with_token(token.as_bytes());
         if self.verified_tokens.contains(id) {
-            self.metrics.challenge("solved");
+            self.metrics.record_challenge("solved");
             return Ok(());
         }
         match verifier.verify(token, id).await {
             Some(true) => {
-                self.metrics.challenge("solved");
+                self.metrics.record_challenge("solved");
                 self.verified_tokens.insert(id);
                 Ok(())
             }
             Some(false) => {
-                self.metrics.challenge("wrong");
+                self.metrics.record_challenge("wrong");
                 Err(token_required())
             }
             None => {
-                self.metrics.challenge("unjudged");
+                self.metrics.record_challenge("unjudged");
                 Err(SubmitError::Unavailable.into())
             }
         }
     }
 
     fn challenge_required(&self, detail: String, challenge: ClientChallenge) -> Problem {
-        self.metrics.challenge("given");
+        self.metrics.record_challenge("given");
         Problem::new(Code::ChallengeRequired, detail).with_extension(ProblemExtension::Challenge(challenge))
     }
 }
@@ -129,9 +129,9 @@ impl Challenger {
 #[derive(Clone, Debug, Default)]
 pub struct ChallengeConfig {
     /// Rate of reservation requests above which a buyer or client address is challenged.
-    pub suspicious: Option<Rate>,
+    pub suspicious_rate: Option<Rate>,
     /// Products that always require a challenge. A group name matches all products of the group.
-    pub always: Vec<String>,
+    pub always_required: Vec<String>,
     /// External CAPTCHA service to use instead of the proof of work.
     pub verifier: Option<Arc<dyn CaptchaVerifier>>,
 }
@@ -139,6 +139,6 @@ pub struct ChallengeConfig {
 impl ChallengeConfig {
     /// Returns whether every request to reserve `product` requires a challenge.
     fn is_always_required(&self, product: &ProductId) -> bool {
-        self.always.iter().any(|name| **name == **product || name == product.group())
+        self.always_required.iter().any(|name| **name == **product || name == product.group())
     }
 }

@@ -141,8 +141,8 @@ mod tests {
         for (buyer, product, key) in
             [("b-2", "phone", "k-1"), ("b-1", "shoe", "k-1"), ("b-1", "phone", "k-2")]
         {
-            let other = Attempt::new(buyer, product, key);
-            assert_eq!(verify(&other, 1), Err(SolutionError::Mismatch), "{buyer} {product} {key}");
+            let different = Attempt::new(buyer, product, key);
+            assert_eq!(verify(&different, 1), Err(SolutionError::Mismatch), "{buyer} {product} {key}");
         }
         let other_route = ChallengeScope { route: "purchases", ..attempt.scope() };
         assert_eq!(pow.verify(&solution, other_route, 1), Err(SolutionError::Mismatch));
@@ -158,13 +158,13 @@ mod tests {
         for malformed in [&b""[..], b"?", b"e30=", &[b'A'; 4_096]] {
             assert_eq!(pow.verify(malformed, scope, 0), Err(SolutionError::Malformed));
         }
-        let encoded = |change: &dyn Fn(&mut Payload)| {
+        let encoded = |tamper: &dyn Fn(&mut Payload)| {
             let json = STANDARD.decode(solved(pow.challenge(scope, 0))).expect("base64");
             let mut payload: Payload = serde_json::from_slice(&json).expect("valid payload");
-            change(&mut payload);
+            tamper(&mut payload);
             STANDARD.encode(serde_json::to_vec(&payload).expect("JSON"))
         };
-        for (change, expected) in [
+        for (tamper, expected) in [
             (
                 &(|payload: &mut Payload| payload.solution.counter += 1) as &dyn Fn(&mut Payload),
                 SolutionError::Wrong,
@@ -175,7 +175,7 @@ mod tests {
             (&|payload| payload.challenge.parameters.cost = u32::MAX, SolutionError::Wrong),
             (&|payload| payload.challenge.signature = None, SolutionError::Wrong),
         ] {
-            assert_eq!(pow.verify(encoded(change).as_bytes(), scope, 0), Err(expected));
+            assert_eq!(pow.verify(encoded(tamper).as_bytes(), scope, 0), Err(expected));
         }
     }
 }

@@ -53,12 +53,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entry_matches_one_attempt_and_expires() {
+    fn entry_matches_one_id_and_expires() {
         let (tokens, now) = (VerifiedTokens::default(), Duration::from_secs(5));
-        let [one, other] = [1, 2].map(Uuid::from_u128);
-        tokens.insert_at(now, one);
-        assert!(tokens.contains_at(now, one));
-        assert!(!tokens.contains_at(now, other));
-        assert!(!tokens.contains_at(now + TTL, one));
+        let [verified, unverified] = [1, 2].map(Uuid::from_u128);
+        tokens.insert_at(now, verified);
+        assert!(tokens.contains_at(now, verified));
+        assert!(!tokens.contains_at(now, unverified));
+        assert!(!tokens.contains_at(now + TTL, verified));
     }
 }

@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, HeaderName, header};
 use engine::BuyerId;
 
 use super::jwt::JwtVerifier;
-use super::token::{Role, Tokens, bearer};
+use super::token::{Role, Tokens, bearer_token};
 use crate::config::BuyerAuth;
 use crate::header::single;
 use crate::problem::{Code, Problem};
@@ -18,7 +18,7 @@ const BUYER_ID: HeaderName = HeaderName::from_static("buyer-id");
 /// Authenticates requests from their headers.
 #[derive(Clone, Debug)]
 pub(crate) struct Authenticator {
-    buyers: BuyerAuth,
+    buyer_auth: BuyerAuth,
     tokens: Tokens,
 }
 
@@ -53,12 +53,12 @@ struct Caller {
 }
 
 impl Authenticator {
-    pub(crate) fn new(buyers: BuyerAuth, tokens: Tokens) -> Authenticator {
-        Authenticator { buyers, tokens }
+    pub(crate) fn new(buyer_auth: BuyerAuth, tokens: Tokens) -> Authenticator {
+        Authenticator { buyer_auth, tokens }
     }
 
-    pub(crate) fn buyers(&self) -> &BuyerAuth {
-        &self.buyers
+    pub(crate) fn buyer_auth(&self) -> &BuyerAuth {
+        &self.buyer_auth
     }
 
     /// Returns the buyer that a request is for: the caller, or the buyer that a service acts for.
@@ -85,7 +85,7 @@ impl Authenticator {
 
     /// Authorizes cancelling a reservation. Returns the buyer that must own it, or `None` if the caller is a
     /// service that may cancel any reservation.
-    pub(crate) fn authorize_release(&self, headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
+    pub(crate) fn authorize_cancel(&self, headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
         let Caller { role, buyer } = self.caller(headers)?;
         match (role, buyer) {
             (None, None) => Err(self.missing_credentials()),
@@ -97,7 +97,7 @@ impl Authenticator {
 
     /// Authorizes reading products and stock. Requires credentials, except with [`BuyerAuth::Open`].
     pub(crate) fn authorize_catalog_read(&self, headers: &HeaderMap) -> Result<(), Problem> {
-        match (&self.buyers, self.caller(headers)?) {
+        match (&self.buyer_auth, self.caller(headers)?) {
             (BuyerAuth::Service | BuyerAuth::Jwt(_), Caller { role: None, buyer: None }) => {
                 Err(self.missing_credentials())
             }
@@ -112,7 +112,7 @@ impl Authenticator {
         required: Role,
     ) -> Result<Operator, Problem> {
         let Caller { role, buyer } = self.caller(headers)?;
-        match (role, &self.buyers) {
+        match (role, &self.buyer_auth) {
             (Some(role), _) if role >= required => Ok(Operator { role, buyer }),
             (Some(_), _) => Err(forbidden(required)),
             (None, BuyerAuth::Jwt(_)) if buyer.is_some() => Err(forbidden(required)),
@@ -129,7 +129,7 @@ impl Authenticator {
 
     /// Returns whether `role` may act on behalf of a buyer. With [`BuyerAuth::Open`], every role may.
     fn can_act_as_buyer(&self, role: Role) -> bool {
-        matches!(self.buyers, BuyerAuth::Open) || role >= Role::Service
+        matches!(self.buyer_auth, BuyerAuth::Open) || role >= Role::Service
     }
 
     fn caller(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
@@ -137,12 +137,12 @@ impl Authenticator {
         let claimed_buyer = buyer_id(headers)?;
         let Some(value) = single(headers, &header::AUTHORIZATION, "Bearer and one token")? else {
             // Only `BuyerAuth::Open` trusts a `Buyer-Id` without a token.
-            let buyer = claimed_buyer.filter(|_| matches!(self.buyers, BuyerAuth::Open));
+            let buyer = claimed_buyer.filter(|_| matches!(self.buyer_auth, BuyerAuth::Open));
             return Ok(Caller { role: None, buyer });
         };
-        let token = bearer(value.as_bytes())
+        let token = bearer_token(value.as_bytes())
             .ok_or_else(|| unauthenticated("the Authorization header must be Bearer followed by a token"))?;
-        match (self.tokens.role_of(token), &self.buyers) {
+        match (self.tokens.role_of(token), &self.buyer_auth) {
             (role @ Some(_), _) => Ok(Caller { role, buyer: claimed_buyer }),
             (None, BuyerAuth::Jwt(jwt)) => authenticate_jwt(jwt, token, claimed_buyer),
             (None, _) => Err(unauthenticated("unknown token")),
@@ -151,7 +151,7 @@ impl Authenticator {
 
     /// Returns the problem for a request without credentials, naming those that this cluster accepts.
     fn missing_credentials(&self) -> Problem {
-        unauthenticated(match self.buyers {
+        unauthenticated(match self.buyer_auth {
             BuyerAuth::Open => "a Buyer-Id header or a token is required",
             BuyerAuth::Service => "a service token is required, with a Buyer-Id header to act for a buyer",
             BuyerAuth::Jwt(_) => {

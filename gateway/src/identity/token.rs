@@ -66,8 +66,8 @@ impl Tokens {
     /// # Errors
     /// Returns [`TokenError`] if the token is malformed or a duplicate.
     pub fn add(&mut self, role: Role, token: &str) -> Result<(), TokenError> {
-        let well_formed = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
-        if !well_formed || token.len() > BYTES_MAX {
+        let is_well_formed = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
+        if !is_well_formed || token.len() > BYTES_MAX {
             return Err(TokenError::Malformed);
         }
         if self.role_of(token.as_bytes()).is_some() {
@@ -79,7 +79,7 @@ impl Tokens {
 
     /// Returns the role of the request's bearer token, if the token is known.
     pub(crate) fn role_from_headers(&self, headers: &HeaderMap) -> Option<Role> {
-        self.role_of(bearer(headers.get(AUTHORIZATION)?.as_bytes())?)
+        self.role_of(bearer_token(headers.get(AUTHORIZATION)?.as_bytes())?)
     }
 
     /// Returns the role of `presented`. Always compares against every token, unless `presented` is too long
@@ -89,13 +89,13 @@ impl Tokens {
             return None;
         }
         let presented = self.hash(presented);
-        let mut found = None;
-        for (role, token) in &self.entries {
-            if bool::from(token.ct_eq(&presented)) {
-                found = Some(*role);
+        let mut matched_role = None;
+        for (role, stored) in &self.entries {
+            if bool::from(stored.ct_eq(&presented)) {
+                matched_role = Some(*role);
             }
         }
-        found
+        matched_role
     }
 
     /// Hashes a token under a random per-process key. An attacker cannot construct a collision, and the time
@@ -120,7 +120,7 @@ impl fmt::Debug for Tokens {
 }
 
 /// Extracts the bearer token from an `Authorization` header value.
-pub(super) fn bearer(authorization: &[u8]) -> Option<&[u8]> {
+pub(super) fn bearer_token(authorization: &[u8]) -> Option<&[u8]> {
     let (scheme, token) = authorization.split_at_checked(7)?;
     scheme.eq_ignore_ascii_case(b"bearer ").then(|| token.trim_ascii())
 }

@@ -17,7 +17,7 @@ const ADJUST_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct AdaptiveBackoff {
     /// Target number of served requests per rejection.
     served_per_rejection: usize,
-    secs: AtomicUsize,
+    delay_secs: AtomicUsize,
     served: AtomicUsize,
     rejected: AtomicUsize,
     timer: PeriodicTimer,
@@ -37,10 +37,10 @@ impl AdaptiveBackoff {
         AdaptiveBackoff::with_ratio(16)
     }
 
-    fn with_ratio(served: usize) -> AdaptiveBackoff {
+    fn with_ratio(served_per_rejection: usize) -> AdaptiveBackoff {
         AdaptiveBackoff {
-            served_per_rejection: served,
-            secs: AtomicUsize::new(1),
+            served_per_rejection,
+            delay_secs: AtomicUsize::new(1),
             served: AtomicUsize::new(0),
             rejected: AtomicUsize::new(0),
             timer: PeriodicTimer::new(),
@@ -61,21 +61,21 @@ impl AdaptiveBackoff {
         if let Some(overdue) = self.timer.try_fire(now, ADJUST_INTERVAL) {
             self.adjust(overdue > ADJUST_INTERVAL);
         }
-        let secs = self.secs.load(Relaxed);
+        let secs = self.delay_secs.load(Relaxed);
         // Jitter, so that clients rejected together do not retry together.
         (secs - secs / 2 + sequence % (secs / 2 * 2 + 1)) as u64
     }
 
     fn adjust(&self, was_idle: bool) {
         let (served, rejected) = (self.served.swap(0, Relaxed), self.rejected.swap(0, Relaxed));
-        let secs = self.secs.load(Relaxed);
-        let next = match rejected {
+        let secs = self.delay_secs.load(Relaxed);
+        let next_secs = match rejected {
             _ if was_idle => 1,
             many if many > served / self.served_per_rejection => (secs + 1).min(DELAY_SECS_MAX),
             few if few < served / (2 * self.served_per_rejection) => (secs / 2).max(1),
             _ => secs,
         };
-        self.secs.store(next, Relaxed);
+        self.delay_secs.store(next_secs, Relaxed);
     }
 }
 
@@ -83,13 +83,13 @@ impl AdaptiveBackoff {
 pub(super) struct PeriodicTimer {
     started_at: Instant,
     /// Next deadline, in microseconds since `started_at`.
-    next: AtomicU64,
+    due_micros: AtomicU64,
 }
 
 impl PeriodicTimer {
     /// Creates a timer that is due immediately.
     pub(super) fn new() -> PeriodicTimer {
-        PeriodicTimer { started_at: Instant::now(), next: AtomicU64::new(0) }
+        PeriodicTimer { started_at: Instant::now(), due_micros: AtomicU64::new(0) }
     }
 
     /// Returns the time since creation, which is the clock that [`PeriodicTimer::try_fire`] expects.
@@ -101,9 +101,9 @@ impl PeriodicTimer {
     /// several concurrent callers gets `Some`.
     pub(super) fn try_fire(&self, now: Duration, period: Duration) -> Option<Duration> {
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        let due = self.next.load(Relaxed);
+        let due = self.due_micros.load(Relaxed);
         let overdue = micros(now).checked_sub(due)?;
-        self.next.compare_exchange(due, micros(now + period), Relaxed, Relaxed).ok()?;
+        self.due_micros.compare_exchange(due, micros(now + period), Relaxed, Relaxed).ok()?;
         Some(Duration::from_micros(overdue))
     }
 }
@@ -172,13 +172,13 @@ mod tests {
     #[test]
     fn delay_halves_each_second_with_spare_capacity() {
         let backoff = AdaptiveBackoff::strict();
-        let wait_after = |secs, served| {
+        let delay_after = |secs, served| {
             (0..served).for_each(|_| backoff.record_served());
             backoff.reject_at(Duration::from_secs(secs));
-            backoff.secs.load(Relaxed)
+            backoff.delay_secs.load(Relaxed)
         };
-        assert_eq!((0..60).map(|secs| wait_after(secs, 0)).max(), Some(DELAY_SECS_MAX));
-        assert_eq!([60, 61, 62, 63, 64].map(|secs| wait_after(secs, 100)), [10, 5, 2, 1, 1]);
+        assert_eq!((0..60).map(|secs| delay_after(secs, 0)).max(), Some(DELAY_SECS_MAX));
+        assert_eq!([60, 61, 62, 63, 64].map(|secs| delay_after(secs, 100)), [10, 5, 2, 1, 1]);
     }
 
     #[test]

@@ -131,10 +131,10 @@ mod tests {
         let (buckets, clock) = buckets("2/m burst 1");
         assert!(buckets.take(&1).is_ok());
         clock.advance(Duration::from_millis(8_500));
-        let refused = buckets.take(&1).expect_err("an empty bucket").into_response();
-        let retry_after = refused.headers()["retry-after"].to_str().expect("text").parse().expect("seconds");
+        let response = buckets.take(&1).expect_err("an empty bucket").into_response();
+        let retry_after = response.headers()["retry-after"].to_str().expect("text").parse().expect("seconds");
         assert_eq!(retry_after, 22, "8.5 of 30 seconds have passed");
-        assert_eq!(refused.headers()["ratelimit"], "\"ip\";a=0;w=22");
+        assert_eq!(response.headers()["ratelimit"], "\"ip\";a=0;w=22");
         clock.advance(Duration::from_secs(retry_after));
         assert!(buckets.take(&1).is_ok());
     }

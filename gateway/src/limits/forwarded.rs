@@ -56,11 +56,11 @@ fn rsplit_unquoted(text: &[u8], separator: u8) -> impl Iterator<Item = &[u8]> {
 
 /// Returns the index of the last `separator` outside a quoted string, scanning from the right.
 fn last_outside_quotes(text: &[u8], separator: u8) -> Option<usize> {
-    let mut quoted = false;
+    let mut is_quoted = false;
     for (index, &byte) in text.iter().enumerate().rev() {
         match byte {
-            b'"' if !(quoted && is_escaped(text, index)) => quoted = !quoted,
-            _ if byte == separator && !quoted => return Some(index),
+            b'"' if !(is_quoted && is_escaped(text, index)) => is_quoted = !is_quoted,
+            _ if byte == separator && !is_quoted => return Some(index),
             _ => {}
         }
     }

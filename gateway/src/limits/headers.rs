@@ -16,8 +16,8 @@ const STEPS_MAX: u32 = 256;
 pub(crate) struct RateLimitPolicy {
     name: &'static str,
     burst: u32,
-    window_secs: u64,
-    policy: HeaderValue,
+    token_refill_secs: u64,
+    policy_value: HeaderValue,
     /// `RateLimit` values, indexed by step.
     remaining_values: Box<[HeaderValue]>,
 }
@@ -26,14 +26,14 @@ impl RateLimitPolicy {
     pub(super) fn new(name: &'static str, rate: Rate) -> RateLimitPolicy {
         let burst = rate.burst();
         let steps = burst.min(STEPS_MAX);
-        let window_secs = ceil_secs(rate.period());
-        let refill_secs = ceil_secs(rate.period() * burst);
-        let remaining_values = (0..=steps).map(|step| {
+        let token_refill_secs = ceil_secs(rate.period());
+        let burst_refill_secs = ceil_secs(rate.period() * burst);
+        let values = (0..=steps).map(|step| {
             let remaining = u64::from(step) * u64::from(burst) / u64::from(steps);
-            header_value(&format!("\"{name}\";a={remaining};w={window_secs}"))
+            header_value(&format!("\"{name}\";a={remaining};w={token_refill_secs}"))
         });
-        let policy = header_value(&format!("\"{name}\";q={burst};w={refill_secs}"));
-        RateLimitPolicy { name, burst, window_secs, policy, remaining_values: remaining_values.collect() }
+        let policy_value = header_value(&format!("\"{name}\";q={burst};w={burst_refill_secs}"));
+        RateLimitPolicy { name, burst, token_refill_secs, policy_value, remaining_values: values.collect() }
     }
 
     pub(crate) fn name(&self) -> &'static str {
@@ -44,16 +44,16 @@ impl RateLimitPolicy {
     pub(super) fn append_remaining(&self, headers: &mut HeaderMap, remaining: u32) {
         let steps = self.remaining_values.len() - 1;
         let step = remaining.min(self.burst) as usize * steps / self.burst as usize;
-        headers.append(RATELIMIT_POLICY, self.policy.clone());
+        headers.append(RATELIMIT_POLICY, self.policy_value.clone());
         headers.append(RATELIMIT, self.remaining_values[step].clone());
     }
 
     /// Appends headers that report an exhausted quota for `wait_secs`.
     pub(crate) fn append_exhausted(&self, headers: &mut HeaderMap, wait_secs: u64) {
-        if wait_secs == self.window_secs {
+        if wait_secs == self.token_refill_secs {
             return self.append_remaining(headers, 0);
         }
-        headers.append(RATELIMIT_POLICY, self.policy.clone());
+        headers.append(RATELIMIT_POLICY, self.policy_value.clone());
         headers.append(RATELIMIT, header_value(&format!("\"{}\";a=0;w={wait_secs}", self.name)));
     }
 }

@@ -22,7 +22,7 @@ use crate::port::SubmitError;
 use crate::problem::{Code, Problem, ProblemExtension};
 
 /// Name of the per-client connection limit in metrics and problems.
-const CONNECTIONS: &str = "connections";
+const CONNECTION_LIMIT_NAME: &str = "connections";
 
 /// Maximum concurrent inbound webhooks per client. The payment provider sends from about a dozen addresses,
 /// completes each request within milliseconds and retries rejected ones.
@@ -45,7 +45,7 @@ pub struct Limits {
     /// Proxies trusted to report the client address.
     pub proxies: TrustedProxies,
     /// Shard queue delay above which new reservation requests are shed.
-    pub queue_delay: Duration,
+    pub queue_delay_target: Duration,
 }
 
 impl Default for Limits {
@@ -57,7 +57,7 @@ impl Default for Limits {
             connections_per_ip: usize::MAX,
             unlimited: Vec::new(),
             proxies: TrustedProxies::default(),
-            queue_delay: Duration::from_millis(500),
+            queue_delay_target: Duration::from_millis(500),
         }
     }
 }
@@ -94,7 +94,7 @@ pub(crate) struct Admitted<'l> {
     pub(crate) quota: Option<RemainingQuota<'l>>,
     /// Whether the caller may ask for the request to be traced. On a rate-limited listener, this requires an
     /// API token.
-    pub(crate) has_token: bool,
+    pub(crate) is_trusted: bool,
 }
 
 impl Limiter {
@@ -117,11 +117,11 @@ impl Limiter {
             global_backoff: AdaptiveBackoff::new(),
             connections: PerClientLimit::new(limits.connections_per_ip),
             unused_connections: limits.per_ip.map(SuspicionTracker::short_lived),
-            connections_refused: metrics.refused_by(CONNECTIONS),
+            connections_refused: metrics.refused_by(CONNECTION_LIMIT_NAME),
             // A client must not get more streams by multiplexing than by opening separate connections.
             streams: PerClientLimit::new(limits.connections_per_ip),
             webhooks: PerClientLimit::new(WEBHOOKS_PER_CLIENT),
-            shedder: LoadShedder::new(shards, limits.queue_delay),
+            shedder: LoadShedder::new(shards, limits.queue_delay_target),
             shed: metrics.refused_by("queue"),
             suspicion: suspicious_rate.map(SuspicionTracker::new),
             tokens,
@@ -135,7 +135,8 @@ impl Limiter {
         if self.is_exempt_peer(peer) {
             return Ok(ClientPermit::default());
         }
-        if let Some(wait) = self.unused_connections.as_ref().and_then(|tracker| tracker.wait(&network(peer)))
+        if let Some(wait) =
+            self.unused_connections.as_ref().and_then(|tracker| tracker.wait_time(&network(peer)))
         {
             let detail = "too many connections from this address sent no request";
             return Err(self.refuse_connection(detail).retry_after(ceil_secs(wait)));
@@ -154,7 +155,7 @@ impl Limiter {
     fn refuse_connection(&self, detail: &'static str) -> Problem {
         self.connections_refused.inc();
         Problem::new(Code::RateLimited, detail)
-            .with_extension(ProblemExtension::NamedLimit(CONNECTIONS))
+            .with_extension(ProblemExtension::NamedLimit(CONNECTION_LIMIT_NAME))
             .retry_after(1)
     }
 
@@ -177,7 +178,7 @@ impl Limiter {
             global.take(&()).map_err(|problem| problem.retry_after_at_least(self.global_backoff.reject()))?;
             self.global_backoff.record_served();
         }
-        Ok(Admitted { client, quota, has_token: role.is_some() })
+        Ok(Admitted { client, quota, is_trusted: role.is_some() })
     }
 
     /// Resolves the client address without applying rate limits. Used for the payment provider's webhooks.
@@ -203,7 +204,7 @@ impl Limiter {
     }
 
     /// Applies the per-buyer rate limit. `buyer` must be authenticated.
-    pub(crate) fn admit_attempt(&self, buyer: &BuyerId) -> Result<Option<RemainingQuota<'_>>, Problem> {
+    pub(crate) fn admit_buyer(&self, buyer: &BuyerId) -> Result<Option<RemainingQuota<'_>>, Problem> {
         self.per_buyer.as_ref().map(|buckets| buckets.take(buyer)).transpose()
     }
 

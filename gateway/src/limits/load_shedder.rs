@@ -135,7 +135,7 @@ mod tests {
     const TARGET: Duration = Duration::from_millis(500);
     const SHARD: ShardId = ShardId(0);
     /// Global in-flight limit of the simulated node.
-    const IN_FLIGHT: usize = 20_000;
+    const IN_FLIGHT_MAX: usize = 20_000;
 
     #[derive(Debug, Default)]
     struct Stats {
@@ -151,7 +151,7 @@ mod tests {
             let now = Duration::from_millis(start_secs * 1_000 + millis);
             for _ in 0..arrivals_per_ms {
                 let try_acquire = || shedder.for_shard(SHARD).try_acquire_at(now, TARGET, || queue_delay);
-                match (queue.len() < IN_FLIGHT).then(try_acquire).flatten() {
+                match (queue.len() < IN_FLIGHT_MAX).then(try_acquire).flatten() {
                     Some(permit) => queue.push_back((now, permit)),
                     None => stats.shed += 1,
                 }

@@ -18,8 +18,8 @@ pub(super) struct SuspicionTracker {
     hasher: KeyHasher,
     started_at: Instant,
     /// Time for one request to drain from a bucket. `burst_nanos` is the time for a full burst.
-    period: u64,
-    window: u64,
+    request_nanos: u64,
+    burst_nanos: u64,
     /// Cap on a bucket's content, as a multiple of the burst size.
     bursts_max: u64,
 }
@@ -27,13 +27,13 @@ pub(super) struct SuspicionTracker {
 impl SuspicionTracker {
     /// Creates a tracker that tolerates `normal_rate`.
     pub(super) fn new(normal_rate: Rate) -> SuspicionTracker {
-        let period = u64::try_from(normal_rate.period().as_nanos()).unwrap_or(u64::MAX);
+        let request_nanos = u64::try_from(normal_rate.period().as_nanos()).unwrap_or(u64::MAX);
         SuspicionTracker {
             drain_times: RateTable::default(),
             hasher: KeyHasher::default(),
             started_at: Instant::now(),
-            period,
-            window: period * u64::from(normal_rate.burst()),
+            request_nanos,
+            burst_nanos: request_nanos * u64::from(normal_rate.burst()),
             bursts_max: BURSTS_MAX,
         }
     }
@@ -51,26 +51,26 @@ impl SuspicionTracker {
     }
 
     /// Returns the time until `key` is back within the normal rate, or `None` if it already is.
-    pub(super) fn wait(&self, key: &impl Hash) -> Option<Duration> {
-        self.wait_at(self.now(), key)
+    pub(super) fn wait_time(&self, key: &impl Hash) -> Option<Duration> {
+        self.wait_time_at(self.now(), key)
     }
 
     fn now(&self) -> u64 {
         Nanos::from(self.started_at.elapsed()).into()
     }
 
-    fn wait_at(&self, now: u64, key: &impl Hash) -> Option<Duration> {
+    fn wait_time_at(&self, now: u64, key: &impl Hash) -> Option<Duration> {
         let drained_at = self.drain_times.get(self.hasher.hash_key(key)).map_or(0, u64::from);
-        let wait = drained_at.saturating_sub(now + self.window);
+        let wait = drained_at.saturating_sub(now + self.burst_nanos);
         (wait > 0).then(|| Duration::from_nanos(wait))
     }
 
     fn record_at(&self, now: u64, key: &impl Hash) -> u32 {
-        let cap = now + self.bursts_max * self.window;
+        let cap = now + self.bursts_max * self.burst_nanos;
         let level = self.drain_times.update(self.hasher.hash_key(key), |drained_at| {
-            let drained_at = drained_at.map_or(now, u64::from).max(now) + self.period;
+            let drained_at = drained_at.map_or(now, u64::from).max(now) + self.request_nanos;
             let drained_at = drained_at.min(cap);
-            ((drained_at - now - 1) / self.window, Nanos::from(drained_at))
+            ((drained_at - now - 1) / self.burst_nanos, Nanos::from(drained_at))
         });
         u32::try_from(level).unwrap_or(u32::MAX)
     }
@@ -86,10 +86,10 @@ mod tests {
     fn exceeding_rate_raises_level() {
         let suspicion = SuspicionTracker::new("100/m".parse().expect("a rate"));
         assert!((0..100).all(|_| suspicion.record_at(SECOND, &1) == 0));
-        assert_eq!(suspicion.wait_at(SECOND, &1), None);
+        assert_eq!(suspicion.wait_time_at(SECOND, &1), None);
         assert_eq!(suspicion.record_at(SECOND, &1), 1);
-        assert_eq!(suspicion.wait_at(SECOND, &1), Some(Duration::from_millis(600)));
-        assert_eq!(suspicion.wait_at(2 * SECOND, &1), None);
+        assert_eq!(suspicion.wait_time_at(SECOND, &1), Some(Duration::from_millis(600)));
+        assert_eq!(suspicion.wait_time_at(2 * SECOND, &1), None);
         assert_eq!(suspicion.record_at(SECOND, &2), 0, "keys are independent");
         assert_eq!(suspicion.record_at(90 * SECOND, &1), 0, "the level decays");
     }
@@ -97,14 +97,14 @@ mod tests {
     #[test]
     fn level_grows_up_to_cap() {
         let suspicion = SuspicionTracker::new("100/m".parse().expect("a rate"));
-        let after = |from: u64, secs: u64| {
+        let level_after = |from: u64, secs: u64| {
             // 1,000 requests per minute.
-            let attempts = secs * 1_000 / 60;
-            (0..attempts).fold(None, |_, n| Some(suspicion.record_at(from + n * SECOND * 60 / 1_000, &1)))
+            let requests = secs * 1_000 / 60;
+            (0..requests).fold(None, |_, n| Some(suspicion.record_at(from + n * SECOND * 60 / 1_000, &1)))
         };
-        assert_eq!(after(0, 5), Some(0));
-        assert_eq!(after(5 * SECOND, 25), Some(4));
-        assert_eq!(after(30 * SECOND, 600), Some(15));
+        assert_eq!(level_after(0, 5), Some(0));
+        assert_eq!(level_after(5 * SECOND, 25), Some(4));
+        assert_eq!(level_after(30 * SECOND, 600), Some(15));
         assert_eq!(suspicion.record_at(630 * SECOND + 16 * 60 * SECOND, &1), 0);
     }
 
@@ -112,7 +112,7 @@ mod tests {
     fn short_lived_tracker_recovers_within_one_window() {
         let suspicion = SuspicionTracker::short_lived("10/s burst 20".parse().expect("a rate"));
         assert!((0..1_000).map(|_| suspicion.record_at(SECOND, &1)).all(|level| level < 2));
-        assert_eq!(suspicion.wait_at(SECOND, &1), Some(Duration::from_secs(2)));
-        assert_eq!(suspicion.wait_at(3 * SECOND, &1), None);
+        assert_eq!(suspicion.wait_time_at(SECOND, &1), Some(Duration::from_secs(2)));
+        assert_eq!(suspicion.wait_time_at(3 * SECOND, &1), None);
     }
 }

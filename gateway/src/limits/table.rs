@@ -121,8 +121,8 @@ mod tests {
 
     #[test]
     fn stores_one_time_per_key() {
-        let (table, keys) = (RateTable::default(), KeyHasher::default());
-        let keys: Vec<HashedKey> = (0..100_000).map(|number: u32| keys.hash_key(&number)).collect();
+        let (table, hasher) = (RateTable::default(), KeyHasher::default());
+        let keys: Vec<HashedKey> = (0..100_000).map(|number: u32| hasher.hash_key(&number)).collect();
         for (time, key) in (1..).zip(&keys) {
             assert_eq!(swap(&table, *key, time), None);
         }

@@ -8,7 +8,7 @@ use crate::html::{self, escape};
 pub(crate) fn page(document: &OpenApi) -> String {
     // An OpenAPI document always serializes to JSON.
     let document = serde_json::to_value(document).unwrap_or_default();
-    let tags: String = items(&document["tags"]).map(|tag| group(&document, tag)).collect();
+    let tags: String = items(&document["tags"]).map(|tag| section(&document, tag)).collect();
     let schemas: String =
         fields(&document["components"]["schemas"]).map(|(name, schema)| object(name, schema)).collect();
     let content = format!(
@@ -21,7 +21,7 @@ pub(crate) fn page(document: &OpenApi) -> String {
     html::page("API", &content)
 }
 
-fn group(document: &Value, tag: &Value) -> String {
+fn section(document: &Value, tag: &Value) -> String {
     let operations = fields(&document["paths"]).flat_map(|(path, item)| {
         let has_tag = move |operation: &Value| operation["tags"][0] == tag["name"];
         fields(item)
@@ -123,7 +123,7 @@ fn type_summary(schema: &Value) -> String {
     }
     let types: Vec<String> = match &schema["type"] {
         Value::Array(types) => types.iter().map(text).collect(),
-        one => vec![text(one)],
+        single_type => vec![text(single_type)],
     };
     let format = schema["format"].as_str().filter(|format| !format.starts_with("int"));
     let bounds = [("minimum", "from"), ("maximum", "to")];
@@ -148,13 +148,13 @@ fn inline(description: &Value) -> String {
 }
 
 fn inline_markup(text: &str) -> String {
-    let pairs = |text: &str, mark: &str, tag: &str| {
+    let replace_marks = |text: &str, mark: &str, tag: &str| {
         let pieces = text.split(mark).enumerate();
         pieces
             .map(|(n, piece)| if n % 2 == 1 { format!("<{tag}>{piece}</{tag}>") } else { piece.to_owned() })
             .collect::<String>()
     };
-    pairs(&pairs(&escape(text), "`", "code"), "**", "strong")
+    replace_marks(&replace_marks(&escape(text), "`", "code"), "**", "strong")
 }
 
 fn text(value: &Value) -> String {

@@ -102,8 +102,8 @@ pub(super) fn header(schema: Object, description: &str) -> Header {
 pub(super) fn problems(codes: &[Code], has_body: bool) -> BTreeMap<u16, Vec<Code>> {
     let mut problems: BTreeMap<u16, Vec<Code>> = BTreeMap::new();
     for code in Code::ALL.into_iter().filter(|code| codes.contains(code)) {
-        let others = code.other_statuses().iter().filter(|_| has_body);
-        for status in others.chain([&code.status()]) {
+        let other_statuses = code.other_statuses().iter().filter(|_| has_body);
+        for status in other_statuses.chain([&code.status()]) {
             problems.entry(status.as_u16()).or_default().push(code);
         }
     }

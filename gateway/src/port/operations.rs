@@ -15,14 +15,14 @@ use super::replacement::{Replacement, ReplacementError, ReplacementStatus};
 /// Backend of the operator routes and the readiness probe.
 pub trait Operations: Send + Sync + 'static {
     /// Returns the status of all nodes and shards.
-    fn cluster(&self) -> impl Future<Output = ClusterStatus> + Send;
+    fn cluster_status(&self) -> impl Future<Output = ClusterStatus> + Send;
 
     /// Advances a node replacement as far as possible without waiting. Call it repeatedly until the
     /// replacement is done. Cancel safe.
     ///
     /// # Errors
     /// Fails if the replacement is not allowed, or if this node cannot coordinate it.
-    fn replace(
+    fn replace_node(
         &self,
         replacement: Replacement,
     ) -> impl Future<Output = Result<ReplacementStatus, ReplacementError>> + Send;
@@ -42,7 +42,7 @@ pub trait Operations: Send + Sync + 'static {
 
     /// Checks that this node can route reservation requests and is not draining. The error is the reason why
     /// it is not ready.
-    fn ready(&self) -> Result<(), String>;
+    fn check_ready(&self) -> Result<(), String>;
 }
 
 /// The status of the cluster as seen by the responding node.
@@ -132,7 +132,7 @@ pub struct ShardSnapshot {
     /// Last log index included in the snapshot.
     pub index: u64,
     /// Size of the file.
-    pub bytes: u64,
+    pub size_bytes: u64,
     /// Content of the file. The receiver verifies the embedded checksums.
     pub content: BoxStream<'static, io::Result<Bytes>>,
 }

@@ -110,7 +110,7 @@ pub struct OpenAlarm {
 
 impl PaymentAudit {
     /// Builds the report section from the engine's totals and open alarms.
-    pub fn new(payments: &PaymentStats, open: OpenAlarms) -> PaymentAudit {
+    pub fn new(stats: &PaymentStats, open: OpenAlarms) -> PaymentAudit {
         let OpenAlarms { unsettled, compensating, capture_failed, refund_returned } = open;
         let kinds = [
             (AlarmKind::Unsettled, unsettled),
@@ -119,20 +119,19 @@ impl PaymentAudit {
             (AlarmKind::RefundReturned, refund_returned),
         ];
         let open_alarms = kinds.into_iter().flat_map(|(kind, open)| OpenAlarm::all(kind, open)).collect();
-        PaymentAudit { counts: payments.into(), open_alarms }
+        PaymentAudit { counts: stats.into(), open_alarms }
     }
 }
 
 impl From<&PaymentStats> for PaymentCounts {
-    fn from(payments: &PaymentStats) -> PaymentCounts {
-        let &PaymentStats { pending, captured, failed, paying, refunds_pending, refunds_failed, .. } =
-            payments;
-        let view::Alarms { unsettled, compensating, capture_failed, refund_returned } = payments.alarms;
+    fn from(stats: &PaymentStats) -> PaymentCounts {
+        let &PaymentStats { pending, captured, failed, paying, refunds_pending, refunds_failed, .. } = stats;
+        let view::Alarms { unsettled, compensating, capture_failed, refund_returned } = stats.alarms;
         PaymentCounts {
             orders: ChargedOrders { pending, captured, failed },
             paying,
             refunds: OpenRefunds { pending: refunds_pending, failed: refunds_failed },
-            takings: payments.totals.iter().map(Takings::from).collect(),
+            takings: stats.totals.iter().map(Takings::from).collect(),
             alarms: Alarms { unsettled, compensating, capture_failed, refund_returned },
         }
     }

@@ -19,7 +19,7 @@ pub struct Submission {
     /// The scoped idempotency key, if the request has one.
     pub scope: Option<IdempotencyScope>,
     /// Arrival time of the request.
-    pub arrived: Instant,
+    pub arrived_at: Instant,
     /// Time at which the caller stops waiting.
     pub deadline: Instant,
 }
@@ -98,7 +98,7 @@ pub enum StateChanges {
     /// Only these objects changed.
     Known {
         /// Whether any product changed.
-        products: bool,
+        products_changed: bool,
         /// The changed reservations, possibly with duplicates.
         reservations: Vec<ReservationId>,
     },

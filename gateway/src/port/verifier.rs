@@ -15,5 +15,5 @@ pub trait CaptchaVerifier: fmt::Debug + Send + Sync + 'static {
 
     /// Verifies `token`. The service accepts a token only once, but may repeat its result for the same
     /// `idempotency_key`. Every node derives the same key for a request and its token.
-    fn verify<'a>(&'a self, token: &'a str, attempt: Uuid) -> VerifyFuture<'a>;
+    fn verify<'a>(&'a self, token: &'a str, idempotency_key: Uuid) -> VerifyFuture<'a>;
 }

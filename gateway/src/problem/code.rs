@@ -1,4 +1,4 @@
-//! The API's error codes, in order of precedence within a route.
+//! The API's error codes.
 
 use axum::http::StatusCode;
 
@@ -99,11 +99,11 @@ impl Code {
     /// Returns the code as it appears in the API.
     pub fn as_str(self) -> &'static str {
         // Derived from the page's path so that the two cannot diverge.
-        &self.page()["/problems/".len()..]
+        &self.page_path()["/problems/".len()..]
     }
 
     /// Returns the path of the code's documentation page.
-    pub fn page(self) -> &'static str {
+    pub fn page_path(self) -> &'static str {
         match self {
             Code::RateLimited => "/problems/rate_limited",
             Code::Overloaded => "/problems/overloaded",

@@ -39,7 +39,7 @@ pub(crate) fn index() -> String {
             format!(
                 "<tr><td>{}</td><td><a href=\"{}\"><code>{}</code></a></td><td>{}</td></tr>\n",
                 code.status().as_u16(),
-                code.page(),
+                code.page_path(),
                 code.as_str(),
                 code.title()
             )

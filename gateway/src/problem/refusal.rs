@@ -104,7 +104,7 @@ fn limit_reached(limit: u32, in_group: bool, reservations: Vec<ReservationId>) -
         Code::LimitReached,
         format!("the request would exceed the limit of {limit} per buyer for {scope}"),
     )
-    .with_extension(ProblemExtension::Limit { limit, in_group, reservations })
+    .with_extension(ProblemExtension::BuyerLimit { limit, in_group, reservations })
 }
 
 fn sold_out(available: u64, may_return: bool) -> Problem {
@@ -113,11 +113,11 @@ fn sold_out(available: u64, may_return: bool) -> Problem {
         (0, true) => "no units are available, but some are held and may be released",
         _ => "fewer units are available than requested",
     };
-    Problem::new(Code::SoldOut, detail).with_extension(ProblemExtension::Units { available, may_return })
+    Problem::new(Code::SoldOut, detail).with_extension(ProblemExtension::SoldOut { available, may_return })
 }
 
-fn conflict(status: ConflictState) -> Problem {
-    let (object, status_name) = match status {
+fn conflict(state: ConflictState) -> Problem {
+    let (object, status_name) = match state {
         ConflictState::Product(status) => ("product", status.api_name()),
         ConflictState::Reservation(status) => ("reservation", status.api_name()),
         ConflictState::Order(status) => ("order", status.api_name()),
@@ -156,7 +156,7 @@ fn stock_committed(held: u64, sold: u64) -> Problem {
         Code::StockCommitted,
         format!("the stock cannot be reduced below the units already held ({held}) and sold ({sold})"),
     )
-    .with_extension(ProblemExtension::Committed { held, sold })
+    .with_extension(ProblemExtension::StockCommitted { held, sold })
 }
 
 fn invalid(field: Field) -> Problem {

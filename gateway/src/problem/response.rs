@@ -49,14 +49,14 @@ pub(crate) enum ProblemExtension {
     /// Opening time of the sale.
     OpensAt(LogTime),
     /// The per-buyer limit and the active reservations that count towards it.
-    Limit { limit: u32, in_group: bool, reservations: Vec<ReservationId> },
+    BuyerLimit { limit: u32, in_group: bool, reservations: Vec<ReservationId> },
     /// The number of available units, and whether held units may be released.
-    Units { available: u64, may_return: bool },
+    SoldOut { available: u64, may_return: bool },
     /// The object's status. Serialized as `current_status`, because RFC 9457 uses `status` for the HTTP
     /// status.
     CurrentStatus(&'static str),
     /// The units that an adjustment cannot remove.
-    Committed { held: u64, sold: u64 },
+    StockCommitted { held: u64, sold: u64 },
     /// The product's current revision.
     Revision(u64),
     /// The actual number of sold units.
@@ -151,7 +151,7 @@ impl Problem {
         // `retry_after_secs` is sent as a header and does not affect the body.
         let &Problem { code, status, ref detail, ref extension, retry_after_secs: _ } = self;
         match (detail, extension) {
-            (&Cow::Borrowed(detail), &ProblemExtension::Units { available, may_return }) => {
+            (&Cow::Borrowed(detail), &ProblemExtension::SoldOut { available, may_return }) => {
                 Some(SoldOutKey { code, status, detail, available, may_return })
             }
             _ => None,
@@ -173,25 +173,25 @@ impl Problem {
 impl Serialize for Problem {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("type", self.code.page())?;
+        map.serialize_entry("type", self.code.page_path())?;
         map.serialize_entry("title", self.code.title())?;
         map.serialize_entry("status", &self.status.as_u16())?;
         map.serialize_entry("detail", &self.detail)?;
         map.serialize_entry("code", self.code.as_str())?;
         match &self.extension {
             ProblemExtension::None => {}
-            ProblemExtension::OpensAt(at) => map.serialize_entry("opens_at", &Timestamp(*at))?,
-            ProblemExtension::Limit { limit, in_group, reservations } => {
+            ProblemExtension::OpensAt(time) => map.serialize_entry("opens_at", &Timestamp(*time))?,
+            ProblemExtension::BuyerLimit { limit, in_group, reservations } => {
                 map.serialize_entry("limit", limit)?;
                 map.serialize_entry("in_group", in_group)?;
                 map.serialize_entry("reservations", &reservations.iter().map(AsString).collect::<Vec<_>>())?;
             }
-            ProblemExtension::Units { available, may_return } => {
+            ProblemExtension::SoldOut { available, may_return } => {
                 map.serialize_entry("available", available)?;
                 map.serialize_entry("may_return", may_return)?;
             }
             ProblemExtension::CurrentStatus(status) => map.serialize_entry("current_status", status)?,
-            ProblemExtension::Committed { held, sold } => {
+            ProblemExtension::StockCommitted { held, sold } => {
                 map.serialize_entry("held", held)?;
                 map.serialize_entry("sold", sold)?;
             }

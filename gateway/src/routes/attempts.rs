@@ -49,15 +49,15 @@ pub(super) fn operation(path: &'static str, id: &'static str, summary: &'static 
 }
 
 /// An attempt that has passed the rate-limit and load checks, which run before its body is read.
-pub(super) struct AdmissionGuard<'c> {
+pub(super) struct Admission<'c> {
     /// The product's shard.
     pub(super) shard: ShardId,
     /// How far the buyer or client address has recently exceeded the normal request rate; 0 if it has not.
-    pub(super) suspicion: u32,
+    pub(super) suspicion_level: u32,
     quota: Option<RemainingQuota<'c>>,
 }
 
-impl<'c> AdmissionGuard<'c> {
+impl<'c> Admission<'c> {
     /// Runs the admission checks for an attempt on `product`.
     ///
     /// An unauthenticated request does not count against the buyer's rate limit, or any client could exhaust
@@ -69,13 +69,13 @@ impl<'c> AdmissionGuard<'c> {
         product: &ProductId,
         buyer: &Result<BuyerId, Problem>,
         client: Option<IpAddr>,
-    ) -> Result<AdmissionGuard<'c>, Problem> {
-        let suspicion = context.limiter.record_attempt(buyer.as_ref().ok(), client);
-        let quota = buyer.as_ref().map_or(Ok(None), |buyer| context.limiter.admit_attempt(buyer))?;
+    ) -> Result<Admission<'c>, Problem> {
+        let suspicion_level = context.limiter.record_attempt(buyer.as_ref().ok(), client);
+        let quota = buyer.as_ref().map_or(Ok(None), |buyer| context.limiter.admit_buyer(buyer))?;
         let shard = context.shard_of(product);
         let queue_delay = || context.ports.sale().queue_delay(shard);
         context.limiter.check_shard_capacity(shard, queue_delay)?;
-        Ok(AdmissionGuard { shard, suspicion, quota })
+        Ok(Admission { shard, suspicion_level, quota })
     }
 
     /// Converts the result to a response and adds the buyer's `RateLimit` headers.
@@ -133,7 +133,7 @@ pub(super) fn submit_attempt<P: Ports>(
         Err(problem) => return Either::Left(ready(Err(problem))),
     };
     let (reservation, order) = ids::new_reservation_and_order(shard);
-    let purchase = matches!(kind, AttemptKind::Order);
+    let order_immediately = matches!(kind, AttemptKind::Order);
     let reserve = Reserve {
         reservation,
         order,
@@ -142,11 +142,11 @@ pub(super) fn submit_attempt<P: Ports>(
         quantity,
         metadata: Extension(metadata),
         reference,
-        purchase,
+        order_immediately,
     };
     let command = match kind {
         AttemptKind::Hold | AttemptKind::Order => Command::Reserve(reserve),
-        AttemptKind::Payment(payment) => Command::Purchase(Box::new(Purchase { reserve, params: payment })),
+        AttemptKind::Payment(params) => Command::Purchase(Box::new(Purchase { reserve, params })),
     };
     let result = context.submit(shard, command, Some(scope), deadline);
     Either::Right(result.inspect(move |_| drop(permit)))
@@ -159,8 +159,8 @@ pub(super) fn record_and_respond<P>(
     result: Result<CommandOutput, Problem>,
 ) -> Result<Response, Problem> {
     match &result {
-        Ok(CommandOutput { replayed, .. }) => context.metrics.granted(*replayed),
-        Err(problem) => context.metrics.refused(problem.code()),
+        Ok(CommandOutput { replayed, .. }) => context.metrics.record_granted(*replayed),
+        Err(problem) => context.metrics.record_refused(problem.code()),
     }
     let output = result?;
     let reservation = responses::expect_reservation(output.response)?;
@@ -170,7 +170,7 @@ pub(super) fn record_and_respond<P>(
         _ => StatusCode::CREATED,
     };
     // Sign as of the creation time, so that a replay returns an identical response.
-    let signer = context.tickets.signer(reservation.created_at);
+    let signer = context.ticket_keys.signer(reservation.created_at);
     let response = responses::reservation(status, &reservation, Audience::Buyer, &signer);
     let response = responses::with_location(response, &format!("/v1/reservations/{}", reservation.id));
     Ok(responses::replayed(response, output.replayed))

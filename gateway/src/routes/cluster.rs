@@ -73,7 +73,7 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
             "application/openmetrics-text",
             "Returns the metrics in OpenMetrics format, for Prometheus.",
         );
-    match table.set {
+    match table.route_set {
         RouteSet::Admin => operation.serve(table, RouteGroup::Operator, metrics_without_token),
         RouteSet::All | RouteSet::Public => operation.serve(table, RouteGroup::Operator, metrics),
     }
@@ -81,7 +81,7 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
 
 async fn audit<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
     let product = call.query(&["product_id"])?.parse_param::<ProductId>("product_id", ProductId::EXPECTED)?;
-    context.identity.authorize_operator(&call.headers, Role::Viewer)?;
+    context.authenticator.authorize_operator(&call.headers, Role::Viewer)?;
     if let Some(product) = &product {
         products::check_exists(&context, product, call.deadline).await?;
     }
@@ -92,8 +92,8 @@ async fn audit<P: Ports>(State(context): State<Context<P>>, call: Call) -> Resul
 
 /// Returns the cluster status as seen by this node.
 async fn status<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
-    context.identity.authorize_operator(&call.headers, Role::Viewer)?;
-    let status = with_deadline(call.deadline, context.ports.operations().cluster()).await;
+    context.authenticator.authorize_operator(&call.headers, Role::Viewer)?;
+    let status = with_deadline(call.deadline, context.ports.operations().cluster_status()).await;
     Ok(json(StatusCode::OK, &status.ok_or(SubmitError::Unavailable)?))
 }
 
@@ -104,12 +104,12 @@ async fn replace<P: Ports>(
     mut call: Call,
 ) -> Result<Response, Problem> {
     let (new, peer) = call.parse_body::<ReplacementForm>().await?.validate()?;
-    context.identity.authorize_operator(&call.headers, Role::Admin)?;
-    if context.ports.operations().ready().is_err() {
+    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    if context.ports.operations().check_ready().is_err() {
         return Err(SubmitError::Unavailable.into());
     }
     let replacement = Replacement { old: u64::from(old.get()), new, peer };
-    let result = with_deadline(call.deadline, context.ports.operations().replace(replacement)).await;
+    let result = with_deadline(call.deadline, context.ports.operations().replace_node(replacement)).await;
     let status = result.ok_or(SubmitError::OutcomeUnknown)?;
     let status = status.map_err(|error| match error {
         ReplacementError::Refused(reason) => Problem::new(Code::Conflict, reason),
@@ -128,7 +128,7 @@ async fn snapshot<P: Ports>(
     PathId(shard): PathId<ShardNumber>,
     call: Call,
 ) -> Result<Response, Problem> {
-    context.identity.authorize_operator(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
     let snapshot = with_deadline(deadline, context.ports.operations().snapshot(shard, deadline)).await;
     let snapshot = snapshot.ok_or(SubmitError::Unavailable)?.map_err(|error| match error {
@@ -138,7 +138,7 @@ async fn snapshot<P: Ports>(
     let mut response = Response::new(Body::from_stream(snapshot.content));
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
-    headers.insert(header::CONTENT_LENGTH, snapshot.bytes.into());
+    headers.insert(header::CONTENT_LENGTH, snapshot.size_bytes.into());
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert("log-index", snapshot.index.into());
     Ok(response)
@@ -146,7 +146,7 @@ async fn snapshot<P: Ports>(
 
 /// Returns the metrics to a caller with any API token.
 async fn metrics<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
-    context.identity.authorize_viewer(&call.headers)?;
+    context.authenticator.authorize_viewer(&call.headers)?;
     render_metrics(&context.registry)
 }
 

@@ -14,7 +14,7 @@ use crate::openapi::{self, Operation, get};
 /// added. `Bytes` lets concurrent responses share one buffer.
 #[derive(Clone)]
 pub(super) struct Docs {
-    document: Bytes,
+    openapi_json: Bytes,
     reference: Bytes,
     home: Bytes,
 }
@@ -23,7 +23,7 @@ impl Docs {
     /// Renders the pages. `routes` has the method and path of each row of the index page.
     pub(super) fn render(document: &OpenApi, routes: &[(&str, &str)]) -> Docs {
         Docs {
-            document: serde_json::to_vec(document).unwrap_or_default().into(),
+            openapi_json: serde_json::to_vec(document).unwrap_or_default().into(),
             reference: openapi::page(document).into(),
             home: home_page(routes).into(),
         }
@@ -38,7 +38,9 @@ pub(super) fn routes() -> [(Operation, MethodRouter<Docs>); 3] {
         (
             get("/openapi.json", "get_openapi", "Retrieve the OpenAPI document")
                 .raw_response(JSON, "Returns this document."),
-            routing::get(async |State(docs): State<Docs>| ([(header::CONTENT_TYPE, JSON)], docs.document)),
+            routing::get(async |State(docs): State<Docs>| {
+                ([(header::CONTENT_TYPE, JSON)], docs.openapi_json)
+            }),
         ),
         (
             get("/docs", "get_docs", "View the API reference")

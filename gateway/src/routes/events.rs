@@ -40,9 +40,9 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
 async fn list<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
     let query = call.query(&["limit", "after"])?;
     let (limit, after) = (query.limit()?, query.parse_param("after", StartPosition::EXPECTED)?);
-    context.identity.authorize_operator(&call.headers, Role::Service)?;
+    context.authenticator.authorize_operator(&call.headers, Role::Service)?;
     context.load_ticket_key(ShardId(0)).await;
-    let history = context.tickets.history_id(&context.cluster).ok_or(SubmitError::Unavailable)?;
+    let history = context.ticket_keys.history_id(&context.cluster_name).ok_or(SubmitError::Unavailable)?;
     let positions = start_positions(usize::from(context.ports.sale().shards()), history, after)?;
     // One extra event per shard shows whether there is another page.
     let shards = (0..).map(ShardId).zip(positions);
@@ -53,20 +53,20 @@ async fn list<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result
 
 /// Returns the `limit` oldest events of `pages`, with the cursor that follows them.
 fn merge(pages: Vec<(ShardId, EventPage)>, history: HistoryId, limit: usize) -> Response {
-    let mut sequences: Vec<u64> = pages.iter().map(|(_, events)| events.after).collect();
-    let mut page: Vec<(ShardId, Event)> = pages
+    let mut sequences: Vec<u64> = pages.iter().map(|(_, page)| page.after).collect();
+    let mut merged: Vec<(ShardId, Event)> = pages
         .into_iter()
-        .flat_map(|(shard, events)| events.events.into_iter().map(move |event| (shard, event)))
+        .flat_map(|(shard, page)| page.events.into_iter().map(move |event| (shard, event)))
         .collect();
     // Timestamps never decrease within a shard, so sorting by them preserves each shard's order.
-    page.sort_by_key(|(shard, event)| (event.at, *shard, event.sequence));
-    let has_more = page.len() > limit;
-    page.truncate(limit);
-    for (shard, event) in &page {
+    merged.sort_by_key(|(shard, event)| (event.occurred_at, *shard, event.sequence));
+    let has_more = merged.len() > limit;
+    merged.truncate(limit);
+    for (shard, event) in &merged {
         sequences[usize::from(shard.0)] = event.sequence;
     }
     let cursor = EventCursor { history, sequences }.to_string();
-    let data = page.iter().map(|(shard, event)| EventJson::new(*shard, event)).collect();
+    let data = merged.iter().map(|(shard, event)| EventJson::new(*shard, event)).collect();
     json(StatusCode::OK, &ListJson::with_cursor(data, has_more, cursor))
 }
 
@@ -96,7 +96,7 @@ async fn read_events<P: Ports>(
     deadline: Instant,
 ) -> Result<(ShardId, EventPage), Problem> {
     match with_deadline(deadline, context.ports.sale().events(shard, position, limit)).await {
-        Some(Ok(events)) => Ok((shard, events)),
+        Some(Ok(page)) => Ok((shard, page)),
         Some(Err(ReadEventsError::Missed)) => Err(events_missed()),
         Some(Err(ReadEventsError::Unavailable)) | None => Err(SubmitError::Unavailable.into()),
     }

@@ -112,7 +112,7 @@ impl PaymentStep {
         verb: &'static str,
     ) -> Result<PaymentStep, Problem> {
         let key = IdempotencyKey::optional(&call.headers)?;
-        let operator = context.identity.authorize_operator(&call.headers, Role::Service)?;
+        let operator = context.authenticator.authorize_operator(&call.headers, Role::Service)?;
         Ok(PaymentStep { call, reservation, verb, operator, key })
     }
 

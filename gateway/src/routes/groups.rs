@@ -79,7 +79,7 @@ async fn submit<P: Ports>(
             "a group has no revision; remove If-Match and If-None-Match, or change each product separately",
         ));
     }
-    let operator = context.identity.authorize_operator(&call.headers, Role::Admin)?;
+    let operator = context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let scope = key.scope(operator.role.principal(), format!("POST /v1/groups/{group}/{verb}"));
     let shard = context.shard_of(&ProductId::from(&group));
     let command = Command::ChangeGroup(ChangeGroup { group: group.clone(), change });

@@ -139,7 +139,7 @@ pub(super) async fn for_buyer<T: ListItem, P: Ports>(
     let (limit, after, status) = (query.limit()?, query.after()?, query.status()?);
     let (reference, consistent) = (query.reference()?, query.consistent()?);
     let group = query.group()?;
-    let Reader { buyer, audience } = context.identity.authorize_reader(&call.headers)?;
+    let Reader { buyer, audience } = context.authenticator.authorize_reader(&call.headers)?;
     if consistent {
         context.catch_up(&call.headers, group.as_ref().map(ProductId::from), call.deadline).await?;
     }
@@ -156,7 +156,7 @@ async fn for_product<T: ListItem, P: Ports>(
     let query = call.query(&["limit", "after", "status", "buyer_id", "reference", "consistent"])?;
     let (limit, after, status, buyer) = (query.limit()?, query.after()?, query.status()?, query.buyer()?);
     let (reference, consistent) = (query.reference()?, query.consistent()?);
-    context.identity.authorize_operator(&call.headers, Role::Viewer)?;
+    context.authenticator.authorize_operator(&call.headers, Role::Viewer)?;
     products::check_exists(&context, &product, call.deadline).await?;
     if consistent {
         context.catch_up(&call.headers, Some(product.clone()), call.deadline).await?;

@@ -62,10 +62,10 @@ async fn show<P: Ports>(
     PathId(id): PathId<OrderId>,
     call: Call,
 ) -> Result<Response, Problem> {
-    let buyer = context.identity.authorize_reader(&call.headers)?.buyer;
+    let buyer = context.authenticator.authorize_reader(&call.headers)?.buyer;
     let shard = context.check_shard(id.shard())?;
-    let result = context.query(shard, Query::Order(id, buyer), call.deadline).await?;
-    let ShardResponse::Order(order) = result else { return Err(Problem::unexpected(&result)) };
+    let response = context.query(shard, Query::Order(id, buyer), call.deadline).await?;
+    let ShardResponse::Order(order) = response else { return Err(Problem::unexpected(&response)) };
     Ok(json(StatusCode::OK, &OrderJson::from(&*order)))
 }
 
@@ -76,7 +76,7 @@ async fn create_refund<P: Ports>(
 ) -> Result<Response, Problem> {
     let (amount, restock) = call.parse_body::<RefundForm>().await?.validate()?;
     let key = IdempotencyKey::required(&call.headers)?;
-    let operator = context.identity.authorize_operator(&call.headers, Role::Admin)?;
+    let operator = context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let shard = context.check_shard(order.shard())?;
     let scope = key.scope(operator.role.principal(), format!("POST /v1/orders/{order}/refunds"));
     let command = Command::Refund(Refund { id: ids::new_refund(shard), order, amount, restock });
@@ -97,11 +97,11 @@ async fn list_refunds<P: Ports>(
 ) -> Result<Response, Problem> {
     let query = call.query(&["limit", "after"])?;
     let (limit, after) = (query.limit()?, query.after()?);
-    context.identity.authorize_operator(&call.headers, Role::Viewer)?;
+    context.authenticator.authorize_operator(&call.headers, Role::Viewer)?;
     // One extra item shows whether there is another page.
     let query = Query::Refunds { order, after, limit: u8::try_from(limit + 1).unwrap_or(u8::MAX) };
-    let result = context.query(context.check_shard(order.shard())?, query, call.deadline).await?;
-    let ShardResponse::Refunds(mut refunds) = result else { return Err(Problem::unexpected(&result)) };
+    let response = context.query(context.check_shard(order.shard())?, query, call.deadline).await?;
+    let ShardResponse::Refunds(mut refunds) = response else { return Err(Problem::unexpected(&response)) };
     let has_more = refunds.len() > limit;
     refunds.truncate(limit);
     Ok(json(StatusCode::OK, &ListJson::new(&refunds, has_more, |last| last.id.to_string(), RefundJson::from)))
@@ -113,9 +113,9 @@ async fn show_refund<P: Ports>(
     PathId(id): PathId<RefundId>,
     call: Call,
 ) -> Result<Response, Problem> {
-    context.identity.authorize_operator(&call.headers, Role::Viewer)?;
+    context.authenticator.authorize_operator(&call.headers, Role::Viewer)?;
     let shard = context.check_shard(id.shard())?;
-    let result = context.query(shard, Query::Refund(id), call.deadline).await?;
-    let ShardResponse::Refund(refund) = result else { return Err(Problem::unexpected(&result)) };
+    let response = context.query(shard, Query::Refund(id), call.deadline).await?;
+    let ShardResponse::Refund(refund) = response else { return Err(Problem::unexpected(&response)) };
     Ok(json(StatusCode::OK, &RefundJson::from(&*refund)))
 }

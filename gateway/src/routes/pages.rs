@@ -37,11 +37,11 @@ async fn alive() -> &'static str {
 
 /// Succeeds if this node can route reservation requests and is not draining.
 async fn ready<P: Ports>(State(context): State<Context<P>>) -> Response {
-    let ready = match context.drain.is_draining() {
+    let readiness = match context.drain.is_draining() {
         true => Err("this node is draining".to_owned()),
-        false => context.ports.operations().ready(),
+        false => context.ports.operations().check_ready(),
     };
-    match ready {
+    match readiness {
         Ok(()) => "ready".into_response(),
         Err(reason) => Problem::new(Code::Unavailable, reason).retry_after(RETRY_AFTER_SECS).into_response(),
     }

@@ -61,7 +61,7 @@ impl ResponseObject for ConfigJson<'_> {}
 
 /// Returns the provider account for tokenizing the buyer's card.
 async fn config<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
-    let buyer = context.identity.authorize_buyer(&call.headers)?;
+    let buyer = context.authenticator.authorize_buyer(&call.headers)?;
     let account = account_for(&context, &buyer)?;
     let body = ConfigJson { account: &account.name, publishable_key: &account.publishable_key };
     Ok(json(StatusCode::OK, &body))
@@ -75,7 +75,7 @@ async fn pay<P: Ports>(
 ) -> Result<Response, Problem> {
     let card = call.parse_body::<CardForm>().await?.validate()?;
     let key = IdempotencyKey::required(&call.headers)?;
-    let buyer = context.identity.authorize_buyer(&call.headers)?;
+    let buyer = context.authenticator.authorize_buyer(&call.headers)?;
     let shard = context.check_shard(reservation.shard())?;
     let params = payment_params(&context, &buyer, card)?;
     let scope = key.scope(&buyer, format!("POST /v1/reservations/{reservation}/payment"));

@@ -27,7 +27,7 @@ use crate::view::ProductJson;
 use crate::{price_limits, responses, schemas};
 
 /// Fits the largest description and metadata even if the client escapes every character.
-const PRODUCT_BODY_BYTES: usize = 512 << 10;
+const PRODUCT_BODY_BYTES_MAX: usize = 512 << 10;
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
     put("/v1/products/{id}", "put_product", "Create or replace a product")
@@ -97,7 +97,7 @@ async fn replace<P: Ports>(
     PathId(id): PathId<ProductId>,
     mut call: Call,
 ) -> Result<Response, Problem> {
-    raise_body_limit_for_admin(&context.identity, &mut call);
+    raise_body_limit_for_admin(&context.authenticator, &mut call);
     check_addressable(&id)?;
     let form = call.parse_body::<ProductForm>().await?.check_id(&id)?;
     let revision = form.revision;
@@ -107,12 +107,12 @@ async fn replace<P: Ports>(
         (Precondition::None, Some(revision)) => Precondition::OneOf(vec![revision]),
         (precondition, _) => precondition,
     };
-    context.identity.authorize_operator(&call.headers, Role::Admin)?;
-    price_limits::check(context.ports.payments(), &input.description)?;
+    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    price_limits::check(context.ports.payments(), &input.terms)?;
     let result = if input.has_only_terms() || precondition == Precondition::Absent {
-        let if_revision = if_revision(&context, &id, call.deadline, &precondition).await?;
+        let if_revision = required_revision(&context, &id, call.deadline, &precondition).await?;
         context
-            .submit(context.shard_of(&id), command(&id, input, None, if_revision), None, call.deadline)
+            .submit(context.shard_of(&id), build_command(&id, input, None, if_revision), None, call.deadline)
             .await
     } else {
         compare_and_swap(&context, &id, &precondition, call.deadline, |_| Ok(input.clone())).await
@@ -126,15 +126,15 @@ async fn update<P: Ports>(
     PathId(id): PathId<ProductId>,
     mut call: Call,
 ) -> Result<Response, Problem> {
-    raise_body_limit_for_admin(&context.identity, &mut call);
+    raise_body_limit_for_admin(&context.authenticator, &mut call);
     let patch = call.parse_body::<ProductPatch>().await?;
     let precondition = Precondition::from_headers(&call.headers)?;
-    context.identity.authorize_operator(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let edit = |stored: Option<&ProductView>| {
         let stored = stored.ok_or_else(Problem::not_found)?;
         let input = patch.apply(&ProductJson::new(stored, &context.signer()))?;
-        if input.description != stored.description {
-            price_limits::check(context.ports.payments(), &input.description)?;
+        if input.terms != stored.terms {
+            price_limits::check(context.ports.payments(), &input.terms)?;
         }
         Ok(input)
     };
@@ -152,7 +152,7 @@ async fn change_status<P: Ports>(
     call.expect_empty_body().await?;
     let key = IdempotencyKey::required(&call.headers)?;
     let precondition = Precondition::from_headers(&call.headers)?;
-    let operator = context.identity.authorize_operator(&call.headers, Role::Admin)?;
+    let operator = context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let verb = match change {
         StatusChange::Pause => "pause",
         StatusChange::Resume => "resume",
@@ -160,7 +160,7 @@ async fn change_status<P: Ports>(
     };
     let scope = key.scope(operator.role.principal(), format!("POST /v1/products/{product}/{verb}"));
     let shard = context.shard_of(&product);
-    let command = match (if_revision(&context, &product, call.deadline, &precondition).await?, change) {
+    let command = match (required_revision(&context, &product, call.deadline, &precondition).await?, change) {
         (Some(if_revision), _) => Command::ChangeStatus(ChangeStatus { product, change, if_revision }),
         (None, StatusChange::Pause) => Command::PauseProduct(product),
         (None, StatusChange::Resume) => Command::ResumeProduct(product),
@@ -171,9 +171,9 @@ async fn change_status<P: Ports>(
     Ok(responses::replayed(responses::product(StatusCode::OK, &product, &context.signer()), output.replayed))
 }
 
-fn raise_body_limit_for_admin(identity: &Authenticator, call: &mut Call) {
-    if identity.authorize_operator(&call.headers, Role::Admin).is_ok() {
-        call.allow_body(PRODUCT_BODY_BYTES);
+fn raise_body_limit_for_admin(authenticator: &Authenticator, call: &mut Call) {
+    if authenticator.authorize_operator(&call.headers, Role::Admin).is_ok() {
+        call.raise_body_limit(PRODUCT_BODY_BYTES_MAX);
     }
 }
 
@@ -190,11 +190,11 @@ async fn compare_and_swap<P: Ports>(
     edit: impl Fn(Option<&ProductView>) -> Result<ProductInput, Problem>,
 ) -> Result<CommandOutput, Problem> {
     while Instant::now() < deadline {
-        let stored = find(context, id, deadline).await?;
+        let stored = find_product(context, id, deadline).await?;
         let input = edit(stored.as_deref())?;
         let revision = stored.as_ref().map_or(0, |stored| stored.revision);
         precondition.check(revision)?;
-        let command = command(id, input, stored.as_deref(), Some(revision));
+        let command = build_command(id, input, stored.as_deref(), Some(revision));
         match context.submit(context.shard_of(id), command, None, deadline).await {
             Err(problem) if problem.code() == Code::PreconditionFailed => {}
             result => return result,
@@ -205,7 +205,7 @@ async fn compare_and_swap<P: Ports>(
 
 /// Builds the write command. Prefers the older `PutProduct` if it is sufficient, because that also works
 /// during a rolling upgrade.
-fn command(
+fn build_command(
     id: &ProductId,
     input: ProductInput,
     stored: Option<&ProductView>,
@@ -213,7 +213,7 @@ fn command(
 ) -> Command {
     let stored = stored.map(|stored| stored.details.0.clone()).unwrap_or_default();
     let details = input.details(stored.clone());
-    let put = PutProduct { product: id.clone(), description: input.description, if_revision };
+    let put = PutProduct { product: id.clone(), terms: input.terms, if_revision };
     if details == stored && input.paused.is_none() {
         Command::PutProduct(Box::new(put))
     } else {
@@ -233,7 +233,7 @@ fn respond(result: Result<CommandOutput, Problem>, signer: &UrlSigner<'_>) -> Re
 }
 
 /// Reduces a precondition to the single revision that a command can require.
-pub(super) async fn if_revision<P: Ports>(
+pub(super) async fn required_revision<P: Ports>(
     context: &Context<P>,
     id: &ProductId,
     deadline: Instant,
@@ -244,7 +244,7 @@ pub(super) async fn if_revision<P: Ports>(
         Precondition::Absent => Ok(Some(0)),
         Precondition::OneOf(revisions) if revisions.len() == 1 => Ok(revisions.first().copied()),
         _ => {
-            let revision = find(context, id, deadline).await?.map_or(0, |product| product.revision);
+            let revision = find_product(context, id, deadline).await?.map_or(0, |product| product.revision);
             precondition.check(revision)?;
             // Products are never deleted, so `If-Match: *` stays true.
             Ok((*precondition != Precondition::Present).then_some(revision))
@@ -252,14 +252,14 @@ pub(super) async fn if_revision<P: Ports>(
     }
 }
 
-async fn find<P: Ports>(
+async fn find_product<P: Ports>(
     context: &Context<P>,
     id: &ProductId,
     deadline: Instant,
 ) -> Result<Option<Box<ProductView>>, Problem> {
     match products::read_from_leader(context, id.clone(), deadline).await {
         Err(problem) if problem.code() == Code::NotFound => Ok(None),
-        found => found.map(Some),
+        result => result.map(Some),
     }
 }
 

@@ -48,7 +48,7 @@ async fn list<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result
     let (limit, after) = (query.limit()?, query.after::<ProductId>()?);
     let filter = ProductFilter { sku: query.parse_param("sku", Sku::EXPECTED)?, group: query.group()? };
     let consistent = query.consistent()?;
-    context.identity.authorize_catalog_read(&call.headers)?;
+    context.authenticator.authorize_catalog_read(&call.headers)?;
     if consistent {
         context.catch_up(&call.headers, filter.group.as_ref().map(ProductId::from), call.deadline).await?;
     }
@@ -75,7 +75,7 @@ async fn show<P: Ports>(
     PathId(id): PathId<ProductId>,
     call: Call,
 ) -> Result<Response, Problem> {
-    context.identity.authorize_catalog_read(&call.headers)?;
+    context.authenticator.authorize_catalog_read(&call.headers)?;
     let product = read_from_leader(&context, id, call.deadline).await?;
     Ok(responses::product(StatusCode::OK, &product, &context.signer()))
 }
@@ -86,8 +86,8 @@ pub(super) async fn read_from_leader<P: Ports>(
     id: ProductId,
     deadline: Instant,
 ) -> Result<Box<ProductView>, Problem> {
-    let result = context.query(context.shard_of(&id), Query::Product(id), deadline).await?;
-    responses::expect_product(result).map(|(product, _)| product)
+    let response = context.query(context.shard_of(&id), Query::Product(id), deadline).await?;
+    responses::expect_product(response).map(|(product, _)| product)
 }
 
 /// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with the

@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use engine::{BuyerId, PaymentMode, ProductId};
 
 use super::attempts::{
-    self, AdmissionGuard, Attempt, AttemptKind, RESPONSE_HEADERS, record_and_respond, submit_attempt,
+    self, Admission, Attempt, AttemptKind, RESPONSE_HEADERS, record_and_respond, submit_attempt,
 };
 use super::payments::payment_params;
 use super::table::{RouteGroup, RouteTable};
@@ -45,8 +45,8 @@ async fn create<P: Ports>(
     PathId(product): PathId<ProductId>,
     mut call: Call,
 ) -> Response {
-    let buyer = context.identity.authorize_buyer(&call.headers);
-    match AdmissionGuard::admit(&context, &product, &buyer, call.client) {
+    let buyer = context.authenticator.authorize_buyer(&call.headers);
+    match Admission::admit(&context, &product, &buyer, call.client) {
         Ok(admission) => {
             let result = purchase(&context, product, buyer, &mut call, &admission).await;
             admission.finish(record_and_respond(&context, result))
@@ -60,13 +60,13 @@ async fn purchase<P: Ports>(
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
     call: &mut Call,
-    admission: &AdmissionGuard<'_>,
+    admission: &Admission<'_>,
 ) -> Result<CommandOutput, Problem> {
     let (fields, card) = call.parse_body::<PurchaseForm>().await?.validate()?;
     let key = IdempotencyKey::required(&call.headers)?;
     let buyer = buyer?;
     let scope = ChallengeScope { route: CREATE, buyer: &buyer, product: &product, key: &key };
-    context.challenger.enforce(context.ports.sale(), &call.headers, scope, admission.suspicion).await?;
+    context.challenger.enforce(context.ports.sale(), &call.headers, scope, admission.suspicion_level).await?;
     let kind = attempt_kind(context, &product, &buyer, card)?;
     let attempt = Attempt { shard: admission.shard, product, buyer, fields, kind };
     submit_attempt(context, attempt, key, call.deadline).await
@@ -80,12 +80,12 @@ fn attempt_kind<P: Ports>(
     buyer: &BuyerId,
     card: Option<Card>,
 ) -> Result<AttemptKind, Problem> {
-    let is_free = |payment| payment == PaymentMode::None;
+    let needs_no_payment = |payment| payment == PaymentMode::None;
     let product = context.ports.sale().product(product);
     match card {
         Some(card)
             if context.ports.payments().is_configured()
-                && !product.is_some_and(|product| is_free(product.description.payment)) =>
+                && !product.is_some_and(|product| needs_no_payment(product.terms.payment)) =>
         {
             payment_params(context, buyer, card).map(AttemptKind::Payment)
         }

@@ -9,7 +9,7 @@ use engine::{BuyerId, Command, ProductId, Query, ReservationId};
 use utoipa::openapi::Response as OpenApiResponse;
 
 use super::attempts::{
-    self, AdmissionGuard, Attempt, AttemptKind, RESPONSE_HEADERS, record_and_respond, submit_attempt,
+    self, Admission, Attempt, AttemptKind, RESPONSE_HEADERS, record_and_respond, submit_attempt,
 };
 use super::table::{RouteGroup, RouteTable};
 use super::{lists, streams};
@@ -80,8 +80,8 @@ pub(super) fn create<P: Ports>(
     mut call: Call,
 ) -> impl Future<Output = Response> {
     async move {
-        let buyer = context.identity.authorize_buyer(&call.headers);
-        match AdmissionGuard::admit(&context, &product, &buyer, call.client) {
+        let buyer = context.authenticator.authorize_buyer(&call.headers);
+        match Admission::admit(&context, &product, &buyer, call.client) {
             Ok(admission) => {
                 let result = reserve(&context, product, buyer, &mut call, &admission).await;
                 admission.finish(record_and_respond(&context, result))
@@ -96,13 +96,13 @@ async fn reserve<P: Ports>(
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
     call: &mut Call,
-    admission: &AdmissionGuard<'_>,
+    admission: &Admission<'_>,
 ) -> Result<CommandOutput, Problem> {
     let fields = call.parse_body::<ReservationForm>().await?.validate()?;
     let key = IdempotencyKey::required(&call.headers)?;
     let buyer = buyer?;
     let scope = ChallengeScope { route: CREATE, buyer: &buyer, product: &product, key: &key };
-    context.challenger.enforce(context.ports.sale(), &call.headers, scope, admission.suspicion).await?;
+    context.challenger.enforce(context.ports.sale(), &call.headers, scope, admission.suspicion_level).await?;
     let attempt = Attempt { shard: admission.shard, product, buyer, fields, kind: AttemptKind::Hold };
     submit_attempt(context, attempt, key, call.deadline).await
 }
@@ -113,10 +113,10 @@ async fn show<P: Ports>(
     PathId(id): PathId<ReservationId>,
     call: Call,
 ) -> Result<Response, Problem> {
-    let reader = context.identity.authorize_reader(&call.headers)?;
+    let reader = context.authenticator.authorize_reader(&call.headers)?;
     let shard = context.check_shard(id.shard())?;
-    let result = context.query(shard, Query::Reservation(id, reader.buyer), call.deadline).await?;
-    let reservation = responses::expect_reservation(result)?;
+    let response = context.query(shard, Query::Reservation(id, reader.buyer), call.deadline).await?;
+    let reservation = responses::expect_reservation(response)?;
     Ok(responses::reservation(StatusCode::OK, &reservation, reader.audience, &context.signer()))
 }
 
@@ -126,7 +126,7 @@ async fn cancel<P: Ports>(
     PathId(id): PathId<ReservationId>,
     call: Call,
 ) -> Result<Response, Problem> {
-    let buyer = context.identity.authorize_release(&call.headers)?;
+    let buyer = context.authenticator.authorize_cancel(&call.headers)?;
     let shard = context.check_shard(id.shard())?;
     let audience = Audience::for_buyer(buyer.as_ref());
     let command = Command::Cancel(Cancel { reservation: id, buyer });

@@ -6,7 +6,7 @@ use axum::response::Response;
 use engine::command::{AdjustStock, ChangeStock, StockChange};
 use engine::{Command, ProductId, ShardResponse};
 
-use super::product_edits::if_revision;
+use super::product_edits::required_revision;
 use super::table::{RouteGroup, RouteTable};
 use super::{products, streams};
 use crate::backend::Ports;
@@ -57,7 +57,7 @@ async fn show<P: Ports>(
     PathId(id): PathId<ProductId>,
     call: Call,
 ) -> Result<Response, Problem> {
-    context.identity.authorize_catalog_read(&call.headers)?;
+    context.authenticator.authorize_catalog_read(&call.headers)?;
     let stock = products::read_stock(&context, &id, call.deadline).await?;
     Ok(json(StatusCode::OK, &StockJson::from(stock)))
 }
@@ -71,11 +71,11 @@ async fn adjust<P: Ports>(
     let (change, expected_sold, reason) = call.parse_body::<AdjustmentForm>().await?.validate()?;
     let key = IdempotencyKey::required(&call.headers)?;
     let precondition = Precondition::from_headers(&call.headers)?;
-    let operator = context.identity.authorize_operator(&call.headers, Role::Admin)?;
+    let operator = context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let scope =
         key.scope(operator.role.principal(), format!("POST /v1/products/{product}/stock-adjustments"));
     let shard = context.shard_of(&product);
-    let if_revision = if_revision(&context, &product, call.deadline, &precondition).await?;
+    let if_revision = required_revision(&context, &product, call.deadline, &precondition).await?;
     let id = ids::new_adjustment(shard);
     let command = match (change, expected_sold, if_revision) {
         // Prefer the older `AdjustStock`: it works during a rolling upgrade, and matches the idempotency

@@ -26,7 +26,7 @@ pub(super) async fn stock<P: Ports>(
     let subject = TicketSubject::Stock(&id);
     let ticket_audience = verify_tickets(&context, tickets(&call)?, context.shard_of(&id), subject).await?;
     if ticket_audience.is_none() {
-        context.identity.authorize_catalog_read(&call.headers)?;
+        context.authenticator.authorize_catalog_read(&call.headers)?;
     }
     let stock = products::read_stock(&context, &id, call.deadline).await?;
     let sale = context.ports.sale();
@@ -34,10 +34,10 @@ pub(super) async fn stock<P: Ports>(
     let mut source = context
         .streams
         .subscribe_stock(id.clone(), || sale.product(&id).map_or(stock, |product| product.stock))?;
-    let reconnect_ticket =
-        ticket_audience.and_then(|audience| context.tickets.resume_ticket(subject, audience));
+    let resume_ticket =
+        ticket_audience.and_then(|audience| context.ticket_keys.resume_ticket(subject, audience));
     let first = source.latest();
-    Ok(Subscriber::new(slot, source, &first, reconnect_ticket.as_deref()).into_response())
+    Ok(Subscriber::new(slot, source, &first, resume_ticket.as_deref()).into_response())
 }
 
 /// Streams a reservation until its status is final.
@@ -55,14 +55,14 @@ pub(super) async fn reservation<P: Ports>(
     let ticket_audience = verify_tickets(&context, tickets(&call)?, id.shard(), subject).await?;
     let reader = match ticket_audience {
         Some(audience) => Reader { buyer: None, audience },
-        None => context.identity.authorize_reader(&call.headers)?,
+        None => context.authenticator.authorize_reader(&call.headers)?,
     };
     context.check_shard(id.shard())?;
     let source = ReservationSource::open(&context, id, reader, call.deadline).await?;
-    let reconnect_ticket =
-        ticket_audience.and_then(|audience| context.tickets.resume_ticket(subject, audience));
+    let resume_ticket =
+        ticket_audience.and_then(|audience| context.ticket_keys.resume_ticket(subject, audience));
     let first = source.latest();
-    Ok(Subscriber::new(slot, source, &first, reconnect_ticket.as_deref()).into_response())
+    Ok(Subscriber::new(slot, source, &first, resume_ticket.as_deref()).into_response())
 }
 
 /// Acquires a stream slot, subject to the per-client and per-node limits.
@@ -82,8 +82,8 @@ fn acquire_slot<P: Ports>(
 /// ticket may have expired, but its last event id is a newer ticket.
 fn tickets(call: &Call) -> Result<Option<[String; 2]>, Problem> {
     let query = call.query(&["ticket"])?;
-    let reconnect_ticket = || last_event_id(&call.headers).unwrap_or_default().to_owned();
-    Ok(query.get("ticket").map(|ticket| [ticket.to_owned(), reconnect_ticket()]))
+    let resume_ticket = || last_event_id(&call.headers).unwrap_or_default().to_owned();
+    Ok(query.get("ticket").map(|ticket| [ticket.to_owned(), resume_ticket()]))
 }
 
 /// Verifies the tickets, if there are any, and returns the audience of the first valid one.
@@ -97,7 +97,7 @@ async fn verify_tickets<P: Ports>(
     if !context.load_ticket_key(context.check_shard(shard)?).await {
         return Err(SubmitError::Unavailable.into());
     }
-    let audience = tickets.iter().find_map(|ticket| context.tickets.verify(subject, ticket));
+    let audience = tickets.iter().find_map(|ticket| context.ticket_keys.verify(subject, ticket));
     let detail = "the ticket is invalid or expired; retrieve the object again to get a new `stream_url`";
     audience.map(Some).ok_or_else(|| Problem::new(Code::Unauthenticated, detail))
 }

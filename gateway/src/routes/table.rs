@@ -67,7 +67,7 @@ impl RouteSet {
 
 /// The routes declared so far for one listener.
 pub(super) struct RouteTable<P> {
-    pub(super) set: RouteSet,
+    pub(super) route_set: RouteSet,
     context: Context<P>,
     tag: Tag,
     routes: Vec<Route>,
@@ -97,8 +97,8 @@ impl Operation {
 }
 
 impl<P> RouteTable<P> {
-    pub(super) fn new(context: Context<P>, set: RouteSet) -> RouteTable<P> {
-        RouteTable { set, context, tag: Tag::default(), routes: Vec::new() }
+    pub(super) fn new(context: Context<P>, route_set: RouteSet) -> RouteTable<P> {
+        RouteTable { route_set, context, tag: Tag::default(), routes: Vec::new() }
     }
 
     /// Starts a section of the API reference. The routes declared next get its OpenAPI tag.
@@ -115,14 +115,14 @@ impl<P> RouteTable<P> {
         for (operation, handler) in docs::routes() {
             self.add(operation, RouteGroup::Docs, handler);
         }
-        build_router(self.routes, self.set, self.context.identity.buyers())
+        build_router(self.routes, self.route_set, self.context.authenticator.buyer_auth())
     }
 }
 
-fn build_router(routes: Vec<Route>, set: RouteSet, buyer_auth: &BuyerAuth) -> Router {
+fn build_router(routes: Vec<Route>, route_set: RouteSet, buyer_auth: &BuyerAuth) -> Router {
     let (mut served, mut elsewhere) = (Vec::new(), Vec::new());
     for route in routes {
-        match set.served_elsewhere(route.group) {
+        match route_set.served_elsewhere(route.group) {
             None => served.push(route),
             Some(detail) => elsewhere.push((route.operation, detail)),
         }
@@ -131,13 +131,13 @@ fn build_router(routes: Vec<Route>, set: RouteSet, buyer_auth: &BuyerAuth) -> Ro
     tags.dedup();
     served.sort_by_key(|route| route.group);
     let operations: Vec<&Operation> = served.iter().map(|route| &route.operation).collect();
-    let ids: BTreeSet<&str> = operations.iter().map(|operation| operation.id).collect();
+    let served_ids: BTreeSet<&str> = operations.iter().map(|operation| operation.id).collect();
     let index: Vec<_> =
         operations.iter().map(|operation| (filter_and_name(&operation.method).1, operation.path)).collect();
 
     let mut router = OpenApiRouter::with_openapi(openapi::base_document(&operations, tags, buyer_auth));
     for Route { operation, tag, handler, .. } in served {
-        router = router.routes(operation.into_route(handler, &tag.name, buyer_auth, &ids));
+        router = router.routes(operation.into_route(handler, &tag.name, buyer_auth, &served_ids));
     }
     for (operation, detail) in elsewhere {
         let (filter, _) = filter_and_name(&operation.method);

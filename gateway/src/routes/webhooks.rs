@@ -50,7 +50,7 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
 /// needs no action. Any follow-up work is driven by the replicated state.
 async fn stripe<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<StatusCode, Problem> {
     let outcome = receive(&context, call).await;
-    context.metrics.webhook(match &outcome {
+    context.metrics.record_webhook(match &outcome {
         Ok(ProviderWebhookOutcome::Recorded) => "taken",
         Ok(ProviderWebhookOutcome::UnknownPayment) => "unknown",
         Ok(ProviderWebhookOutcome::Ignored) => "ignored",

@@ -61,7 +61,7 @@ async fn run(listener: TcpListener, app: App, shutdown: BoxFuture<'static, ()>) 
     }
     drop(listener);
     stop.cancel();
-    app.streams().close();
+    app.stream_publisher().close();
     publisher.shutdown().await;
     drain(&app, connections).await
 }
@@ -75,7 +75,7 @@ async fn wait_for_shutdown(app: &App, shutdown: BoxFuture<'static, ()>) {
 
 /// Runs the stream publisher and restarts it after a panic.
 async fn supervise_publisher(app: App) {
-    while let Err(panic) = AssertUnwindSafe(app.streams().run()).catch_unwind().await {
+    while let Err(panic) = AssertUnwindSafe(app.stream_publisher().run()).catch_unwind().await {
         app.report_panic(&*panic);
         tokio::time::sleep(RESTART_DELAY).await;
     }
@@ -109,8 +109,13 @@ async fn accept(listener: &TcpListener, app: &App, stop: &CancellationToken, con
 }
 
 /// Applies the global and per-client connection limits.
-fn admit(app: &App, open: usize, backoff: &AdaptiveBackoff, peer: IpAddr) -> Result<ClientPermit, Problem> {
-    if open >= app.connection_config().connections_max {
+fn admit(
+    app: &App,
+    open_count: usize,
+    backoff: &AdaptiveBackoff,
+    peer: IpAddr,
+) -> Result<ClientPermit, Problem> {
+    if open_count >= app.connection_config().connections_max {
         app.metrics().connections_refused.inc();
         let detail = "too many open connections; the request was not processed";
         return Err(Problem::from(SubmitError::Overloaded).detail(detail).retry_after(backoff.reject()));
@@ -167,9 +172,9 @@ async fn back_off(error: io::Error) {
 }
 
 async fn drain(app: &App, mut connections: JoinSet<()>) -> DrainReport {
-    let finished = async { while connections.join_next().await.is_some() {} };
-    let in_time = tokio::time::timeout(app.connection_config().drain_deadline, finished).await.is_ok();
-    let aborted = if in_time { 0 } else { connections.len() };
+    let all_closed = async { while connections.join_next().await.is_some() {} };
+    let is_drained = tokio::time::timeout(app.connection_config().drain_deadline, all_closed).await.is_ok();
+    let aborted = if is_drained { 0 } else { connections.len() };
     if aborted > 0 {
         tracing::warn!(cut = aborted, "connections were still busy at the drain deadline");
         connections.shutdown().await;

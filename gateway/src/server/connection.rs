@@ -95,7 +95,7 @@ impl Connection {
             // With TLS, a stream's client is detected as disconnected only after two more heartbeats.
             Ok(stream) => self.serve_http1(TokioIo::new(stream), &StreamingFlag::default()).await,
             Err(error) => {
-                self.app.metrics().handshake_failed(error.reason());
+                self.app.metrics().record_handshake_failure(error.reason());
                 tracing::debug!(%error, "TLS handshake failed");
             }
         }
@@ -106,9 +106,9 @@ impl Connection {
         let service = service_fn(|request: Request<Incoming>| {
             self.has_request.store(true, Ordering::Relaxed);
             streaming.set(false);
-            let head = http1::check_head(&request);
-            let is_valid = head.is_ok();
-            let response_future = self.app.clone().respond_checked(head, Some(self.peer), request);
+            let head_check = http1::check_head(&request);
+            let is_valid = head_check.is_ok();
+            let response_future = self.app.clone().respond_checked(head_check, Some(self.peer), request);
             // Boxed, because hyper reserves space for this future for the lifetime of the connection, and
             // most connections are idle or streaming.
             Box::pin(response_future.map(move |mut response| {
@@ -144,8 +144,8 @@ impl Connection {
             }
         });
         let config = self.app.connection_config();
-        let (requests, _cancel_guard) = RequestExecutor::new();
-        let connection = http2::builder(config, requests).serve_connection(TokioIo::new(stream), service);
+        let (executor, _cancel_guard) = RequestExecutor::new();
+        let connection = http2::builder(config, executor).serve_connection(TokioIo::new(stream), service);
         let idle = async {
             while has_recent_request.swap(false, Ordering::Relaxed) {
                 tokio::time::sleep(config.header_read_timeout).await;
@@ -161,7 +161,7 @@ impl Connection {
         tokio::select! {
             () = self.drive(connection, should_close) => {}
             () = unread.wait_for_stall(config.response_read_timeout) => {
-                self.app.metrics().slow_client("answer");
+                self.app.metrics().record_slow_client("answer");
                 tracing::debug!("client did not read its responses in time");
             }
         }
@@ -171,7 +171,7 @@ impl Connection {
     /// attackers hold connections open.
     fn record_request_timeout(&self) {
         let phase = if self.has_request.load(Ordering::Relaxed) { "next_request" } else { "first_request" };
-        self.app.metrics().slow_client(phase);
+        self.app.metrics().record_slow_client(phase);
     }
 
     /// Drives the connection until it closes. Starts a graceful shutdown on `stop` or when `should_close`
@@ -201,7 +201,7 @@ impl Connection {
         if let Err(error) = result {
             match timeout_phase(&error) {
                 Some(TimeoutPhase::Request) => self.record_request_timeout(),
-                Some(TimeoutPhase::Response) => self.app.metrics().slow_client("answer"),
+                Some(TimeoutPhase::Response) => self.app.metrics().record_slow_client("answer"),
                 None => {}
             }
             tracing::debug!(%error, "connection closed with an error");

@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 /// `TCP_NOTSENT_LOWAT` in bytes. With the default of megabytes, a slow stream client would receive a backlog
 /// of stale events instead of the latest one.
 #[cfg(target_os = "linux")]
-const UNSENT_MAX: u32 = 4 << 10;
+const UNSENT_BYTES_MAX: u32 = 4 << 10;
 
 /// Disables Nagle's algorithm and bounds unsent data. The kernel closes the connection if the client accepts
 /// no data for `send_timeout`, so no task or timer is needed for that.
@@ -16,7 +16,7 @@ const UNSENT_MAX: u32 = 4 << 10;
 pub(super) fn configure(stream: &TcpStream, send_timeout: Duration) -> io::Result<()> {
     let socket = socket2::SockRef::from(stream);
     socket.set_tcp_user_timeout(Some(send_timeout))?;
-    socket.set_tcp_notsent_lowat(UNSENT_MAX)?;
+    socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
     stream.set_nodelay(true)
 }
 

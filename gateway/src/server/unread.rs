@@ -40,11 +40,11 @@ impl UnreadResponses {
         let mut previous = Epoch::default();
         loop {
             tokio::time::sleep(timeout).await;
-            let finished = take(&mut *self.current_epoch());
+            let just_ended = take(&mut *self.current_epoch());
             if Arc::strong_count(&previous) > 1 {
                 return;
             }
-            previous = finished;
+            previous = just_ended;
         }
     }
 

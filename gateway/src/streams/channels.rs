@@ -139,7 +139,7 @@ mod tests {
         let mut subscription = channels.subscribe(1, || 0).expect("open");
         assert_eq!((subscription.latest(), subscription.changed().now_or_never()), (0, None));
         for _ in 0..3 {
-            channels.publish(|_, before| Some(before + 1));
+            channels.publish(|_, previous| Some(previous + 1));
         }
         channels.publish(|_, _| None);
         assert_eq!((subscription.changed().now_or_never(), subscription.latest()), (Some(Ok(())), 3));

@@ -73,7 +73,7 @@ impl StreamMetrics {
     }
 
     /// Counts a stream refused for lack of a free slot.
-    pub(super) fn refused(&self, kind: StreamKind) {
+    pub(super) fn record_refused(&self, kind: StreamKind) {
         self.refused.get_or_create(&kind.label()).inc();
     }
 }

@@ -30,10 +30,10 @@ impl<P: Ports> StreamPublisher for Context<P> {
             let _guard = context.streams.publisher_lock.lock().await;
             loop {
                 context.streams.slots.wait_until_in_use().await;
-                let changed = context.ports.sale().next_changes().await;
-                let next = Instant::now() + PUBLISH_INTERVAL;
-                publish(&context, &changed);
-                tokio::time::sleep_until(next).await;
+                let changes = context.ports.sale().next_changes().await;
+                let next_publish_at = Instant::now() + PUBLISH_INTERVAL;
+                publish(&context, &changes);
+                tokio::time::sleep_until(next_publish_at).await;
             }
         }
         .boxed()
@@ -45,19 +45,19 @@ impl<P: Ports> StreamPublisher for Context<P> {
     }
 }
 
-fn publish<P: Ports>(context: &Context<P>, changed: &StateChanges) {
+fn publish<P: Ports>(context: &Context<P>, changes: &StateChanges) {
     let StreamHub { stocks, reservations, .. } = &context.streams;
-    let products = match changed {
+    let products_changed = match changes {
         StateChanges::Unknown => {
             reservations.publish(|_, ()| Some(()));
             true
         }
-        StateChanges::Known { products, reservations: changed } => {
-            reservations.publish_to(changed, || ());
-            *products
+        StateChanges::Known { products_changed, reservations: ids } => {
+            reservations.publish_to(ids, || ());
+            *products_changed
         }
     };
-    if products {
+    if products_changed {
         let sale = context.ports.sale();
         stocks.publish(|id, previous| previous.encode_if_newer(sale.product(id)?.stock));
     }

@@ -82,6 +82,6 @@ async fn read<P: Ports>(
     reader: &Reader,
     deadline: Instant,
 ) -> Result<Box<ReservationView>, Problem> {
-    let result = context.query(id.shard(), Query::Reservation(id, reader.buyer.clone()), deadline).await?;
-    expect_reservation(result)
+    let response = context.query(id.shard(), Query::Reservation(id, reader.buyer.clone()), deadline).await?;
+    expect_reservation(response)
 }

@@ -25,7 +25,7 @@ impl StreamSlots {
     /// Acquires a slot, or returns `None` if all are in use.
     pub(super) fn try_acquire(&self, kind: StreamKind, client_permit: ClientPermit) -> Option<StreamSlot> {
         let Ok(permit) = Arc::clone(&self.free).try_acquire_owned() else {
-            self.metrics.refused(kind);
+            self.metrics.record_refused(kind);
             return None;
         };
         self.acquired.notify_one();

@@ -66,7 +66,7 @@ impl TicketKeys {
 
     /// Returns a signer for URL tickets issued at `now`.
     pub(crate) fn signer(&self, now: LogTime) -> UrlSigner<'_> {
-        UrlSigner { tickets: Some(self), now }
+        UrlSigner { keys: Some(self), now }
     }
 
     /// Issues a ticket for reconnecting to a stream.
@@ -119,18 +119,18 @@ impl TicketKeys {
 /// Builder of stream URLs with signed tickets.
 pub(crate) struct UrlSigner<'a> {
     /// `None` disables signing.
-    tickets: Option<&'a TicketKeys>,
+    keys: Option<&'a TicketKeys>,
     now: LogTime,
 }
 
 impl UrlSigner<'_> {
     /// Signer that produces no URLs.
-    pub(crate) const NONE: UrlSigner<'static> = UrlSigner { tickets: None, now: LogTime(0) };
+    pub(crate) const NONE: UrlSigner<'static> = UrlSigner { keys: None, now: LogTime(0) };
 
     /// Returns the URL of a product's stock stream.
     pub(crate) fn stock_url(&self, product: &ProductView) -> Option<String> {
         let expires_at = url_ticket_expiry(product.created_at, self.now);
-        let ticket = self.tickets?.sign(TicketSubject::Stock(&product.id), Audience::Observer, expires_at)?;
+        let ticket = self.keys?.sign(TicketSubject::Stock(&product.id), Audience::Observer, expires_at)?;
         Some(format!("/v1/products/{}/stock/stream?ticket={ticket}", product.id))
     }
 
@@ -141,7 +141,7 @@ impl UrlSigner<'_> {
         audience: Audience,
     ) -> Option<String> {
         let expires_at = url_ticket_expiry(reservation.created_at, self.now);
-        let ticket = self.tickets?.sign(TicketSubject::Reservation(reservation.id), audience, expires_at)?;
+        let ticket = self.keys?.sign(TicketSubject::Reservation(reservation.id), audience, expires_at)?;
         Some(format!("/v1/reservations/{}/stream?ticket={ticket}", reservation.id))
     }
 }
@@ -156,10 +156,10 @@ fn url_ticket_expiry(created_at: LogTime, now: LogTime) -> LogTime {
 mod tests {
     use super::*;
 
-    fn tickets(key: u8) -> TicketKeys {
-        let tickets = TicketKeys::new(1);
-        tickets.set_key(ShardId(0), &[key; 32]);
-        tickets
+    fn keys(key: u8) -> TicketKeys {
+        let keys = TicketKeys::new(1);
+        keys.set_key(ShardId(0), &[key; 32]);
+        keys
     }
 
     fn reservation(number: u64) -> TicketSubject<'static> {
@@ -171,37 +171,37 @@ mod tests {
         let phone = "phone".parse().expect("an id");
         let stock = TicketSubject::Stock(&phone);
         for audience in [Audience::Buyer, Audience::Observer] {
-            let ticket = tickets(7).resume_ticket(reservation(1), audience).expect("a ticket");
-            assert_eq!(tickets(7).verify(reservation(1), &ticket), Some(audience));
-            assert_eq!(tickets(7).verify(reservation(2), &ticket), None);
-            assert_eq!(tickets(7).verify(stock, &ticket), None);
-            assert_eq!(tickets(8).verify(reservation(1), &ticket), None);
+            let ticket = keys(7).resume_ticket(reservation(1), audience).expect("a ticket");
+            assert_eq!(keys(7).verify(reservation(1), &ticket), Some(audience));
+            assert_eq!(keys(7).verify(reservation(2), &ticket), None);
+            assert_eq!(keys(7).verify(stock, &ticket), None);
+            assert_eq!(keys(8).verify(reservation(1), &ticket), None);
             assert_eq!(TicketKeys::new(1).verify(reservation(1), &ticket), None);
         }
     }
 
     #[test]
     fn history_id_depends_on_key_and_cluster_name() {
-        let history = tickets(7).history_id("shop").expect("the first shard's key is known");
-        assert_eq!(tickets(7).history_id("shop"), Some(history), "same id on every node");
-        assert_ne!(tickets(8).history_id("shop"), Some(history), "a re-created cluster has another id");
-        assert_ne!(tickets(7).history_id("restored"), Some(history));
+        let history = keys(7).history_id("shop").expect("the first shard's key is known");
+        assert_eq!(keys(7).history_id("shop"), Some(history), "same id on every node");
+        assert_ne!(keys(8).history_id("shop"), Some(history), "a re-created cluster has another id");
+        assert_ne!(keys(7).history_id("restored"), Some(history));
         assert_eq!(TicketKeys::new(1).history_id("shop"), None);
     }
 
     #[test]
     fn tampered_or_truncated_ticket_is_rejected() {
-        let tickets = tickets(7);
-        let valid = tickets.resume_ticket(reservation(1), Audience::Observer).expect("a ticket");
+        let keys = keys(7);
+        let valid = keys.resume_ticket(reservation(1), Audience::Observer).expect("a ticket");
         let bytes = URL_SAFE_NO_PAD.decode(&valid).expect("base64");
         for index in 0..bytes.len() {
             let mut tampered = bytes.clone();
             tampered[index] ^= 1;
-            assert_eq!(tickets.verify(reservation(1), &URL_SAFE_NO_PAD.encode(tampered)), None, "{index}");
-            assert_eq!(tickets.verify(reservation(1), &URL_SAFE_NO_PAD.encode(&bytes[..index])), None);
+            assert_eq!(keys.verify(reservation(1), &URL_SAFE_NO_PAD.encode(tampered)), None, "{index}");
+            assert_eq!(keys.verify(reservation(1), &URL_SAFE_NO_PAD.encode(&bytes[..index])), None);
         }
         for wrong in ["", "?", "a", &valid.repeat(2), &format!("{valid}="), &format!("{valid}AAAA")] {
-            assert_eq!(tickets.verify(reservation(1), wrong), None, "{wrong}");
+            assert_eq!(keys.verify(reservation(1), wrong), None, "{wrong}");
         }
     }
 
@@ -212,7 +212,7 @@ mod tests {
             let now = LogTime(created_at.0 + age);
             assert_eq!(url_ticket_expiry(created_at, now).since(now), LogDuration(ttl), "{age}");
         }
-        let expired = tickets(7).sign(reservation(1), Audience::Buyer, time::now()).expect("a ticket");
-        assert_eq!(tickets(7).verify(reservation(1), &expired), None);
+        let expired = keys(7).sign(reservation(1), Audience::Buyer, time::now()).expect("a ticket");
+        assert_eq!(keys(7).verify(reservation(1), &expired), None);
     }
 }

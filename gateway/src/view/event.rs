@@ -52,7 +52,7 @@ impl<'a> EventJson<'a> {
             EventPayload::Order(order) => PayloadJson::Order((&**order).into()),
             EventPayload::Refund(refund) => PayloadJson::Refund((&**refund).into()),
         };
-        EventJson { id: event.id(shard).to_string(), created_at: Timestamp(event.at), payload }
+        EventJson { id: event.id(shard).to_string(), created_at: Timestamp(event.occurred_at), payload }
     }
 }
 
@@ -70,9 +70,9 @@ struct DeliveryJson<'a> {
 
 /// Serializes a webhook body with `events` of `shard`, oldest first. `missed` is the number of earlier events
 /// that the receiver will never get.
-pub fn webhook_body(shard: ShardId, events: &[&Event], missed: u64, at: LogTime) -> Vec<u8> {
+pub fn webhook_body(shard: ShardId, events: &[&Event], missed: u64, timestamp: LogTime) -> Vec<u8> {
     let data = events.iter().map(|event| EventJson::new(shard, event)).collect();
-    let delivery = DeliveryJson { kind: "events", timestamp: Timestamp(at), missed, data };
+    let delivery = DeliveryJson { kind: "events", timestamp: Timestamp(timestamp), missed, data };
     serde_json::to_vec(&delivery).expect("events always serialize to JSON")
 }
 

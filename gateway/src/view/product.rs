@@ -73,22 +73,19 @@ struct PriceJson<'a> {
 impl<'a> ProductJson<'a> {
     /// Renders a product with a signed URL for its stock stream.
     pub(crate) fn new(product: &'a ProductView, signer: &UrlSigner<'_>) -> ProductJson<'a> {
-        let description = &product.description;
+        let terms = &product.terms;
         ProductJson {
             id: &product.id,
-            name: &description.name,
-            price: PriceJson {
-                amount: description.price.amount,
-                currency: AsString(&description.price.currency),
-            },
-            stock: description.stock,
-            max_per_buyer: description.max_per_buyer,
-            max_per_buyer_in_group: description.max_per_buyer_in_group,
-            hold_seconds: description.hold.0 / 1_000,
-            opens_at: opens_at(description.opens_at),
-            closes_at: description.closes_at.map(Timestamp),
-            payment: description.payment.api_name(),
-            lanes: description.lanes,
+            name: &terms.name,
+            price: PriceJson { amount: terms.price.amount, currency: AsString(&terms.price.currency) },
+            stock: terms.stock,
+            max_per_buyer: terms.max_per_buyer,
+            max_per_buyer_in_group: terms.max_per_buyer_in_group,
+            hold_seconds: terms.hold.0 / 1_000,
+            opens_at: opens_at(terms.opens_at),
+            closes_at: terms.closes_at.map(Timestamp),
+            payment: terms.payment.api_name(),
+            lanes: terms.lanes,
             status: product.status.api_name(),
             current_stock: product.stock.into(),
             stream_url: signer.stock_url(product),

@@ -6,7 +6,7 @@ use gateway::Code;
 
 use crate::fixture::open_mode;
 
-const REFERENCE: &str = include_str!("../../../docs/api.md");
+const API_REFERENCE: &str = include_str!("../../../docs/api.md");
 
 /// Returns the routes listed on the home page.
 pub(crate) async fn routes() -> BTreeSet<String> {
@@ -25,7 +25,7 @@ fn between<'t>(text: &'t str, before: &str, after: &str) -> &'t str {
 
 /// Returns each route in the reference with the text of its section.
 pub(crate) fn sections() -> Vec<(String, &'static str)> {
-    let sections = REFERENCE.split("\n### `").skip(1);
+    let sections = API_REFERENCE.split("\n### `").skip(1);
     let section = |text: &'static str| {
         let (route, rest) = text.split_once("`\n").expect("heading ends with a backtick");
         (route.to_owned(), rest.split("\n## ").next().unwrap_or_default())
@@ -63,7 +63,7 @@ fn every_route_has_an_example() {
 #[test]
 fn every_code_is_documented() {
     for code in Code::ALL {
-        assert!(REFERENCE.contains(&format!("`{}`", code.as_str())), "{code:?}");
+        assert!(API_REFERENCE.contains(&format!("`{}`", code.as_str())), "{code:?}");
     }
 }
 
@@ -71,9 +71,9 @@ fn every_code_is_documented() {
 async fn every_code_has_a_page() {
     let shop = open_mode();
     for code in Code::ALL {
-        assert_eq!(code.page(), format!("/problems/{}", code.as_str()));
+        assert_eq!(code.page_path(), format!("/problems/{}", code.as_str()));
         assert_eq!(code.as_str().parse(), Ok(code));
-        let page = shop.get(code.page()).await;
+        let page = shop.get(code.page_path()).await;
         assert_eq!(page.status, 200);
         assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
         let explanation = code.explanation();
@@ -98,7 +98,7 @@ async fn explanations_are_unique() {
 async fn index_links_codes_in_precedence_order() {
     let shop = open_mode();
     let index = shop.get("/problems").await;
-    let positions: Vec<_> = Code::ALL.iter().map(|code| index.text().find(code.page())).collect();
+    let positions: Vec<_> = Code::ALL.iter().map(|code| index.text().find(code.page_path())).collect();
     assert!(positions.iter().all(Option::is_some) && positions.is_sorted(), "{positions:?}");
 }
 

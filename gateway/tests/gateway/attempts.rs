@@ -94,9 +94,9 @@ async fn externally_paid_product_refuses_purchase() {
 async fn refusals_include_limit_and_availability() {
     let shop = open_mode();
     shop.create_product("phone", json!({ "stock": 2 })).await;
-    let held = shop.reserve("phone", "b-1").await;
-    let limit = shop.attempt("phone", "b-1", "again", 1).await.assert_problem(403, "limit_reached");
-    assert_eq!((&limit["limit"], &limit["reservations"]), (&json!(1), &json!([held])));
+    let held_id = shop.reserve("phone", "b-1").await;
+    let problem = shop.attempt("phone", "b-1", "again", 1).await.assert_problem(403, "limit_reached");
+    assert_eq!((&problem["limit"], &problem["reservations"]), (&json!(1), &json!([held_id])));
 
     shop.put_product("phone", json!({ "stock": 2, "max_per_buyer": 5 })).await.assert_status(200);
     let sold_out = shop.attempt("phone", "b-2", "k", 2).await.assert_problem(409, "sold_out");
@@ -121,9 +121,9 @@ async fn group_limit_refusal_sets_in_group() {
     for id in ["shoe.42", "shoe.43"] {
         shop.create_product(id, json!({ "max_per_buyer_in_group": 1 })).await;
     }
-    let held = shop.reserve("shoe.42", "b-1").await;
-    let limit = shop.attempt("shoe.43", "b-1", "k", 1).await.assert_problem(403, "limit_reached");
-    assert_eq!((&limit["in_group"], &limit["reservations"]), (&json!(true), &json!([held])));
+    let held_id = shop.reserve("shoe.42", "b-1").await;
+    let problem = shop.attempt("shoe.43", "b-1", "k", 1).await.assert_problem(403, "limit_reached");
+    assert_eq!((&problem["in_group"], &problem["reservations"]), (&json!(true), &json!([held_id])));
 }
 
 #[tokio::test]

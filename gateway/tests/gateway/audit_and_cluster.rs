@@ -44,11 +44,11 @@ async fn audit_counts_payments_and_lists_alarms() {
     }
     shop.buy("pad", "b-1").await;
     let authorized = ProviderResult::Authorized { capture_before: None };
-    let failed = ProviderResult::CaptureFailed("expired".parse().expect("valid decline code"));
+    let capture_failed = ProviderResult::CaptureFailed("expired".parse().expect("valid decline code"));
     purchase(&shop, "b-1", "pi_1", &[authorized.clone(), ProviderResult::Captured]).await;
     purchase(&shop, "b-2", "pi_2", std::slice::from_ref(&authorized)).await;
     purchase(&shop, "b-3", "pi_3", &[]).await;
-    let alarming = purchase(&shop, "b-4", "pi_4", &[authorized, failed]).await;
+    let alarm_reservation = purchase(&shop, "b-4", "pi_4", &[authorized, capture_failed]).await;
 
     let audit = shop.get("/v1/audit").token(VIEWER).await.assert_status(200);
     assert_eq!(audit["ok"], true, "an open alarm is not a violation");
@@ -68,7 +68,7 @@ async fn audit_counts_payments_and_lists_alarms() {
     let alarm = |kind: &str| {
         json!({
             "alarm": kind,
-            "reservation_id": alarming,
+            "reservation_id": alarm_reservation,
             "product_id": "phone",
             "try": 1,
             "payment_id": "pi_4",
@@ -99,13 +99,14 @@ async fn replacement_reports_progress_per_shard() {
     let status = shop.put(path).token(ADMIN).json(&body).await.assert_status(200);
     let shards = json!([{ "id": 0, "stage": "done" }, { "id": 1, "stage": "catching_up", "behind": 7 }]);
     assert_eq!(status, json!({ "old": 2, "new": 4, "done": false, "shards": shards, "waiting": null }));
-    let same = json!({ "new": 2, "peer": "node-2.example.net:9080" });
-    let refused = shop.put(path).token(ADMIN).json(&same).await.assert_problem(409, "conflict");
+    let self_replacement = json!({ "new": 2, "peer": "node-2.example.net:9080" });
+    let refused = shop.put(path).token(ADMIN).json(&self_replacement).await.assert_problem(409, "conflict");
     assert_eq!(refused["detail"], "node 2 cannot replace itself");
-    let own_path = "/v1/cluster/nodes/1/replacement";
-    let redirected = shop.put(own_path).token(ADMIN).json(&body).await.assert_problem(503, "unavailable");
+    let local_node_path = "/v1/cluster/nodes/1/replacement";
+    let unavailable =
+        shop.put(local_node_path).token(ADMIN).json(&body).await.assert_problem(503, "unavailable");
     assert_eq!(
-        redirected["detail"],
+        unavailable["detail"],
         "this node is being added or removed; send the request to another member"
     );
     shop.put(path).token(VIEWER).json(&body).await.assert_problem(403, "forbidden");

@@ -188,12 +188,12 @@ async fn duplicate_fields_are_rejected() {
 async fn invalid_fields_of_other_bodies_are_rejected() {
     let shop = open_mode().with_phone().await;
     let order = shop.buy("phone", "b-1").await;
-    let held = shop.reserve("phone", "b-2").await;
+    let held_id = shop.reserve("phone", "b-2").await;
     let adjustments = "/v1/products/phone/stock-adjustments".to_owned();
     let refunds = format!("/v1/orders/{order}/refunds");
-    let confirm = format!("/v1/reservations/{held}/confirm");
+    let confirm = format!("/v1/reservations/{held_id}/confirm");
     let purchases = "/v1/products/phone/purchases".to_owned();
-    let payment = format!("/v1/reservations/{held}/payment");
+    let payment = format!("/v1/reservations/{held_id}/payment");
     for (path, body, fragments) in [
         (&adjustments, json!({ "delta": 0, "reason": "r" }), ["`delta`", "other than 0"]),
         (&adjustments, json!({ "delta": 1_000_000_001, "reason": "r" }), ["`delta`", "1000000000"]),
@@ -296,8 +296,8 @@ async fn malformed_ids_and_headers_are_rejected() {
         let response = shop.attempt("phone", "b-1", "k", 1).header(header, "twice").await;
         response.assert_invalid(&["twice", &header.to_lowercase()]);
     }
-    let tokens = shop.get("/v1/audit").token(ADMIN).token(SERVICE).await;
-    tokens.assert_invalid(&["authorization", "twice"]);
+    let two_tokens = shop.get("/v1/audit").token(ADMIN).token(SERVICE).await;
+    two_tokens.assert_invalid(&["authorization", "twice"]);
 }
 
 #[tokio::test]

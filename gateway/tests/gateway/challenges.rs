@@ -28,7 +28,8 @@ fn solve(problem: &Value) -> String {
 #[tokio::test]
 async fn product_can_always_require_challenge() {
     let shop =
-        shop(ChallengeConfig { always: vec!["sneaker".to_owned()], ..ChallengeConfig::default() }).await;
+        shop(ChallengeConfig { always_required: vec!["sneaker".to_owned()], ..ChallengeConfig::default() })
+            .await;
     for product in ["sneaker.42", "sneaker.43"] {
         shop.create_product(product, json!({})).await;
     }
@@ -71,7 +72,12 @@ impl CaptchaVerifier for FakeCaptcha {
 #[tokio::test]
 async fn captcha_token_is_verified_externally() {
     let (always, captcha) = (vec!["phone".to_owned()], Arc::<FakeCaptcha>::default());
-    let shop = shop(ChallengeConfig { always, verifier: Some(captcha), ..ChallengeConfig::default() }).await;
+    let shop = shop(ChallengeConfig {
+        always_required: always,
+        verifier: Some(captcha),
+        ..ChallengeConfig::default()
+    })
+    .await;
     let attempt = |key, token: &str| shop.attempt("phone", "b-1", key, 1).header("Challenge-Solution", token);
     let problem = shop.attempt("phone", "b-1", "k", 1).await.assert_problem(403, "challenge_required");
     assert_eq!(problem["challenge"], json!({ "site_key": "our-shop" }));
@@ -96,11 +102,12 @@ async fn captcha_token_is_verified_externally() {
 }
 
 #[tokio::test]
-async fn frequent_attempts_are_challenged_by_buyer_and_address() {
-    let shop = shop(ChallengeConfig { suspicious: "3/h".parse().ok(), ..ChallengeConfig::default() }).await;
-    let attempt = |buyer: &str, from: &str| shop.attempt("phone", buyer, "k", 1).client_ip(from);
-    for from in ["203.0.113.1", "203.0.113.2", "203.0.113.3"] {
-        attempt("b-1", from).await.assert_status(201);
+async fn frequent_requests_are_challenged_by_buyer_and_address() {
+    let shop =
+        shop(ChallengeConfig { suspicious_rate: "3/h".parse().ok(), ..ChallengeConfig::default() }).await;
+    let attempt = |buyer: &str, ip: &str| shop.attempt("phone", buyer, "k", 1).client_ip(ip);
+    for ip in ["203.0.113.1", "203.0.113.2", "203.0.113.3"] {
+        attempt("b-1", ip).await.assert_status(201);
     }
     let problem = attempt("b-1", "203.0.113.4").await.assert_problem(403, "challenge_required");
     let solution = solve(&problem);
@@ -114,8 +121,9 @@ async fn frequent_attempts_are_challenged_by_buyer_and_address() {
 }
 
 #[tokio::test]
-async fn difficulty_grows_with_attempts() {
-    let shop = shop(ChallengeConfig { suspicious: "1/h".parse().ok(), ..ChallengeConfig::default() }).await;
+async fn difficulty_grows_with_request_count() {
+    let shop =
+        shop(ChallengeConfig { suspicious_rate: "1/h".parse().ok(), ..ChallengeConfig::default() }).await;
     let mut costs = Vec::new();
     for _ in 0..6 {
         let response = shop.attempt("phone", "b-1", "k", 1).await;

@@ -6,7 +6,7 @@ use gateway::{BuyerAuth, Config, Cors};
 use crate::client::{TestRequest, TestResponse};
 use crate::fixture::{Fixture, config, open_mode};
 
-const SHOP: &str = "https://shop.example";
+const SHOP_ORIGIN: &str = "https://shop.example";
 
 fn cors(origins: &[&str]) -> Cors {
     let mut cors = Cors::default();
@@ -25,7 +25,7 @@ async fn preflight(shop: &Fixture, origin: &str) -> TestResponse {
     request.header("Access-Control-Request-Headers", "authorization,idempotency-key").await
 }
 
-fn header_lists(response: &TestResponse, header: &str, item: &str) -> bool {
+fn header_contains(response: &TestResponse, header: &str, item: &str) -> bool {
     response
         .header(header)
         .is_some_and(|list| list.split(", ").any(|listed| listed.eq_ignore_ascii_case(item)))
@@ -33,40 +33,40 @@ fn header_lists(response: &TestResponse, header: &str, item: &str) -> bool {
 
 #[tokio::test]
 async fn preflight_needs_no_token() {
-    let shop = shop_with(cors(&["https://other.example", SHOP]), 100);
-    let response = preflight(&shop, SHOP).await;
+    let shop = shop_with(cors(&["https://other.example", SHOP_ORIGIN]), 100);
+    let response = preflight(&shop, SHOP_ORIGIN).await;
     assert_eq!((response.status, response.text()), (204, ""));
-    assert_eq!(response.header("access-control-allow-origin"), Some(SHOP));
+    assert_eq!(response.header("access-control-allow-origin"), Some(SHOP_ORIGIN));
     for method in ["GET", "POST", "PUT", "DELETE"] {
-        assert!(header_lists(&response, "access-control-allow-methods", method), "{method}");
+        assert!(header_contains(&response, "access-control-allow-methods", method), "{method}");
     }
     for header in ["Authorization", "Buyer-Id", "Content-Type", "Idempotency-Key", "Challenge-Solution"] {
-        assert!(header_lists(&response, "access-control-allow-headers", header), "{header}");
+        assert!(header_contains(&response, "access-control-allow-headers", header), "{header}");
     }
 }
 
 #[tokio::test]
 async fn successes_and_errors_have_cors_headers() {
-    let shop = shop_with(cors(&[SHOP]), 100).with_phone().await;
+    let shop = shop_with(cors(&[SHOP_ORIGIN]), 100).with_phone().await;
     let created = shop.attempt("phone", "b-1", "k", 1).token(crate::fixture::SERVICE);
-    let created = created.header("Origin", SHOP).await;
+    let created = created.header("Origin", SHOP_ORIGIN).await;
     created.assert_status(201);
-    let refused = shop.get("/v1/products").header("Origin", SHOP).await;
+    let refused = shop.get("/v1/products").header("Origin", SHOP_ORIGIN).await;
     refused.assert_problem(401, "unauthenticated");
-    let shed = shop_with(cors(&[SHOP]), 0).get("/v1/products").header("Origin", SHOP).await;
+    let shed = shop_with(cors(&[SHOP_ORIGIN]), 0).get("/v1/products").header("Origin", SHOP_ORIGIN).await;
     shed.assert_problem(503, "overloaded");
     for response in [created, refused, shed] {
-        assert_eq!(response.header("access-control-allow-origin"), Some(SHOP));
+        assert_eq!(response.header("access-control-allow-origin"), Some(SHOP_ORIGIN));
         assert_eq!(response.header("vary"), Some("origin"));
         for header in ["Location", "Retry-After", "RateLimit", "RateLimit-Policy", "Idempotent-Replayed"] {
-            assert!(header_lists(&response, "access-control-expose-headers", header), "{header}");
+            assert!(header_contains(&response, "access-control-expose-headers", header), "{header}");
         }
     }
 }
 
 #[tokio::test]
 async fn other_origins_are_not_allowed() {
-    let shop = shop_with(cors(&[SHOP]), 100);
+    let shop = shop_with(cors(&[SHOP_ORIGIN]), 100);
     for origin in ["https://shop.example.evil.example", "http://shop.example", "null"] {
         let (preflight_response, get_response) =
             (preflight(&shop, origin).await, shop.get("/healthz").header("Origin", origin).await);
@@ -94,10 +94,11 @@ async fn wildcard_allows_any_origin() {
 #[tokio::test]
 async fn cors_is_off_by_default_and_on_admin_listener() {
     let shop = open_mode();
-    let response = preflight(&shop, SHOP).await;
+    let response = preflight(&shop, SHOP_ORIGIN).await;
     response.assert_problem(405, "invalid_request");
     let admin = shop_with(cors(&["*"]), 100).gateway.admin_app();
-    let admin_response = TestRequest::new(&admin, Method::GET, "/healthz").header("Origin", SHOP).await;
+    let admin_response =
+        TestRequest::new(&admin, Method::GET, "/healthz").header("Origin", SHOP_ORIGIN).await;
     for response in [response, admin_response] {
         assert!(
             !response

@@ -42,14 +42,14 @@ async fn patch_is_validated_with_stored_fields() {
 #[tokio::test]
 async fn patch_preserves_concurrent_edit() {
     let shop = open_mode().with_phone().await;
-    let (read, write) = (Gate::new(), Gate::new());
-    read.release_one();
-    shop.backend.inject(Fault::Blocked(read));
-    shop.backend.inject(Fault::Blocked(write.clone()));
+    let (read_gate, write_gate) = (Gate::new(), Gate::new());
+    read_gate.release_one();
+    shop.backend.inject(Fault::Blocked(read_gate));
+    shop.backend.inject(Fault::Blocked(write_gate.clone()));
     let slow = tokio::spawn(shop.patch_product("phone", &json!({ "sku": "A" })).send());
-    write.wait_for_arrival().await;
+    write_gate.wait_for_arrival().await;
     shop.patch_product("phone", &json!({ "name": "New" })).await.assert_status(200);
-    write.release_one();
+    write_gate.release_one();
     let result = slow.await.expect("task does not panic");
     assert_eq!([result.string_field("sku"), result.string_field("name")], ["A", "New"]);
 }
@@ -62,16 +62,19 @@ async fn put_keeps_omitted_details() {
     let summary = |product: &Value| {
         json!(["sku", "description", "metadata", "status", "max_per_buyer"].map(|name| &product[name]))
     };
-    let kept = shop.put_product("phone", json!({})).await.assert_status(200);
-    assert_eq!(summary(&kept), json!(["A", "Text", { "a": "1" }, "paused", 1]));
+    let product = shop.put_product("phone", json!({})).await.assert_status(200);
+    assert_eq!(summary(&product), json!(["A", "Text", { "a": "1" }, "paused", 1]));
     let cleared =
         shop.put_product("phone", json!({ "sku": null, "metadata": null })).await.assert_status(200);
     assert_eq!(summary(&cleared), json!([null, "Text", {}, "paused", 1]));
-    let mut kept = kept;
-    kept["revision"] = cleared["revision"].clone();
-    assert_eq!(summary(&shop.put_product("phone", kept.clone()).await.assert_status(200)), summary(&kept));
-    shop.put_product("phone", kept.clone()).await.assert_problem(412, "precondition_failed");
-    shop.put_product("other", kept).await.assert_invalid(&["`id` differs"]);
+    let mut product = product;
+    product["revision"] = cleared["revision"].clone();
+    assert_eq!(
+        summary(&shop.put_product("phone", product.clone()).await.assert_status(200)),
+        summary(&product)
+    );
+    shop.put_product("phone", product.clone()).await.assert_problem(412, "precondition_failed");
+    shop.put_product("other", product).await.assert_invalid(&["`id` differs"]);
 }
 
 #[tokio::test]
@@ -109,8 +112,8 @@ async fn stock_is_set_as_a_total_or_on_hand() {
     };
     assert_eq!(adjust(json!({ "total": 5 })).await.assert_status(201)["delta"], -5);
     assert_eq!(adjust(json!({ "on_hand": 5, "expected_sold": 1 })).await.assert_status(201)["delta"], 1);
-    for form in ["delta", "total", "on_hand"] {
-        let stale = adjust(json!({ form: 9, "expected_sold": 0 })).await;
+    for field in ["delta", "total", "on_hand"] {
+        let stale = adjust(json!({ field: 9, "expected_sold": 0 })).await;
         assert_eq!(stale.assert_problem(412, "precondition_failed")["sold"], 1);
     }
     adjust(json!({ "on_hand": 9 })).await.assert_invalid(&["`expected_sold`"]);
@@ -129,11 +132,11 @@ async fn if_match_applies_to_every_change_of_a_product() {
         ("resume", json!({}), 200),
         ("archive", json!({}), 200),
     ] {
-        let send = |tag| {
+        let send = |etag| {
             shop.post(&format!("/v1/products/phone/{verb}"))
                 .token(ADMIN)
                 .key("k")
-                .header("If-Match", tag)
+                .header("If-Match", etag)
                 .json(&body)
         };
         send("\"2\"").await.assert_problem(412, "precondition_failed");

@@ -39,7 +39,7 @@ async fn all_event_types_are_listed_in_order() {
     adjustment.await.assert_status(201);
 
     let (events, cursor, has_more) = page(&shop, "").await;
-    let all = [
+    let expected = [
         "product open",
         "reservation held",
         "reservation paid",
@@ -48,7 +48,7 @@ async fn all_event_types_are_listed_in_order() {
         "order refunded",
         "adjustment ",
     ];
-    assert_eq!(summaries(&events), all);
+    assert_eq!(summaries(&events), expected);
     let types: BTreeSet<&str> = events.iter().filter_map(|event| event["type"].as_str()).collect();
     assert_eq!(types, EventType::ALL.map(EventType::as_str).into(), "every event type occurs");
     assert_eq!(events[3]["data"]["id"], *order);
@@ -57,8 +57,8 @@ async fn all_event_types_are_listed_in_order() {
     assert_eq!(ids.len(), events.len(), "event ids are unique");
 
     assert_eq!(page(&shop, "").await.0, events, "a second read returns identical events");
-    let (empty, same, _) = page(&shop, &format!("?after={cursor}")).await;
-    assert_eq!((empty.len(), &same), (0, &cursor));
+    let (empty, same_cursor, _) = page(&shop, &format!("?after={cursor}")).await;
+    assert_eq!((empty.len(), &same_cursor), (0, &cursor));
     shop.reserve("phone", "bob").await;
     let (next, _, _) = page(&shop, &format!("?after={cursor}")).await;
     assert_eq!(summaries(&next), ["reservation held"]);
@@ -128,16 +128,16 @@ async fn missed_events_return_410() {
         0,
         "the cursor had already passed every discarded event"
     );
-    let (_, before, _) = page(&shop, "").await;
+    let (_, old_cursor, _) = page(&shop, "").await;
     shop.reserve("phone", "alice").await;
     for shard in 0..SHARDS {
         let unsubscribe = Command::Unsubscribe("events".parse().expect("valid name"));
         shop.backend.apply(ShardId(shard), vec![Proposal::new(unsubscribe)]);
     }
-    let missed = shop.get(&format!("/v1/events?after={before}")).token(SERVICE).await;
+    let missed = shop.get(&format!("/v1/events?after={old_cursor}")).token(SERVICE).await;
     missed.assert_problem(410, "events_missed");
 
-    let renamed = Config { cluster: "restored".to_owned(), ..config(BuyerAuth::Open) };
+    let renamed = Config { cluster_name: "restored".to_owned(), ..config(BuyerAuth::Open) };
     let restored = Fixture::new(renamed);
     restored
         .get(&format!("/v1/events?after={cursor}"))
@@ -147,7 +147,7 @@ async fn missed_events_return_410() {
 }
 
 #[tokio::test]
-async fn events_require_service_role_and_own_cursor() {
+async fn events_require_service_role_and_this_clusters_cursor() {
     let shop = open_mode();
     shop.get("/v1/events").buyer("alice").await.assert_problem(401, "unauthenticated");
     shop.get("/v1/events").token(VIEWER).await.assert_problem(403, "forbidden");

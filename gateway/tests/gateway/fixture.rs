@@ -36,7 +36,7 @@ pub(crate) fn config(buyer_auth: BuyerAuth) -> Config {
     ] {
         tokens.add(role, token).expect("valid token");
     }
-    Config { buyers: buyer_auth, tokens, request_deadline: Duration::from_secs(20), ..Config::default() }
+    Config { buyer_auth, tokens, request_deadline: Duration::from_secs(20), ..Config::default() }
 }
 
 /// Returns a gateway that trusts the `Buyer-Id` header without a token.
@@ -130,17 +130,17 @@ impl Fixture {
     /// Asserts that `/metrics` has exactly this line.
     pub(crate) async fn assert_metric(&self, line: &str) {
         let metrics = self.get("/metrics").token(VIEWER).await;
-        assert!(metrics.text().lines().any(|other| other == line), "{line} is missing: {}", metrics.text());
+        assert!(metrics.text().lines().any(|actual| actual == line), "{line} is missing: {}", metrics.text());
     }
 
     /// Waits until `/metrics` has exactly this line.
     pub(crate) async fn wait_for_metric(&self, line: &str) {
-        let found = async {
-            while !self.get("/metrics").token(VIEWER).await.text().lines().any(|other| other == line) {
+        let appears = async {
+            while !self.get("/metrics").token(VIEWER).await.text().lines().any(|actual| actual == line) {
                 tokio::task::yield_now().await;
             }
         };
-        let result = tokio::time::timeout(TEST_TIMEOUT, found).await;
+        let result = tokio::time::timeout(TEST_TIMEOUT, appears).await;
         result.unwrap_or_else(|_| panic!("missing metric: {line}"));
     }
 

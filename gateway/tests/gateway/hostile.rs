@@ -93,13 +93,13 @@ async fn slowloris_clients_are_disconnected() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_connections_do_not_slow_other_clients() {
     // Each connection uses two of this process's file descriptors.
-    let idle = 10_000.min((raise_open_file_limit().saturating_sub(1_000)) / 2);
-    if idle < 10_000 {
-        eprintln!("using only {idle} connections because of the open-file limit");
+    let idle_count = 10_000.min((raise_open_file_limit().saturating_sub(1_000)) / 2);
+    if idle_count < 10_000 {
+        eprintln!("using only {idle_count} connections because of the open-file limit");
     }
     let (_shop, server) = default_server().await;
-    let mut conns = Vec::with_capacity(idle);
-    for _ in 0..idle {
+    let mut conns = Vec::with_capacity(idle_count);
+    for _ in 0..idle_count {
         conns.push(server.connect().await);
     }
     assert_responsive(server.address).await;
@@ -140,18 +140,18 @@ async fn unparsable_connections_are_rate_limited() {
     let limits = Limits { per_ip: "5/h".parse().ok(), ..Limits::default() };
     let shop = Fixture::new(Config { limits, ..config(BuyerAuth::Open) });
     let server = TestServer::start(&shop).await;
-    let mut served = 0;
+    let mut rejected_as_invalid = 0;
     loop {
         let mut conn = server.connect().await;
         conn.try_send("what?\r\n\r\n").await;
         match conn.response().await {
-            (400, _) => served += 1,
+            (400, _) => rejected_as_invalid += 1,
             (429, body) if body.contains("sent no request") => break,
-            other => panic!("after {served}: {other:?}"),
+            other => panic!("after {rejected_as_invalid}: {other:?}"),
         }
-        assert!(served < 100, "the rate limit never applied");
+        assert!(rejected_as_invalid < 100, "the rate limit never applied");
     }
-    assert!(served > 5, "{served}");
+    assert!(rejected_as_invalid > 5, "{rejected_as_invalid}");
     server.stop().await;
 }
 

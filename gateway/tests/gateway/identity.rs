@@ -39,9 +39,9 @@ fn rule(
     AccessRule { method: method.parse().expect("valid method"), path, body, open, service }
 }
 
-const ID: &str = "0193a0c0-7001-7000-8000-3f0c5a1d2e4f";
+const UNKNOWN_ID: &str = "0193a0c0-7001-7000-8000-3f0c5a1d2e4f";
 
-fn rules() -> Vec<AccessRule> {
+fn access_rules() -> Vec<AccessRule> {
     let attempt = Some(json!({ "quantity": 1 }));
     let card = Some(json!({ "payment_method": "pm_card_visa" }));
     let confirmation = Some(json!({ "payment_reference": "p", "amount": 1, "currency": "usd" }));
@@ -83,7 +83,8 @@ fn rules() -> Vec<AccessRule> {
 
 fn request(shop: &Fixture, rule: &AccessRule, caller: usize) -> TestRequest {
     let (token, buyer) = CALLERS[caller];
-    let mut request = TestRequest::new(&shop.app, rule.method.clone(), &rule.path.replace("{id}", ID));
+    let mut request =
+        TestRequest::new(&shop.app, rule.method.clone(), &rule.path.replace("{id}", UNKNOWN_ID));
     if rule.method == Method::POST {
         request = request.key(&format!("k-{caller}"));
     }
@@ -101,7 +102,7 @@ fn request(shop: &Fixture, rule: &AccessRule, caller: usize) -> TestRequest {
 
 async fn assert_access(shop: &Fixture, expected: impl Fn(&AccessRule) -> &'static str) {
     shop.create_product("phone", json!({ "max_per_buyer": 100 })).await;
-    for rule in rules() {
+    for rule in access_rules() {
         let mut actual = String::new();
         for caller in 0..CALLERS.len() {
             let response = request(shop, &rule, caller).await;
@@ -138,7 +139,7 @@ async fn access_with_buyer_jwt() {
     let shop = jwt::shop();
     shop.create_product("phone", json!({ "max_per_buyer": 100 })).await;
     let alice = jwt::token("alice");
-    for rule in rules() {
+    for rule in access_rules() {
         let response = request(&shop, &rule, 0).token(&alice).await;
         if rule.path == "/metrics" {
             // This route is not rate limited, so it does not verify JWTs.

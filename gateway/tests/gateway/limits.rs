@@ -175,7 +175,7 @@ async fn admin_listener_is_not_rate_limited() {
 
 /// Returns a gateway whose shards report ten times the target queue delay.
 async fn shop_with_slow_shards() -> Fixture {
-    let limits = Limits { queue_delay: Duration::from_millis(100), ..Limits::default() };
+    let limits = Limits { queue_delay_target: Duration::from_millis(100), ..Limits::default() };
     let shop = shop_with_limits(BuyerAuth::Open, limits);
     shop.create_product("phone", json!({ "stock": 100 })).await;
     shop.backend.set_queue_delay(Duration::from_secs(1));
@@ -222,14 +222,14 @@ async fn shop_at_in_flight_limit() -> (Fixture, Arc<Gate>, JoinHandle<TestRespon
     let shop = Fixture::new(Config { in_flight_max: 1, ..config(BuyerAuth::Open) }).with_phone().await;
     let gate = Gate::new();
     shop.backend.inject(Fault::Blocked(gate.clone()));
-    let held = tokio::spawn(shop.attempt("phone", "b-1", "k", 1).send());
+    let blocked = tokio::spawn(shop.attempt("phone", "b-1", "k", 1).send());
     gate.wait_for_arrival().await;
-    (shop, gate, held)
+    (shop, gate, blocked)
 }
 
 #[tokio::test]
 async fn request_over_in_flight_limit_is_shed() {
-    let (shop, gate, held) = shop_at_in_flight_limit().await;
+    let (shop, gate, blocked) = shop_at_in_flight_limit().await;
 
     // The request is shed before its malformed body is validated.
     let path = "/v1/products/phone/reservations";
@@ -243,14 +243,14 @@ async fn request_over_in_flight_limit_is_shed() {
     shop.assert_metric("flashsale_http_requests_in_flight{listener=\"public\"} 2").await;
 
     gate.release_one();
-    held.await.expect("task does not panic").assert_status(201);
+    blocked.await.expect("task does not panic").assert_status(201);
     shop.attempt("phone", "b-2", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
 async fn cancelled_request_releases_its_slot() {
-    let (shop, _gate, held) = shop_at_in_flight_limit().await;
-    held.abort();
-    assert!(held.await.is_err_and(|error| error.is_cancelled()));
+    let (shop, _gate, blocked) = shop_at_in_flight_limit().await;
+    blocked.abort();
+    assert!(blocked.await.is_err_and(|error| error.is_cancelled()));
     shop.attempt("phone", "b-2", "k", 1).await.assert_status(201);
 }

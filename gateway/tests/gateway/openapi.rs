@@ -26,13 +26,13 @@ fn operations(document: &Value) -> Vec<(String, &Value)> {
 }
 
 /// Appends to `values` the value of every field called `name`, at any depth.
-fn collect_fields<'d>(value: &'d Value, name: &str, found: &mut Vec<&'d Value>) {
+fn collect_fields<'d>(value: &'d Value, name: &str, values: &mut Vec<&'d Value>) {
     match value {
         Value::Object(members) => {
-            found.extend(members.get(name));
-            members.values().for_each(|member| collect_fields(member, name, found));
+            values.extend(members.get(name));
+            members.values().for_each(|member| collect_fields(member, name, values));
         }
-        Value::Array(items) => items.iter().for_each(|item| collect_fields(item, name, found)),
+        Value::Array(items) => items.iter().for_each(|item| collect_fields(item, name, values)),
         _ => {}
     }
 }
@@ -127,7 +127,11 @@ async fn docs_page_is_complete_and_self_contained() {
         );
     }
     for external in ["http://", "https://", "//cdn", "<script", "<link"] {
-        let found = page.text().split(external).nth(1).map(|rest| rest.chars().take(60).collect::<String>());
-        assert!(found.as_ref().is_none_or(|rest| rest.starts_with("shop.example")), "{external}{found:?}");
+        let context =
+            page.text().split(external).nth(1).map(|rest| rest.chars().take(60).collect::<String>());
+        assert!(
+            context.as_ref().is_none_or(|rest| rest.starts_with("shop.example")),
+            "{external}{context:?}"
+        );
     }
 }

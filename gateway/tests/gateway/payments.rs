@@ -122,8 +122,8 @@ async fn next_action_is_passed_through_unchanged() {
     let id = require_action(&shop).await;
     let payment = &get_reservation(&shop, &id).await["payment"];
     assert_eq!((&payment["status"], &payment["next_action"]), (&json!("requires_action"), &next_action()));
-    let own = shop.get("/v1/reservations").buyer("b-1").await.assert_status(200);
-    assert_eq!(own["data"][0]["payment"]["next_action"], next_action());
+    let listed = shop.get("/v1/reservations").buyer("b-1").await.assert_status(200);
+    assert_eq!(listed["data"][0]["payment"]["next_action"], next_action());
 }
 
 #[tokio::test]

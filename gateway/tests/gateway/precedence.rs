@@ -80,7 +80,7 @@ async fn sale_window_is_checked_first_and_stock_last() {
 async fn precondition_precedes_conflict() {
     let shop = open_mode().with_phone().await;
     let body = product_body(json!({ "stock": 99 }));
-    let put = |tag: &str| shop.put("/v1/products/phone").token(ADMIN).header("If-Match", tag).json(&body);
+    let put = |etag: &str| shop.put("/v1/products/phone").token(ADMIN).header("If-Match", etag).json(&body);
     put("\"7\"").await.assert_problem(412, "precondition_failed");
     put("\"1\"").await.assert_problem(409, "conflict");
 }

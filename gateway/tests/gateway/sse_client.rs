@@ -15,7 +15,7 @@ pub(crate) struct SseClient {
     raw: Vec<u8>,
     /// Decoded body text that has not been parsed into events yet.
     text: String,
-    ended: bool,
+    has_ended: bool,
     pub(crate) status: u16,
     pub(crate) head: String,
 }
@@ -35,7 +35,7 @@ impl SseClient {
         let request = format!("GET {path} HTTP/1.1\r\nHost: shop\r\n{headers}\r\n");
         stream.write_all(request.as_bytes()).await.expect("write succeeds");
         let (raw, text, head) = (Vec::new(), String::new(), String::new());
-        let mut client = SseClient { stream, raw, text, ended: false, status: 0, head };
+        let mut client = SseClient { stream, raw, text, has_ended: false, status: 0, head };
         while !contains(&client.raw, b"\r\n\r\n") {
             client.read().await;
         }
@@ -57,7 +57,7 @@ impl SseClient {
                     return Some(event);
                 }
             }
-            if self.ended {
+            if self.has_ended {
                 assert_eq!(self.text, "", "the stream ended in the middle of an event");
                 return None;
             }
@@ -87,16 +87,16 @@ impl SseClient {
 
     /// Decodes one chunk from `raw` into `text`. Returns `false` if no complete chunk is buffered.
     fn decode_chunk(&mut self) -> bool {
-        let Some(line) = self.raw.windows(2).position(|pair| pair == b"\r\n") else { return false };
-        let length = std::str::from_utf8(&self.raw[..line]).expect("valid UTF-8");
+        let Some(line_end) = self.raw.windows(2).position(|pair| pair == b"\r\n") else { return false };
+        let length = std::str::from_utf8(&self.raw[..line_end]).expect("valid UTF-8");
         let length = usize::from_str_radix(length, 16).expect("valid chunk size");
-        let (from, to) = (line + 2, line + 2 + length);
+        let (from, to) = (line_end + 2, line_end + 2 + length);
         if self.raw.len() < to + 2 {
             return false;
         }
         self.text.push_str(std::str::from_utf8(&self.raw[from..to]).expect("valid UTF-8"));
         self.raw.drain(..to + 2);
-        self.ended = length == 0;
+        self.has_ended = length == 0;
         true
     }
 }

@@ -16,7 +16,7 @@ use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, config};
 use crate::raw_http::TestServer;
 use crate::sse_client::SseClient;
 
-const STOCK: &str = "/v1/products/phone/stock/stream";
+const STOCK_PATH: &str = "/v1/products/phone/stock/stream";
 
 async fn start_server(config: Config) -> (Fixture, TestServer) {
     let shop = Fixture::new(config);
@@ -25,7 +25,7 @@ async fn start_server(config: Config) -> (Fixture, TestServer) {
     (shop, server)
 }
 
-fn held(units: u64) -> impl Fn(&Value) -> bool {
+fn has_held(units: u64) -> impl Fn(&Value) -> bool {
     move |stock| stock["held"] == units
 }
 
@@ -37,8 +37,8 @@ fn has_status(status: &'static str) -> impl Fn(&Value) -> bool {
 async fn stock_updates_are_streamed_and_coalesced() {
     let (shop, server) = start_server(config(BuyerAuth::Open)).await;
     let mut streams = [
-        SseClient::open(server.address, STOCK, "").await,
-        SseClient::open(server.address, STOCK, "Authorization: Bearer viewer-token\r\n").await,
+        SseClient::open(server.address, STOCK_PATH, "").await,
+        SseClient::open(server.address, STOCK_PATH, "Authorization: Bearer viewer-token\r\n").await,
     ];
     for stream in &mut streams {
         assert_eq!(stream.status, 200, "{}", stream.head);
@@ -52,7 +52,7 @@ async fn stock_updates_are_streamed_and_coalesced() {
         shop.reserve("phone", &format!("b-{buyer}")).await;
     }
     for stream in &mut streams {
-        let events = stream.read_until(held(300)).await;
+        let events = stream.read_until(has_held(300)).await;
         let intervals = started_at.elapsed().as_millis() / 100 + 1;
         assert!(events.len() as u128 <= intervals, "{} events in {intervals} intervals", events.len());
         let versions: Vec<u64> = events.iter().filter_map(|event| event.data["version"].as_u64()).collect();
@@ -100,8 +100,8 @@ async fn streams_require_read_access() {
         (&path, "Authorization: Bearer service-token\r\nBuyer-Id: b-1\r\n", 200),
         (&path, "Authorization: Bearer viewer-token\r\n", 200),
         (missing, "Authorization: Bearer viewer-token\r\n", 404),
-        (STOCK, "", 401),
-        (STOCK, "Authorization: Bearer viewer-token\r\n", 200),
+        (STOCK_PATH, "", 401),
+        (STOCK_PATH, "Authorization: Bearer viewer-token\r\n", 200),
         ("/v1/products/nothing/stock/stream", "Authorization: Bearer viewer-token\r\n", 404),
         ("/v1/products/phone/stock/stream?tciket=1", "Authorization: Bearer viewer-token\r\n", 400),
     ] {
@@ -130,12 +130,12 @@ async fn stream_url_authorizes_without_headers() {
     assert_eq!(SseClient::open(server.address, &invalid_url, &fresh_header).await.status, 200);
 
     let product = shop.get("/v1/products/phone").token(VIEWER).await;
-    let stock = product.string_field("stream_url");
-    let (_, stock_ticket) = stock.split_once('=').expect("ticket is present");
-    assert_eq!(SseClient::open(server.address, &stock, "").await.status, 200);
+    let stock_url = product.string_field("stream_url");
+    let (_, stock_ticket) = stock_url.split_once('=').expect("ticket is present");
+    assert_eq!(SseClient::open(server.address, &stock_url, "").await.status, 200);
     assert_eq!(SseClient::open(server.address, &format!("{path}={stock_ticket}"), "").await.status, 401);
     let listed = shop.get("/v1/products").token(VIEWER).await.json();
-    assert_eq!(listed["data"][0]["stream_url"], stock);
+    assert_eq!(listed["data"][0]["stream_url"], stock_url);
     server.stop().await;
 }
 
@@ -174,9 +174,9 @@ async fn only_buyer_stream_has_next_action_details() {
 async fn stream_over_limit_is_refused_until_one_closes() {
     let (shop, server) =
         start_server(Config { streams_max: 1, in_flight_max: 1, ..config(BuyerAuth::Open) }).await;
-    let stream = SseClient::open(server.address, STOCK, "").await;
+    let stream = SseClient::open(server.address, STOCK_PATH, "").await;
     assert_eq!(stream.status, 200);
-    let refused = SseClient::open(server.address, STOCK, "").await;
+    let refused = SseClient::open(server.address, STOCK_PATH, "").await;
     assert_eq!(refused.status, 503);
     assert!(refused.head.contains("retry-after: 1"), "{}", refused.head);
     shop.assert_metric("flashsale_streams_refused_total{stream=\"stock\"} 1").await;
@@ -186,7 +186,7 @@ async fn stream_over_limit_is_refused_until_one_closes() {
     // The disconnect is detected immediately, without waiting for the next event or heartbeat.
     drop(stream);
     shop.wait_for_metric("flashsale_streams_open{stream=\"stock\"} 0").await;
-    assert_eq!(SseClient::open(server.address, STOCK, "").await.status, 200);
+    assert_eq!(SseClient::open(server.address, STOCK_PATH, "").await.status, 200);
     server.stop().await;
 }
 
@@ -196,7 +196,7 @@ async fn streams_are_limited_per_ip() {
     let shop = Fixture::new(Config { limits, ..config(BuyerAuth::Open) }).with_phone().await;
     let open = |client: &str| {
         let peer = ConnectInfo(SocketAddr::new(client.parse().expect("valid address"), 50_000));
-        let request = Request::get(STOCK).extension(peer).body(Body::empty());
+        let request = Request::get(STOCK_PATH).extension(peer).body(Body::empty());
         shop.app.clone().oneshot(request.expect("valid request"))
     };
     let first = open("203.0.113.7").await.expect("the server responds");
@@ -215,7 +215,7 @@ async fn streams_end_cleanly_on_shutdown() {
     let (shop, server) = start_server(config(BuyerAuth::Open)).await;
     let id = shop.reserve("phone", "b-1").await;
     let mut streams = [
-        SseClient::open(server.address, STOCK, "").await,
+        SseClient::open(server.address, STOCK_PATH, "").await,
         SseClient::open(server.address, &format!("/v1/reservations/{id}/stream"), "Buyer-Id: b-1\r\n").await,
     ];
     for stream in &mut streams {
@@ -226,13 +226,13 @@ async fn streams_end_cleanly_on_shutdown() {
         assert_eq!(stream.next().await, None);
     }
     assert_eq!(stopping.await.aborted, 0);
-    shop.get(STOCK).await.assert_problem(503, "unavailable");
+    shop.get(STOCK_PATH).await.assert_problem(503, "unavailable");
 }
 
 #[tokio::test(start_paused = true)]
 async fn idle_stream_sends_heartbeat_every_15_seconds() {
     let shop = Fixture::new(config(BuyerAuth::Open)).with_phone().await;
-    let request = Request::get(STOCK).body(Body::empty());
+    let request = Request::get(STOCK_PATH).body(Body::empty());
     let response =
         shop.app.clone().oneshot(request.expect("valid request")).await.expect("the server responds");
     let mut body = response.into_body();
@@ -249,7 +249,7 @@ async fn idle_stream_sends_heartbeat_every_15_seconds() {
 #[tokio::test]
 async fn archiving_product_sends_event() {
     let (shop, server) = start_server(config(BuyerAuth::Open)).await;
-    let mut stream = SseClient::open(server.address, STOCK, "").await;
+    let mut stream = SseClient::open(server.address, STOCK_PATH, "").await;
     let first = stream.next().await.expect("at least one event").data["version"].as_u64();
     shop.post("/v1/products/phone/archive").token(ADMIN).key("k").await.assert_status(200);
     let next = stream.next().await.expect("at least one event").data["version"].as_u64();

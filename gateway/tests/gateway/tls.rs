@@ -40,21 +40,21 @@ struct HttpsShop {
     fixture: Fixture,
     server: TestServer,
     served_key: watch::Sender<Arc<CertifiedKey>>,
-    trusted: CertificateDer<'static>,
+    trusted_cert: CertificateDer<'static>,
 }
 
 impl HttpsShop {
     async fn start(connection_config: ConnectionConfig) -> HttpsShop {
-        let (certified, trusted) = self_signed();
+        let (certified, trusted_cert) = self_signed();
         let served_key = watch::Sender::new(certified);
         let tls = Some(HttpsAcceptor::new(served_key.subscribe()));
         let (fixture, server) = start_server(ConnectionConfig { tls, ..connection_config }).await;
-        HttpsShop { fixture, server, served_key, trusted }
+        HttpsShop { fixture, server, served_key, trusted_cert }
     }
 
     /// Connects and offers `protocols` through ALPN.
     async fn connect(&self, protocols: &[&str]) -> std::io::Result<TlsStream<TcpStream>> {
-        connect(self.server.address, &self.trusted, protocols).await
+        connect(self.server.address, &self.trusted_cert, protocols).await
     }
 
     /// Connects over HTTP/2 and returns the client and the task that drives the connection.
@@ -68,11 +68,11 @@ impl HttpsShop {
 
 async fn connect(
     address: SocketAddr,
-    trusted: &CertificateDer<'static>,
+    trusted_cert: &CertificateDer<'static>,
     protocols: &[&str],
 ) -> std::io::Result<TlsStream<TcpStream>> {
     let mut roots = RootCertStore::empty();
-    roots.add(trusted.clone()).expect("valid certificate");
+    roots.add(trusted_cert.clone()).expect("valid certificate");
     let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default protocol versions")
@@ -173,11 +173,11 @@ async fn http2_connection_is_closed_near_connection_limit() {
 async fn new_certificate_applies_to_new_connections() {
     let shop = HttpsShop::start(ConnectionConfig::default()).await;
     let mut existing = shop.connect(&["http/1.1"]).await.expect("connection succeeds");
-    let (certified, trusted) = self_signed();
+    let (certified, trusted_cert) = self_signed();
     shop.served_key.send_replace(certified);
     let refused = shop.connect(&[]).await.expect_err("the old certificate is no longer served");
     assert!(refused.to_string().contains("certificate"), "{refused}");
-    connect(shop.server.address, &trusted, &[]).await.expect("the new certificate is served");
+    connect(shop.server.address, &trusted_cert, &[]).await.expect("the new certificate is served");
     existing.write_all(HEALTHZ.as_bytes()).await.expect("the existing connection stays open");
     let mut status = [0; 15];
     existing.read_exact(&mut status).await.expect("the server responds");
@@ -201,8 +201,8 @@ async fn failed_handshakes_are_counted_by_reason() {
     let mut silent = shop.server.connect().await;
     assert!(silent.is_closed().await);
 
-    let (_, other) = self_signed();
-    connect(shop.server.address, &other, &[]).await.expect_err("the certificate is untrusted");
+    let (_, untrusted_cert) = self_signed();
+    connect(shop.server.address, &untrusted_cert, &[]).await.expect_err("the certificate is untrusted");
 
     for reason in ["plain", "slow", "failed"] {
         let line = format!("flashsale_http_tls_handshakes_failed_total{{reason=\"{reason}\"}} 1");

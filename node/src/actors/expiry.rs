@@ -42,13 +42,13 @@ pub struct ExpiryCore {
 impl ExpiryCore {
     /// Decides whether log time must advance to `now`. A request is repeated until `deadlines` shows its
     /// effect, because the leader may lose the batch.
-    pub fn poll(&mut self, at: ClockReading, now: LogTime, deadlines: Deadlines) -> Decision {
+    pub fn poll(&mut self, reading: ClockReading, now: LogTime, deadlines: Deadlines) -> Decision {
         let due = deadlines.next.min(deadlines.applied_time.after(BATCH_INTERVAL_MAX));
-        let wait_ms = due.since(now).0.max(self.next_request_ms.saturating_sub(at.boot_ms));
+        let wait_ms = due.since(now).0.max(self.next_request_ms.saturating_sub(reading.boot_ms));
         if wait_ms > 0 {
             return Decision { should_advance: false, poll_after: LogDuration(wait_ms) };
         }
-        self.next_request_ms = at.boot_ms + REQUEST_INTERVAL_MS;
+        self.next_request_ms = reading.boot_ms + REQUEST_INTERVAL_MS;
         Decision { should_advance: true, poll_after: LogDuration(REQUEST_INTERVAL_MS) }
     }
 }
@@ -93,10 +93,12 @@ impl ExpiryActor {
 
     fn poll(&mut self, ctx: &mut Context<ExpiryActor>) {
         self.timer.clear(ctx);
-        let at = ClockReading::now();
-        let Some(now) = self.leader_info.borrow().as_ref().map(|leader| leader.clock.now(at)) else { return };
+        let reading = ClockReading::now();
+        let Some(now) = self.leader_info.borrow().as_ref().map(|leader| leader.clock.now(reading)) else {
+            return;
+        };
         let Some(deadlines) = *self.deadlines.borrow() else { return };
-        let decision = self.core.poll(at, now, deadlines);
+        let decision = self.core.poll(reading, now, deadlines);
         if decision.should_advance {
             self.inventory.push_work(Work::Message(Message::AdvanceTime));
         }
@@ -132,8 +134,8 @@ mod tests {
     fn requests_are_timed_to_the_deadline_and_repeated_until_applied() {
         let mut core = ExpiryCore::default();
         let mut poll = |now, deadlines| {
-            let at = ClockReading { boot_ms: now, wall_ms: 0, boot_us: 0 };
-            let decision = core.poll(at, LogTime(now), deadlines);
+            let reading = ClockReading { boot_ms: now, wall_ms: 0, boot_us: 0 };
+            let decision = core.poll(reading, LogTime(now), deadlines);
             (decision.should_advance, decision.poll_after.0)
         };
         assert_eq!(poll(100, deadlines(1_500, 0)), (false, 900), "the batch interval ends first");

@@ -97,9 +97,9 @@ impl InventoryActor {
 
     fn run(&mut self, ctx: &mut Context<InventoryActor>) {
         self.deps.inbox.rearm();
-        let at = ClockReading::now();
+        let reading = ClockReading::now();
         for work in self.deps.inbox.take_work() {
-            self.on_work(ctx, at, work);
+            self.on_work(ctx, reading, work);
         }
         if self.admit(REQUESTS_PER_TURN) && !self.is_run_scheduled {
             // Continue in a future, not by a message to itself: actix would handle the message before it lets
@@ -126,15 +126,15 @@ impl InventoryActor {
         has_more
     }
 
-    fn on_work(&mut self, ctx: &mut Context<InventoryActor>, at: ClockReading, work: Work) {
+    fn on_work(&mut self, ctx: &mut Context<InventoryActor>, reading: ClockReading, work: Work) {
         match work {
-            Work::Message(message) => self.core.on_message(at, message, &mut self.actions),
+            Work::Message(message) => self.core.on_message(reading, message, &mut self.actions),
             Work::Committed { entries, bytes, done } => {
                 let started_at = std::time::Instant::now();
                 #[cfg(feature = "simulation")]
                 let observed = crate::simulation::ObservedEntries::capture(&entries);
                 self.core.set_collect_events(self.deps.product_cache.changes().has_consumer());
-                self.core.on_message(at, Message::Committed(entries), &mut self.actions);
+                self.core.on_message(reading, Message::Committed(entries), &mut self.actions);
                 #[cfg(feature = "simulation")]
                 observed
                     .into_iter()
@@ -144,7 +144,7 @@ impl InventoryActor {
                 signal_done(done);
             }
             Work::InstallSnapshot { engine, applied, done } => {
-                self.core.install_snapshot(at, *engine, applied, &mut self.actions);
+                self.core.install_snapshot(reading, *engine, applied, &mut self.actions);
                 #[cfg(feature = "simulation")]
                 crate::simulation::on_installed(self.deps.shard, applied, self.core.engine().hash());
                 self.deps.snapshot_trigger.reset();
@@ -154,7 +154,7 @@ impl InventoryActor {
             Work::SnapshotSaved(bytes) => self.deps.snapshot_trigger.set_snapshot_bytes(bytes),
             Work::Inspect(inspect) => inspect(&self.core),
             Work::Stop(done) => {
-                self.core.on_message(at, Message::LocalLeaderChanged(None), &mut self.actions);
+                self.core.on_message(reading, Message::LocalLeaderChanged(None), &mut self.actions);
                 self.admit(usize::MAX);
                 ctx.stop();
                 signal_done(done);
@@ -179,8 +179,8 @@ impl InventoryActor {
         }
     }
 
-    fn flush(&mut self, ctx: &mut Context<InventoryActor>, at: ClockReading) {
-        self.core.flush(at, &mut self.actions);
+    fn flush(&mut self, ctx: &mut Context<InventoryActor>, reading: ClockReading) {
+        self.core.flush(reading, &mut self.actions);
         // Publish state before replying. Otherwise a caller could get `NotLeader` and still see this node as
         // leader, or fail to read its own write.
         self.publish_state();
@@ -189,17 +189,17 @@ impl InventoryActor {
         // Reuse the buffer, but release the excess from a burst.
         actions.shrink_to(ACTIONS_CAPACITY);
         self.actions = actions;
-        self.start_fast_ticks(ctx, at);
+        self.start_fast_ticks(ctx, reading);
         self.deps.stats.set_event_sequence(self.core.engine().event_sequence());
-        self.deps.stats.set_rules(self.core.engine().rules());
+        self.deps.stats.set_active_rules(self.core.engine().active_rules());
         self.deps.stats.set_backlog(self.core.backlog());
         self.deps.stats.set_alarms(self.core.engine().alarms());
         self.deps.stats.set_clock_spread(self.core.clock_spread());
     }
 
     /// Starts the fast timer only when needed, so that idle replicas do not keep the CPU busy.
-    fn start_fast_ticks(&mut self, ctx: &mut Context<InventoryActor>, at: ClockReading) {
-        if self.fast_ticks.is_none() && self.core.needs_fast_ticks(at) {
+    fn start_fast_ticks(&mut self, ctx: &mut Context<InventoryActor>, reading: ClockReading) {
+        if self.fast_ticks.is_none() && self.core.needs_fast_ticks(reading) {
             self.fast_ticks = Some(ctx.run_interval(TICK, InventoryActor::tick));
         }
     }
@@ -217,7 +217,7 @@ impl InventoryActor {
 
     fn perform(&self, ctx: &mut Context<InventoryActor>, action: Action<ReplyTo>) {
         match action {
-            Action::Reply(to, reply) => to.send(reply),
+            Action::Reply(reply_to, reply) => reply_to.send(reply),
             Action::Propose { nonce, leader_term, payload, commands } => {
                 self.deps.stats.record_batch(commands);
                 self.proposer.propose(ProposeRequest { nonce, leader_term, payload });
@@ -225,40 +225,44 @@ impl InventoryActor {
             Action::CheckLeadership { round, leader_term } => self.check_leadership(ctx, round, leader_term),
             Action::PollNodeTimes => self.poll_node_times(ctx),
             Action::PollLeaderTime(leader_term) => self.poll_leader_time(ctx, leader_term),
-            Action::RecordStage { stage, micros, attempts } => {
-                self.deps.stats.record_stage(stage, micros, attempts);
+            Action::RecordStage { stage, micros, requests } => {
+                self.deps.stats.record_stage(stage, micros, requests);
             }
-            Action::Publish(Some(events)) => self.deps.product_cache.changes().record_events(&events),
-            Action::Publish(None) => self.deps.product_cache.changes().invalidate(),
+            Action::PublishEvents(Some(events)) => self.deps.product_cache.changes().record_events(&events),
+            Action::PublishEvents(None) => self.deps.product_cache.changes().invalidate(),
         }
     }
 
     /// Publishes changed products, sales statistics, payment tasks, leader info and deadlines.
     fn publish_state(&mut self) {
-        let touched = self.core.engine_mut().take_changed_products();
-        self.deps.product_cache.update(self.deps.shard, touched).iter().for_each(log_frozen);
+        let products = self.core.engine_mut().take_changed_products();
+        self.deps.product_cache.update(self.deps.shard, products).iter().for_each(log_frozen);
         self.deps.product_cache.update_sales_stats(self.core.engine_mut().take_changed_stats());
-        let changed = self.core.engine_mut().take_changed_tasks();
+        let changed_tasks = self.core.engine_mut().take_changed_tasks();
         let leader_info = self.core.leader_info();
-        self.publish_payment_tasks(leader_info.as_ref().map(|leader_info| leader_info.leader_term), changed);
+        self.publish_payment_tasks(
+            leader_info.as_ref().map(|leader_info| leader_info.leader_term),
+            changed_tasks,
+        );
         self.deps.deadlines.publish(leader_info.as_ref().and_then(|_| self.core.deadlines()));
         self.deps.leader_info.send_if_modified(|published| {
-            let changed = *published != leader_info;
-            if changed {
+            let is_changed = *published != leader_info;
+            if is_changed {
                 *published = leader_info;
             }
-            changed
+            is_changed
         });
     }
 
     /// Updates the payment task queue. `leader_term` is `None` unless this node leads and is ready to serve.
-    fn publish_payment_tasks(&self, leader_term: Option<LeaderTerm>, changed: Vec<SagaTasks>) {
+    fn publish_payment_tasks(&self, leader_term: Option<LeaderTerm>, changed_tasks: Vec<SagaTasks>) {
         let (shard, payment_tasks) = (self.deps.shard, &self.deps.payment_tasks);
-        let previous = self.deps.leader_info.borrow().as_ref().map(|leader_info| leader_info.leader_term);
+        let previous_term =
+            self.deps.leader_info.borrow().as_ref().map(|leader_info| leader_info.leader_term);
         match leader_term {
-            Some(_) if leader_term == previous => payment_tasks.update(shard, changed),
+            Some(_) if leader_term == previous_term => payment_tasks.update(shard, changed_tasks),
             Some(_) => payment_tasks.reset(shard, self.core.engine().tasks(None)),
-            None if previous.is_some() => payment_tasks.clear(shard),
+            None if previous_term.is_some() => payment_tasks.clear(shard),
             None => {}
         }
     }
@@ -282,9 +286,9 @@ impl InventoryActor {
 
     fn poll_node_times(&self, ctx: &mut Context<InventoryActor>) {
         let clock_poller = self.deps.clock_poller.clone();
-        let at = ClockReading::now();
-        let own_time = self.core.node_time(at);
-        let poll = async move { clock_poller.poll_quorum(at, own_time).await };
+        let reading = ClockReading::now();
+        let own_time = self.core.node_time(reading);
+        let poll = async move { clock_poller.poll_quorum(reading, own_time).await };
         ctx.spawn(wrap_future(poll).map(|times, actor: &mut InventoryActor, ctx| {
             if times.is_none() {
                 warn!(shard = %actor.deps.shard, "cannot read the clocks of a quorum of nodes");
@@ -304,9 +308,9 @@ impl InventoryActor {
     }
 
     fn handle_message(&mut self, ctx: &mut Context<InventoryActor>, message: Message<ReplyTo>) {
-        let at = ClockReading::now();
-        self.core.on_message(at, message, &mut self.actions);
-        self.flush(ctx, at);
+        let reading = ClockReading::now();
+        self.core.on_message(reading, message, &mut self.actions);
+        self.flush(ctx, reading);
     }
 }
 

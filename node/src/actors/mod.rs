@@ -41,10 +41,10 @@ impl Timer {
         on_timer: fn(&mut A, &mut Context<A>),
     ) {
         let delay = Duration::from_millis(delay.0).min(DELAY_MAX);
-        let at = Instant::now() + delay;
-        if self.0.is_none_or(|(current, _)| at < current) {
+        let fire_at = Instant::now() + delay;
+        if self.0.is_none_or(|(scheduled_at, _)| fire_at < scheduled_at) {
             self.clear(ctx);
-            self.0 = Some((at, ctx.run_later(delay, on_timer)));
+            self.0 = Some((fire_at, ctx.run_later(delay, on_timer)));
         }
     }
 

@@ -86,14 +86,14 @@ impl SagaHandle {
         let (clock, lifecycle) = (Arc::clone(&deps.clock), Lifecycle::default());
         // Use a stream, because actix drains a mailbox without yielding, which would starve Raft on this
         // thread.
-        let (completions, mut completed) = mpsc::channel(COMPLETIONS_MAX);
+        let (completions, mut completion_rx) = mpsc::channel(COMPLETIONS_MAX);
         let mut ctx = Context::new();
-        ctx.add_stream(stream::poll_fn(move |task| completed.poll_recv(task)));
+        ctx.add_stream(stream::poll_fn(move |task_cx| completion_rx.poll_recv(task_cx)));
         let actor = SagaActor {
             core,
             deps,
             stats: sender,
-            cancellable: BTreeMap::new(),
+            cancel_tokens: BTreeMap::new(),
             completions,
             timer: Timer::default(),
             lifecycle: lifecycle.clone(),
@@ -110,7 +110,7 @@ impl SagaHandle {
     /// Returns the age of the oldest task in `phase`, or zero if there is none.
     pub fn oldest_task_age(&self, phase: PaymentPhase) -> Duration {
         let oldest = self.stats.borrow().oldest.get(&phase).copied();
-        Duration::from_millis(oldest.map_or(0, |(shard, since)| (self.clock)(shard).since(since).0))
+        Duration::from_millis(oldest.map_or(0, |(shard, started_at)| (self.clock)(shard).since(started_at).0))
     }
 
     /// Stops making calls, waits up to two seconds for those in flight, and drops the rest. The next leader
@@ -131,7 +131,7 @@ struct SagaActor<J> {
     deps: SagaDeps<J>,
     stats: watch::Sender<SagaStats>,
     /// Tokens of the operations in flight. Cancelling has no effect on a call that was already sent.
-    cancellable: BTreeMap<OperationId, CancellationToken>,
+    cancel_tokens: BTreeMap<OperationId, CancellationToken>,
     completions: mpsc::Sender<Completion>,
     timer: Timer,
     lifecycle: Lifecycle,
@@ -196,7 +196,7 @@ impl<J: Journal> SagaActor<J> {
                 self.spawn(id, async move { Outcome::Report(journal.report(id.shard(), report).await) });
             }
             Action::Cancel(id) => {
-                if let Some(token) = self.cancellable.remove(&id) {
+                if let Some(token) = self.cancel_tokens.remove(&id) {
                     token.cancel();
                 }
             }
@@ -224,7 +224,7 @@ impl<J: Journal> SagaActor<J> {
 
     fn cancel_token(&mut self, id: OperationId) -> CancellationToken {
         let token = self.lifecycle.stop.child_token();
-        self.cancellable.insert(id, token.clone());
+        self.cancel_tokens.insert(id, token.clone());
         token
     }
 
@@ -272,7 +272,7 @@ impl<J: Journal> StreamHandler<BTreeMap<ShardId, TaskUpdates>> for SagaActor<J> 
 
 impl<J: Journal> StreamHandler<Completion> for SagaActor<J> {
     fn handle(&mut self, Completion(id, outcome): Completion, ctx: &mut Context<Self>) {
-        self.cancellable.remove(&id);
+        self.cancel_tokens.remove(&id);
         let now = (self.deps.clock)(id.shard());
         match outcome {
             Outcome::StartPermit { is_granted } => self.core.on_start_permit(now, id, is_granted),

@@ -58,22 +58,22 @@ pub(crate) async fn run(
 
 /// Compares one shard with all connected peers. Returns `None` if they have no sampled index in common.
 async fn compare(replica: &Replica, peers: &Peers) -> Option<Comparison> {
-    let (own_id, others) = (*replica.raft.node_id(), peers.connected());
-    if others.is_empty() {
+    let (own_id, peer_ids) = (*replica.raft.node_id(), peers.connected());
+    if peer_ids.is_empty() {
         return None;
     }
-    let own: HashSamples = replica.inbox.inspect(|core| core.hash_history().sample()).await?;
-    let indexes: Vec<u64> = own.iter().map(|&(index, _)| index).collect();
+    let own_hashes: HashSamples = replica.inbox.inspect(|core| core.hash_history().sample()).await?;
+    let indexes: Vec<u64> = own_hashes.iter().map(|&(index, _)| index).collect();
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let requests =
-        others.into_iter().map(|node| fetch_hashes(peers, node, replica.shard, &indexes, deadline));
+        peer_ids.into_iter().map(|node| fetch_hashes(peers, node, replica.shard, &indexes, deadline));
     let responses: Vec<(NodeId, HashSamples)> = join_all(requests).await.into_iter().flatten().collect();
-    let members = {
+    let voters = {
         let metrics = replica.raft.metrics();
         let metrics = metrics.borrow_watched();
         metrics.membership_config.membership().voter_ids().collect()
     };
-    hash_comparison::compare(own_id, &members, &own, &responses)
+    hash_comparison::compare(own_id, &voters, &own_hashes, &responses)
 }
 
 async fn fetch_hashes(
@@ -94,12 +94,12 @@ pub(crate) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Byt
     if indexes.len() > INDEXES_MAX {
         return Err(Refusal::failed("too many hashes requested"));
     }
-    let known = replica.inbox.inspect(move |core| {
+    let hashes = replica.inbox.inspect(move |core| {
         let hashes = core.hash_history();
-        let known = indexes.into_iter().filter_map(|index| Some((index, hashes.get(index)?)));
-        known.collect::<HashSamples>()
+        let samples = indexes.into_iter().filter_map(|index| Some((index, hashes.get(index)?)));
+        samples.collect::<HashSamples>()
     });
-    Ok(codec::encode(&known.await.ok_or(Refusal::Stopping)?).into())
+    Ok(codec::encode(&hashes.await.ok_or(Refusal::Stopping)?).into())
 }
 
 fn handle_comparison(
@@ -110,10 +110,10 @@ fn handle_comparison(
 ) {
     let (shard, own_id) = (replica.shard, *replica.raft.node_id());
     if let Verdict::Diverged(quorum_hash) = comparison.verdict {
-        let own = comparison.hashes.get(&own_id).copied().unwrap_or_default();
+        let own_hash = comparison.hashes.get(&own_id).copied().unwrap_or_default();
         let index = comparison.index;
         let message = format!(
-            "node {own_id} diverged: its state of shard {shard} has hash {own:016x} at log index {index}, but a \
+            "node {own_id} diverged: its state of shard {shard} has hash {own_hash:016x} at log index {index}, but a \
              quorum has {quorum_hash:016x}"
         );
         marker.write(&message);
@@ -123,9 +123,9 @@ fn handle_comparison(
             marker.dir().display()
         ));
     }
-    let differing = comparison.mismatched_nodes(own_id).count();
-    replica.stats.record_comparison(comparison.index, differing);
-    if differing == 0 {
+    let mismatches = comparison.mismatched_nodes(own_id).count();
+    replica.stats.record_comparison(comparison.index, mismatches);
+    if mismatches == 0 {
         if logged_at.take().is_some() {
             info!(%shard, "replicas agree again {comparison}");
         }

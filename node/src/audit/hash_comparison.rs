@@ -32,8 +32,8 @@ pub(crate) enum Verdict {
 impl Comparison {
     /// Returns the nodes whose hash differs from that of `node`.
     pub(crate) fn mismatched_nodes(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
-        let own = self.hashes.get(&node);
-        self.hashes.iter().filter(move |(_, hash)| Some(*hash) != own).map(|(&node, _)| node)
+        let own_hash = self.hashes.get(&node);
+        self.hashes.iter().filter(move |(_, hash)| Some(*hash) != own_hash).map(|(&node, _)| node)
     }
 }
 
@@ -55,12 +55,12 @@ impl fmt::Display for Comparison {
 pub(crate) fn compare(
     node: NodeId,
     members: &BTreeSet<NodeId>,
-    own: &HashSamples,
-    others: &[(NodeId, HashSamples)],
+    own_samples: &HashSamples,
+    peer_samples: &[(NodeId, HashSamples)],
 ) -> Option<Comparison> {
-    let mut comparisons: Vec<Comparison> = own
+    let mut comparisons: Vec<Comparison> = own_samples
         .iter()
-        .filter_map(|&(index, hash)| compare_at(node, members, index, hash, others))
+        .filter_map(|&(index, hash)| compare_at(node, members, index, hash, peer_samples))
         .filter(|comparison| {
             comparison.verdict != Verdict::NoQuorum || comparison.mismatched_nodes(node).count() > 0
         })
@@ -74,17 +74,18 @@ fn compare_at(
     node: NodeId,
     members: &BTreeSet<NodeId>,
     index: u64,
-    own: u64,
-    others: &[(NodeId, HashSamples)],
+    own_hash: u64,
+    peer_samples: &[(NodeId, HashSamples)],
 ) -> Option<Comparison> {
-    let hash_of = |hashes: &HashSamples| hashes.iter().find(|(at, _)| *at == index).map(|&(_, hash)| hash);
-    let known = others.iter().filter_map(|(other, hashes)| Some((*other, hash_of(hashes)?)));
-    let hashes: BTreeMap<NodeId, u64> = known.chain([(node, own)]).collect();
+    let hash_of =
+        |hashes: &HashSamples| hashes.iter().find(|(sampled, _)| *sampled == index).map(|&(_, hash)| hash);
+    let peer_hashes = peer_samples.iter().filter_map(|(peer, hashes)| Some((*peer, hash_of(hashes)?)));
+    let hashes: BTreeMap<NodeId, u64> = peer_hashes.chain([(node, own_hash)]).collect();
     if hashes.len() < 2 {
         return None;
     }
     let verdict = match quorum_hash(members, &hashes) {
-        Some(hash) if hash == own => Verdict::Consistent,
+        Some(hash) if hash == own_hash => Verdict::Consistent,
         Some(hash) => Verdict::Diverged(hash),
         None => Verdict::NoQuorum,
     };
@@ -127,11 +128,11 @@ mod tests {
     #[test]
     fn mismatch_without_quorum_is_undecided() {
         assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(9, 8)])]), Some((9, Verdict::NoQuorum)));
-        let all = compare_as(1, &[(9, 7)], &[(2, &[(9, 8)]), (3, &[(9, 9)])]).expect("comparable");
-        assert_eq!(all.verdict, Verdict::NoQuorum);
-        assert_eq!(all.mismatched_nodes(1).collect::<Vec<_>>(), [2, 3]);
+        let comparison = compare_as(1, &[(9, 7)], &[(2, &[(9, 8)]), (3, &[(9, 9)])]).expect("comparable");
+        assert_eq!(comparison.verdict, Verdict::NoQuorum);
+        assert_eq!(comparison.mismatched_nodes(1).collect::<Vec<_>>(), [2, 3]);
         assert_eq!(
-            all.to_string(),
+            comparison.to_string(),
             "at log index 9: node 1 has 0000000000000007, node 2 has 0000000000000008, node 3 has \
              0000000000000009"
         );

@@ -75,12 +75,12 @@ async fn check(replica: &Replica, peers: &Peers) -> Option<LogLoss> {
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let response = peers.call(leader, replica.shard.0, call::MATCH_INDEX, Vec::new().into(), deadline);
     let (leader_term, acknowledged) = codec::decode::<MatchIndexResponse>(&response.await.ok()?).ok()??;
-    let local = replica
+    let raft_state = replica
         .raft
         .with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().map(|last| last.index)));
-    let (vote, last) = local.await.ok()?;
+    let (vote, last_index) = raft_state.await.ok()?;
     let is_same_term = vote.committed && LeaderTerm::from(vote.leader_id) == leader_term;
-    let log_len = last.map_or(0, |last| last + 1);
+    let log_len = last_index.map_or(0, |index| index + 1);
     (is_same_term && log_len <= acknowledged).then_some(LogLoss { leader_term, log_len, acknowledged })
 }
 

@@ -61,8 +61,8 @@ impl AuditPageCache {
         if products.len() == len {
             return None;
         }
-        let full: Arc<[ProductAudit]> = products.as_slice().into();
-        let count = full.len() as u64;
+        let all_products: Arc<[ProductAudit]> = products.as_slice().into();
+        let count = all_products.len() as u64;
         products.truncate(len);
         let audit_id = self.update(|state| {
             if state.audits.len() == CACHED_MAX {
@@ -72,7 +72,7 @@ impl AuditPageCache {
             state.next_id += 1;
             state.audits.push_back(CachedAudit {
                 id,
-                products: full,
+                products: all_products,
                 expires_at: Instant::now() + CACHE_TTL,
             });
             id
@@ -192,12 +192,12 @@ mod tests {
     fn product_with_every_currency_fits_one_page() {
         let letters = || b'a'..=b'z';
         let codes = letters().flat_map(|a| letters().flat_map(move |b| letters().map(move |c| [a, b, c])));
-        let all: Vec<PaymentTotals> = codes
+        let all_totals: Vec<PaymentTotals> = codes
             .map(|code| str::from_utf8(&code).expect("letters").parse().expect("valid currency"))
             .map(totals)
             .collect();
         let mut products = vec![audit(0); 3];
-        products.iter_mut().for_each(|product| product.payments.totals = all.clone());
+        products.iter_mut().for_each(|product| product.payments.totals = all_totals.clone());
         let (cache, full) = (AuditPageCache::default(), products.clone());
         let continuation = cache.first_page(&mut products).expect("paginated");
         assert_eq!(products.len(), 1);
@@ -215,30 +215,30 @@ mod tests {
         assert_eq!(cache.first_page(&mut full[1..].to_vec()), None, "a single page is not cached");
         let continuations: Vec<AuditContinuation> =
             (0..=CACHED_MAX).map(|_| cache.first_page(&mut full.clone()).expect("paginated")).collect();
-        let last = |continuation: &AuditContinuation| {
+        let last_page = |continuation: &AuditContinuation| {
             cache.page(PageRequest { audit_id: continuation.audit_id, offset: ROWS_PER_PAGE as u64 })
         };
-        assert_eq!(last(&continuations[0]), None, "the oldest audit was evicted");
-        assert_eq!(last(&continuations[CACHED_MAX]), Some(full[ROWS_PER_PAGE..].to_vec()));
+        assert_eq!(last_page(&continuations[0]), None, "the oldest audit was evicted");
+        assert_eq!(last_page(&continuations[CACHED_MAX]), Some(full[ROWS_PER_PAGE..].to_vec()));
         assert_eq!(
             cache.page(PageRequest { audit_id: continuations[1].audit_id, offset: full.len() as u64 }),
             None
         );
         tokio::time::advance(CACHE_TTL).await;
-        assert_eq!(last(&continuations[CACHED_MAX]), None);
+        assert_eq!(last_page(&continuations[CACHED_MAX]), None);
     }
 
     #[test]
     fn empty_or_oversized_page_is_rejected() {
-        let two = AuditContinuation { audit_id: 0, total_products: 2 };
+        let continuation = AuditContinuation { audit_id: 0, total_products: 2 };
         let mut products = vec![audit(0)];
         assert!(
-            !two.append_page(&mut products, Vec::new())
-                && !two.append_page(&mut products, vec![audit(1), audit(2)])
+            !continuation.append_page(&mut products, Vec::new())
+                && !continuation.append_page(&mut products, vec![audit(1), audit(2)])
         );
-        assert!(two.next_page(&products).is_some());
-        assert!(two.append_page(&mut products, vec![audit(1)]));
-        assert_eq!(two.next_page(&products), None);
+        assert!(continuation.next_page(&products).is_some());
+        assert!(continuation.append_page(&mut products, vec![audit(1)]));
+        assert_eq!(continuation.next_page(&products), None);
         let endless = AuditContinuation { audit_id: 0, total_products: u64::MAX };
         let mut products = vec![audit(0); PRODUCTS_PER_SHARD];
         assert!(!endless.append_page(&mut products, vec![audit(1)]), "exceeds the per-shard product limit");

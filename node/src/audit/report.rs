@@ -19,7 +19,7 @@ use crate::replica::Replica;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ReportRequest {
     /// Whether to audit the state.
-    pub(crate) audit: bool,
+    pub(crate) include_audit: bool,
     /// Restricts the audit to this product.
     pub(crate) product: Option<ProductId>,
 }
@@ -42,7 +42,7 @@ pub struct ReplicaReport {
     /// Last index covered by the snapshot.
     pub snapshot_index: u64,
     /// Audit result, if requested.
-    pub audited: Option<AuditResult>,
+    pub audit: Option<AuditResult>,
 }
 
 /// Result of auditing a replica's state.
@@ -73,7 +73,7 @@ pub(crate) struct ReportResponse {
 pub(crate) async fn local(replica: &Replica, request: ReportRequest) -> Option<ReplicaReport> {
     let metrics = replica.raft.metrics().borrow_watched().clone();
     let index = |log_id: Option<LogId>| log_id.map_or(0, |log_id| log_id.index);
-    let audited = if request.audit { Some(audit(replica, request.product).await?) } else { None };
+    let audit = if request.include_audit { Some(run_audit(replica, request.product).await?) } else { None };
     Some(ReplicaReport {
         node: metrics.id,
         pid: std::process::id(),
@@ -82,7 +82,7 @@ pub(crate) async fn local(replica: &Replica, request: ReportRequest) -> Option<R
         last_log_index: metrics.last_log_index.unwrap_or(0),
         applied_index: replica.stats.applied_index(),
         snapshot_index: index(metrics.snapshot),
-        audited,
+        audit,
     })
 }
 
@@ -91,7 +91,7 @@ pub(crate) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Byt
     let request = codec::decode(body).map_err(Refusal::failed)?;
     let mut report = local(replica, request).await.ok_or(Refusal::Stopping)?;
     let continuation =
-        report.audited.as_mut().and_then(|audited| replica.audit_pages.first_page(&mut audited.products));
+        report.audit.as_mut().and_then(|audit| replica.audit_pages.first_page(&mut audit.products));
     Ok(codec::encode(&ReportResponse { report, continuation }).into())
 }
 
@@ -113,13 +113,13 @@ pub(crate) async fn fetch(
 ) -> Option<ReplicaReport> {
     let response = call(peers, node, shard, call::REPORT, codec::encode(request), deadline).await?;
     let ReportResponse { mut report, continuation } = codec::decode(&response).ok()?;
-    let (Some(audited), Some(continuation)) = (&mut report.audited, continuation) else {
+    let (Some(audit), Some(continuation)) = (&mut report.audit, continuation) else {
         return Some(report);
     };
-    while let Some(page_request) = continuation.next_page(&audited.products) {
+    while let Some(page_request) = continuation.next_page(&audit.products) {
         let response =
             call(peers, node, shard, call::REPORT_PAGE, codec::encode(&page_request), deadline).await?;
-        if !continuation.append_page(&mut audited.products, codec::decode(&response).ok()?) {
+        if !continuation.append_page(&mut audit.products, codec::decode(&response).ok()?) {
             debug!(%shard, node, "replica report failed: invalid audit page");
             return None;
         }
@@ -139,13 +139,13 @@ async fn call(
     response.inspect_err(|error| debug!(%shard, %error, "replica report failed")).ok()
 }
 
-async fn audit(replica: &Replica, product: Option<ProductId>) -> Option<AuditResult> {
+async fn run_audit(replica: &Replica, product: Option<ProductId>) -> Option<AuditResult> {
     let (index, hashes, snapshot) = snapshot_state(replica).await?;
-    let audited = blocking::run(move || {
+    let audit_task = blocking::run(move || {
         let hash_matches = snapshot.hash() == snapshot.recomputed_hash();
         (snapshot.audit(product.as_ref()), snapshot.audit_payments(product.as_ref()), hash_matches)
     });
-    let (products, payments, hash_matches) = audited.await.ok()?;
+    let (products, payments, hash_matches) = audit_task.await.ok()?;
     Some(AuditResult { index, hashes, hash_matches, products, payments })
 }
 

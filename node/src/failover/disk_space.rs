@@ -29,7 +29,7 @@ pub(crate) type DiskShortage = watch::Receiver<Option<Arc<str>>>;
 /// Debounces the log's disk space signal and reacts to shortages.
 pub(crate) struct DiskSpaceMonitor {
     /// Raw signal from the log.
-    pub(crate) log: DiskShortage,
+    pub(crate) log_shortage: DiskShortage,
     /// Debounced signal, published to the rest of the node and to peers.
     pub(crate) published: watch::Sender<Option<Arc<str>>>,
 }
@@ -57,7 +57,7 @@ impl DiskSpaceMonitor {
             self.published.send_replace(Some(reason));
             tokio::select! {
                 () = step_down(replicas, peers) => {}
-                () = wait_for_recovery(&mut self.log) => {}
+                () = wait_for_recovery(&mut self.log_shortage) => {}
             }
             self.published.send_replace(None);
             info!("disk space for the log is available again; this node accepts leadership again");
@@ -67,19 +67,20 @@ impl DiskSpaceMonitor {
     /// Waits until a shortage outlasts the debounce and returns its cause, or `None` if the log closes.
     async fn wait_for_shortage(&mut self) -> Option<Arc<str>> {
         loop {
-            let reason = self.log.wait_for(Option::is_some).await.ok()?.clone();
-            let recovered = tokio::time::timeout(SHORTAGE_DEBOUNCE, self.log.wait_for(Option::is_none)).await;
-            if recovered.is_err() {
+            let reason = self.log_shortage.wait_for(Option::is_some).await.ok()?.clone();
+            let recovery =
+                tokio::time::timeout(SHORTAGE_DEBOUNCE, self.log_shortage.wait_for(Option::is_none)).await;
+            if recovery.is_err() {
                 return reason;
             }
         }
     }
 }
 
-async fn wait_for_recovery(log: &mut DiskShortage) {
+async fn wait_for_recovery(log_shortage: &mut DiskShortage) {
     // If the log is closed, return and let `wait_for_shortage` detect it.
-    while log.wait_for(Option::is_none).await.is_ok() {
-        if tokio::time::timeout(RECOVERY_DELAY, log.wait_for(Option::is_some)).await.is_err() {
+    while log_shortage.wait_for(Option::is_none).await.is_ok() {
+        if tokio::time::timeout(RECOVERY_DELAY, log_shortage.wait_for(Option::is_some)).await.is_err() {
             return;
         }
     }

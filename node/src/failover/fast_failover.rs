@@ -38,14 +38,14 @@ const CANDIDATE_STAGGER: Duration = Duration::from_millis(50);
 pub(crate) async fn run(
     replicas: Arc<[Replica]>,
     shard: usize,
-    refusals: Receiver<RefusedDialTimes>,
+    refused_dials: Receiver<RefusedDialTimes>,
     draining: CancellationToken,
     stop: CancellationToken,
 ) {
     let replica = &replicas[shard];
     tokio::select! {
         () = stop.cancelled() => {}
-        result = monitor_leader(replica, refusals, &draining) => if let Err(error) = result {
+        result = monitor_leader(replica, refused_dials, &draining) => if let Err(error) = result {
             tracing::debug!(shard = %replica.shard, %error, "fast failover stopped: the group is shutting down");
         }
     }
@@ -53,14 +53,14 @@ pub(crate) async fn run(
 
 async fn monitor_leader(
     replica: &Replica,
-    mut refusals: Receiver<RefusedDialTimes>,
+    mut refused_dials: Receiver<RefusedDialTimes>,
     draining: &CancellationToken,
 ) -> Result<(), Fatal<Types>> {
     let raft = &replica.raft;
     let heartbeat = Duration::from_millis(raft.config().heartbeat_interval);
     // Every failed reconnect to a dead node triggers another check for whether it is the leader.
-    while refusals.changed().await.is_ok() {
-        let refusal_times = refusals.borrow_and_update().clone();
+    while refused_dials.changed().await.is_ok() {
+        let refusal_times = refused_dials.borrow_and_update().clone();
         let Some(contact) = last_contact(raft).await? else { continue };
         let Some(&refused_at) = refusal_times.get(&contact.leader()) else { continue };
         let Some(grace) = grace_period(contact.received_at.elapsed(), refused_at.elapsed(), heartbeat) else {

@@ -34,7 +34,7 @@ const CAN_LEAD_TIMEOUT: Duration = Duration::from_millis(400);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Forwards one group's leader changes to its actor until `stop` is cancelled.
-pub(crate) async fn watch(replicas: Arc<[Replica]>, shard: usize, stop: CancellationToken) {
+pub(crate) async fn watch_leader(replicas: Arc<[Replica]>, shard: usize, stop: CancellationToken) {
     let replica = &replicas[shard];
     let mut metrics = replica.raft.server_metrics();
     loop {
@@ -46,7 +46,7 @@ pub(crate) async fn watch(replicas: Arc<[Replica]>, shard: usize, stop: Cancella
         };
         replica.inbox.push_work(Work::Message(Message::LeaderChanged(leader_term)));
         replica.inbox.push_work(Work::Message(Message::LocalLeaderChanged(own_term)));
-        replica.leader.send_if_modified(|known| std::mem::replace(known, leader) != leader);
+        replica.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
         tokio::select! {
             () = stop.cancelled() => return,
             changed = metrics.changed() => if changed.is_err() {
@@ -87,9 +87,9 @@ pub(crate) async fn balance(replicas: Arc<[Replica]>, shard: usize, peers: Peers
             preferred_leader(members.target_voters(), replica.shard.0)
         };
         let target = preferred.filter(|&node| node != *raft.node_id() && raft.is_leader());
-        let healthy = target.filter(|&node| is_healthy(raft, node, &peers));
-        healthy_checks = if healthy.is_some() { healthy_checks + 1 } else { 0 };
-        if let Some(node) = healthy.filter(|_| healthy_checks == HEALTHY_CHECKS_MIN) {
+        let healthy_target = target.filter(|&node| is_healthy(raft, node, &peers));
+        healthy_checks = if healthy_target.is_some() { healthy_checks + 1 } else { 0 };
+        if let Some(node) = healthy_target.filter(|_| healthy_checks == HEALTHY_CHECKS_MIN) {
             healthy_checks = 0;
             if !can_lead(&peers, node).await {
                 continue;
@@ -104,7 +104,7 @@ pub(crate) async fn balance(replicas: Arc<[Replica]>, shard: usize, peers: Peers
 pub(crate) async fn can_lead(peers: &Peers, node: NodeId) -> bool {
     match peers.call(node, 0, call::CAN_LEAD, Vec::new().into(), Instant::now() + CAN_LEAD_TIMEOUT).await {
         Ok(response) => codec::decode(&response).unwrap_or(false),
-        Err(error) => matches!(error, Error::Refused { refusal: Refusal::UnknownKind, .. }),
+        Err(error) => matches!(error, Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
     }
 }
 
@@ -150,18 +150,18 @@ pub(crate) fn lag(raft: &Raft, node: NodeId) -> Option<u64> {
 pub(crate) fn lags(raft: &Raft) -> Vec<(NodeId, u64)> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    let entries = metrics.last_log_index.map_or(0, |last| last + 1);
+    let log_len = metrics.last_log_index.map_or(0, |last| last + 1);
     let followers = metrics.replication.iter().flatten().filter(|(node, _)| **node != metrics.id);
     let matched = followers.map(|(&node, matched)| (node, matched.map_or(0, |matched| matched.index + 1)));
-    matched.map(|(node, matched)| (node, entries.saturating_sub(matched))).collect()
+    matched.map(|(node, matched)| (node, log_len.saturating_sub(matched))).collect()
 }
 
 /// Starts transferring every shard that this node leads to the most up-to-date of `nodes`, without waiting.
 /// Skips nodes that lag far behind, because the shard would be unavailable until they caught up.
 pub(crate) async fn start_transfers(replicas: &[Replica], nodes: &BTreeSet<NodeId>) {
     for replica in replicas.iter().filter(|replica| replica.raft.is_leader()) {
-        let members = replica.membership.get().all_voters();
-        let candidates = nodes.intersection(&members).filter(|&&node| is_caught_up(&replica.raft, node));
+        let voters = replica.membership.get().all_voters();
+        let candidates = nodes.intersection(&voters).filter(|&&node| is_caught_up(&replica.raft, node));
         if let Some(node) = least_lagging(&replica.raft, candidates.copied()) {
             info!(shard = %replica.shard, to = node, "transferring leadership");
             transfer(&replica.raft, node).await;

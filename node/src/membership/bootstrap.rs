@@ -49,7 +49,7 @@ pub(crate) async fn run(config: Config, replicas: Arc<[Replica]>, peers: Peers, 
 }
 
 async fn bootstrap_groups(config: &Config, replicas: &[Replica], peers: &Peers) {
-    let (started_at, mut last_logged) = (Instant::now(), None);
+    let (started_at, mut logged_all_exist) = (Instant::now(), None);
     loop {
         let mut uninitialized = Vec::new();
         for replica in replicas {
@@ -74,8 +74,8 @@ async fn bootstrap_groups(config: &Config, replicas: &[Replica], peers: &Peers) 
         }
         let all_exist = existing == uninitialized.len();
         // Log only after a delay: in a new cluster, this node soon joins groups bootstrapped by peers.
-        if last_logged != Some(all_exist) && started_at.elapsed() >= FALLBACK_DELAY {
-            last_logged = Some(all_exist);
+        if logged_all_exist != Some(all_exist) && started_at.elapsed() >= FALLBACK_DELAY {
+            logged_all_exist = Some(all_exist);
             log_wait_reason(config, &statuses, all_exist);
         }
         tokio::time::sleep(if all_exist { JOIN_POLL_INTERVAL } else { RETRY_INTERVAL }).await;
@@ -101,7 +101,7 @@ fn log_wait_reason(config: &Config, statuses: &[PeerStatus], all_exist: bool) {
         );
     }
     let mut silent = config.peer_ids();
-    silent.retain(|other| statuses.iter().all(|status| status.node != *other));
+    silent.retain(|peer| statuses.iter().all(|status| status.node != *peer));
     if !silent.is_empty() {
         info!(node, ?silent, "waiting for all configured nodes to respond before bootstrapping the cluster");
     }
@@ -109,18 +109,18 @@ fn log_wait_reason(config: &Config, statuses: &[PeerStatus], all_exist: bool) {
 
 async fn fetch_statuses(config: &Config, peers: &Peers) -> Vec<PeerStatus> {
     let deadline = Instant::now() + STATUS_TIMEOUT;
-    let request = StatusRequest { include_origins: false };
-    let requests = config.peer_ids().into_iter().map(|other| status::fetch(peers, other, request, deadline));
+    let request = StatusRequest { include_secrets: false };
+    let requests = config.peer_ids().into_iter().map(|peer| status::fetch(peers, peer, request, deadline));
     futures_util::future::join_all(requests).await.into_iter().flatten().collect()
 }
 
 /// Derives the state of a group that this node lacks from its peers' `statuses`.
-fn group_state(statuses: &[PeerStatus], shard: usize, members: usize) -> GroupState {
+fn group_state(statuses: &[PeerStatus], shard: usize, cluster_size: usize) -> GroupState {
     let shard_statuses = || statuses.iter().filter_map(|status| status.shards.get(shard));
     if shard_statuses().any(|status| status.members.is_some()) {
         return GroupState::Exists;
     }
-    if shard_statuses().count() + 1 >= members { GroupState::New } else { GroupState::Unknown }
+    if shard_statuses().count() + 1 >= cluster_size { GroupState::New } else { GroupState::Unknown }
 }
 
 async fn initialize_group(config: &Config, replica: &Replica) {
@@ -140,7 +140,7 @@ mod tests {
 
     fn peer_status(has_group: bool) -> PeerStatus {
         let members = has_group.then(Members::default);
-        let shards = vec![PeerShardStatus { members, origin: None }];
+        let shards = vec![PeerShardStatus { members, secret: None }];
         PeerStatus {
             node: 9,
             http: String::new(),

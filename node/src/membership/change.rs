@@ -27,7 +27,7 @@ pub(crate) struct PriorState {
     /// Whether its own log lists it as a voter.
     pub(crate) is_voter: bool,
     /// The shard's secret, which is unique to the cluster that created the shard. `None` if not initialized.
-    pub(crate) origin: Option<[u8; 16]>,
+    pub(crate) secret: Option<[u8; 16]>,
 }
 
 /// Request to take the next replacement step in one shard.
@@ -82,26 +82,27 @@ pub(crate) async fn step(
     let connected: BTreeSet<NodeId> = peers.connected().into_iter().chain([metrics.id]).collect();
     if !members.contains(request.new)
         && let Some(stage) =
-            check_prior_state(request.new, request.prior_state, status::origin(replica).await)
+            check_prior_state(request.new, request.prior_state, status::shard_secret(replica).await)
     {
         return stage;
     }
     match next_step(&members, request, metrics.id, leadership::lag(raft, request.new), &connected) {
         ChangeStep::Report(stage) => stage,
-        ChangeStep::Change(change, retain, stage) => {
+        ChangeStep::Change(change, keep_as_learners, stage) => {
             info!(shard = %replica.shard, outgoing = ?request.outgoing, new = request.new, ?change, "changing membership");
             // The change was computed from this membership, so it must not overwrite a concurrent change.
             let last_membership_log_id = *metrics.membership_config.log_id();
             let precondition = Precondition::LastMembershipLogId { last_membership_log_id };
-            match raft.change_membership_if(change, retain, [precondition]).await {
+            match raft.change_membership_if(change, keep_as_learners, [precondition]).await {
                 Ok(_) => stage,
                 Err(error) => ReplaceStage::Waiting(describe_change_error(metrics.id, &error)),
             }
         }
         ChangeStep::TransferLeadership => {
-            let others = members.all_voters().into_iter().filter(|node| !request.outgoing.contains(node));
+            let remaining_voters =
+                members.all_voters().into_iter().filter(|node| !request.outgoing.contains(node));
             if let Some(node) =
-                leadership::least_lagging(raft, others.filter(|node| connected.contains(node)))
+                leadership::least_lagging(raft, remaining_voters.filter(|node| connected.contains(node)))
             {
                 leadership::transfer(raft, node).await;
             }
@@ -125,7 +126,7 @@ fn describe_change_error(leader: NodeId, error: &RaftError<Types, ClientWriteErr
             ChangeMembershipError::UncommittedLeaderLog(_) => {
                 format!("node {leader} has only just become the leader")
             }
-            other => format!("node {leader} cannot change the membership: {other}"),
+            error => format!("node {leader} cannot change the membership: {error}"),
         },
         RaftError::Fatal(_) => format!("node {leader} is shutting down"),
     }
@@ -141,20 +142,20 @@ fn not_leader(node: NodeId) -> String {
 pub(crate) fn check_prior_state(
     new: NodeId,
     prior_state: Option<PriorState>,
-    origin: Option<[u8; 16]>,
+    secret: Option<[u8; 16]>,
 ) -> Option<ReplaceStage> {
     let Some(prior_state) = prior_state else {
         return Some(ReplaceStage::Waiting(format!("the state of node {new} was not queried")));
     };
-    let foreign = || {
+    let refuse_foreign = || {
         ReplaceStage::Refused(format!(
             "node {new} already has data from a different history: start it with an empty directory and an \
              unused id"
         ))
     };
-    match (prior_state.origin, origin) {
-        _ if prior_state.is_voter => Some(foreign()),
-        (Some(theirs), Some(own)) if theirs != own => Some(foreign()),
+    match (prior_state.secret, secret) {
+        _ if prior_state.is_voter => Some(refuse_foreign()),
+        (Some(theirs), Some(ours)) if theirs != ours => Some(refuse_foreign()),
         (Some(_), None) => Some(ReplaceStage::Waiting(format!(
             "node {new} has state for this shard, but the leader has none yet"
         ))),
@@ -210,9 +211,9 @@ fn next_step(
         }
         (Some(&old), false) => old,
     };
-    if let Some(other) = outgoing_voters.next() {
+    if let Some(second) = outgoing_voters.next() {
         return refuse(format!(
-            "nodes {old} and {other} are both voters, but one was meant to replace the other"
+            "nodes {old} and {second} are both voters, but one was meant to replace the other"
         ));
     }
     if !non_voters.is_empty() {
@@ -221,7 +222,7 @@ fn next_step(
     let node = || BTreeMap::from([(new, BasicNode::new(address))]);
     match members.addresses.get(&new) {
         None => return ChangeStep::Change(ChangeMembers::AddNodes(node()), true, ReplaceStage::Adding),
-        Some(known) if known != address => {
+        Some(logged_address) if logged_address != address => {
             return ChangeStep::Change(ChangeMembers::SetNodes(node()), true, ReplaceStage::Adding);
         }
         Some(_) => {}
@@ -260,7 +261,7 @@ pub(super) mod tests {
         let voters: Vec<BTreeSet<NodeId>> = voters.iter().map(|set| set.iter().copied().collect()).collect();
         let nodes = voters.iter().flatten().chain(learners);
         let addresses = nodes.map(|&node| (node, address(node))).collect();
-        Members { log_index: Some(7), voters, addresses }
+        Members { log_index: Some(7), voter_sets: voters, addresses }
     }
 
     fn address(node: NodeId) -> String {
@@ -300,16 +301,20 @@ pub(super) mod tests {
 
     #[test]
     fn foreign_history_is_rejected() {
-        let check_prior_state = |prior_state, own| check_prior_state(NEW, prior_state, own);
-        let with = |is_voter, origin| Some(PriorState { is_voter, origin });
+        let check_prior_state =
+            |prior_state, leader_secret| check_prior_state(NEW, prior_state, leader_secret);
+        let prior = |is_voter, secret| Some(PriorState { is_voter, secret });
         let (ours, theirs) = (Some([1; 16]), Some([2; 16]));
-        assert_eq!(check_prior_state(with(false, None), ours), None, "empty node");
-        assert_eq!(check_prior_state(with(false, ours), ours), None, "same history");
-        for prior_state in [with(true, None), with(false, theirs)] {
+        assert_eq!(check_prior_state(prior(false, None), ours), None, "empty node");
+        assert_eq!(check_prior_state(prior(false, ours), ours), None, "same history");
+        for prior_state in [prior(true, None), prior(false, theirs)] {
             assert!(matches!(check_prior_state(prior_state, ours), Some(Refused(_))), "{prior_state:?}");
         }
-        for (prior_state, own) in [(None, ours), (with(false, theirs), None)] {
-            assert!(matches!(check_prior_state(prior_state, own), Some(Waiting(_))), "{prior_state:?}");
+        for (prior_state, leader_secret) in [(None, ours), (prior(false, theirs), None)] {
+            assert!(
+                matches!(check_prior_state(prior_state, leader_secret), Some(Waiting(_))),
+                "{prior_state:?}"
+            );
         }
     }
 
@@ -358,9 +363,13 @@ pub(super) mod tests {
         let voters = Change(ChangeMembers::ReplaceAllVoters([1, 3, NEW].into()), false, Done);
         assert_eq!(step_for(&members(&[&[1, 3, 5]], &[NEW])), voters);
         assert_eq!(step_for(&members(&[&[1, 2, 3]], &[NEW])), voters);
-        let cleared = |stage| Change(ChangeMembers::RemoveNodes([5].into()), false, stage);
-        assert_eq!(step_for(&members(&[&[1, 2, 3]], &[5, NEW])), cleared(Adding), "node 5 was a learner");
-        assert_eq!(step_for(&members(&[&[1, 3, NEW]], &[5])), cleared(Done));
+        let remove_node_5 = |stage| Change(ChangeMembers::RemoveNodes([5].into()), false, stage);
+        assert_eq!(
+            step_for(&members(&[&[1, 2, 3]], &[5, NEW])),
+            remove_node_5(Adding),
+            "node 5 was a learner"
+        );
+        assert_eq!(step_for(&members(&[&[1, 3, NEW]], &[5])), remove_node_5(Done));
         assert_eq!(step_for(&members(&[&[1, 3, NEW]], &[])), Report(Done));
         let both = step_for(&members(&[&[1, 2, 5]], &[NEW]));
         assert!(matches!(both, Report(Refused(_))), "one node must not replace two voters: {both:?}");

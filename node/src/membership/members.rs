@@ -24,8 +24,8 @@ pub(crate) async fn check_size(config: &Config, replicas: &[Replica]) -> Result<
         let voters =
             voters.await.map_err(|fatal| Error::Raft { shard: replica.shard, reason: fatal.to_string() })?;
         if let Some(stored) = voters.filter(|voters| !voters.is_empty() && voters.len() != configured) {
-            return Err(Error::Resized {
-                path: config.data.clone(),
+            return Err(Error::ClusterSizeMismatch {
+                path: config.data_dir.clone(),
                 stored: Vec::from_iter(stored),
                 configured,
             });
@@ -57,7 +57,7 @@ pub(crate) async fn sync(
                 }
             }
             // Connecting fails only during shutdown.
-            drop(peers.connect());
+            drop(peers.connect_all());
         }
         tokio::select! {
             () = stop.cancelled() => return,

@@ -39,8 +39,8 @@ impl Node {
         let deadline = Instant::now() + STATUS_TIMEOUT;
         // Responses may reveal more voters, so repeat until all are queried.
         loop {
-            let known = preflight.voters().into_iter().chain([self.config.node]);
-            let pending: BTreeSet<NodeId> = known
+            let nodes = preflight.voters().into_iter().chain([self.config.node]);
+            let pending: BTreeSet<NodeId> = nodes
                 .filter(|node| !skipped.contains(node) && !preflight.responses.contains_key(node))
                 .collect();
             if pending.is_empty() {
@@ -56,7 +56,7 @@ impl Node {
     }
 
     async fn fetch_status(&self, node: NodeId, deadline: Instant) -> Result<PeerStatus, String> {
-        let request = StatusRequest { include_origins: false };
+        let request = StatusRequest { include_secrets: false };
         if node == self.config.node {
             let (http, peers, registry) = (&self.config.http, &self.peers, &self.registry);
             return Ok(status::local(node, http, peers, registry, &self.replicas, request).await);
@@ -68,8 +68,8 @@ impl Node {
 impl ReplacementPreflight {
     fn record(&mut self, node: NodeId, status: Result<PeerStatus, String>) {
         let response = status.map(|PeerStatus { connected, replacements, shards, .. }| {
-            for (known, reported) in self.members.iter_mut().zip(shards) {
-                *known = std::mem::take(known).newer(reported.members.unwrap_or_default());
+            for (members, reported) in self.members.iter_mut().zip(shards) {
+                *members = std::mem::take(members).newer(reported.members.unwrap_or_default());
             }
             self.replacements = std::mem::take(&mut self.replacements).merge(&replacements);
             MemberView { connected, replacements }
@@ -135,9 +135,9 @@ impl ReplacementPreflight {
                     Some(Err(reason)) => reason,
                     None => "not queried",
                 };
-                let without = removed.map_or_else(String::new, |removed| format!(" and node {removed}"));
+                let removed_suffix = removed.map_or_else(String::new, |removed| format!(" and node {removed}"));
                 Some(format!(
-                    "node {node} is not responding ({reason}): there is no quorum without it{without}; bring \
+                    "node {node} is not responding ({reason}): there is no quorum without it{removed_suffix}; bring \
                      it back first"
                 ))
             })
@@ -156,9 +156,9 @@ impl ReplacementPreflight {
 
     /// Returns the nodes that report a connection to `new`.
     pub(crate) fn connected_to(&self, new: NodeId) -> BTreeSet<NodeId> {
-        let reported =
+        let responses =
             self.responses.iter().filter_map(|(&node, reported)| Some((node, reported.as_ref().ok()?)));
-        reported.filter(|(_, response)| response.connected.contains(&new)).map(|(node, _)| node).collect()
+        responses.filter(|(_, response)| response.connected.contains(&new)).map(|(node, _)| node).collect()
     }
 
     /// Returns, in id order, the responding nodes that lack part of `history`, excluding `outgoing` nodes.
@@ -245,18 +245,18 @@ mod tests {
 
     #[test]
     fn joint_configuration_is_never_blocked() {
-        let changing = vec![members(&[&[1, 2, 3], &[1, 2, 4]], &[]), members(&[&[1, 2, 3]], &[])];
-        let preflight = preflight(changing, ReplacementHistory::from_pair(3, 4), &[1], &[2]);
+        let shards = vec![members(&[&[1, 2, 3], &[1, 2, 4]], &[]), members(&[&[1, 2, 3]], &[])];
+        let preflight = preflight(shards, ReplacementHistory::from_pair(3, 4), &[1], &[2]);
         let blockers = preflight.blockers(&[3].into(), 4);
         assert!(blockers[0].is_none() && blockers[1].is_some(), "{blockers:?}");
     }
 
     #[test]
     fn invalid_unrecorded_replacement_is_refused() {
-        let all = vec![members(&[&[1, 2, 3]], &[])];
-        let preflight = preflight(all, ReplacementHistory::default(), &[1, 2, 3], &[]);
-        let outgoing = preflight.outgoing(9, 3).expect_err("refused");
-        assert!(outgoing.contains("node 9 is not a member") && outgoing.contains("`--old`"), "{outgoing}");
+        let shards = vec![members(&[&[1, 2, 3]], &[])];
+        let preflight = preflight(shards, ReplacementHistory::default(), &[1, 2, 3], &[]);
+        let reason = preflight.outgoing(9, 3).expect_err("refused");
+        assert!(reason.contains("node 9 is not a member") && reason.contains("`--old`"), "{reason}");
         assert!(
             preflight.outgoing(4, 3).expect_err("refused").contains("node 4 is not a member"),
             "old and new are swapped"
@@ -267,8 +267,8 @@ mod tests {
 
     #[test]
     fn replacement_recorded_by_any_member_is_recognized() {
-        let all = vec![members(&[&[1, 2, 4]], &[])];
-        let mut preflight = preflight(all, ReplacementHistory::default(), &[1], &[]);
+        let shards = vec![members(&[&[1, 2, 4]], &[])];
+        let mut preflight = preflight(shards, ReplacementHistory::default(), &[1], &[]);
         assert!(preflight.outgoing(3, 4).is_err(), "node 4 may have replaced a different node");
         preflight.record(2, Ok(peer_status(2, ReplacementHistory::from_pair(3, 4), Vec::new())));
         let outgoing = preflight.outgoing(3, 4).expect("node 2 recorded the replacement");
@@ -282,7 +282,7 @@ mod tests {
         let mut preflight =
             preflight(vec![members(&[&[1, 2, 3]], &[])], ReplacementHistory::default(), &[1], &[2]);
         let newer = Members { log_index: Some(8), ..members(&[&[1, 2, 4]], &[]) };
-        let shards = vec![PeerShardStatus { members: Some(newer.clone()), origin: None }];
+        let shards = vec![PeerShardStatus { members: Some(newer.clone()), secret: None }];
         preflight.record(4, Ok(peer_status(4, ReplacementHistory::default(), shards)));
         assert_eq!(preflight.members, [newer]);
         assert_eq!(preflight.connected_to(5), [1, 4].into());

@@ -44,11 +44,11 @@ pub struct Replacement {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplaceProgress {
     /// Whether the replacement is complete.
-    pub done: bool,
+    pub is_done: bool,
     /// Stage of every shard.
     pub shards: Vec<(ShardId, ReplaceStage)>,
     /// Reason for waiting before the first shard starts or after the last one finishes.
-    pub waiting: Option<String>,
+    pub wait_reason: Option<String>,
 }
 
 /// Error replacing a node.
@@ -122,16 +122,17 @@ impl Node {
             futures_util::stream::iter(steps).buffered(CONCURRENCY).collect().await;
         let shards: Vec<(ShardId, ReplaceStage)> =
             self.replicas.iter().map(|replica| replica.shard).zip(stages).collect();
-        let refused = shards.iter().find_map(|(shard, stage)| match stage {
+        let refusal = shards.iter().find_map(|(shard, stage)| match stage {
             ReplaceStage::Refused(reason) => Some(format!("{reason} (shard {shard})")),
             _ => None,
         });
-        if let Some(reason) = refused {
+        if let Some(reason) = refusal {
             return Err(ReplaceError::Refused(reason));
         }
         let all_done = shards.iter().all(|(_, stage)| *stage == ReplaceStage::Done);
-        let waiting = if all_done { self.retire(&preflight, outgoing, new, deadline).await } else { None };
-        Ok(ReplaceProgress { done: all_done && waiting.is_none(), shards, waiting })
+        let wait_reason =
+            if all_done { self.retire(&preflight, outgoing, new, deadline).await } else { None };
+        Ok(ReplaceProgress { is_done: all_done && wait_reason.is_none(), shards, wait_reason })
     }
 
     /// Checks that the new node is reachable and in this cluster, and returns its state of each shard.
@@ -147,11 +148,11 @@ impl Node {
             let hint = if is_started { hint.as_str() } else { "" };
             ReplaceError::Refused(format!("node {new} cannot join: {reason}{hint}"))
         };
-        let request = StatusRequest { include_origins: true };
+        let request = StatusRequest { include_secrets: true };
         let is_connected = self.peers.connected().contains(new);
         if !is_connected || self.peers.address(*new).as_deref() != Some(address) {
-            let probed = self.peers.probe(*new, address).await;
-            probed.map_err(|error| refuse(error.to_string()))?;
+            let probe_result = self.peers.probe(*new, address).await;
+            probe_result.map_err(|error| refuse(error.to_string()))?;
             if !self.config.members.contains_key(new) {
                 self.peers.set_address(*new, address);
             }
@@ -165,7 +166,7 @@ impl Node {
         }
         let prior_state = |shard: PeerShardStatus| PriorState {
             is_voter: shard.members.is_some_and(|members| members.is_voter(*new)),
-            origin: shard.origin,
+            secret: shard.secret,
         };
         let prior_states: Vec<PriorState> = status.shards.into_iter().map(prior_state).collect();
         if !is_started {
@@ -185,8 +186,8 @@ impl Node {
         for ((replica, prior_state), members) in
             self.replicas.iter().zip(prior_states).zip(&preflight.members)
         {
-            let origin = status::origin(replica).await;
-            let rejection = change::check_prior_state(new, Some(*prior_state), origin);
+            let secret = status::shard_secret(replica).await;
+            let rejection = change::check_prior_state(new, Some(*prior_state), secret);
             if let Some(ReplaceStage::Refused(reason)) = rejection.filter(|_| !members.contains(new)) {
                 return Err(ReplaceError::Refused(reason));
             }
@@ -232,7 +233,7 @@ impl Node {
     fn not_started(&self, reason: &str) -> ReplaceProgress {
         let shards =
             self.replicas.iter().map(|replica| (replica.shard, ReplaceStage::Waiting(reason.to_owned())));
-        ReplaceProgress { done: false, shards: shards.collect(), waiting: Some(reason.to_owned()) }
+        ReplaceProgress { is_done: false, shards: shards.collect(), wait_reason: Some(reason.to_owned()) }
     }
 
     /// Sends a replacement update to `node`. Returns `Ok(Some(reason))` if it conflicts with that node's
@@ -244,8 +245,8 @@ impl Node {
         deadline: Instant,
     ) -> Result<Option<String>, String> {
         if node == self.config.node {
-            let recorded = record_replacements(node, &self.registry, &self.peers, update.clone()).await;
-            return recorded.map_err(|refusal| refusal.to_string());
+            let result = record_replacements(node, &self.registry, &self.peers, update.clone()).await;
+            return result.map_err(|refusal| refusal.to_string());
         }
         let body = Bytes::from(codec::encode(update));
         let response = self.peers.call(node, 0, call::REPLACEMENT_HISTORY, body, deadline).await;
@@ -288,20 +289,22 @@ impl Node {
         new: NodeId,
         deadline: Instant,
     ) -> Option<String> {
-        let mut others: BTreeSet<NodeId> =
+        let mut other_members: BTreeSet<NodeId> =
             self.replicas.iter().flat_map(|replica| replica.membership.get().all_voters()).collect();
-        others.extend(preflight.voters());
-        others.insert(new);
-        others.retain(|node| !outgoing.contains(node) && *node != self.config.node);
-        let known = preflight.replacements.clone().merge(&self.registry.replacements());
+        other_members.extend(preflight.voters());
+        other_members.insert(new);
+        other_members.retain(|node| !outgoing.contains(node) && *node != self.config.node);
+        let history = preflight.replacements.clone().merge(&self.registry.replacements());
         let update = ReplacementUpdate {
-            history: known.merge(&ReplacementHistory::from_retired(outgoing.clone())),
+            history: history.merge(&ReplacementHistory::from_retired(outgoing.clone())),
             starts: None,
         };
-        let results = join_all(others.iter().map(|&node| self.send_update(node, &update, deadline))).await;
-        let stored = others.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(&node, _)| node);
-        let mut stored: BTreeSet<NodeId> = stored.chain([self.config.node]).collect();
-        let is_enough = stored.remove(&new) && stored.len() * 2 > others.len() + 1;
+        let results =
+            join_all(other_members.iter().map(|&node| self.send_update(node, &update, deadline))).await;
+        let persisted_on =
+            other_members.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(&node, _)| node);
+        let mut persisted_on: BTreeSet<NodeId> = persisted_on.chain([self.config.node]).collect();
+        let is_enough = persisted_on.remove(&new) && persisted_on.len() * 2 > other_members.len() + 1;
         let error = results.into_iter().find_map(Result::err).filter(|_| !is_enough);
         let local_result = self.send_update(self.config.node, &update, deadline).await;
         let error = error.or(local_result.err());

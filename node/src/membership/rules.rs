@@ -29,42 +29,42 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled. `max_rules` is
 /// this node's newest rules version. No requests are sent for a shard that already runs it.
-pub(crate) async fn run(replicas: Arc<[Replica]>, peers: Peers, supported: u16, stop: CancellationToken) {
-    let upgrades = replicas.iter().map(|replica| upgrade(replica, &peers, supported));
+pub(crate) async fn run(replicas: Arc<[Replica]>, peers: Peers, max_rules: u16, stop: CancellationToken) {
+    let upgrades = replicas.iter().map(|replica| upgrade(replica, &peers, max_rules));
     stop.run_until_cancelled(join_all(upgrades)).await;
 }
 
 /// Returns once the shard runs version `max_rules`. Tries to activate it whenever this node leads the shard.
-async fn upgrade(replica: &Replica, peers: &Peers, supported: u16) {
+async fn upgrade(replica: &Replica, peers: &Peers, max_rules: u16) {
     let (mut leader_info, mut backoff) = (replica.leader_info.clone(), RETRY_MIN);
-    while leader_info.wait_for(Option::is_some).await.is_ok() && replica.stats.rules() < supported {
-        try_upgrade(replica, peers, supported).await;
+    while leader_info.wait_for(Option::is_some).await.is_ok() && replica.stats.active_rules() < max_rules {
+        try_upgrade(replica, peers, max_rules).await;
         sleep(backoff).await;
         backoff = (backoff * 2).min(RETRY_MAX);
     }
 }
 
-async fn try_upgrade(replica: &Replica, peers: &Peers, supported: u16) {
+async fn try_upgrade(replica: &Replica, peers: &Peers, max_rules: u16) {
     let (own_id, members) = (*replica.raft.node_id(), replica.membership.get());
     if members.log_index.is_none() {
         return;
     }
     let deadline = Instant::now() + REQUEST_TIMEOUT;
-    let others = members.nodes().filter(|&node| node != own_id);
+    let peer_ids = members.nodes().filter(|&node| node != own_id);
     let requests =
-        others.map(|node| async move { Some((node, fetch_version(peers, node, deadline).await?)) });
+        peer_ids.map(|node| async move { Some((node, fetch_version(peers, node, deadline).await?)) });
     // Every member must respond, because an unreachable one may come back with an older release.
     let Some(versions) = join_all(requests).await.into_iter().collect::<Option<BTreeMap<_, _>>>() else {
         return;
     };
-    let agreed = versions.values().copied().fold(supported, u16::min);
-    let (shard, active) = (replica.shard, replica.stats.rules());
+    let agreed = versions.values().copied().fold(max_rules, u16::min);
+    let (shard, active) = (replica.shard, replica.stats.active_rules());
     if agreed > active {
         activate(replica, agreed).await;
     } else if replica.stats.set_agreed_rules(agreed) {
         info!(
             %shard,
-            "this node supports rules version {supported}, but version {active} stays active until all nodes \
+            "this node supports rules version {max_rules}, but version {active} stays active until all nodes \
              support a newer one; peer versions by node: {versions:?}"
         );
     }
@@ -75,7 +75,7 @@ async fn fetch_version(peers: &Peers, node: NodeId, deadline: Instant) -> Option
     match peers.call(node, 0, call::RULES_VERSION, Vec::new().into(), deadline).await {
         Ok(response) => codec::decode(&response).ok(),
         // Releases that support only version 1 do not have this call.
-        Err(Error::Refused { refusal: Refusal::UnknownKind, .. }) => Some(1),
+        Err(Error::Refused { refusal: Refusal::UnknownCallKind, .. }) => Some(1),
         Err(_) => None,
     }
 }

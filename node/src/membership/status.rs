@@ -22,7 +22,7 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StatusRequest {
     /// Whether to include each shard's secret, which costs one actor query per shard.
-    pub(crate) include_origins: bool,
+    pub(crate) include_secrets: bool,
 }
 
 /// A node's view of itself and its Raft groups.
@@ -47,14 +47,14 @@ pub(crate) struct PeerShardStatus {
     pub(crate) members: Option<Members>,
     /// The shard's secret, which is unique to the cluster that created the shard. `None` if it was not
     /// requested or the shard is not initialized.
-    pub(crate) origin: Option<[u8; 16]>,
+    pub(crate) secret: Option<[u8; 16]>,
 }
 
 /// Cluster topology as reported by the reachable nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterTopology {
     /// HTTP address of each node that responded.
-    pub http: BTreeMap<NodeId, String>,
+    pub http_addresses: BTreeMap<NodeId, String>,
     /// Newest reported membership of each shard.
     pub members: BTreeMap<ShardId, Members>,
 }
@@ -66,19 +66,19 @@ impl Node {
         let mut members: BTreeMap<ShardId, Members> =
             self.replicas.iter().map(|replica| (replica.shard, replica.membership.get())).collect();
         let nodes: BTreeSet<NodeId> = members.values().flat_map(Members::nodes).collect();
-        let mut http = BTreeMap::from([(own_id, self.config.http.clone())]);
-        let (request, deadline) = (StatusRequest { include_origins: false }, Instant::now() + STATUS_TIMEOUT);
+        let mut http_addresses = BTreeMap::from([(own_id, self.config.http.clone())]);
+        let (request, deadline) = (StatusRequest { include_secrets: false }, Instant::now() + STATUS_TIMEOUT);
         let requests = nodes
             .into_iter()
             .filter(|&node| node != own_id)
             .map(|node| fetch(&self.peers, node, request, deadline));
         for status in futures_util::future::join_all(requests).await.into_iter().flatten() {
-            http.insert(status.node, status.http);
-            for (known, reported) in members.values_mut().zip(status.shards) {
-                *known = std::mem::take(known).newer(reported.members.unwrap_or_default());
+            http_addresses.insert(status.node, status.http);
+            for (newest, reported) in members.values_mut().zip(status.shards) {
+                *newest = std::mem::take(newest).newer(reported.members.unwrap_or_default());
             }
         }
-        ClusterTopology { http, members }
+        ClusterTopology { http_addresses, members }
     }
 }
 
@@ -105,12 +105,12 @@ async fn shard_status(replica: &Replica, request: StatusRequest) -> PeerShardSta
     // group would let other nodes bootstrap a second one. A group that has stopped counts as initialized.
     let has_group = members.log_index.is_some() || replica.raft.is_initialized().await.unwrap_or(true);
     let members = has_group.then_some(members);
-    let origin = if request.include_origins { origin(replica).await } else { None };
-    PeerShardStatus { members, origin }
+    let secret = if request.include_secrets { shard_secret(replica).await } else { None };
+    PeerShardStatus { members, secret }
 }
 
 /// Returns the shard's secret, or `None` if the shard is not initialized.
-pub(crate) async fn origin(replica: &Replica) -> Option<[u8; 16]> {
+pub(crate) async fn shard_secret(replica: &Replica) -> Option<[u8; 16]> {
     replica.inbox.inspect(|core| core.engine().secret().copied()).await?
 }
 

@@ -26,7 +26,7 @@ const REQUESTS_PER_CALL_MAX: usize = 512;
 /// Size limit of a call and of its reply, below the peer transport's 8 MiB frames.
 const CALL_BYTES_MAX: usize = 7 << 20;
 /// Upper bound on the largest reply: a product whose text fields and metadata are all at their limits.
-const VIEW_BYTES_MAX: usize = 128 << 10;
+const REPLY_BYTES_MAX: usize = 128 << 10;
 /// Typical encoded size of a reservation request or its reply, used to preallocate buffers.
 const TYPICAL_REQUEST_BYTES: usize = 128;
 /// Maximum number of concurrent calls. With only one, a refusal would wait for an unrelated request's fsync.
@@ -43,7 +43,7 @@ pub struct ForwardRequest {
     pub traces: Vec<[u8; 24]>,
     /// Whether the sender's Raft vote was still for that leader term after it received the requests. If so,
     /// the vote counts toward the leadership check ([`crate::shard::leadership_check`]).
-    pub has_vote: bool,
+    pub sender_votes_for_leader: bool,
 }
 
 /// Response to a [`ForwardRequest`].
@@ -156,9 +156,9 @@ fn group_by_leader_term(received: Vec<QueuedRequest>) -> Vec<Vec<QueuedRequest>>
     }
     let mut batches: Vec<Vec<QueuedRequest>> = Vec::new();
     for queued in received {
-        let same =
+        let is_same_term =
             |batch: &&mut Vec<QueuedRequest>| batch[0].request.leader_term == queued.request.leader_term;
-        match batches.iter_mut().find(same) {
+        match batches.iter_mut().find(is_same_term) {
             Some(batch) => batch.push(queued),
             None => batches.push(vec![queued]),
         }
@@ -170,11 +170,11 @@ fn group_by_leader_term(received: Vec<QueuedRequest>) -> Vec<Vec<QueuedRequest>>
 fn split_by_size(mut batch: Vec<QueuedRequest>) -> impl Iterator<Item = Vec<QueuedRequest>> {
     std::iter::from_fn(move || {
         let mut bytes = bytes_max(&batch.first()?.request);
-        let fits = batch[1..].iter().take_while(|queued| {
+        let fitting = batch[1..].iter().take_while(|queued| {
             bytes += bytes_max(&queued.request);
             bytes <= CALL_BYTES_MAX
         });
-        let rest = batch.split_off(1 + fits.count());
+        let rest = batch.split_off(1 + fitting.count());
         Some(std::mem::replace(&mut batch, rest))
     })
 }
@@ -186,7 +186,7 @@ fn bytes_max(request: &Request) -> usize {
         ShardOp::Command(command, _) if command.attempt().is_some() => {
             (entry::weight(command) + 1) * entry::COMMAND_BYTES_MAX
         }
-        _ => VIEW_BYTES_MAX,
+        _ => REPLY_BYTES_MAX,
     }
 }
 
@@ -209,8 +209,8 @@ impl LeaderClient {
         let Some(leader_term) = requests.first().map(|request| request.leader_term) else { return };
         let latest_deadline =
             waiters.iter().map(|(deadline, _)| *deadline).max().unwrap_or_else(Instant::now);
-        let (count, has_vote) = (requests.len(), self.leadership_check.votes_for(leader_term));
-        let body = ForwardRequest { requests, traces, has_vote }.to_bytes();
+        let (count, sender_votes_for_leader) = (requests.len(), self.leadership_check.votes_for(leader_term));
+        let body = ForwardRequest { requests, traces, sender_votes_for_leader }.to_bytes();
         let started_at = Instant::now();
         let call =
             self.peers.call(leader_term.node, self.shard.0, call::FORWARD, body, latest_deadline + GRACE);
@@ -237,18 +237,18 @@ impl LeaderClient {
 
     /// Returns the replies. The error is `true` if the requests may have taken effect.
     fn decode_response(&self, response: &[u8], count: usize) -> Result<Vec<Reply>, bool> {
-        let reply = codec::decode::<ForwardResponse>(response).map_err(|_| true)?;
-        if let Some(leader_info) = reply.leader_info {
+        let response = codec::decode::<ForwardResponse>(response).map_err(|_| true)?;
+        if let Some(leader_info) = response.leader_info {
             self.leader_cache.update(leader_info);
         }
-        if reply.replies.len() == count { Ok(reply.replies) } else { Err(true) }
+        if response.replies.len() == count { Ok(response.replies) } else { Err(true) }
     }
 }
 
 /// Waits until a node other than `node` is known to be the leader.
 async fn leader_changed(leader: &mut watch::Receiver<Option<NodeId>>, node: NodeId) {
-    let changed = leader.wait_for(|leader| leader.is_some_and(|leader| leader != node)).await.is_ok();
-    if !changed {
+    let has_changed = leader.wait_for(|leader| leader.is_some_and(|leader| leader != node)).await.is_ok();
+    if !has_changed {
         // The channel is closed, so wait until the call's deadline ends it.
         std::future::pending::<()>().await;
     }

@@ -38,15 +38,15 @@ pub struct CachedLeader {
 }
 
 impl CachedLeader {
-    pub(super) fn new(info: LeaderInfoResponse, at: ClockReading) -> CachedLeader {
+    pub(super) fn new(info: LeaderInfoResponse, reading: ClockReading) -> CachedLeader {
         let LeaderInfoResponse { leader_term, now, secret } = info;
-        CachedLeader { leader_term, secret, reported_time: now, received_at_ms: at.boot_ms }
+        CachedLeader { leader_term, secret, reported_time: now, received_at_ms: reading.boot_ms }
     }
 
     /// Returns a lower bound on the leader's log time at `reading`. The leader's clock may be slewed by 0.1%,
     /// so this estimate runs 0.2% slow: a request must never appear newer than it is.
-    pub fn now(&self, at: ClockReading) -> LogTime {
-        let elapsed = at.boot_ms.saturating_sub(self.received_at_ms);
+    pub fn now(&self, reading: ClockReading) -> LogTime {
+        let elapsed = reading.boot_ms.saturating_sub(self.received_at_ms);
         self.reported_time.after(LogDuration(elapsed - elapsed / 500))
     }
 }
@@ -75,10 +75,10 @@ impl LeaderCache {
     }
 
     /// Returns this node's leader info if it leads the shard and is ready to serve.
-    pub fn local(&self, at: ClockReading) -> Option<CachedLeader> {
+    pub fn local(&self, reading: ClockReading) -> Option<CachedLeader> {
         let info = self.local.borrow();
         let info = info.as_ref()?;
-        Some(CachedLeader::new(info.to_response(at), at))
+        Some(CachedLeader::new(info.to_response(reading), reading))
     }
 
     /// Returns the info of `leader`, fetching it unless it is cached or a fetch has just failed.
@@ -87,7 +87,8 @@ impl LeaderCache {
         if let Some(cached) = self.get(leader, ClockReading::now()) {
             return Some(cached);
         }
-        if last_failure.is_some_and(|(node, at)| node == leader && at.elapsed() < FETCH_BACKOFF) {
+        if last_failure.is_some_and(|(node, failed_at)| node == leader && failed_at.elapsed() < FETCH_BACKOFF)
+        {
             return None;
         }
         let cached = self.fetch(leader).await;
@@ -104,9 +105,9 @@ impl LeaderCache {
     }
 
     /// Returns the cached info of `leader`, unless it has expired.
-    pub fn get(&self, leader: NodeId, at: ClockReading) -> Option<CachedLeader> {
+    pub fn get(&self, leader: NodeId, reading: ClockReading) -> Option<CachedLeader> {
         let remote = *self.remote.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_fresh = |cached: &CachedLeader| at.boot_ms.saturating_sub(cached.received_at_ms) < TTL_MS;
+        let is_fresh = |cached: &CachedLeader| reading.boot_ms.saturating_sub(cached.received_at_ms) < TTL_MS;
         remote.filter(|cached| cached.leader_term.node == leader && is_fresh(cached))
     }
 

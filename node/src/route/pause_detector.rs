@@ -42,9 +42,9 @@ struct RecentPauses {
 
 impl PauseDetector {
     /// Creates a detector for a process that is running at `reading`.
-    pub fn new(at: ClockReading) -> PauseDetector {
+    pub fn new(reading: ClockReading) -> PauseDetector {
         PauseDetector {
-            last_tick: AtomicU64::new(at.boot_ms),
+            last_tick: AtomicU64::new(reading.boot_ms),
             pause_start: AtomicU64::new(0),
             recent: Mutex::default(),
         }
@@ -62,9 +62,9 @@ impl PauseDetector {
         }
     }
 
-    fn tick(&self, at: ClockReading) {
+    fn tick(&self, reading: ClockReading) {
         let last_tick = self.last_tick.load(Ordering::Relaxed);
-        let elapsed = at.boot_ms.saturating_sub(last_tick);
+        let elapsed = reading.boot_ms.saturating_sub(last_tick);
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         let RecentPauses { run_ms, pauses } = &mut *recent;
         if elapsed < PAUSE_MIN_MS {
@@ -78,25 +78,25 @@ impl PauseDetector {
         while pauses.pop_front_if(|(_, run_ms_before)| *run_ms - *run_ms_before > DRAIN_MS).is_some() {}
         self.pause_start.store(pauses.front().map_or(0, |(pause_start, _)| *pause_start), Ordering::Relaxed);
         // Release ordering: a reader that sees this tick also sees the pause that it detected.
-        self.last_tick.store(at.boot_ms, Ordering::Release);
+        self.last_tick.store(reading.boot_ms, Ordering::Release);
     }
 
     /// Returns whether a request read at `read_at` may have been buffered during a pause.
-    pub fn is_backdating(&self, at: ClockReading) -> bool {
-        self.earliest_arrival(at) != at
+    pub fn is_backdating(&self, read_at: ClockReading) -> bool {
+        self.earliest_arrival(read_at) != read_at
     }
 
     /// Returns the earliest time at which a request read at `read_at` may have arrived. Costs two atomic
     /// loads.
-    pub fn earliest_arrival(&self, at: ClockReading) -> ClockReading {
+    pub fn earliest_arrival(&self, read_at: ClockReading) -> ClockReading {
         let last_tick = self.last_tick.load(Ordering::Acquire);
         let pause_start = match self.pause_start.load(Ordering::Relaxed) {
             // The process has just resumed, and no tick has recorded the pause yet.
-            0 if at.boot_ms.saturating_sub(last_tick) >= PAUSE_MIN_MS => last_tick,
-            0 => return at,
+            0 if read_at.boot_ms.saturating_sub(last_tick) >= PAUSE_MIN_MS => last_tick,
+            0 => return read_at,
             pause_start => pause_start,
         };
-        ClockReading { boot_ms: pause_start.min(at.boot_ms), ..at }
+        ClockReading { boot_ms: pause_start.min(read_at.boot_ms), ..read_at }
     }
 }
 

@@ -80,11 +80,10 @@ impl Router {
     pub async fn request(
         &self,
         shard: ShardId,
-        request: ShardOp,
+        op: ShardOp,
         deadline: Instant,
     ) -> Result<CommandResult, SubmitError> {
-        let result =
-            timeout_at(deadline + GRACE, self.request_without_timeout(shard, request, deadline)).await;
+        let result = timeout_at(deadline + GRACE, self.request_without_timeout(shard, op, deadline)).await;
         result.unwrap_or(Err(SubmitError::OutcomeUnknown))
     }
 
@@ -100,26 +99,26 @@ impl Router {
         op: ShardOp,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
-        let mut at = ClockReading::now();
-        let arrived_at = self.pause_detector.earliest_arrival(at);
+        let mut send_time = ClockReading::now();
+        let arrived_at = self.pause_detector.earliest_arrival(send_time);
         let route = self.routes.get(usize::from(shard.0));
         // Not an `async fn`, whose future would hold two copies of `op`. Every request allocates this future.
         async move {
             let route = route.ok_or(SubmitError::Unavailable)?;
             // Wait for the required rules version: an older leader would fail to decode the whole forwarded
             // batch.
-            while op.rules() > route.stats.rules() {
-                if at.boot_ms.saturating_sub(arrived_at.boot_ms) >= ACTIVATION_WAIT_MS
+            while op.required_rules() > route.stats.active_rules() {
+                if send_time.boot_ms.saturating_sub(arrived_at.boot_ms) >= ACTIVATION_WAIT_MS
                     || Instant::now() >= deadline
                 {
                     return Ok(CommandResult::Refused(Refusal::NotReady));
                 }
                 sleep(BACKOFF_MAX).await;
-                at = ClockReading::now();
+                send_time = ClockReading::now();
             }
             let (mut may_have_executed, mut backoff) = (false, BACKOFF_MIN);
             while Instant::now() < deadline {
-                match route.send(&op, (arrived_at, at), deadline).await {
+                match route.send(&op, (arrived_at, send_time), deadline).await {
                     SendOutcome::Definite(result) => return Ok(result),
                     SendOutcome::Overloaded if !may_have_executed => return Err(SubmitError::Overloaded),
                     SendOutcome::Unknown if !op.is_idempotent() => return Err(SubmitError::OutcomeUnknown),
@@ -129,7 +128,7 @@ impl Router {
                 }
                 sleep(backoff.min(deadline.saturating_duration_since(Instant::now()))).await;
                 backoff = (backoff * 2).min(BACKOFF_MAX);
-                at = ClockReading::now();
+                send_time = ClockReading::now();
             }
             Err(if may_have_executed { SubmitError::OutcomeUnknown } else { SubmitError::Unavailable })
         }
@@ -141,28 +140,29 @@ impl Route {
     async fn send(
         &self,
         op: &ShardOp,
-        (arrived_at, mut at): (ClockReading, ClockReading),
+        (arrived_at, mut send_time): (ClockReading, ClockReading),
         deadline: Instant,
     ) -> SendOutcome {
-        if let Some(cached) = self.leader_cache.local(at) {
-            let Some(reply) = self.send_local(build_request(op, cached, (arrived_at, at), deadline)) else {
+        if let Some(cached) = self.leader_cache.local(send_time) {
+            let Some(reply) = self.send_local(build_request(op, cached, (arrived_at, send_time), deadline))
+            else {
                 return SendOutcome::Overloaded;
             };
             return reply.await.map_or(SendOutcome::Unknown, classify_reply);
         }
         let leader = *self.leader.borrow();
         let Some(leader) = leader else { return SendOutcome::NotExecuted };
-        let cached = match self.leader_cache.get(leader, at) {
+        let cached = match self.leader_cache.get(leader, send_time) {
             Some(cached) => cached,
             None => {
                 // Boxed so that this rare path does not enlarge every request's future.
                 let fetched = Box::pin(timeout_at(deadline, self.leader_cache.get_or_fetch(leader))).await;
                 let Ok(Some(cached)) = fetched else { return SendOutcome::NotExecuted };
-                at = ClockReading::now();
+                send_time = ClockReading::now();
                 cached
             }
         };
-        let request = build_request(op, cached, (arrived_at, at), deadline);
+        let request = build_request(op, cached, (arrived_at, send_time), deadline);
         let Some(forwarded) = self.forwarder.send(request, deadline) else { return SendOutcome::Overloaded };
         match forwarded.await {
             Ok(ForwardOutcome::Replied(reply)) => {
@@ -190,11 +190,11 @@ impl Route {
 fn build_request(
     op: &ShardOp,
     cached: CachedLeader,
-    (arrived_at, at): (ClockReading, ClockReading),
+    (arrived_at, send_time): (ClockReading, ClockReading),
     deadline: Instant,
 ) -> Request {
-    let now = cached.now(at);
-    let age_ms = at.boot_ms.saturating_sub(arrived_at.boot_ms);
+    let now = cached.now(send_time);
+    let age_ms = send_time.boot_ms.saturating_sub(arrived_at.boot_ms);
     // The leader's clock may be slewed by 0.1%, so backdate by an extra 0.2%.
     let sent_at = LogTime(now.0.saturating_sub(age_ms + age_ms / 500));
     let timeout = deadline.saturating_duration_since(Instant::now()).as_millis();
@@ -205,8 +205,8 @@ fn build_request(
 
 fn classify_reply(reply: Reply) -> SendOutcome {
     match reply {
-        Reply::Done { answer, replayed } => {
-            SendOutcome::Definite(CommandResult::Done { response: answer, replayed })
+        Reply::Done { response, replayed } => {
+            SendOutcome::Definite(CommandResult::Done { response, replayed })
         }
         Reply::Refused(refusal) => SendOutcome::Definite(CommandResult::Refused(refusal)),
         Reply::NotExecuted(NotExecutedReason::Overloaded) => SendOutcome::Overloaded,

@@ -34,30 +34,30 @@ pub(super) fn samples() -> Vec<Sample> {
         Sample::call(
             call::FORWARD,
             "call: forward",
-            ForwardRequest { requests: requests(), traces: vec![[7; 24]], has_vote: true },
+            ForwardRequest { requests: requests(), traces: vec![[7; 24]], sender_votes_for_leader: true },
         ),
-        Sample::response("answer to forwarding", forward_reply(leader_info)),
-        Sample::response("answer to forwarding: leads no more", forward_reply(None)),
-        Sample::response("answer to forwarding: settled", fenced_key_reply()),
+        Sample::response("answer to forwarding", forward_response(leader_info)),
+        Sample::response("answer to forwarding: leads no more", forward_response(None)),
+        Sample::response("answer to forwarding: settled", superseded_response()),
         Sample::raw(FrameKind::Call, "call: standing", &[call::LEADER_INFO.0]),
         Sample::response("answer about standing: leads", leader_info),
         Sample::response("answer about standing: does not", None::<LeaderInfoResponse>),
         Sample::call(call::REPORT, "call: report", report_request()),
         Sample::response("answer with a report", report_response(None)),
-        Sample::response("answer with a recount", report_response(Some(audited()))),
+        Sample::response("answer with a recount", report_response(Some(audit_result()))),
         Sample::call(
             call::REPORT_PAGE,
             "call: page of a recount",
             PageRequest { audit_id: 7, offset: 16_384 },
         ),
-        Sample::response("answer with a page of a recount", audited().products),
+        Sample::response("answer with a page of a recount", audit_result().products),
         Sample::call(call::STATE_HASHES, "call: hashes", vec![90_001_u64, 90_000, 89_984]),
         Sample::response("answer with hashes", vec![(90_000_u64, u64::MAX), (89_984, 7)]),
         Sample::raw(FrameKind::Call, "call: room", &[call::CAN_LEAD.0]),
         Sample::response("answer about room", true),
         Sample::raw(FrameKind::Call, "call: rules", &[call::RULES_VERSION.0]),
         Sample::response("answer about rules", 300_u16),
-        Sample::call(call::NODE_STATUS, "call: about", StatusRequest { include_origins: true }),
+        Sample::call(call::NODE_STATUS, "call: about", StatusRequest { include_secrets: true }),
         Sample::response("answer about a node", node_status()),
         Sample::call(call::MEMBERSHIP_CHANGE, "call: swap", membership_change_request()),
         Sample::response("answer to a swap", ReplaceStage::CatchingUp(Some(90_000))),
@@ -87,12 +87,12 @@ fn node_status() -> PeerStatus {
     let addresses = [1, 2, 300, 4].map(|node| (node, format!("node-{node}.example.net:9080")));
     let members = Members {
         log_index: Some(90_001),
-        voters: vec![[1, 2, 300].into(), [1, 300, 4].into()],
+        voter_sets: vec![[1, 2, 300].into(), [1, 300, 4].into()],
         addresses: addresses.into(),
     };
     let shards = vec![
-        PeerShardStatus { members: Some(members), origin: Some(*b"a secret of 16 b") },
-        PeerShardStatus { members: None, origin: None },
+        PeerShardStatus { members: Some(members), secret: Some(*b"a secret of 16 b") },
+        PeerShardStatus { members: None, secret: None },
     ];
     PeerStatus {
         node: 300,
@@ -114,7 +114,7 @@ fn membership_change_request() -> MembershipChangeRequest {
         new: 4,
         address: "node-4.example.net:9080".into(),
         connected_to_new: [1, 3].into(),
-        prior_state: Some(PriorState { is_voter: false, origin: Some(*b"a secret of 16 b") }),
+        prior_state: Some(PriorState { is_voter: false, secret: Some(*b"a secret of 16 b") }),
     }
 }
 
@@ -128,7 +128,7 @@ fn requests() -> Vec<Request> {
         quantity: 2,
         metadata: Default::default(),
         reference: Some("cart-7".parse().unwrap()),
-        purchase: false,
+        order_immediately: false,
     };
     let scope = IdempotencyScope {
         principal: "alice".to_owned(),
@@ -150,11 +150,11 @@ fn requests() -> Vec<Request> {
 }
 
 fn report_request() -> ReportRequest {
-    ReportRequest { audit: true, product: Some("shoe.42".parse().unwrap()) }
+    ReportRequest { include_audit: true, product: Some("shoe.42".parse().unwrap()) }
 }
 
-fn report_response(audited: Option<AuditResult>) -> ReportResponse {
-    let continuation = audited.is_some().then_some(AuditContinuation { audit_id: 7, total_products: 17_000 });
+fn report_response(audit: Option<AuditResult>) -> ReportResponse {
+    let continuation = audit.is_some().then_some(AuditContinuation { audit_id: 7, total_products: 17_000 });
     let report = ReplicaReport {
         node: 300,
         pid: 4_711,
@@ -163,12 +163,12 @@ fn report_response(audited: Option<AuditResult>) -> ReportResponse {
         last_log_index: 90_002,
         applied_index: 90_001,
         snapshot_index: 90_000,
-        audited,
+        audit,
     };
     ReportResponse { report, continuation }
 }
 
-fn audited() -> AuditResult {
+fn audit_result() -> AuditResult {
     let stock = Stock { total: 100, available: 97, held: 2, sold: 1, version: 5 };
     let product = ProductAudit {
         product: "shoe.42".parse().unwrap(),
@@ -225,7 +225,7 @@ fn payment_audit() -> PaymentAudit {
         capture_failed: alarm(3, None),
         refund_returned: alarm(1, Some("pi_3")),
     };
-    let faults = [
+    let kinds = [
         MismatchKind::MissingOrder,
         MismatchKind::CaptureStatus,
         MismatchKind::CancelledButCaptured,
@@ -234,24 +234,24 @@ fn payment_audit() -> PaymentAudit {
         MismatchKind::RefundedBeforeCapture,
         MismatchKind::RefundSum,
     ];
-    let mismatches = (0..).zip(faults).map(|(number, fault)| Mismatch {
+    let mismatches = (0..).zip(kinds).map(|(number, kind)| Mismatch {
         reservation: ReservationId::new(ShardId(513), NOW.0, number),
         order: (number > 0).then(|| OrderId::new(ShardId(513), NOW.0, number)),
-        kind: fault,
+        kind,
     });
     PaymentAudit { alarms, mismatches: CappedList { count: 7, items: mismatches.collect() } }
 }
 
 /// Returns a `Superseded` reply. It has its own sample because [`forward_response`]'s bytes must not change.
-fn fenced_key_reply() -> ForwardResponse {
+fn superseded_response() -> ForwardResponse {
     ForwardResponse { leader_info: None, replies: vec![Reply::NotExecuted(NotExecutedReason::Superseded)] }
 }
 
 /// Returns a response that contains every kind of reply except `Superseded`.
-fn forward_reply(leader_info: Option<LeaderInfoResponse>) -> ForwardResponse {
+fn forward_response(leader_info: Option<LeaderInfoResponse>) -> ForwardResponse {
     let replies = vec![
-        Reply::Done { answer: ShardResponse::Empty, replayed: false },
-        Reply::Done { answer: ShardResponse::Empty, replayed: true },
+        Reply::Done { response: ShardResponse::Empty, replayed: false },
+        Reply::Done { response: ShardResponse::Empty, replayed: true },
         Reply::Refused(Refusal::SoldOut { available: 0, may_return: true }),
         Reply::NotExecuted(NotExecutedReason::NotLeader),
         Reply::NotExecuted(NotExecutedReason::Expired),

@@ -14,7 +14,7 @@ use raft::samples::Sample;
 
 /// Returns the encoded frame of every sample.
 pub(crate) fn frames() -> Vec<Vec<u8>> {
-    samples().iter().map(Sample::bytes).collect()
+    samples().iter().map(Sample::encode).collect()
 }
 
 fn samples() -> Vec<Sample> {
@@ -29,7 +29,7 @@ async fn messages_match_golden_samples() {
         let bytes =
             golden.get(sample.name).unwrap_or_else(|| panic!("no golden sample for {:?}", sample.name));
         sample.assert_decodes(bytes).await;
-        assert_eq!(sample.bytes(), *bytes, "{}: encoding differs from the golden sample", sample.name);
+        assert_eq!(sample.encode(), *bytes, "{}: encoding differs from the golden sample", sample.name);
     }
     let names: BTreeSet<&str> = samples.iter().map(|sample| sample.name).collect();
     assert_eq!(names.len(), samples.len(), "sample names must be unique");
@@ -52,9 +52,9 @@ fn golden_path() -> PathBuf {
 fn load_golden(samples: &[Sample]) -> BTreeMap<String, Vec<u8>> {
     let mut text = std::fs::read_to_string(golden_path()).unwrap_or_default();
     if std::env::var_os("WRITE_SAMPLES").is_some() {
-        let known = parse(&text);
-        for sample in samples.iter().filter(|sample| !known.contains_key(sample.name)) {
-            let digits: String = sample.bytes().iter().map(|byte| format!("{byte:02x}")).collect();
+        let stored = parse(&text);
+        for sample in samples.iter().filter(|sample| !stored.contains_key(sample.name)) {
+            let digits: String = sample.encode().iter().map(|byte| format!("{byte:02x}")).collect();
             writeln!(text, "{} = {digits}", sample.name).unwrap();
         }
         std::fs::write(golden_path(), &text).unwrap();

@@ -35,11 +35,11 @@ impl<R> LeaderState<R> {
         self.queued.reserve(count);
         let mut rest = requests.into_iter();
         while !rest.as_slice().is_empty() {
-            let next = &rest.as_slice()[..rest.len().min(PREFETCH_WINDOW)];
+            let window = &rest.as_slice()[..rest.len().min(PREFETCH_WINDOW)];
             // Check the term and deadline first, so that rejected requests skip the prefetch.
             let validated: SmallVec<[Result<LogTime, NotExecutedReason>; PREFETCH_WINDOW]> =
-                next.iter().map(|(request, _)| self.validate(ctx.at, request)).collect();
-            prefetch(engine, next, &validated);
+                window.iter().map(|(request, _)| self.validate(ctx.reading, request)).collect();
+            prefetch(engine, window, &validated);
             for (validated, (request, reply)) in validated.into_iter().zip(rest.by_ref()) {
                 match validated {
                     Ok(now) => self.admit(engine, ctx, request, now, reply),
@@ -54,8 +54,8 @@ impl<R> LeaderState<R> {
     }
 
     /// Returns the current log time if `request` is addressed to this ready leader and has not expired.
-    fn validate(&self, at: ClockReading, request: &Request) -> Result<LogTime, NotExecutedReason> {
-        let now = self.now(at).filter(|_| request.leader_term == self.leader_term);
+    fn validate(&self, reading: ClockReading, request: &Request) -> Result<LogTime, NotExecutedReason> {
+        let now = self.now(reading).filter(|_| request.leader_term == self.leader_term);
         let now = now.ok_or(NotExecutedReason::NotLeader)?;
         if request.not_after < now { Err(NotExecutedReason::Expired) } else { Ok(now) }
     }
@@ -66,7 +66,7 @@ impl<R> LeaderState<R> {
         match request.op {
             ShardOp::Query(query) => {
                 let reply = match engine.query(&query) {
-                    Ok(answer) => Reply::Done { answer, replayed: false },
+                    Ok(response) => Reply::Done { response, replayed: false },
                     Err(refusal) => Reply::Refused(refusal),
                 };
                 self.reply_when_confirmed(ctx, waiter, reply);
@@ -74,7 +74,7 @@ impl<R> LeaderState<R> {
             ShardOp::Command(..) if engine.secret().is_none() => {
                 ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::NotLeader));
             }
-            ShardOp::Command(command, key) if command.rules() > engine.rules() => {
+            ShardOp::Command(command, key) if command.required_rules() > engine.active_rules() => {
                 self.refuse(ctx, key.as_ref(), smallvec![waiter], &Refusal::NotReady);
             }
             ShardOp::Command(command, key) => {
@@ -111,14 +111,15 @@ impl<R> LeaderState<R> {
             None => waiter,
         };
         let is_full = self.queued.len() >= QUEUED_MAX || self.parked.is_full();
-        let payment = engine.payment_window(command, key.is_some(), now);
+        let payment_window = engine.payment_window(command, key.is_some(), now);
         if is_full
-            || payment.is_some_and(|(account, timeout)| !self.payment_admission.try_admit(account, timeout))
+            || payment_window
+                .is_some_and(|(account, timeout)| !self.payment_admission.try_admit(account, timeout))
         {
             ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::Overloaded));
             return None;
         }
-        Some((waiter, payment.is_some()))
+        Some((waiter, payment_window.is_some()))
     }
 
     /// Queues a new command. A reservation request is parked instead if uncommitted requests have claimed the
@@ -166,8 +167,8 @@ impl<R> LeaderState<R> {
         waiter: Waiter<R>,
     ) -> Option<Waiter<R>> {
         match engine.lookup_key(key) {
-            Some(Ok(done)) => {
-                ctx.reply(waiter.reply, Reply::Done { answer: engine.response(&done), replayed: true });
+            Some(Ok(result)) => {
+                ctx.reply(waiter.reply, Reply::Done { response: engine.response(&result), replayed: true });
                 return None;
             }
             Some(Err(refusal)) => {
@@ -226,8 +227,11 @@ impl<R> LeaderState<R> {
             ProposalMeta { waiter: None, claim: None, arrived_at: self.current_arrival, has_payment_slot };
         match &proposal.key {
             Some(key) => {
-                let joined = self.inflight_keys.join(key, waiter);
-                debug_assert!(matches!(joined, JoinResult::First), "in-flight keys are deduplicated earlier");
+                let join_result = self.inflight_keys.join(key, waiter);
+                debug_assert!(
+                    matches!(join_result, JoinResult::First),
+                    "in-flight keys are deduplicated earlier"
+                );
             }
             None => meta.waiter = Some(waiter),
         }

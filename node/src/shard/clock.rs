@@ -106,38 +106,41 @@ impl LogClock {
     ///
     /// `last_entry_time` must be that of the newest log entry, not merely of the last applied one, because
     /// wall clocks are also validated against it.
-    pub fn anchored(at: ClockReading, newest: LogTime, times: &[NodeTime]) -> LogClock {
+    pub fn anchored(reading: ClockReading, last_entry_time: LogTime, times: &[NodeTime]) -> LogClock {
         // An estimate earlier than the newest entry must be lagging.
-        let estimate =
-            times.iter().filter_map(|time| time.estimate).max().map(|estimate| estimate.log_time.max(newest));
-        let wall = median_wall(times, estimate.unwrap_or(newest));
+        let estimate = times
+            .iter()
+            .filter_map(|time| time.estimate)
+            .max()
+            .map(|estimate| estimate.log_time.max(last_entry_time));
+        let wall = median_wall(times, estimate.unwrap_or(last_entry_time));
         let correct_lag =
             |estimate: LogTime| wall.filter(|wall| *wall > estimate && wall.since(estimate) <= LAG_MAX);
         let start = estimate.map(|estimate| correct_lag(estimate).unwrap_or(estimate)).or(wall);
-        let anchor = start.map_or(newest, |start| start.max(newest));
-        LogClock { anchor, anchored_at_ms: at.boot_ms, slew_ppm: 0 }
+        let anchor = start.map_or(last_entry_time, |start| start.max(last_entry_time));
+        LogClock { anchor, anchored_at_ms: reading.boot_ms, slew_ppm: 0 }
     }
 
     /// Returns the log time at `reading`.
-    pub fn now(&self, at: ClockReading) -> LogTime {
-        let elapsed = at.boot_ms.saturating_sub(self.anchored_at_ms);
+    pub fn now(&self, reading: ClockReading) -> LogTime {
+        let elapsed = reading.boot_ms.saturating_sub(self.anchored_at_ms);
         let slewed = i128::from(elapsed) * i128::from(1_000_000 + self.slew_ppm) / 1_000_000;
         self.anchor.after(LogDuration(u64::try_from(slewed).unwrap_or(0)))
     }
 
     /// Slews toward the lower median of the plausible wall clocks, by at most [`SLEW_MAX_PPM`]. Returns the
     /// spread of all wall clocks.
-    pub fn steer(&mut self, at: ClockReading, times: &[NodeTime]) -> LogDuration {
-        let now = self.now(at);
-        *self = LogClock { anchor: now, anchored_at_ms: at.boot_ms, slew_ppm: 0 };
+    pub fn steer(&mut self, reading: ClockReading, times: &[NodeTime]) -> LogDuration {
+        let now = self.now(reading);
+        *self = LogClock { anchor: now, anchored_at_ms: reading.boot_ms, slew_ppm: 0 };
         let walls = times.iter().map(|time| time.wall);
         let Some(median) = median_wall(times, now) else { return LogDuration(0) };
         let offset = i128::from(median.0) - i128::from(now.0);
         let ideal_ppm = offset * 1_000_000 / i128::from(CORRECTION_PERIOD_MS);
         let limit = i128::from(SLEW_MAX_PPM);
         self.slew_ppm = i64::try_from(ideal_ppm.clamp(-limit, limit)).expect("clamped to a small range");
-        let newest = walls.clone().max().unwrap_or_default();
-        newest.since(walls.min().unwrap_or_default())
+        let latest_wall = walls.clone().max().unwrap_or_default();
+        latest_wall.since(walls.min().unwrap_or_default())
     }
 }
 

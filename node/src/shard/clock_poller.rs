@@ -40,16 +40,16 @@ impl ClockPoller {
 
     /// Returns the times of at least a quorum, including this node's `own_time` from `read_at`. Returns
     /// `None` if no quorum responds in time.
-    pub async fn poll_quorum(&self, at: ClockReading, own_time: NodeTime) -> Option<Vec<NodeTime>> {
+    pub async fn poll_quorum(&self, read_at: ClockReading, own_time: NodeTime) -> Option<Vec<NodeTime>> {
         let members = self.membership.get();
-        let mut others = members.all_voters();
-        others.remove(&self.local_id);
+        let mut other_voters = members.all_voters();
+        other_voters.remove(&self.local_id);
         let mut responded = BTreeSet::from([self.local_id]);
-        let mut samples = vec![(own_time, at)];
+        let mut samples = vec![(own_time, read_at)];
         let mut deadline = Instant::now() + QUORUM_TIMEOUT;
         let mut pending: FuturesUnordered<_> =
-            others.iter().map(|&node| self.poll_node(node, deadline)).collect();
-        while responded.len() <= others.len() {
+            other_voters.iter().map(|&node| self.poll_node(node, deadline)).collect();
+        while responded.len() <= other_voters.len() {
             match tokio::time::timeout_at(deadline, pending.next()).await {
                 Ok(Some((node, Some(time)))) => {
                     responded.insert(node);
@@ -105,8 +105,8 @@ impl ClockPoller {
 /// The call's deadline cannot replace the age check: after a local pause, the response and the timeout become
 /// ready together.
 fn adjust_for_rtt(response: NodeTime, rtt: LogDuration, local_wall: LogTime) -> Option<NodeTime> {
-    let possible = response.wall..=response.wall.after(rtt);
-    let wall = if possible.contains(&local_wall) { local_wall } else { response.wall };
+    let possible_wall = response.wall..=response.wall.after(rtt);
+    let wall = if possible_wall.contains(&local_wall) { local_wall } else { response.wall };
     (rtt <= RTT_MAX).then_some(NodeTime { wall, ..response })
 }
 
@@ -122,14 +122,14 @@ mod tests {
 
     #[test]
     fn response_is_kept_unless_too_slow() {
-        for other in [LogTime(4_999), LogTime(5_301)] {
+        for local_wall in [LogTime(4_999), LogTime(5_301)] {
             assert_eq!(
-                adjust_for_rtt(RESPONSE, LogDuration(20), other),
+                adjust_for_rtt(RESPONSE, LogDuration(20), local_wall),
                 Some(RESPONSE),
                 "the one-way delay is unknown"
             );
-            assert_eq!(adjust_for_rtt(RESPONSE, RTT_MAX, other), Some(RESPONSE));
-            assert_eq!(adjust_for_rtt(RESPONSE, LogDuration(RTT_MAX.0 + 1), other), None);
+            assert_eq!(adjust_for_rtt(RESPONSE, RTT_MAX, local_wall), Some(RESPONSE));
+            assert_eq!(adjust_for_rtt(RESPONSE, LogDuration(RTT_MAX.0 + 1), local_wall), None);
         }
     }
 

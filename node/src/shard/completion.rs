@@ -29,9 +29,9 @@ impl<R> LeaderState<R> {
             proposals.iter().zip(inflight.metas).zip(outcomes).enumerate()
         {
             if outcomes.len() >= PREFETCH_BATCH_MIN && index.is_multiple_of(PREFETCH_WINDOW) {
-                let next = index..outcomes.len().min(index + PREFETCH_WINDOW);
-                engine.prefetch_responses(&outcomes[next.clone()]);
-                let keys = proposals[next].iter().filter_map(|proposal| proposal.key.as_ref());
+                let window = index..outcomes.len().min(index + PREFETCH_WINDOW);
+                engine.prefetch_responses(&outcomes[window.clone()]);
+                let keys = proposals[window].iter().filter_map(|proposal| proposal.key.as_ref());
                 keys.for_each(|key| _ = black_box(self.inflight_keys.contains(key)));
             }
             if !matches!(outcome, Outcome::Done(_)) {
@@ -49,7 +49,7 @@ impl<R> LeaderState<R> {
                 }
                 // The refusal is committed, so it needs no leadership check.
                 Outcome::Refused(refusal) => {
-                    if let (Some(key), Some(now)) = (&proposal.key, self.now(ctx.at)) {
+                    if let (Some(key), Some(now)) = (&proposal.key, self.now(ctx.reading)) {
                         self.key_fence.record_refusal(key.scope, now);
                     }
                     waiters
@@ -59,7 +59,8 @@ impl<R> LeaderState<R> {
                 }
             };
             for (position, waiter) in waiters.into_iter().enumerate() {
-                let reply = Reply::Done { answer: engine.response(done), replayed: replayed || position > 0 };
+                let reply =
+                    Reply::Done { response: engine.response(done), replayed: replayed || position > 0 };
                 ctx.reply(waiter.reply, reply);
             }
         }

@@ -44,7 +44,7 @@ pub struct Core<R> {
     hash_history: HashHistory,
     leader_clock: LeaderClockEstimate,
     known_leader: Option<LeaderTerm>,
-    batch_max: usize,
+    batch_weight_max: usize,
     leader: Option<LeaderState<R>>,
     randomness: Randomness,
     payment_admission: SharedPaymentAdmission,
@@ -67,7 +67,7 @@ impl<R> Core<R> {
             hash_history,
             leader_clock: LeaderClockEstimate::default(),
             known_leader: None,
-            batch_max: COMMANDS_PER_BATCH,
+            batch_weight_max: COMMANDS_PER_BATCH,
             leader: None,
             randomness,
             payment_admission: Arc::new(AdmitAll),
@@ -84,12 +84,12 @@ impl<R> Core<R> {
 
     /// Limits batches so that a log entry takes at most `bytes`.
     pub fn with_entry_bytes_max(self, bytes: usize) -> Core<R> {
-        Core { batch_max: (bytes / entry::COMMAND_BYTES_MAX).clamp(1, COMMANDS_PER_BATCH), ..self }
+        Core { batch_weight_max: (bytes / entry::COMMAND_BYTES_MAX).clamp(1, COMMANDS_PER_BATCH), ..self }
     }
 
     /// Handles `message`, appending to `actions`. Call [`Core::flush`] after the last pending message.
-    pub fn on_message(&mut self, at: ClockReading, message: Message<R>, actions: &mut Vec<Action<R>>) {
-        let mut ctx = Context { at, actions };
+    pub fn on_message(&mut self, reading: ClockReading, message: Message<R>, actions: &mut Vec<Action<R>>) {
+        let mut ctx = Context { reading, actions };
         match message {
             Message::LeaderChanged(leader_term) => self.known_leader = leader_term,
             Message::LocalLeaderChanged(leader_term) => self.set_leader_term(&mut ctx, leader_term),
@@ -111,9 +111,9 @@ impl<R> Core<R> {
             Message::CheckFinished { round, leader_term, is_leader } => {
                 self.on_check_finished(&mut ctx, round, leader_term, is_leader);
             }
-            Message::NodeTimes(times) => self.on_node_times(at, times),
+            Message::NodeTimes(times) => self.on_node_times(reading, times),
             Message::LeaderTime { leader_term, log_time } => {
-                self.leader_clock.record(at, leader_term, log_time)
+                self.leader_clock.record(reading, leader_term, log_time)
             }
             Message::AdvanceTime => {
                 if let Some(leader) = &mut self.leader {
@@ -131,9 +131,9 @@ impl<R> Core<R> {
 
     /// Proposes queued commands and starts any pending leadership check. Call this after draining the inbox,
     /// so that requests that arrived together share a batch.
-    pub fn flush(&mut self, at: ClockReading, actions: &mut Vec<Action<R>>) {
+    pub fn flush(&mut self, reading: ClockReading, actions: &mut Vec<Action<R>>) {
         if let Some(leader) = &mut self.leader {
-            leader.flush(&self.engine, &mut Context { at, actions });
+            leader.flush(&self.engine, &mut Context { reading, actions });
         }
     }
 
@@ -144,7 +144,7 @@ impl<R> Core<R> {
         if let Some(leader) = self.leader.take() {
             self.randomness.nonce = leader.inflight.next_nonce();
             if let Some(clock) = &leader.clock {
-                self.leader_clock.record(ctx.at, leader.leader_term, clock.now(ctx.at));
+                self.leader_clock.record(ctx.reading, leader.leader_term, clock.now(ctx.reading));
             }
             leader.step_down(ctx);
         }
@@ -152,21 +152,21 @@ impl<R> Core<R> {
         let is_ready = self.applied.is_some_and(|applied| LeaderTerm::from(applied.leader_id) == leader_term);
         #[cfg(feature = "injected-bugs")]
         let is_ready =
-            is_ready || engine::injected_bugs::is_active(engine::injected_bugs::Bug::AnswerBeforeBlank);
+            is_ready || engine::injected_bugs::is_active(engine::injected_bugs::Bug::ReplyBeforeReady);
         self.leader = Some(LeaderState::new(
             leader_term,
             is_ready,
             self.randomness.nonce,
-            self.batch_max,
+            self.batch_weight_max,
             SharedPaymentAdmission::clone(&self.payment_admission),
         ));
-        self.clock_polled_at_ms = ctx.at.boot_ms;
+        self.clock_polled_at_ms = ctx.reading.boot_ms;
         ctx.actions.push(Action::PollNodeTimes);
-        self.maybe_init_shard(ctx.at);
+        self.maybe_init_shard(ctx.reading);
     }
 
     /// Queues the initialization command if this node leads an uninitialized shard and is ready to serve.
-    fn maybe_init_shard(&mut self, at: ClockReading) {
+    fn maybe_init_shard(&mut self, reading: ClockReading) {
         let Some(leader) =
             self.leader.as_mut().filter(|leader| leader.is_ready && self.engine.secret().is_none())
         else {
@@ -180,7 +180,7 @@ impl<R> Core<R> {
                     meta: ProposalMeta {
                         waiter: None,
                         claim: None,
-                        arrived_at: at.boot_us,
+                        arrived_at: reading.boot_us,
                         has_payment_slot: false,
                     },
                 },
@@ -195,31 +195,31 @@ impl<R> Core<R> {
         for entry in entries {
             self.applied = Some(entry.log_id);
             let proposer = LeaderTerm::from(entry.log_id.leader_id);
-            let own_leader = self.leader.as_mut().filter(|leader| leader.leader_term == proposer);
+            let local_proposer = self.leader.as_mut().filter(|leader| leader.leader_term == proposer);
             if let Some(numbered) = entry.batch {
                 outcomes.clear();
                 match &mut events {
                     Some(events) => self.engine.apply(&numbered.batch, &mut outcomes, events),
                     None => self.engine.apply_without_events(&numbered.batch, &mut outcomes),
                 }
-                if let Some(leader) = own_leader
+                if let Some(leader) = local_proposer
                     && let Some(inflight) = leader.inflight.remove(numbered.nonce)
                 {
                     ctx.record_stage(Stage::Commit, inflight.proposed_at, inflight.metas.len());
                     leader.on_batch_applied(&self.engine, ctx, inflight, &outcomes);
                 }
-            } else if let Some(leader) = own_leader {
+            } else if let Some(leader) = local_proposer {
                 leader.is_ready = true;
             }
             self.hash_history.record(entry.log_id.index, self.engine.hash());
         }
         if self.engine.event_sequence() != sequence_before {
-            ctx.actions.push(Action::Publish(events));
+            ctx.actions.push(Action::PublishEvents(events));
         }
         if let Some(leader) = &mut self.leader {
-            leader.try_anchor_clock(ctx.at, self.engine.now());
+            leader.try_anchor_clock(ctx.reading, self.engine.now());
         }
-        self.maybe_init_shard(ctx.at);
+        self.maybe_init_shard(ctx.reading);
         if let Some(leader) = &mut self.leader {
             leader.unpark(&self.engine, ctx);
         }
@@ -240,9 +240,9 @@ impl<R> Core<R> {
         }
     }
 
-    fn on_node_times(&mut self, at: ClockReading, times: Vec<NodeTime>) {
+    fn on_node_times(&mut self, reading: ClockReading, times: Vec<NodeTime>) {
         let Some(leader) = &mut self.leader else { return };
-        let Some(spread) = leader.on_node_times(at, self.engine.now(), times) else { return };
+        let Some(spread) = leader.on_node_times(reading, self.engine.now(), times) else { return };
         leader.clock_spread = spread;
         if spread > SPREAD_WARN_THRESHOLD {
             warn!(spread_ms = spread.0, "node clocks are out of sync: check their time synchronization");
@@ -250,17 +250,17 @@ impl<R> Core<R> {
     }
 
     fn on_tick(&mut self, ctx: &mut Context<'_, R>) {
-        self.maybe_init_shard(ctx.at);
+        self.maybe_init_shard(ctx.reading);
         let Some(leader) = &mut self.leader else { return self.maybe_poll_leader_time(ctx) };
         leader.tick();
         let interval_ms =
             if leader.clock.is_some() { CLOCK_POLL_INTERVAL_MS } else { CLOCK_RETRY_INTERVAL_MS };
-        if ctx.at.boot_ms >= self.clock_polled_at_ms + interval_ms {
-            self.clock_polled_at_ms = ctx.at.boot_ms;
+        if ctx.reading.boot_ms >= self.clock_polled_at_ms + interval_ms {
+            self.clock_polled_at_ms = ctx.reading.boot_ms;
             ctx.actions.push(Action::PollNodeTimes);
         }
-        if ctx.at.boot_ms >= self.timeouts_checked_at_ms + TIMEOUT_CHECK_INTERVAL_MS {
-            self.timeouts_checked_at_ms = ctx.at.boot_ms;
+        if ctx.reading.boot_ms >= self.timeouts_checked_at_ms + TIMEOUT_CHECK_INTERVAL_MS {
+            self.timeouts_checked_at_ms = ctx.reading.boot_ms;
             leader.time_out_requests(ctx);
         }
     }
@@ -268,11 +268,11 @@ impl<R> Core<R> {
     /// Polls the leader's log time if the estimate is stale. The next leader's clock starts from it.
     fn maybe_poll_leader_time(&mut self, ctx: &mut Context<'_, R>) {
         let Some(leader_term) = self.known_leader else { return };
-        let polled_recently = ctx.at.boot_ms < self.clock_polled_at_ms + CLOCK_RETRY_INTERVAL_MS;
+        let polled_recently = ctx.reading.boot_ms < self.clock_polled_at_ms + CLOCK_RETRY_INTERVAL_MS;
         if !polled_recently
-            && !self.leader_clock.is_fresh(leader_term, ctx.at, LogDuration(CLOCK_POLL_INTERVAL_MS))
+            && !self.leader_clock.is_fresh(leader_term, ctx.reading, LogDuration(CLOCK_POLL_INTERVAL_MS))
         {
-            self.clock_polled_at_ms = ctx.at.boot_ms;
+            self.clock_polled_at_ms = ctx.reading.boot_ms;
             ctx.actions.push(Action::PollLeaderTime(leader_term));
         }
     }
@@ -281,18 +281,18 @@ impl<R> Core<R> {
     /// the leader state is recreated, because Raft will not announce the same term again.
     pub fn install_snapshot(
         &mut self,
-        at: ClockReading,
+        reading: ClockReading,
         engine: Shard,
         applied: LogId,
         actions: &mut Vec<Action<R>>,
     ) {
         let leader_term = self.leader.as_ref().map(|leader| leader.leader_term);
-        self.set_leader_term(&mut Context { at, actions }, None);
+        self.set_leader_term(&mut Context { reading, actions }, None);
         self.engine = engine;
         self.applied = Some(applied);
         self.hash_history.clear();
         self.hash_history.record(applied.index, self.engine.hash());
-        self.set_leader_term(&mut Context { at, actions }, leader_term);
+        self.set_leader_term(&mut Context { reading, actions }, leader_term);
     }
 
     /// Returns the replicated state.
@@ -316,22 +316,25 @@ impl<R> Core<R> {
     }
 
     /// Returns this node's wall clock and its estimate of log time.
-    pub fn node_time(&self, at: ClockReading) -> NodeTime {
+    pub fn node_time(&self, reading: ClockReading) -> NodeTime {
         let own_estimate = self.leader.as_ref().and_then(|leader| {
             let clock = leader.clock.as_ref()?;
-            Some(LogTimeEstimate { term: leader.leader_term.term, log_time: clock.now(at) })
+            Some(LogTimeEstimate { term: leader.leader_term.term, log_time: clock.now(reading) })
         });
-        NodeTime { estimate: own_estimate.or_else(|| self.leader_clock.now(at)), wall: LogTime(at.wall_ms) }
+        NodeTime {
+            estimate: own_estimate.or_else(|| self.leader_clock.now(reading)),
+            wall: LogTime(reading.wall_ms),
+        }
     }
 
     /// Returns this node's best estimate of log time.
-    pub fn log_time(&self, at: ClockReading) -> LogTime {
-        self.node_time(at).log_time()
+    pub fn log_time(&self, reading: ClockReading) -> LogTime {
+        self.node_time(reading).log_time()
     }
 
     /// Returns whether time-dependent work is pending that needs frequent ticks.
-    pub fn needs_fast_ticks(&self, at: ClockReading) -> bool {
-        self.leader.as_ref().is_some_and(|leader| leader.needs_fast_ticks(at))
+    pub fn needs_fast_ticks(&self, reading: ClockReading) -> bool {
+        self.leader.as_ref().is_some_and(|leader| leader.needs_fast_ticks(reading))
     }
 
     /// Returns the expiry actor's input, or `None` if no deadline is pending.

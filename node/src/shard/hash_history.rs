@@ -38,8 +38,8 @@ impl HashHistory {
     /// Returns the hash at `index`, if it is retained.
     pub fn get(&self, index: u64) -> Option<u64> {
         [&self.recent, &self.checkpoints].into_iter().find_map(|queue| {
-            let found = queue.binary_search_by_key(&index, |&(index, _)| index).ok()?;
-            Some(queue[found].1)
+            let position = queue.binary_search_by_key(&index, |&(index, _)| index).ok()?;
+            Some(queue[position].1)
         })
     }
 
@@ -50,11 +50,11 @@ impl HashHistory {
     }
 }
 
-fn push_bounded(queue: &mut VecDeque<(u64, u64)>, capacity: usize, hash: (u64, u64)) {
+fn push_bounded(queue: &mut VecDeque<(u64, u64)>, capacity: usize, entry: (u64, u64)) {
     if queue.len() == capacity {
         queue.pop_front();
     }
-    queue.push_back(hash);
+    queue.push_back(entry);
 }
 
 /// Yields the newest element and those 1, 3, 7, 15, … positions before it.
@@ -80,13 +80,13 @@ mod tests {
 
     #[test]
     fn lagging_replica_shares_an_index() {
-        let furthest = 200_000;
-        let ahead = up_to(furthest);
-        for behind in [0, 1, 5, 63, 64, 1_000, 1_023, 1_025, 20_000, 60_000] {
-            let behind = up_to(furthest - behind);
+        let newest_index = 200_000;
+        let ahead = up_to(newest_index);
+        for lag in [0, 1, 5, 63, 64, 1_000, 1_023, 1_025, 20_000, 60_000] {
+            let behind = up_to(newest_index - lag);
             assert!(overlaps(&behind, &ahead) && overlaps(&ahead, &behind));
         }
-        assert!(!overlaps(&up_to(furthest - 70_000), &ahead), "beyond the retained range");
+        assert!(!overlaps(&up_to(newest_index - 70_000), &ahead), "beyond the retained range");
     }
 
     #[test]

@@ -60,7 +60,7 @@ pub type Inspection = Box<dyn FnOnce(&Core<ReplyTo>) + Send>;
 pub struct Inbox {
     work: Mutex<VecDeque<Work>>,
     requests: Mutex<RequestQueue>,
-    woken: AtomicBool,
+    is_woken: AtomicBool,
     waker: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
@@ -149,19 +149,19 @@ impl Inbox {
     }
 
     fn wake(&self) {
-        if !self.woken.swap(true, Ordering::AcqRel)
+        if !self.is_woken.swap(true, Ordering::AcqRel)
             && let Some(waker) = self.waker.get()
         {
             waker();
         } else if self.waker.get().is_none() {
             // No waker yet. Setting one triggers a wakeup.
-            self.woken.store(false, Ordering::Release);
+            self.is_woken.store(false, Ordering::Release);
         }
     }
 
     /// Re-enables wakeups. The actor calls this before it drains the queues.
     pub(crate) fn rearm(&self) {
-        self.woken.store(false, Ordering::Release);
+        self.is_woken.store(false, Ordering::Release);
     }
 
     pub(crate) fn take_work(&self) -> VecDeque<Work> {
@@ -207,8 +207,9 @@ mod tests {
     #[test]
     fn groups_merge_only_with_same_confirmation() {
         let inbox = Inbox::default();
-        for (call, is_confirmed) in [(0..2, true), (2..3, true), (3..4, false), (4..6, false), (6..7, true)] {
-            assert_eq!(inbox.request_all(call.map(request), is_confirmed).len(), 0);
+        for (range, is_confirmed) in [(0..2, true), (2..3, true), (3..4, false), (4..6, false), (6..7, true)]
+        {
+            assert_eq!(inbox.request_all(range.map(request), is_confirmed).len(), 0);
         }
         let (groups, _) = inbox.take_requests(REQUESTS_PER_TURN);
         let groups: Vec<_> =
@@ -223,8 +224,11 @@ mod tests {
             let (request, reply) = request(number);
             assert!(inbox.request(request, reply).is_ok());
         }
-        let rest: Vec<_> = inbox.request_all((3_000..REQUESTS_MAX + 5).map(request), false).collect();
-        assert_eq!(numbers(&rest).collect::<Vec<_>>(), (REQUESTS_MAX..REQUESTS_MAX + 5).collect::<Vec<_>>());
+        let rejected: Vec<_> = inbox.request_all((3_000..REQUESTS_MAX + 5).map(request), false).collect();
+        assert_eq!(
+            numbers(&rejected).collect::<Vec<_>>(),
+            (REQUESTS_MAX..REQUESTS_MAX + 5).collect::<Vec<_>>()
+        );
         let (one_more, reply) = request(0);
         assert!(inbox.request(one_more, reply).is_err());
         let take = || {

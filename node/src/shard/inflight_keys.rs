@@ -42,7 +42,7 @@ pub(super) struct InflightKeys<R> {
 
 #[derive(Debug)]
 struct KeyEntry<R> {
-    request: [u8; 16],
+    request_hash: [u8; 16],
     waiters: Waiters<R>,
 }
 
@@ -62,10 +62,12 @@ impl<R> InflightKeys<R> {
         self.earliest_deadline = self.earliest_deadline.min(waiter.not_after);
         match self.by_scope.entry(key.scope) {
             Entry::Vacant(vacant) => {
-                vacant.insert(KeyEntry { request: key.request, waiters: smallvec![waiter] });
+                vacant.insert(KeyEntry { request_hash: key.request, waiters: smallvec![waiter] });
                 JoinResult::First
             }
-            Entry::Occupied(entry) if entry.get().request != key.request => JoinResult::KeyReused(waiter),
+            Entry::Occupied(entry) if entry.get().request_hash != key.request => {
+                JoinResult::KeyReused(waiter)
+            }
             Entry::Occupied(entry) if entry.get().waiters.len() >= WAITERS_MAX => JoinResult::Full(waiter),
             Entry::Occupied(mut entry) => {
                 entry.get_mut().waiters.push(waiter);

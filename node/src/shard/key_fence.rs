@@ -56,7 +56,7 @@ impl RefusedKeyFence {
     /// Returns whether the key `scope` was, or may have been, refused at or after `sent_at`.
     pub(super) fn is_fenced(&self, scope: &[u8; 16], sent_at: LogTime) -> bool {
         #[cfg(feature = "injected-bugs")]
-        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::LateTwin) {
+        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::DelayedDuplicate) {
             return false;
         }
         // Skip the previous generation for requests sent after it ended, which is the common case.

@@ -41,40 +41,46 @@ impl Sample {
 
 impl LeaderClockEstimate {
     /// Records a log time reported by the leader of `leader_term`, or by this node as it steps down.
-    pub(super) fn record(&mut self, at: ClockReading, leader_term: LeaderTerm, log_time: LogTime) {
+    pub(super) fn record(&mut self, reading: ClockReading, leader_term: LeaderTerm, log_time: LogTime) {
         if self.leader_term.is_some_and(|current| leader_term < current) {
             return;
         }
         // Discard all samples after a long gap, during which the leader may have been slewing down.
-        let is_stale = at.boot_ms.saturating_sub(self.last_sample_ms) > WINDOW.0;
+        let is_stale = reading.boot_ms.saturating_sub(self.last_sample_ms) > WINDOW.0;
         if self.leader_term != Some(leader_term) || is_stale {
             *self = LeaderClockEstimate {
                 leader_term: Some(leader_term),
-                window_start_ms: at.boot_ms,
+                window_start_ms: reading.boot_ms,
                 ..LeaderClockEstimate::default()
             };
         }
-        if at.boot_ms.saturating_sub(self.window_start_ms) > WINDOW.0 {
-            (self.previous_best, self.best, self.window_start_ms) = (self.best, None, at.boot_ms);
+        if reading.boot_ms.saturating_sub(self.window_start_ms) > WINDOW.0 {
+            (self.previous_best, self.best, self.window_start_ms) = (self.best, None, reading.boot_ms);
         }
-        self.last_sample_ms = at.boot_ms;
-        let sample = Sample { log_time, received_at_ms: at.boot_ms };
-        if self.best.is_none_or(|best| best.extrapolate(at.boot_ms) <= log_time) {
+        self.last_sample_ms = reading.boot_ms;
+        let sample = Sample { log_time, received_at_ms: reading.boot_ms };
+        if self.best.is_none_or(|best| best.extrapolate(reading.boot_ms) <= log_time) {
             self.best = Some(sample);
         }
     }
 
     /// Returns whether the last sample is from `leader_term` and younger than `max_age`.
-    pub(super) fn is_fresh(&self, leader_term: LeaderTerm, at: ClockReading, max_age: LogDuration) -> bool {
-        self.leader_term == Some(leader_term) && at.boot_ms.saturating_sub(self.last_sample_ms) < max_age.0
+    pub(super) fn is_fresh(
+        &self,
+        leader_term: LeaderTerm,
+        reading: ClockReading,
+        max_age: LogDuration,
+    ) -> bool {
+        self.leader_term == Some(leader_term)
+            && reading.boot_ms.saturating_sub(self.last_sample_ms) < max_age.0
     }
 
     /// Returns the estimated log time at `reading`, or `None` without a recent sample.
-    pub(super) fn now(&self, at: ClockReading) -> Option<LogTimeEstimate> {
+    pub(super) fn now(&self, reading: ClockReading) -> Option<LogTimeEstimate> {
         let term = self.leader_term?.term;
-        let age_ms = at.boot_ms.saturating_sub(self.last_sample_ms);
+        let age_ms = reading.boot_ms.saturating_sub(self.last_sample_ms);
         let candidates =
-            self.best.into_iter().chain(self.previous_best).map(|sample| sample.extrapolate(at.boot_ms));
+            self.best.into_iter().chain(self.previous_best).map(|sample| sample.extrapolate(reading.boot_ms));
         candidates.max().filter(|_| age_ms <= WINDOW.0).map(|log_time| LogTimeEstimate { term, log_time })
     }
 }

@@ -19,8 +19,12 @@ pub struct LeaderInfo {
 
 impl LeaderInfo {
     /// Returns the wire form, with the log time at `reading`.
-    pub fn to_response(&self, at: ClockReading) -> LeaderInfoResponse {
-        LeaderInfoResponse { leader_term: self.leader_term, now: self.clock.now(at), secret: self.secret }
+    pub fn to_response(&self, reading: ClockReading) -> LeaderInfoResponse {
+        LeaderInfoResponse {
+            leader_term: self.leader_term,
+            now: self.clock.now(reading),
+            secret: self.secret,
+        }
     }
 }
 

@@ -49,7 +49,7 @@ pub(super) struct LeaderState<R> {
     /// Set when a batch is lost, which suggests that this node is no longer the leader. Suspends proposing
     /// until the next tick, to avoid a tight loop of lost batches.
     pub(super) is_backing_off: bool,
-    batch_max: usize,
+    batch_weight_max: usize,
 }
 
 impl<R> LeaderState<R> {
@@ -59,7 +59,7 @@ impl<R> LeaderState<R> {
         leader_term: LeaderTerm,
         is_ready: bool,
         nonce: u64,
-        batch_max: usize,
+        batch_weight_max: usize,
         payment_admission: SharedPaymentAdmission,
     ) -> LeaderState<R> {
         LeaderState {
@@ -80,7 +80,7 @@ impl<R> LeaderState<R> {
             is_confirmed: false,
             should_advance_time: false,
             is_backing_off: false,
-            batch_max,
+            batch_weight_max,
         }
     }
 
@@ -90,12 +90,12 @@ impl<R> LeaderState<R> {
     }
 
     /// Returns whether any work is pending, or the clock is not anchored yet.
-    pub(super) fn needs_fast_ticks(&self, at: ClockReading) -> bool {
+    pub(super) fn needs_fast_ticks(&self, reading: ClockReading) -> bool {
         let is_idle = !self.is_backing_off
             && self.inflight.is_empty()
             && self.backlog() == 0
             && self.unconfirmed.is_empty();
-        !is_idle || self.now(at).is_none()
+        !is_idle || self.now(reading).is_none()
     }
 
     /// Returns the number of queued or parked commands.
@@ -104,46 +104,46 @@ impl<R> LeaderState<R> {
     }
 
     /// Returns the log time, or `None` until the leader is ready and its clock is anchored.
-    pub(super) fn now(&self, at: ClockReading) -> Option<LogTime> {
+    pub(super) fn now(&self, reading: ClockReading) -> Option<LogTime> {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::WallClock) {
-            return self.is_ready.then_some(LogTime(at.wall_ms));
+            return self.is_ready.then_some(LogTime(reading.wall_ms));
         }
-        if self.is_ready { self.clock.as_ref().map(|clock| clock.now(at)) } else { None }
+        if self.is_ready { self.clock.as_ref().map(|clock| clock.now(reading)) } else { None }
     }
 
     /// Steers or anchors the clock with `times`, which is empty if no quorum responded. Returns the wall
     /// clock spread if the clock was already anchored.
     pub(super) fn on_node_times(
         &mut self,
-        at: ClockReading,
-        newest: LogTime,
+        reading: ClockReading,
+        last_entry_time: LogTime,
         times: Vec<NodeTime>,
     ) -> Option<LogDuration> {
         if let Some(clock) = &mut self.clock {
-            return Some(clock.steer(at, &times));
+            return Some(clock.steer(reading, &times));
         }
         if !times.is_empty() {
-            self.node_times = Some((at, times));
-            self.try_anchor_clock(at, newest);
+            self.node_times = Some((reading, times));
+            self.try_anchor_clock(reading, last_entry_time);
         }
         None
     }
 
     /// Anchors the clock once the leader is ready and node times have arrived.
-    pub(super) fn try_anchor_clock(&mut self, at: ClockReading, newest: LogTime) {
+    pub(super) fn try_anchor_clock(&mut self, reading: ClockReading, last_entry_time: LogTime) {
         let Some((received_at, times)) = self.node_times.take_if(|_| self.is_ready) else { return };
-        let elapsed = LogDuration(at.boot_ms.saturating_sub(received_at.boot_ms));
+        let elapsed = LogDuration(reading.boot_ms.saturating_sub(received_at.boot_ms));
         let times: Vec<NodeTime> = times.into_iter().map(|time| time.after(elapsed)).collect();
-        let clock = LogClock::anchored(at, newest, &times);
-        self.key_fence.start_term(clock.now(at));
+        let clock = LogClock::anchored(reading, last_entry_time, &times);
+        self.key_fence.start_term(clock.now(reading));
         self.clock = Some(clock);
     }
 
     /// Sends `reply` after the next successful leadership check, or now if already confirmed.
     pub(super) fn reply_when_confirmed(&mut self, ctx: &mut Context<'_, R>, waiter: Waiter<R>, reply: Reply) {
         #[cfg(feature = "injected-bugs")]
-        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NoConfirmation) {
+        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NoLeadershipCheck) {
             return ctx.reply(waiter.reply, reply);
         }
         if self.is_confirmed {
@@ -174,7 +174,7 @@ impl<R> LeaderState<R> {
         waiters: Waiters<R>,
         reply: &Reply,
     ) {
-        if let (Some(key), Some(now)) = (key, self.now(ctx.at)) {
+        if let (Some(key), Some(now)) = (key, self.now(ctx.reading)) {
             self.key_fence.record_refusal(key.scope, now);
         }
         for waiter in waiters {
@@ -252,13 +252,13 @@ impl<R> LeaderState<R> {
         if self.is_backing_off {
             return;
         }
-        let Some(now) = self.now(ctx.at) else { return };
-        let capped = engine.capped_time(now, limits::DUE_TIMERS_MAX);
-        if capped < now {
+        let Some(now) = self.now(ctx.reading) else { return };
+        let capped_time = engine.capped_time(now, limits::DUE_TIMERS_MAX);
+        if capped_time < now {
             // Too many timers are due for one batch. Advance log time in steps with empty batches, so that no
             // command gets a lagging timestamp.
             if self.inflight.is_empty() {
-                self.propose(engine, ctx, capped, 0);
+                self.propose(engine, ctx, capped_time, 0);
             }
             return;
         }
@@ -276,11 +276,11 @@ impl<R> LeaderState<R> {
     /// Returns how many queued commands fit in one batch, at least one.
     fn batch_len(&self) -> usize {
         let mut weight = 0;
-        let fits = self.queued.iter().take_while(|pending| {
+        let fitting = self.queued.iter().take_while(|pending| {
             weight += entry::weight(&pending.proposal.command);
-            weight <= self.batch_max
+            weight <= self.batch_weight_max
         });
-        fits.count().max(1)
+        fitting.count().max(1)
     }
 
     /// Proposes the first `count` queued commands as one batch.
@@ -292,15 +292,16 @@ impl<R> LeaderState<R> {
         ctx.record_dequeued(&arrivals);
         let commands = proposals.len();
         // Use the active rules version. Other nodes may not support this node's newest one yet.
-        let batch = Arc::new(NumberedBatch { nonce, batch: Batch { now, rules: engine.rules(), proposals } });
+        let batch =
+            Arc::new(NumberedBatch { nonce, batch: Batch { now, rules: engine.active_rules(), proposals } });
         let payload = entry::to_payload(&batch);
-        self.inflight.insert(batch, metas, ctx.at.boot_us);
+        self.inflight.insert(batch, metas, ctx.reading.boot_us);
         ctx.actions.push(Action::Propose { nonce, leader_term: self.leader_term, payload, commands });
     }
 
     /// Replies to expired waiters and drops expired commands that were not proposed yet.
     pub(super) fn time_out_requests(&mut self, ctx: &mut Context<'_, R>) {
-        let Some(now) = self.now(ctx.at) else { return };
+        let Some(now) = self.now(ctx.reading) else { return };
         let mut expired = self.take_queued(|pending| pending.proposal.not_after < now);
         expired.append(&mut self.parked.take_expired(now));
         ctx.record_dequeued(&expired.iter().map(|pending| pending.meta.arrived_at).collect::<Vec<_>>());

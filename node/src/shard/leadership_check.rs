@@ -75,9 +75,9 @@ impl LeadershipCheck {
     /// Runs one round. Returns `true` if this node led `leader_term` at or after the start of the call.
     pub async fn confirm(&self, leader_term: LeaderTerm) -> bool {
         let Some(members) = self.members(leader_term) else { return false };
-        let query_all =
+        let should_query_all =
             self.rounds_started.fetch_add(1, Ordering::Relaxed).is_multiple_of(QUERY_ALL_INTERVAL);
-        let hedge_delay = if query_all { Duration::ZERO } else { HEDGE_DELAY };
+        let hedge_delay = if should_query_all { Duration::ZERO } else { HEDGE_DELAY };
         let fastest = self.fastest().clone();
         let deadline = Instant::now() + ROUND_TIMEOUT;
         let query = async |node| {
@@ -94,9 +94,9 @@ impl LeadershipCheck {
     /// Returns whether `node` and this node form a quorum for `leader_term`. If so, a fresh vote from `node`
     /// is equivalent to a round.
     pub fn is_confirmed_by(&self, node: NodeId, leader_term: LeaderTerm) -> bool {
-        let both = BTreeSet::from([self.local_id, node]);
+        let pair = BTreeSet::from([self.local_id, node]);
         self.members(leader_term)
-            .is_some_and(|members| members::is_quorum(members.membership().get_joint_config(), &both))
+            .is_some_and(|members| members::is_quorum(members.membership().get_joint_config(), &pair))
     }
 
     fn fastest(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
@@ -106,16 +106,17 @@ impl LeadershipCheck {
     /// Returns the membership, if it is up to date and this node still votes for `leader_term`.
     fn members(&self, leader_term: LeaderTerm) -> Option<Arc<StoredMembership>> {
         // Read the Raft metrics first, since the log is never behind them.
-        let known = Arc::clone(&self.raft.get()?.server_metrics().borrow_watched().membership_config);
-        let is_current = !is_outdated(*known.log_id(), self.log.latest_membership(), leader_term);
-        (is_current && self.votes_for(leader_term)).then_some(known)
+        let membership = Arc::clone(&self.raft.get()?.server_metrics().borrow_watched().membership_config);
+        let is_current = !is_outdated(*membership.log_id(), self.log.latest_membership(), leader_term);
+        (is_current && self.votes_for(leader_term)).then_some(membership)
     }
 }
 
 /// Returns whether this leader has appended a membership entry newer than `in_metrics`. Such an entry takes
 /// effect before the Raft metrics show it.
-fn is_outdated(known: Option<LogId>, newest: Option<LogId>, leader_term: LeaderTerm) -> bool {
-    newest.is_some_and(|newest| LeaderTerm::from(newest.leader_id) == leader_term && known < Some(newest))
+fn is_outdated(in_metrics: Option<LogId>, in_log: Option<LogId>, leader_term: LeaderTerm) -> bool {
+    in_log
+        .is_some_and(|newest| LeaderTerm::from(newest.leader_id) == leader_term && in_metrics < Some(newest))
 }
 
 fn is_vote_for(vote: Option<Vote>, leader_term: LeaderTerm) -> bool {
@@ -133,9 +134,9 @@ async fn collect_quorum(
     deadline: Instant,
     query: impl AsyncFn(NodeId) -> bool,
 ) -> Option<BTreeSet<NodeId>> {
-    let others: BTreeSet<NodeId> =
+    let other_voters: BTreeSet<NodeId> =
         voters.iter().flatten().copied().filter(|&node| node != local_id).collect();
-    let mut rest = others.intersection(fastest).chain(others.difference(fastest));
+    let mut unqueried = other_voters.intersection(fastest).chain(other_voters.difference(fastest));
     let mut agreed = BTreeSet::from([local_id]);
     // Nodes that have agreed or whose response is pending.
     let mut candidates = agreed.clone();
@@ -145,7 +146,7 @@ async fn collect_quorum(
     while !members::is_quorum(voters, &agreed) {
         let should_hedge = Instant::now() >= wake_at;
         while should_hedge || !members::is_quorum(voters, &candidates) {
-            let Some(&node) = rest.next() else { break };
+            let Some(&node) = unqueried.next() else { break };
             candidates.insert(node);
             pending.push(query_node(node));
         }
@@ -239,8 +240,8 @@ mod tests {
             None,
             "responses miss the deadline"
         );
-        let run_round = async |voters: &[BTreeSet<NodeId>], yes: &[NodeId]| {
-            let query = async |node| yes.contains(&node);
+        let run_round = async |voters: &[BTreeSet<NodeId>], agreeing: &[NodeId]| {
+            let query = async |node| agreeing.contains(&node);
             collect_quorum(voters, 1, &BTreeSet::new(), HEDGE_DELAY, Instant::now() + ROUND_TIMEOUT, query)
                 .await
         };

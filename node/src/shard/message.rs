@@ -96,7 +96,7 @@ pub enum Action<R> {
     /// Sends a reply.
     Reply(R, Reply),
     /// Publishes new events. `None` means that events occurred but were not collected.
-    Publish(Option<Vec<Event>>),
+    PublishEvents(Option<Vec<Event>>),
     /// Records the latency of requests that completed a stage.
     RecordStage {
         /// The completed stage.
@@ -104,7 +104,7 @@ pub enum Action<R> {
         /// Time spent in the stage.
         micros: u64,
         /// Number of requests.
-        attempts: usize,
+        requests: usize,
     },
 }
 
@@ -120,28 +120,28 @@ pub struct Deadlines {
 /// The current time and the action buffer for one call into the core.
 pub struct Context<'a, R> {
     /// The current time.
-    pub at: ClockReading,
+    pub reading: ClockReading,
     /// Actions to perform, in order.
     pub actions: &'a mut Vec<Action<R>>,
 }
 
 impl<R> Context<'_, R> {
-    pub(super) fn reply(&mut self, to: R, reply: Reply) {
-        self.actions.push(Action::Reply(to, reply));
+    pub(super) fn reply(&mut self, reply_to: R, reply: Reply) {
+        self.actions.push(Action::Reply(reply_to, reply));
     }
 
     /// Records that a number of `requests` completed `stage`, which they entered at `started_at`.
-    pub(super) fn record_stage(&mut self, stage: Stage, started_at: u64, attempts: usize) {
-        if attempts > 0 {
-            let micros = self.at.boot_us.saturating_sub(started_at);
-            self.actions.push(Action::RecordStage { stage, micros, attempts });
+    pub(super) fn record_stage(&mut self, stage: Stage, started_at: u64, requests: usize) {
+        if requests > 0 {
+            let micros = self.reading.boot_us.saturating_sub(started_at);
+            self.actions.push(Action::RecordStage { stage, micros, requests });
         }
     }
 
     /// Records the queue latency of requests that were just proposed or decided. Runs of equal arrival times
     /// are recorded together.
     pub(super) fn record_dequeued(&mut self, arrivals: &[u64]) {
-        for run in arrivals.chunk_by(|one, next| one == next) {
+        for run in arrivals.chunk_by(|previous, next| previous == next) {
             self.record_stage(Stage::Queue, run[0], run.len());
         }
     }

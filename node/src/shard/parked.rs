@@ -16,12 +16,12 @@ pub(super) struct ParkedAttempts<R> {
     queues: BTreeMap<ProductId, BTreeMap<u64, PendingProposal<R>>>,
     /// The product of each parked request, by deadline and sequence number.
     deadlines: BTreeMap<(LogTime, u64), ProductId>,
-    next_ticket: u64,
+    next_sequence: u64,
 }
 
 impl<R> Default for ParkedAttempts<R> {
     fn default() -> ParkedAttempts<R> {
-        ParkedAttempts { queues: BTreeMap::new(), deadlines: BTreeMap::new(), next_ticket: 0 }
+        ParkedAttempts { queues: BTreeMap::new(), deadlines: BTreeMap::new(), next_sequence: 0 }
     }
 }
 
@@ -40,10 +40,10 @@ impl<R> ParkedAttempts<R> {
 
     /// Appends a request to its product's queue in O(log n).
     pub(super) fn park(&mut self, product: ProductId, pending: PendingProposal<R>) {
-        let ticket = self.next_ticket;
-        self.next_ticket += 1;
-        self.deadlines.insert((pending.proposal.not_after, ticket), product.clone());
-        self.queues.entry(product).or_default().insert(ticket, pending);
+        let sequence = self.next_sequence;
+        self.next_sequence += 1;
+        self.deadlines.insert((pending.proposal.not_after, sequence), product.clone());
+        self.queues.entry(product).or_default().insert(sequence, pending);
     }
 
     /// Returns the products that have parked requests.
@@ -57,9 +57,9 @@ impl<R> ParkedAttempts<R> {
 
     /// Removes the head of the product's queue in O(log n).
     pub(super) fn pop(&mut self, product: &ProductId) -> Option<PendingProposal<R>> {
-        let ticket = *self.queues.get(product)?.first_key_value()?.0;
-        let pending = self.take(product, ticket)?;
-        self.deadlines.remove(&(pending.proposal.not_after, ticket));
+        let sequence = *self.queues.get(product)?.first_key_value()?.0;
+        let pending = self.take(product, sequence)?;
+        self.deadlines.remove(&(pending.proposal.not_after, sequence));
         Some(pending)
     }
 
@@ -67,8 +67,8 @@ impl<R> ParkedAttempts<R> {
     pub(super) fn take_expired(&mut self, now: LogTime) -> Vec<PendingProposal<R>> {
         let mut expired = Vec::new();
         while let Some(first) = self.deadlines.first_entry().filter(|first| first.key().0 < now) {
-            let ((_, ticket), product) = first.remove_entry();
-            expired.extend(self.take(&product, ticket));
+            let ((_, sequence), product) = first.remove_entry();
+            expired.extend(self.take(&product, sequence));
         }
         expired
     }
@@ -78,9 +78,9 @@ impl<R> ParkedAttempts<R> {
         std::mem::take(&mut self.queues).into_values().flat_map(BTreeMap::into_values).collect()
     }
 
-    fn take(&mut self, product: &ProductId, ticket: u64) -> Option<PendingProposal<R>> {
+    fn take(&mut self, product: &ProductId, sequence: u64) -> Option<PendingProposal<R>> {
         let queue = self.queues.get_mut(product)?;
-        let pending = queue.remove(&ticket);
+        let pending = queue.remove(&sequence);
         if queue.is_empty() {
             self.queues.remove(product);
         }

@@ -70,8 +70,8 @@ impl ProposerTask {
                     let Some(request) = request else { return };
                     pending.push(self.submit(request).await);
                 }
-                Some((nonce, lost)) = pending.next(), if !pending.is_empty() => {
-                    if let Some(is_certain) = lost {
+                Some((nonce, loss)) = pending.next(), if !pending.is_empty() => {
+                    if let Some(is_certain) = loss {
                         self.inbox.push_work(Work::Message(Message::BatchLost { nonce, is_certain }));
                     }
                 }
@@ -92,7 +92,7 @@ impl ProposerTask {
             }
         };
         async move {
-            let lost = match submitted {
+            let loss = match submitted {
                 Err(is_certain) => Some(is_certain),
                 Ok(()) => match done.await {
                     Ok(Ok(_applied)) => None,
@@ -101,7 +101,7 @@ impl ProposerTask {
                     Err(_dropped) => Some(false),
                 },
             };
-            (request.nonce, lost)
+            (request.nonce, loss)
         }
     }
 }

@@ -49,10 +49,10 @@ impl ShardOp {
     }
 
     /// Returns the rules version that a leader needs to decode this operation.
-    pub fn rules(&self) -> u16 {
+    pub fn required_rules(&self) -> u16 {
         match self {
-            ShardOp::Command(command, _) => command.rules(),
-            ShardOp::Query(query) => query.rules(),
+            ShardOp::Command(command, _) => command.required_rules(),
+            ShardOp::Query(query) => query.required_rules(),
         }
     }
 
@@ -84,7 +84,7 @@ pub enum Reply {
     /// The command was applied or the query was answered.
     Done {
         /// The result for the caller.
-        answer: ShardResponse,
+        response: ShardResponse,
         /// Whether the result comes from an earlier request with the same key.
         replayed: bool,
     },

@@ -23,9 +23,9 @@ impl SnapshotTrigger {
     /// another they would otherwise snapshot at the same entry and slow down together. The same applies to
     /// equally busy shards on one node.
     pub fn new(min_log_bytes: u64, snapshot_bytes: u64, node: NodeId, shard: ShardId) -> SnapshotTrigger {
-        let number = (node % 8) + u64::from(shard.0) * 3;
+        let slot = (node % 8) + u64::from(shard.0) * 3;
         // Multiplying by 5 gives consecutive slots margins that are far apart.
-        SnapshotTrigger { min_log_bytes, snapshot_bytes, stagger: number * 5 % 8, log_bytes: 0 }
+        SnapshotTrigger { min_log_bytes, snapshot_bytes, stagger: slot * 5 % 8, log_bytes: 0 }
     }
 
     /// Counts applied log bytes and returns whether a snapshot is due. The threshold is at least the size of
@@ -78,12 +78,12 @@ mod tests {
 
     #[test]
     fn replicas_snapshot_at_different_points() {
-        let next = |node, shard| {
+        let threshold = |node, shard| {
             let mut trigger = SnapshotTrigger::new(3_200, 0, node, ShardId(shard));
             (1..=4_000).find(|_| trigger.record_applied(1)).expect("margin is at most 25%")
         };
         for shard in 0..8 {
-            let mut thresholds = [1, 2, 3].map(|node| next(node, shard));
+            let mut thresholds = [1, 2, 3].map(|node| threshold(node, shard));
             thresholds.sort_unstable();
             let [first, second, third] = thresholds;
             assert!(first >= 3_200 && second - first >= 100 && third - second >= 100, "{thresholds:?}");

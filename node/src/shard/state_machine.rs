@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::snapshot::{Loader, StateSnapshot};
-use engine::{Batch, RULES, ShardId};
+use engine::{Batch, MAX_RULES, ShardId};
 use futures_util::{Stream, StreamExt};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
@@ -43,7 +43,7 @@ pub struct ShardStateMachine {
     inbox: Arc<Inbox>,
     snapshots: SnapshotStore,
     /// Newest rules version that this node supports.
-    supported_rules: u16,
+    max_rules: u16,
     applied: Option<LogId>,
     membership: StoredMembership,
     /// Cancelled on drop, to abandon any snapshot being written.
@@ -61,13 +61,13 @@ impl ShardStateMachine {
         let applied = snapshot.and_then(|meta| meta.last_log_id);
         let membership = snapshot.map(|meta| meta.last_membership.clone()).unwrap_or_default();
         let shutdown = CancellationToken::new();
-        ShardStateMachine { shard, inbox, snapshots, supported_rules: RULES, applied, membership, shutdown }
+        ShardStateMachine { shard, inbox, snapshots, max_rules: MAX_RULES, applied, membership, shutdown }
     }
 
     /// Sets the newest rules version that this node supports.
     #[must_use]
-    pub fn with_supported_rules(mut self, supported: u16) -> ShardStateMachine {
-        self.supported_rules = supported;
+    pub fn with_max_rules(mut self, max_rules: u16) -> ShardStateMachine {
+        self.max_rules = max_rules;
         self
     }
 
@@ -111,11 +111,11 @@ impl ShardStateMachine {
     /// Exits the process if `batch` activates an unsupported rules version. The state would diverge from that
     /// point on, and later entries might not decode.
     fn check_rules_version(&self, log_id: LogId, batch: &Batch) {
-        let (shard, supported) = (self.shard, self.supported_rules);
-        if let Some(version) = batch.activated_rules().filter(|&version| version > supported) {
+        let (shard, max_rules) = (self.shard, self.max_rules);
+        if let Some(version) = batch.activated_rules().filter(|&version| version > max_rules) {
             process::fail(&format!(
                 "shard {shard} requires rules version {version} from {log_id}, but this node supports only \
-                 versions 1 to {supported}: exiting with data intact; start this node with a newer flashsale"
+                 versions 1 to {max_rules}: exiting with data intact; start this node with a newer flashsale"
             ));
         }
     }
@@ -181,8 +181,8 @@ impl RaftStateMachine<Types> for ShardStateMachine {
         let applied = meta
             .last_log_id
             .ok_or_else(|| io::Error::other("cannot install a snapshot that covers no entries"))?;
-        let (shard, supported, bytes) = (self.shard, self.supported_rules, snapshot.file_bytes());
-        let engine = blocking::run(move || load(shard, &snapshot, supported)).await??;
+        let (shard, max_rules, bytes) = (self.shard, self.max_rules, snapshot.file_bytes());
+        let engine = blocking::run(move || load(shard, &snapshot, max_rules)).await??;
         let (done, installed) = oneshot::channel();
         self.inbox.push_work(Work::InstallSnapshot { engine: Box::new(engine), applied, done });
         self.inbox.push_work(Work::SnapshotSaved(bytes));
@@ -305,26 +305,26 @@ fn write_snapshot(
 ///
 /// # Errors
 /// Fails if the file cannot be read, is not a snapshot of `shard`, or needs a newer rules version.
-pub fn load(shard: ShardId, snapshot: &SnapshotFile, supported: u16) -> io::Result<engine::Shard> {
+pub fn load(shard: ShardId, snapshot: &SnapshotFile, max_rules: u16) -> io::Result<engine::Shard> {
     let invalid_data = |error: &dyn std::fmt::Display| {
         io::Error::new(
             io::ErrorKind::InvalidData,
             format!("cannot load the snapshot of shard {shard}: {error}"),
         )
     };
-    let mut loader = Loader::new(shard).with_max_rules(supported);
+    let mut loader = Loader::new(shard).with_max_rules(max_rules);
     let (mut offset, mut buffer) = (0, Vec::new());
     loop {
-        let read = snapshot.read_at(offset, READ_BYTES).map_err(io::Error::other)?;
-        offset += read.len() as u64;
-        buffer.extend_from_slice(&read);
+        let bytes = snapshot.read_at(offset, READ_BYTES).map_err(io::Error::other)?;
+        offset += bytes.len() as u64;
+        buffer.extend_from_slice(&bytes);
         let mut rest = buffer.as_slice();
         while let Some((chunk, tail)) = next_chunk(rest) {
             loader.feed(chunk).map_err(|error| invalid_data(&error))?;
             rest = tail;
         }
         buffer = rest.to_vec();
-        if read.is_empty() {
+        if bytes.is_empty() {
             break;
         }
     }
@@ -374,7 +374,7 @@ mod tests {
         let [throttled, bypassed] = [false, true].map(|is_bypassed| {
             let disk = SimDisk::new();
             let snapshots =
-                SnapshotStore::open(disk.process(), Path::new("/snapshots")).expect("store opens");
+                SnapshotStore::open(disk.process_handle(), Path::new("/snapshots")).expect("store opens");
             let _guard = is_bypassed.then(|| snapshots.throttle_bypass().engage());
             let (chunks, shutdown) = (std::iter::repeat_n(vec![7; 64 << 10], 16), CancellationToken::new());
             write_snapshot(&snapshots, ShardId(0), SnapshotMeta::default(), chunks, &shutdown)

@@ -31,7 +31,7 @@ pub struct ShardStats {
     /// Commands per batch.
     pub batch_commands: Histogram,
     /// Duration of a leadership check.
-    pub confirm_us: Histogram,
+    pub leadership_check_us: Histogram,
     /// Time spent applying committed entries.
     pub apply_us: Histogram,
     /// Time from receiving a request's headers until its command is submitted to the shard, for requests
@@ -51,22 +51,22 @@ pub struct ShardStats {
     compared_index: AtomicU64,
     differing_replicas: AtomicU64,
     clock_spread_ms: AtomicU64,
-    rules: AtomicU16,
+    active_rules: AtomicU16,
     agreed_rules: AtomicU16,
     alarms: [AtomicU64; 4],
 }
 
 impl Default for ShardStats {
     fn default() -> ShardStats {
-        let times = || Histogram::new(Scale::LATENCY);
+        let latency = || Histogram::new(Scale::LATENCY);
         ShardStats {
             batch_commands: Histogram::new(BATCH_SIZE_SCALE),
-            confirm_us: times(),
-            apply_us: times(),
-            gateway_us: times(),
-            queue_us: times(),
-            commit_us: times(),
-            forward_us: times(),
+            leadership_check_us: latency(),
+            apply_us: latency(),
+            gateway_us: latency(),
+            queue_us: latency(),
+            commit_us: latency(),
+            forward_us: latency(),
             min_wait_us: WindowedMin::default(),
             applied_index: AtomicU64::default(),
             event_sequence: watch::Sender::new(0),
@@ -74,7 +74,7 @@ impl Default for ShardStats {
             compared_index: AtomicU64::default(),
             differing_replicas: AtomicU64::default(),
             clock_spread_ms: AtomicU64::default(),
-            rules: AtomicU16::default(),
+            active_rules: AtomicU16::default(),
             agreed_rules: AtomicU16::default(),
             alarms: Default::default(),
         }
@@ -87,10 +87,10 @@ impl ShardStats {
     }
 
     pub(crate) fn record_leadership_check(&self, elapsed: Duration) {
-        self.confirm_us.record_duration(elapsed);
+        self.leadership_check_us.record_duration(elapsed);
     }
 
-    pub(crate) fn record_stage(&self, stage: Stage, micros: u64, attempts: usize) {
+    pub(crate) fn record_stage(&self, stage: Stage, micros: u64, requests: usize) {
         let histogram = match stage {
             Stage::Queue => &self.queue_us,
             Stage::Commit => &self.commit_us,
@@ -98,7 +98,7 @@ impl ShardStats {
         if stage == Stage::Queue {
             self.min_wait_us.record(clock::boot_us(), micros);
         }
-        histogram.record_many(micros, attempts);
+        histogram.record_many(micros, requests);
     }
 
     /// Records the round-trip time of a forwarded batch.
@@ -116,8 +116,8 @@ impl ShardStats {
         self.event_sequence.send_if_modified(|newest| std::mem::replace(newest, sequence) != sequence);
     }
 
-    pub(crate) fn set_backlog(&self, waiting: usize) {
-        self.backlog.store(u64::try_from(waiting).unwrap_or(u64::MAX), Ordering::Relaxed);
+    pub(crate) fn set_backlog(&self, commands: usize) {
+        self.backlog.store(u64::try_from(commands).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     pub(crate) fn set_clock_spread(&self, spread: LogDuration) {
@@ -138,19 +138,19 @@ impl ShardStats {
         self.differing_replicas.store(u64::try_from(differing).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    pub(crate) fn set_rules(&self, rules: u16) {
-        self.rules.store(rules, Ordering::Relaxed);
+    pub(crate) fn set_active_rules(&self, version: u16) {
+        self.active_rules.store(version, Ordering::Relaxed);
     }
 
     /// Records the newest rules version that all members support. Returns whether it changed.
-    pub(crate) fn set_agreed_rules(&self, rules: u16) -> bool {
-        self.agreed_rules.swap(rules, Ordering::Relaxed) != rules
+    pub(crate) fn set_agreed_rules(&self, version: u16) -> bool {
+        self.agreed_rules.swap(version, Ordering::Relaxed) != version
     }
 
     /// Returns the rules version active on this replica.
-    pub fn rules(&self) -> u16 {
+    pub fn active_rules(&self) -> u16 {
         // The value is 0 until the actor first publishes it, and versions start at 1.
-        self.rules.load(Ordering::Relaxed).max(1)
+        self.active_rules.load(Ordering::Relaxed).max(1)
     }
 
     /// Returns the newest rules version that all members supported when this node last tried to upgrade the

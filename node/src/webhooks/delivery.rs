@@ -42,10 +42,10 @@ impl<O: Outbox> EndpointWorker<O> {
     /// Delivers batches in order, starting after the `delivered` cursor.
     async fn deliver(&self, shard: ShardId, delivered: &watch::Sender<u64>) -> Infallible {
         loop {
-            let last = *delivered.borrow();
-            let batch = self.outbox.next_batch(shard, last).await;
+            let cursor = *delivered.borrow();
+            let batch = self.outbox.next_batch(shard, cursor).await;
             self.deliver_batch(shard, &batch).await;
-            delivered.send_replace(batch.last);
+            delivered.send_replace(batch.last_sequence);
         }
     }
 
@@ -69,16 +69,16 @@ impl<O: Outbox> EndpointWorker<O> {
     /// Retries `batch` until the endpoint accepts it.
     async fn deliver_batch(&self, shard: ShardId, batch: &EventBatch) {
         let webhook = &*self.endpoint.name;
-        if batch.missed > 0 {
-            warn!(webhook, %shard, missed = batch.missed, "webhook fell too far behind: events were dropped");
-            self.metrics.record_missed(webhook, batch.missed);
+        if batch.missed_events > 0 {
+            warn!(webhook, %shard, missed = batch.missed_events, "webhook fell too far behind: events were dropped");
+            self.metrics.record_missed(webhook, batch.missed_events);
         }
         let Some(body) = &batch.body else { return };
         let (mut failed, mut last_error) = (0, String::new());
         loop {
-            let attempt =
+            let response =
                 timeout(self.policy.timeout, post(&self.client, &self.endpoint, &batch.id, body.clone()));
-            let Err(why) = attempt.await.unwrap_or(Err(DeliveryError::Timeout)) else { break };
+            let Err(why) = response.await.unwrap_or(Err(DeliveryError::Timeout)) else { break };
             failed += 1;
             self.metrics.record_delivery(webhook, why.outcome());
             self.metrics.set_failures(webhook, shard, failed);

@@ -11,11 +11,11 @@ pub struct EventBatch {
     /// Delivery id. Two batches have the same id only if they have the same events.
     pub id: String,
     /// Sequence number of the last event.
-    pub last: u64,
+    pub last_sequence: u64,
     /// Request body, or `None` if the endpoint subscribes to none of the events.
     pub body: Option<Bytes>,
     /// Number of preceding events that were dropped because the endpoint fell too far behind.
-    pub missed: u64,
+    pub missed_events: u64,
 }
 
 /// One endpoint's view of the events of all shards.

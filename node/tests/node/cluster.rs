@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::command::PutProduct;
-use engine::{Command, CommandResult, Description, LogDuration, LogTime, Money, PaymentMode, ShardId};
+use engine::{Command, CommandResult, LogDuration, LogTime, Money, PaymentMode, SaleTerms, ShardId};
 use futures_util::StreamExt;
 use node::shard::payment_admission::AdmitAll;
 use node::shard::request::ShardOp;
@@ -93,13 +93,13 @@ pub(crate) fn config(node: u64, members: BTreeMap<u64, String>, data_dir: &Path)
         http: String::new(),
         members,
         shards: 1,
-        data: data_dir.join(node.to_string()),
+        data_dir: data_dir.join(node.to_string()),
         timing: TIMING,
         segment_bytes: 4 << 20,
         cache_bytes: 16 << 20,
         snapshot_log_bytes: 64 << 20,
         retained_entries: Config::RETAINED_ENTRIES,
-        rules: engine::RULES,
+        max_rules: engine::MAX_RULES,
     }
 }
 
@@ -129,7 +129,7 @@ pub(crate) async fn put_products(node: &Node, numbers: std::ops::Range<usize>) {
 }
 
 pub(crate) fn product(number: usize) -> PutProduct {
-    let description = Description {
+    let terms = SaleTerms {
         name: "A thing".parse().unwrap(),
         price: Money { amount: 100, currency: "usd".parse().unwrap() },
         stock: 7,
@@ -141,5 +141,5 @@ pub(crate) fn product(number: usize) -> PutProduct {
         payment: PaymentMode::External,
         lanes: 1,
     };
-    PutProduct { product: format!("product-{number}").parse().unwrap(), description, if_revision: None }
+    PutProduct { product: format!("product-{number}").parse().unwrap(), terms, if_revision: None }
 }

@@ -103,9 +103,9 @@ async fn live_leader_survives_refused_connections_and_partition() {
     partition.cancel();
     // Node 3 requests a pre-vote from node 2. A second request shows that the first was denied.
     let pre_votes = || partitioned.peers().counters().frames(Direction::Out, FrameKind::PreVote);
-    let before = pre_votes();
+    let pre_votes_before = pre_votes();
     wait_until("the leader changes or the pre-vote is denied", async || {
-        leaders([refused]) != [Some(1)] || pre_votes() >= before + 2
+        leaders([refused]) != [Some(1)] || pre_votes() >= pre_votes_before + 2
     })
     .await;
     assert_eq!(leaders([&cluster.leader, refused]), [Some(1); 2]);

@@ -51,8 +51,8 @@ async fn leader_reports_replication_lag() {
     .await;
     assert_eq!(lags(&cluster.followers[0]), BTreeMap::new(), "followers report no lag");
 
-    let third = cluster.followers.pop().unwrap();
-    third.stop().await;
+    let stopped_follower = cluster.followers.pop().unwrap();
+    stopped_follower.stop().await;
     put_products(&cluster.leader, 10..30).await;
     wait_until("only the stopped follower lags", async || {
         let lags = lags(&cluster.leader);
@@ -65,10 +65,10 @@ async fn leader_reports_replication_lag() {
 #[tokio::test(flavor = "local")]
 async fn forwarded_reads_skip_leadership_check() {
     let cluster = Cluster::start().await;
-    let checks = || stats(&cluster.leader).confirm_us.count();
+    let checks = || stats(&cluster.leader).leadership_check_us.count();
     let query = async |node: &Node| {
-        let missing = ShardOp::Query(Query::Product("missing".parse().unwrap()));
-        let result = node.request(SHARD, missing, Instant::now() + TEST_TIMEOUT).await;
+        let op = ShardOp::Query(Query::Product("missing".parse().unwrap()));
+        let result = node.request(SHARD, op, Instant::now() + TEST_TIMEOUT).await;
         assert_eq!(result, Ok(CommandResult::Refused(Refusal::NotFound)));
     };
     let before = checks();
@@ -90,14 +90,14 @@ async fn large_reports_are_complete() {
     let reports = cluster.followers[1].reports(SHARD, true, None).await;
     assert_eq!(reports.iter().map(|report| report.node).collect::<Vec<_>>(), [3, 1, 2]);
     for report in &reports {
-        let audit = report.audited.as_ref().unwrap();
+        let audit = report.audit.as_ref().unwrap();
         assert!(audit.hash_matches);
         assert_eq!(audit.products.len(), PRODUCTS, "node {}", report.node);
-        assert_eq!(audit.products, reports[0].audited.as_ref().unwrap().products, "node {}", report.node);
+        assert_eq!(audit.products, reports[0].audit.as_ref().unwrap().products, "node {}", report.node);
         assert!(audit.products.iter().all(engine::ProductAudit::is_consistent));
     }
     let filtered = cluster.followers[1].reports(SHARD, true, Some("product-7".parse().unwrap())).await;
-    assert!(filtered.iter().all(|report| report.audited.as_ref().unwrap().products.len() == 1));
-    assert!(cluster.leader.reports(SHARD, false, None).await.iter().all(|report| report.audited.is_none()));
+    assert!(filtered.iter().all(|report| report.audit.as_ref().unwrap().products.len() == 1));
+    assert!(cluster.leader.reports(SHARD, false, None).await.iter().all(|report| report.audit.is_none()));
     cluster.stop().await;
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::command::{PutProduct, Reserve};
-use engine::{Command, CommandResult, Description, IdempotencyScope, OrderId, ReservationId};
+use engine::{Command, CommandResult, IdempotencyScope, OrderId, ReservationId, SaleTerms};
 use node::shard::payment_admission::AdmitAll;
 use node::shard::request::ShardOp;
 use node::{Error, Node};
@@ -26,14 +26,19 @@ type Addresses = BTreeMap<u64, String>;
 
 struct UpgradeCluster {
     addresses: Addresses,
-    data: TempDir,
+    data_dir: TempDir,
     nodes: BTreeMap<u64, Node>,
     sold: Cell<u64>,
 }
 
-async fn start_node(node: u64, rules: u16, addresses: &Addresses, data: &Path) -> Result<Node, Error> {
+async fn start_node(
+    node: u64,
+    max_rules: u16,
+    addresses: &Addresses,
+    data_dir: &Path,
+) -> Result<Node, Error> {
     let listener = TcpListener::bind(&addresses[&node]).await.unwrap();
-    let config = node::Config { rules, ..config(node, addresses.clone(), data) };
+    let config = node::Config { max_rules, ..config(node, addresses.clone(), data_dir) };
     Node::start(config, listener, Arc::new(AdmitAll)).await
 }
 
@@ -46,26 +51,26 @@ impl UpgradeCluster {
         }
         let address = |listener: TcpListener| listener.local_addr().unwrap().to_string();
         let addresses: Addresses = (1..).zip(listeners.into_iter().map(address)).collect();
-        let data = tempfile::tempdir().unwrap();
+        let data_dir = tempfile::tempdir().unwrap();
         let mut nodes = BTreeMap::new();
         for node in 1..=3 {
-            nodes.insert(node, start_node(node, 1, &addresses, data.path()).await.unwrap());
+            nodes.insert(node, start_node(node, 1, &addresses, data_dir.path()).await.unwrap());
         }
-        let stocked = Description { stock: 1_000_000, ..product(0).description };
-        let put = Command::PutProduct(Box::new(PutProduct { description: stocked, ..product(0) }));
+        let terms = SaleTerms { stock: 1_000_000, ..product(0).terms };
+        let put = Command::PutProduct(Box::new(PutProduct { terms, ..product(0) }));
         let result =
             nodes[&1].request(SHARD, ShardOp::Command(put, None), Instant::now() + TEST_TIMEOUT).await;
         assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
-        UpgradeCluster { addresses, data, nodes, sold: Cell::new(0) }
+        UpgradeCluster { addresses, data_dir, nodes, sold: Cell::new(0) }
     }
 
     /// Restarts `node` with support up to version `max_rules`, while selling through another node.
-    async fn upgrade(&mut self, node: u64, rules: u16) {
+    async fn upgrade(&mut self, node: u64, max_rules: u16) {
         let leaving = self.nodes.remove(&node).unwrap();
         let restarted = async {
             leaving.transfer_leadership().await;
             leaving.stop().await;
-            start_node(node, rules, &self.addresses, self.data.path()).await.unwrap()
+            start_node(node, max_rules, &self.addresses, self.data_dir.path()).await.unwrap()
         };
         tokio::pin!(restarted);
         let restarted = loop {
@@ -90,7 +95,7 @@ impl UpgradeCluster {
             quantity: 1,
             metadata: Default::default(),
             reference: None,
-            purchase: false,
+            order_immediately: false,
         };
         let scope = IdempotencyScope { principal: buyer, route: "POST".into(), key: "1".into() };
         let op = ShardOp::Command(Command::Reserve(reserve), Some(scope));
@@ -107,27 +112,27 @@ impl UpgradeCluster {
         self.sold.set(number + 1);
     }
 
-    fn rules(&self) -> Vec<u16> {
-        self.nodes.values().map(|node| stats(node).rules()).collect()
+    fn active_rules(&self) -> Vec<u16> {
+        self.nodes.values().map(|node| stats(node).active_rules()).collect()
     }
 
     /// Waits until every node has applied all sales, and asserts that their state hashes match.
     async fn assert_consistent(&self) {
-        let last = self.nodes.values().map(|node| stats(node).applied_index()).max().unwrap();
+        let last_index = self.nodes.values().map(|node| stats(node).applied_index()).max().unwrap();
         wait_until("all nodes have applied the last entry", async || {
-            self.nodes.values().all(|node| stats(node).applied_index() >= last)
+            self.nodes.values().all(|node| stats(node).applied_index() >= last_index)
         })
         .await;
         let reports = self.nodes[&1].reports(SHARD, true, None).await;
-        let hashes = |replica: usize| reports[replica].audited.as_ref().unwrap().hashes.clone();
+        let hashes = |replica: usize| reports[replica].audit.as_ref().unwrap().hashes.clone();
         assert_eq!(reports.len(), 3);
-        let first: BTreeMap<u64, u64> = hashes(0).into_iter().collect();
-        assert!(first.contains_key(&last));
+        let first_hashes: BTreeMap<u64, u64> = hashes(0).into_iter().collect();
+        assert!(first_hashes.contains_key(&last_index));
         for replica in 1..3 {
             let common: Vec<_> =
-                hashes(replica).into_iter().filter(|(index, _)| first.contains_key(index)).collect();
-            assert!(common.iter().any(|(index, _)| *index == last));
-            assert!(common.iter().all(|(index, hash)| first[index] == *hash));
+                hashes(replica).into_iter().filter(|(index, _)| first_hashes.contains_key(index)).collect();
+            assert!(common.iter().any(|(index, _)| *index == last_index));
+            assert!(common.iter().all(|(index, hash)| first_hashes[index] == *hash));
         }
     }
 }
@@ -143,12 +148,12 @@ async fn new_rules_activate_after_last_upgrade_and_block_downgrade() {
         stats(&cluster.nodes[&1]).agreed_rules() == 1
     })
     .await;
-    assert_eq!(cluster.rules(), [1, 1, 1]);
+    assert_eq!(cluster.active_rules(), [1, 1, 1]);
 
     cluster.upgrade(3, 2).await;
     wait_until("version 2 is active on all nodes", async || {
         cluster.sell().await;
-        cluster.rules() == [2, 2, 2]
+        cluster.active_rules() == [2, 2, 2]
     })
     .await;
     cluster.sell().await;
@@ -164,12 +169,13 @@ async fn new_rules_activate_after_last_upgrade_and_block_downgrade() {
     );
 
     // An old node fails to start when it finds the new version in its snapshot.
-    let third = cluster.nodes.remove(&3).unwrap();
-    let restarted = start_node(2, 2, &cluster.addresses, cluster.data.path()).await.unwrap();
+    let node_3 = cluster.nodes.remove(&3).unwrap();
+    let restarted = start_node(2, 2, &cluster.addresses, cluster.data_dir.path()).await.unwrap();
     cluster.nodes.insert(2, restarted);
-    third.snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
-    third.stop().await;
-    let error = start_node(3, 1, &cluster.addresses, cluster.data.path()).await.err().unwrap().to_string();
+    node_3.snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
+    node_3.stop().await;
+    let error =
+        start_node(3, 1, &cluster.addresses, cluster.data_dir.path()).await.err().unwrap().to_string();
     assert!(
         error.contains("needs rules version 2, but this build supports 1 to 1; upgrade to a newer flashsale"),
         "{error}"
@@ -186,7 +192,7 @@ async fn run_older_node(cluster: &UpgradeCluster) -> String {
     let mut process = Process::new(std::env::current_exe().unwrap());
     process
         .args(["--exact", "upgrade::run_older_node_process", "--ignored", "--nocapture"])
-        .env(OLDER_NODE_ENV, format!("{} {addresses}", cluster.data.path().display()))
+        .env(OLDER_NODE_ENV, format!("{} {addresses}", cluster.data_dir.path().display()))
         .env("NO_COLOR", "1")
         .stderr(Stdio::null());
     let output = tokio::task::spawn_blocking(move || process.output()).await.unwrap().unwrap();
@@ -199,9 +205,9 @@ async fn run_older_node(cluster: &UpgradeCluster) -> String {
 #[ignore = "runs as a child process of the test above"]
 async fn run_older_node_process() {
     let Ok(value) = std::env::var(OLDER_NODE_ENV) else { return };
-    let (data, addresses) = value.split_once(' ').unwrap();
+    let (data_dir, addresses) = value.split_once(' ').unwrap();
     let addresses: Addresses = (1..).zip(addresses.split(' ').map(str::to_owned)).collect();
     tracing_subscriber::fmt().init();
-    let _node = start_node(2, 1, &addresses, Path::new(data)).await.unwrap();
+    let _node = start_node(2, 1, &addresses, Path::new(data_dir)).await.unwrap();
     wait_until("the node exits this process", async || false).await;
 }

@@ -23,20 +23,20 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Outbox of a single shard, controlled by the test.
 #[derive(Clone)]
 struct FakeOutbox {
-    newest: watch::Sender<u64>,
+    newest_event: watch::Sender<u64>,
     is_leader: watch::Sender<bool>,
-    leader_waits: watch::Sender<u32>,
+    leader_wait_calls: watch::Sender<u32>,
     acknowledge_calls: watch::Sender<u32>,
     acknowledged: watch::Sender<u64>,
 }
 
 impl FakeOutbox {
-    fn new(newest: u64) -> FakeOutbox {
-        let (newest, acknowledged) = (watch::Sender::new(newest), watch::Sender::new(0));
+    fn new(newest_event: u64) -> FakeOutbox {
+        let (newest_event, acknowledged) = (watch::Sender::new(newest_event), watch::Sender::new(0));
         FakeOutbox {
-            newest,
+            newest_event,
             is_leader: watch::Sender::new(true),
-            leader_waits: watch::Sender::new(0),
+            leader_wait_calls: watch::Sender::new(0),
             acknowledge_calls: watch::Sender::new(0),
             acknowledged,
         }
@@ -52,13 +52,13 @@ impl FakeOutbox {
 }
 
 async fn wait_for_value<T: PartialEq>(watched: &watch::Sender<T>, value: T) {
-    drop(watched.subscribe().wait_for(|now| *now == value).await);
+    drop(watched.subscribe().wait_for(|current| *current == value).await);
 }
 
 /// Each event is its own batch. The endpoint does not subscribe to every third event.
 impl Outbox for FakeOutbox {
     async fn wait_until_leader(&self, _: ShardId) -> u64 {
-        self.leader_waits.send_modify(|times| *times += 1);
+        self.leader_wait_calls.send_modify(|times| *times += 1);
         wait_for_value(&self.is_leader, true).await;
         *self.acknowledged.borrow()
     }
@@ -68,23 +68,23 @@ impl Outbox for FakeOutbox {
     }
 
     async fn next_batch(&self, _: ShardId, last: u64) -> EventBatch {
-        drop(self.newest.subscribe().wait_for(|newest| *newest > last).await);
+        drop(self.newest_event.subscribe().wait_for(|newest| *newest > last).await);
         let event = last + 1;
         let body = (!event.is_multiple_of(3)).then(|| format!("event {event}").into());
-        EventBatch { id: format!("id-{event}"), last: event, body, missed: 0 }
+        EventBatch { id: format!("id-{event}"), last_sequence: event, body, missed_events: 0 }
     }
 
     /// Every other call fails.
     async fn acknowledge(&self, _: ShardId, last: u64) -> bool {
-        let mut is_certain = false;
+        let mut is_stored = false;
         self.acknowledge_calls.send_modify(|times| {
             *times += 1;
-            is_certain = *times % 2 == 0;
+            is_stored = *times % 2 == 0;
         });
-        if is_certain {
+        if is_stored {
             self.acknowledged.send_replace(last);
         }
-        is_certain
+        is_stored
     }
 }
 
@@ -158,7 +158,7 @@ impl Fixture {
         assert!(text("webhook-timestamp").parse::<u64>().is_ok());
         let signatures = text("webhook-signature");
         assert_eq!(
-            signatures.split(' ').filter(|one| one.starts_with("v1,")).count(),
+            signatures.split(' ').filter(|signature| signature.starts_with("v1,")).count(),
             2,
             "one signature per key"
         );
@@ -179,7 +179,7 @@ async fn delivers_in_order_and_retries_until_accepted() {
     let mut fixture = Fixture::start(&outbox, &behaviors).await;
     fixture.expect_events(&[1, 2, 2, 2, 2]).await;
     outbox.wait_for_acknowledged(3).await;
-    outbox.newest.send_replace(5);
+    outbox.newest_event.send_replace(5);
     fixture.expect_events(&[4, 5]).await;
     outbox.wait_for_acknowledged(5).await;
     fixture.dispatcher.shutdown().await;
@@ -193,9 +193,9 @@ async fn new_leader_resumes_from_acknowledged_cursor() {
     fixture.expect_events(&[1]).await;
     outbox.wait_for_acknowledged(1).await;
     outbox.is_leader.send_replace(false);
-    wait_for_value(&outbox.leader_waits, 2).await;
+    wait_for_value(&outbox.leader_wait_calls, 2).await;
     // Another node takes over and delivers two more events.
-    outbox.newest.send_replace(4);
+    outbox.newest_event.send_replace(4);
     outbox.acknowledged.send_replace(3);
     outbox.is_leader.send_replace(true);
     fixture.expect_events(&[4]).await;

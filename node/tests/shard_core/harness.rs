@@ -7,8 +7,8 @@ use std::sync::Arc;
 use engine::command::{Pay, Purchase, Reserve};
 use engine::saga::PaymentParams;
 use engine::{
-    Batch, Command, Description, IdempotencyScope, LogDuration, LogTime, OrderId, PaymentMode, Query,
-    ReservationId, Shard, ShardId,
+    Batch, Command, IdempotencyScope, LogDuration, LogTime, OrderId, PaymentMode, Query, ReservationId,
+    SaleTerms, Shard, ShardId,
 };
 use node::actors::expiry::{Decision, ExpiryCore};
 use node::entry::{self, NumberedBatch};
@@ -26,7 +26,7 @@ pub(crate) const START: LogTime = LogTime(1_700_000_000_000);
 
 pub(crate) struct Harness {
     pub(crate) core: Core<&'static str>,
-    pub(crate) at: ClockReading,
+    pub(crate) reading: ClockReading,
     pub(crate) leader_term: LeaderTerm,
     pub(crate) proposed: Vec<(u64, Batch)>,
     pub(crate) pending_checks: Vec<u64>,
@@ -38,7 +38,7 @@ pub(crate) struct Harness {
     /// Recorded latencies as `(stage, microseconds, requests)`.
     pub(crate) stage_samples: Vec<(Stage, u64, usize)>,
     expiry: ExpiryCore,
-    index: u64,
+    log_index: u64,
     id_counter: u64,
 }
 
@@ -47,7 +47,7 @@ impl Harness {
     pub(crate) fn new() -> Harness {
         Harness {
             core: Core::new(Shard::new(ShardId(0)), None, Randomness { secret: SECRET, nonce: 100 }),
-            at: ClockReading { boot_ms: 1_000, wall_ms: START.0, boot_us: 1_000_000 },
+            reading: ClockReading { boot_ms: 1_000, wall_ms: START.0, boot_us: 1_000_000 },
             leader_term: LeaderTerm { term: 1, node: 1 },
             proposed: Vec::new(),
             pending_checks: Vec::new(),
@@ -56,16 +56,16 @@ impl Harness {
             published: Vec::new(),
             stage_samples: Vec::new(),
             expiry: ExpiryCore::default(),
-            index: 0,
+            log_index: 0,
             id_counter: 0,
         }
     }
 
     /// Returns a follower with an empty log that supports rules versions up to `max_rules`.
-    pub(crate) fn with_rules_max(version_max: u16) -> Harness {
+    pub(crate) fn with_max_rules(max_rules: u16) -> Harness {
         let randomness = Randomness { secret: SECRET, nonce: 100 };
         Harness {
-            core: Core::new(Shard::new(ShardId(0)).with_max_rules(version_max), None, randomness),
+            core: Core::new(Shard::new(ShardId(0)).with_max_rules(max_rules), None, randomness),
             ..Harness::new()
         }
     }
@@ -81,27 +81,27 @@ impl Harness {
         let mut harness = Harness::new();
         harness.elect();
         harness.commit_all();
-        harness.put("shoe", stock);
+        harness.put_product("shoe", stock);
         harness
     }
 
     pub(crate) fn handle(&mut self, message: Message<&'static str>) {
         let mut actions = Vec::new();
-        self.core.on_message(self.at, message, &mut actions);
+        self.core.on_message(self.reading, message, &mut actions);
         self.record_actions(actions);
     }
 
     pub(crate) fn flush(&mut self) {
         let mut actions = Vec::new();
-        self.core.flush(self.at, &mut actions);
+        self.core.flush(self.reading, &mut actions);
         self.record_actions(actions);
     }
 
     fn record_actions(&mut self, actions: Vec<Action<&'static str>>) {
         for action in actions {
             match action {
-                Action::Propose { nonce, payload: entry, .. } => {
-                    let numbered = entry::decode(&entry.bytes).expect("the proposed entry decodes");
+                Action::Propose { nonce, payload, .. } => {
+                    let numbered = entry::decode(&payload.bytes).expect("the proposed entry decodes");
                     assert_eq!(numbered.nonce, nonce);
                     self.proposed.push((nonce, numbered.batch));
                 }
@@ -110,10 +110,10 @@ impl Harness {
                 Action::Reply(name, reply) => {
                     assert!(self.replies.insert(name, reply).is_none(), "{name} received two replies");
                 }
-                Action::RecordStage { stage, micros, attempts } => {
-                    self.stage_samples.push((stage, micros, attempts))
+                Action::RecordStage { stage, micros, requests } => {
+                    self.stage_samples.push((stage, micros, requests))
                 }
-                Action::Publish(events) => self.published.push(events.map(|events| events.len())),
+                Action::PublishEvents(events) => self.published.push(events.map(|events| events.len())),
                 Action::PollNodeTimes => {}
             }
         }
@@ -124,7 +124,7 @@ impl Harness {
         self.handle(Message::LeaderChanged(Some(self.leader_term)));
         self.handle(Message::LocalLeaderChanged(Some(self.leader_term)));
         self.commit_blank();
-        let now = LogTime(self.at.wall_ms);
+        let now = LogTime(self.reading.wall_ms);
         self.handle(Message::NodeTimes(vec![NodeTime { estimate: None, wall: now }]));
         self.flush();
     }
@@ -133,7 +133,7 @@ impl Harness {
     pub(crate) fn install_snapshot(&mut self, engine: Shard) {
         let applied = self.next_log_id();
         let mut actions = Vec::new();
-        self.core.install_snapshot(self.at, engine, applied, &mut actions);
+        self.core.install_snapshot(self.reading, engine, applied, &mut actions);
         self.record_actions(actions);
     }
 
@@ -143,8 +143,8 @@ impl Harness {
     }
 
     fn next_log_id(&mut self) -> LogId {
-        self.index += 1;
-        LogId::new(LeaderId::from(self.leader_term), self.index)
+        self.log_index += 1;
+        LogId::new(LeaderId::from(self.leader_term), self.log_index)
     }
 
     /// Commits the oldest proposal.
@@ -164,9 +164,9 @@ impl Harness {
         let log_id = self.next_log_id();
         let mut actions = Vec::new();
         let committed = CommittedEntry { log_id, batch: Some(Arc::new(NumberedBatch { nonce, batch })) };
-        self.core.on_message(self.at, Message::Committed(vec![committed]), &mut actions);
+        self.core.on_message(self.reading, Message::Committed(vec![committed]), &mut actions);
         actions.retain(|action| !matches!(action, Action::Reply(..)));
-        self.core.flush(self.at, &mut actions);
+        self.core.flush(self.reading, &mut actions);
         self.record_actions(actions);
     }
 
@@ -191,9 +191,9 @@ impl Harness {
     }
 
     pub(crate) fn advance_ms(&mut self, millis: u64) {
-        self.at.boot_ms += millis;
-        self.at.wall_ms += millis;
-        self.at.boot_us += 1_000 * millis;
+        self.reading.boot_ms += millis;
+        self.reading.wall_ms += millis;
+        self.reading.boot_us += 1_000 * millis;
         self.handle(Message::Tick);
         if self.poll_expiry().is_some_and(|decision| decision.should_advance) {
             self.handle(Message::AdvanceTime);
@@ -202,20 +202,20 @@ impl Harness {
     }
 
     pub(crate) fn poll_expiry(&mut self) -> Option<Decision> {
-        let now = self.core.leader_info()?.clock.now(self.at);
-        Some(self.expiry.poll(self.at, now, self.core.deadlines()?))
+        let now = self.core.leader_info()?.clock.now(self.reading);
+        Some(self.expiry.poll(self.reading, now, self.core.deadlines()?))
     }
 
     pub(crate) fn now(&self) -> LogTime {
-        self.core.log_time(self.at)
+        self.core.log_time(self.reading)
     }
 
-    pub(crate) fn put(&mut self, product: &str, stock: u64) {
+    pub(crate) fn put_product(&mut self, product: &str, stock: u64) {
         self.put_with_payment(product, stock, PaymentMode::External);
     }
 
     pub(crate) fn put_with_payment(&mut self, product: &str, stock: u64, payment: PaymentMode) {
-        let description = Description {
+        let terms = SaleTerms {
             name: "Shoe".parse().expect("valid value"),
             price: engine::Money { amount: 100, currency: "usd".parse().expect("valid value") },
             stock,
@@ -229,7 +229,7 @@ impl Harness {
         };
         let put = engine::command::PutProduct {
             product: product.parse().expect("valid value"),
-            description,
+            terms,
             if_revision: None,
         };
         self.submit("put", ShardOp::Command(Command::PutProduct(Box::new(put)), None));
@@ -252,14 +252,14 @@ impl Harness {
     /// Delivers a single request. Its reply is stored under `name`.
     pub(crate) fn send(&mut self, request: Request, name: &'static str) {
         self.handle(Message::Requests {
-            arrived_at: self.at.boot_us,
+            arrived_at: self.reading.boot_us,
             is_confirmed: false,
             requests: vec![(request, name)],
         });
     }
 
-    pub(crate) fn submit(&mut self, name: &'static str, submit: ShardOp) {
-        let request = self.request(submit);
+    pub(crate) fn submit(&mut self, name: &'static str, op: ShardOp) {
+        let request = self.request(op);
         self.send(request, name);
     }
 
@@ -279,7 +279,7 @@ impl Harness {
             quantity,
             metadata: Default::default(),
             reference: None,
-            purchase: false,
+            order_immediately: false,
         };
         let scope = IdempotencyScope {
             principal: buyer.into(),

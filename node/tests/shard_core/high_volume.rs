@@ -18,7 +18,7 @@ fn every_request_in_large_batch_gets_one_reply() {
     }
     requests[40].0.leader_term.term += 1;
     requests[70].0.not_after = engine::LogTime(1);
-    shard.handle(Message::Requests { arrived_at: shard.at.boot_us, is_confirmed: false, requests });
+    shard.handle(Message::Requests { arrived_at: shard.reading.boot_us, is_confirmed: false, requests });
     shard.flush();
     shard.commit_all();
     shard.finish_check(true);

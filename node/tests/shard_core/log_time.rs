@@ -36,15 +36,15 @@ fn log_time_continues_across_failover_despite_wrong_wall_clock() {
     shard.commit();
     let before = shard.now();
     shard.handle(Message::LocalLeaderChanged(None));
-    shard.at.wall_ms += 86_400_000;
+    shard.reading.wall_ms += 86_400_000;
     shard.advance_ms(500);
     shard.leader_term.term += 1;
     shard.handle(Message::LocalLeaderChanged(Some(shard.leader_term)));
     shard.commit_blank();
-    let own = shard.now();
-    assert_eq!(own, before.after(LogDuration(500)));
+    let own_estimate = shard.now();
+    assert_eq!(own_estimate, before.after(LogDuration(500)));
     let term = shard.leader_term.term - 1;
-    let wall = LogTime(shard.at.wall_ms);
+    let wall = LogTime(shard.reading.wall_ms);
     let estimate = |delay_ms: u64| NodeTime {
         estimate: Some(LogTimeEstimate { term, log_time: before.after(LogDuration(500 - delay_ms)) }),
         wall,
@@ -60,16 +60,16 @@ fn old_log_entries_do_not_set_time_after_restart() {
     old_leader.flush();
     let old_proposal = old_leader.proposed.remove(0);
     let mut shard = Harness::new();
-    shard.at.wall_ms += 3_600_000;
+    shard.reading.wall_ms += 3_600_000;
     shard.proposed.push(old_proposal);
     shard.commit();
-    assert_eq!(shard.now().0, shard.at.wall_ms, "the wall clock is used");
+    assert_eq!(shard.now().0, shard.reading.wall_ms, "the wall clock is used");
     shard.leader_term.term += 1;
     shard.elect();
     shard.commit_all();
     shard.handle(Message::LocalLeaderChanged(None));
     let now = shard.now();
-    shard.at.wall_ms += 86_400_000;
+    shard.reading.wall_ms += 86_400_000;
     assert_eq!(shard.now(), now, "recent log time takes precedence over the wall clock");
 }
 
@@ -80,28 +80,28 @@ fn clock_is_anchored_after_newest_entry_is_applied() {
     old_leader.flush();
     let old_proposal = old_leader.proposed.remove(0);
     let mut shard = Harness::new();
-    shard.at.wall_ms += 7_000;
-    let correct = LogTime(shard.at.wall_ms);
-    let times =
-        [correct.0 - 3_600_000, correct.0].map(|wall| NodeTime { estimate: None, wall: LogTime(wall) });
-    let earlier = shard.leader_term;
+    shard.reading.wall_ms += 7_000;
+    let correct_time = LogTime(shard.reading.wall_ms);
+    let times = [correct_time.0 - 3_600_000, correct_time.0]
+        .map(|wall| NodeTime { estimate: None, wall: LogTime(wall) });
+    let old_term = shard.leader_term;
     shard.leader_term.term += 1;
     shard.handle(Message::LocalLeaderChanged(Some(shard.leader_term)));
     shard.handle(Message::NodeTimes(times.to_vec()));
-    shard.at.boot_ms += 40;
-    let later = std::mem::replace(&mut shard.leader_term, earlier);
+    shard.reading.boot_ms += 40;
+    let new_term = std::mem::replace(&mut shard.leader_term, old_term);
     shard.proposed.push(old_proposal);
     shard.commit();
-    shard.leader_term = later;
+    shard.leader_term = new_term;
     shard.commit_blank();
-    assert_eq!(shard.now(), correct.after(LogDuration(40)));
+    assert_eq!(shard.now(), correct_time.after(LogDuration(40)));
 }
 
 #[test]
 fn follower_uses_leader_time_over_wall_clock() {
     let leader = Harness::leader(1);
     let mut shard = Harness::new();
-    shard.at.wall_ms += 3_600_000;
+    shard.reading.wall_ms += 3_600_000;
     shard.handle(Message::LeaderChanged(Some(shard.leader_term)));
     shard.advance_ms(100);
     assert_eq!(shard.time_polls, [shard.leader_term]);
@@ -117,10 +117,10 @@ fn steering_stops_without_quorum() {
     let ahead = NodeTime { estimate: None, wall: shard.now().after(LogDuration(60_000)) };
     shard.handle(Message::NodeTimes(vec![ahead]));
     let before = shard.now();
-    shard.at.boot_ms += 10_000;
+    shard.reading.boot_ms += 10_000;
     assert_eq!(shard.now(), before.after(LogDuration(10_010)));
     shard.handle(Message::NodeTimes(Vec::new()));
-    shard.at.boot_ms += 10_000;
+    shard.reading.boot_ms += 10_000;
     assert_eq!(shard.now(), before.after(LogDuration(20_010)));
 }
 
@@ -139,7 +139,7 @@ fn batch_timestamp_does_not_set_follower_time() {
     shard.commit();
     assert_eq!(
         shard.now().0,
-        shard.at.wall_ms,
+        shard.reading.wall_ms,
         "the leader has not reported its time, so the wall clock is used"
     );
 }
@@ -167,9 +167,9 @@ fn follower_polls_until_leader_responds_then_every_five_seconds() {
 #[test]
 fn mass_expiry_is_sliced_and_delays_commands() {
     let mut shard = Harness::leader(40_000);
-    for n in 0..30_u64 {
-        for m in 0..1_000 {
-            let op = shard.reserve_op(&format!("buyer-{n}-{m}"), "1", 1);
+    for round in 0..30_u64 {
+        for buyer in 0..1_000 {
+            let op = shard.reserve_op(&format!("buyer-{round}-{buyer}"), "1", 1);
             let request = shard.request(op);
             shard.send(request, "bulk");
             shard.replies.clear();
@@ -178,9 +178,9 @@ fn mass_expiry_is_sliced_and_delays_commands() {
         while !shard.proposed.is_empty() {
             shard.commit_without_replies();
         }
-        shard.at.boot_ms += 1;
+        shard.reading.boot_ms += 1;
     }
-    shard.at.boot_ms += 60_000;
+    shard.reading.boot_ms += 60_000;
     shard.reserve("late", "ann", "1");
     shard.flush();
     let mut slices = 0;
@@ -192,7 +192,8 @@ fn mass_expiry_is_sliced_and_delays_commands() {
     }
     assert!(slices >= 3, "{slices} slices");
     assert_eq!(shard.available(), 39_999);
-    let Some(Reply::Done { answer: ShardResponse::Reservation(late), .. }) = shard.replies.get("late") else {
+    let Some(Reply::Done { response: ShardResponse::Reservation(late), .. }) = shard.replies.get("late")
+    else {
         panic!("{:?}", shard.replies.get("late"));
     };
     assert_eq!(
@@ -205,7 +206,7 @@ fn mass_expiry_is_sliced_and_delays_commands() {
 #[test]
 fn leader_needs_fast_ticks_while_work_is_pending() {
     let mut shard = Harness::leader(1);
-    let needs_fast_ticks = |shard: &Harness| shard.core.needs_fast_ticks(shard.at);
+    let needs_fast_ticks = |shard: &Harness| shard.core.needs_fast_ticks(shard.reading);
     assert!(!needs_fast_ticks(&shard), "no requests are pending");
     shard.reserve("a", "ann", "1");
     shard.flush();
@@ -229,7 +230,7 @@ fn leader_needs_fast_ticks_after_lost_proposal() {
     shard.reserve("a", "ann", "1");
     shard.flush();
     shard.lose_proposal(true);
-    assert!(shard.core.needs_fast_ticks(shard.at));
+    assert!(shard.core.needs_fast_ticks(shard.reading));
     shard.advance_ms(10);
-    assert!(!shard.core.needs_fast_ticks(shard.at));
+    assert!(!shard.core.needs_fast_ticks(shard.reading));
 }

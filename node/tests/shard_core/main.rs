@@ -153,7 +153,7 @@ fn confirmed_request_skips_leadership_check() {
     let mut shard = Harness::leader(0);
     let op = shard.reserve_op("ann", "1", 1);
     let requests = vec![(shard.request(op), "a")];
-    shard.handle(Message::Requests { arrived_at: shard.at.boot_us, is_confirmed: true, requests });
+    shard.handle(Message::Requests { arrived_at: shard.reading.boot_us, is_confirmed: true, requests });
     assert!(is_sold_out(shard.replies.get("a")), "{:?}", shard.replies);
     shard.reserve("b", "bob", "1");
     assert!(!shard.replies.contains_key("b"), "unconfirmed requests wait for a check");
@@ -369,7 +369,7 @@ fn leader_term_survives_snapshot_install() {
     shard.install_snapshot(engine);
     assert_eq!(shard.replies.get("inflight"), Some(&Reply::Unknown));
     shard.commit_blank();
-    let wall = LogTime(shard.at.wall_ms);
+    let wall = LogTime(shard.reading.wall_ms);
     shard.handle(Message::NodeTimes(vec![NodeTime { estimate: None, wall }]));
     assert_eq!(shard.core.leader_info().map(|info| info.leader_term), Some(shard.leader_term));
 }
@@ -396,9 +396,9 @@ fn check_from_earlier_term_confirms_nothing() {
 fn events_are_collected_only_when_enabled() {
     let mut shard = Harness::leader(10);
     shard.published.clear();
-    for enabled in [true, false] {
-        shard.core.set_collect_events(enabled);
-        let name = if enabled { "collected" } else { "skipped" };
+    for is_enabled in [true, false] {
+        shard.core.set_collect_events(is_enabled);
+        let name = if is_enabled { "collected" } else { "skipped" };
         shard.reserve(name, name, "1");
         shard.flush();
         shard.commit_all();

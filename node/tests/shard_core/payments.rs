@@ -15,7 +15,7 @@ use crate::{is_done, is_not_executed};
 /// Payment admission that a test can close. Counts the slots that were granted and not released.
 #[derive(Default)]
 struct FakeAdmission {
-    closed: AtomicBool,
+    is_closed: AtomicBool,
     slots: AtomicI64,
 }
 
@@ -29,7 +29,7 @@ impl PaymentAdmission for FakeAdmission {
     fn try_admit(&self, account: &AccountName, timeout: LogDuration) -> bool {
         let until_released = LogDuration(60_000 + PROVIDER_GRACE.0);
         assert_eq!((&**account, timeout), ("main", until_released));
-        let is_admitted = !self.closed.load(Ordering::Relaxed);
+        let is_admitted = !self.is_closed.load(Ordering::Relaxed);
         self.slots.fetch_add(i64::from(is_admitted), Ordering::Relaxed);
         is_admitted
     }
@@ -71,7 +71,7 @@ fn closed_admission_sheds_purchases_but_not_replays_or_holds() {
     shard.purchase("a", "shoe", "ann", "1");
     shard.flush();
     shard.commit();
-    admission.closed.store(true, Ordering::Relaxed);
+    admission.is_closed.store(true, Ordering::Relaxed);
     shard.purchase("b", "shoe", "bob", "1");
     assert!(is_not_executed(shard.replies.get("b"), NotExecutedReason::Overloaded));
     shard.purchase("again", "shoe", "ann", "1");
@@ -89,7 +89,7 @@ fn refusal_precedes_payment_admission() {
     shard.reserve("a", "ann", "1");
     shard.flush();
     shard.commit();
-    admission.closed.store(true, Ordering::Relaxed);
+    admission.is_closed.store(true, Ordering::Relaxed);
     shard.purchase("b", "shoe", "bob", "1");
     shard.flush();
     shard.finish_check(true);

@@ -18,10 +18,10 @@ fn proposed_version(shard: &mut Harness, name: &'static str) -> u16 {
 
 #[test]
 fn leader_proposes_with_active_rules_version() {
-    let mut shard = Harness::with_rules_max(3);
+    let mut shard = Harness::with_max_rules(3);
     shard.elect();
     shard.commit_all();
-    shard.put("shoe", 10);
+    shard.put_product("shoe", 10);
     assert_eq!(proposed_version(&mut shard, "before"), 1);
 
     shard.submit("activate", ShardOp::Command(Command::ActivateRules(ActivateRules { version: 2 }), None));
@@ -31,7 +31,7 @@ fn leader_proposes_with_active_rules_version() {
     shard.flush();
     assert_eq!(shard.proposed.iter().map(|(_, batch)| batch.rules).collect::<Vec<_>>(), [1, 1]);
     shard.commit_all();
-    assert_eq!(shard.core.engine().rules(), 2);
+    assert_eq!(shard.core.engine().active_rules(), 2);
     assert!(matches!(shard.replies.get("meanwhile"), Some(Reply::Done { .. })));
     assert_eq!(proposed_version(&mut shard, "after"), 2);
 }

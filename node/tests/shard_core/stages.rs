@@ -13,17 +13,17 @@ fn queue_and_commit_stages_are_timed() {
         [shard.reserve_op("ann", "1", 1), shard.reserve_op("bob", "1", 1), shard.reserve_op("cid", "1", 1)];
     let names = ["a", "b", "parked"];
     let requests = ops.into_iter().zip(names).map(|(op, name)| (shard.request(op), name)).collect();
-    let arrived_at = shard.at.boot_us - 300;
+    let arrived_at = shard.reading.boot_us - 300;
     shard.handle(Message::Requests { arrived_at, is_confirmed: false, requests });
     assert_eq!(shard.stage_samples, [], "nothing is decided yet");
-    shard.at.boot_us += 50;
+    shard.reading.boot_us += 50;
     shard.flush();
     assert_eq!(shard.stage_samples, [(Stage::Queue, 350, 2)], "two requests are proposed");
     shard.stage_samples.clear();
     shard.query("read");
     assert_eq!(shard.stage_samples, [(Stage::Queue, 0, 1)], "a read is decided immediately");
     shard.stage_samples.clear();
-    shard.at.boot_us += 4_000;
+    shard.reading.boot_us += 4_000;
     shard.commit();
     assert_eq!(
         shard.stage_samples,

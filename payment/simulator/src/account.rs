@@ -62,21 +62,22 @@ pub(crate) struct Caller {
 /// Authenticates a request by its API key and `Stripe-Account` header.
 pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<Caller, ApiError> {
     let key = api_key(headers).ok_or_else(missing_key_error)?;
-    let found = accounts.iter().enumerate().find_map(|(index, account)| {
-        let matches_key = |known: &str| bool::from(known.as_bytes().ct_eq(key.as_bytes()));
+    let key_match = accounts.iter().enumerate().find_map(|(index, account)| {
+        let matches_key = |account_key: &str| bool::from(account_key.as_bytes().ct_eq(key.as_bytes()));
         if matches_key(&account.secret_key) {
             Some((index, account, ApiKeyKind::Secret))
         } else {
             matches_key(&account.publishable_key).then_some((index, account, ApiKeyKind::Publishable))
         }
     });
-    let (index, own, key_kind) = found.ok_or_else(|| invalid_key_error(&key))?;
+    let (index, key_owner, key_kind) = key_match.ok_or_else(|| invalid_key_error(&key))?;
     let Some(acting_for) = headers.get("stripe-account") else {
         return Ok(Caller { account: index, key_kind });
     };
     let acting_for = acting_for.to_str().unwrap_or_default();
     let target = accounts.iter().position(|account| {
-        account.id == acting_for && (account.id == own.id || account.platform.as_ref() == Some(&own.id))
+        account.id == acting_for
+            && (account.id == key_owner.id || account.platform.as_ref() == Some(&key_owner.id))
     });
     match target {
         Some(account) => Ok(Caller { account, key_kind }),
@@ -150,14 +151,14 @@ mod tests {
 
     #[test]
     fn accepts_bearer_and_basic_auth() {
-        let own = Caller { account: 1, key_kind: ApiKeyKind::Secret };
-        assert_eq!(authenticate_with(&[("authorization", "Bearer sk_test_flashsale_0002")]), Ok(own));
+        let caller = Caller { account: 1, key_kind: ApiKeyKind::Secret };
+        assert_eq!(authenticate_with(&[("authorization", "Bearer sk_test_flashsale_0002")]), Ok(caller));
         // Base64 of "sk_test_flashsale_0002:".
         assert_eq!(
             authenticate_with(&[("authorization", "Basic c2tfdGVzdF9mbGFzaHNhbGVfMDAwMjo=")]),
-            Ok(own)
+            Ok(caller)
         );
-        let publishable = Caller { key_kind: ApiKeyKind::Publishable, ..own };
+        let publishable = Caller { key_kind: ApiKeyKind::Publishable, ..caller };
         assert_eq!(authenticate_with(&[("authorization", "Bearer pk_test_flashsale_0002")]), Ok(publishable));
     }
 

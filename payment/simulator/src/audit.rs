@@ -176,10 +176,12 @@ pub(crate) fn totals(store: &AccountStore) -> AuditTotals {
     }
     for intent in store.intents.rows() {
         totals.held += u64::from(intent.status == IntentStatus::RequiresCapture);
-        let captured = captures_by_intent.get(intent.id.as_str()).copied().unwrap_or(0);
-        if captured != u64::from(intent.status == IntentStatus::Succeeded) {
+        let capture_count = captures_by_intent.get(intent.id.as_str()).copied().unwrap_or(0);
+        if capture_count != u64::from(intent.status == IntentStatus::Succeeded) {
             let status = intent.status.as_str();
-            totals.violations.push(format!("{} is {status} and has {captured} captured charges", intent.id));
+            totals
+                .violations
+                .push(format!("{} is {status} and has {capture_count} captured charges", intent.id));
         }
     }
     totals
@@ -206,12 +208,12 @@ fn charge_violation(store: &AccountStore, charge: &Charge) -> Option<String> {
 }
 
 /// Returns a page of intents, oldest first.
-pub(crate) fn intents(store: &AccountStore, from: usize, limit: usize) -> Vec<AuditedIntent> {
+pub(crate) fn intents(store: &AccountStore, offset: usize, limit: usize) -> Vec<AuditedIntent> {
     let mut charges: HashMap<&str, Vec<&Charge>> = HashMap::new();
     for charge in store.charges.rows() {
         charges.entry(&charge.intent).or_default().push(charge);
     }
-    let page = store.intents.rows().iter().skip(from).take(limit);
+    let page = store.intents.rows().iter().skip(offset).take(limit);
     page.map(|intent| {
         let charges = charges.get(intent.id.as_str()).map(Vec::as_slice).unwrap_or_default();
         audited_intent(store, intent, charges)
@@ -256,7 +258,7 @@ fn audited_refund(refund: &Refund) -> AuditedRefund {
         charge: refund.charge.clone(),
         amount: refund.amount,
         status: refund.status,
-        changes_at: refund.fate.map(|transition| transition.at),
+        changes_at: refund.transition.map(|transition| transition.at),
         metadata: refund.metadata.clone(),
     }
 }

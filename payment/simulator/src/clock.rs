@@ -30,10 +30,10 @@ pub(crate) struct Clock {
 
 impl Clock {
     /// Creates a clock that never reads less than `floor_ms`, the latest time in the ledger.
-    pub(crate) fn new(mode: ClockMode, floor: i64) -> Clock {
+    pub(crate) fn new(mode: ClockMode, floor_ms: i64) -> Clock {
         let start_ms = match mode {
-            ClockMode::Real => floor,
-            ClockMode::Virtual(at) => at.unwrap_or_else(system_time_ms).max(floor),
+            ClockMode::Real => floor_ms,
+            ClockMode::Virtual(at) => at.unwrap_or_else(system_time_ms).max(floor_ms),
         };
         Clock { mode, current_ms: AtomicI64::new(start_ms), advanced: Notify::new() }
     }
@@ -59,21 +59,21 @@ impl Clock {
         if !self.is_virtual() {
             return None;
         }
-        let by = millis(by);
-        let before = self.current_ms.fetch_add(by, Ordering::Relaxed);
+        let by_ms = millis(by);
+        let before = self.current_ms.fetch_add(by_ms, Ordering::Relaxed);
         self.advanced.notify_waiters();
-        Some(before + by)
+        Some(before + by_ms)
     }
 
     /// Waits until the clock reaches `deadline_ms`. With a virtual clock, also returns on any advance.
-    pub(crate) async fn sleep_until(&self, at: Option<i64>) {
+    pub(crate) async fn sleep_until(&self, deadline_ms: Option<i64>) {
         let advanced = self.advanced.notified();
-        match (self.mode, at) {
-            (ClockMode::Real, Some(at)) => {
-                let remaining_ms = u64::try_from(at - self.now_ms()).unwrap_or(0);
+        match (self.mode, deadline_ms) {
+            (ClockMode::Real, Some(deadline_ms)) => {
+                let remaining_ms = u64::try_from(deadline_ms - self.now_ms()).unwrap_or(0);
                 tokio::time::sleep(Duration::from_millis(remaining_ms)).await;
             }
-            (ClockMode::Virtual(_), Some(at)) if at <= self.now_ms() => {}
+            (ClockMode::Virtual(_), Some(deadline_ms)) if deadline_ms <= self.now_ms() => {}
             _ => advanced.await,
         }
     }
@@ -81,8 +81,8 @@ impl Clock {
 
 /// Returns the system time in milliseconds since the Unix epoch.
 pub(crate) fn system_time_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
+    i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// Converts a duration to milliseconds, capped so that adding it to a time cannot overflow.

@@ -21,7 +21,7 @@ pub(crate) enum ObjectKind {
 
 impl ObjectKind {
     /// Returns the type that a property expands to, or `None` if it is not expandable.
-    fn property(self, name: &str) -> Option<ObjectKind> {
+    fn expanded_kind(self, name: &str) -> Option<ObjectKind> {
         match (self, name) {
             (ObjectKind::Intent, "latest_charge") | (ObjectKind::Refund, "charge") => {
                 Some(ObjectKind::Charge)
@@ -86,5 +86,5 @@ impl Expand {
 }
 
 fn is_expandable(kind: ObjectKind, path: &[String]) -> bool {
-    !path.is_empty() && path.iter().try_fold(kind, |kind, name| kind.property(name)).is_some()
+    !path.is_empty() && path.iter().try_fold(kind, |kind, name| kind.expanded_kind(name)).is_some()
 }

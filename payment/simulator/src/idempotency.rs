@@ -147,8 +147,9 @@ mod tests {
         keys.release("k");
         assert!(matches!(keys.acquire("k", "/v1/refunds", "d", 1), Ok(Some(_))));
         for (path, digest) in [("/v1/refunds", "other"), ("/v1/other", "d")] {
-            let other = keys.acquire("k", path, digest, 1).expect_err("key was used for a different request");
-            assert_eq!((other.status, other.kind), (400, ErrorType::Idempotency));
+            let mismatch =
+                keys.acquire("k", path, digest, 1).expect_err("key was used for a different request");
+            assert_eq!((mismatch.status, mismatch.kind), (400, ErrorType::Idempotency));
         }
     }
 

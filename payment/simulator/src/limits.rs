@@ -111,9 +111,10 @@ mod tests {
 
     #[test]
     fn buckets_report_their_reason_and_refill() {
-        let mut limits = RateLimiter::new(ApiRateLimits { account: Some(3), endpoint: Some(2) });
+        let mut limiter = RateLimiter::new(ApiRateLimits { account: Some(3), endpoint: Some(2) });
         let start = Instant::now();
-        let mut admit = |endpoint, at| limits.admit(0, endpoint, at).map_err(|error| error.rate_limit_reason);
+        let mut admit =
+            |endpoint, at| limiter.admit(0, endpoint, at).map_err(|error| error.rate_limit_reason);
         assert_eq!(admit("a", start), Ok(()));
         assert_eq!(admit("a", start), Ok(()));
         assert_eq!(admit("a", start), Err(Some("endpoint-rate")));
@@ -126,8 +127,8 @@ mod tests {
 
     #[test]
     fn unlimited_rates_admit_everything() {
-        let mut limits = RateLimiter::new(ApiRateLimits { account: None, endpoint: None });
+        let mut limiter = RateLimiter::new(ApiRateLimits { account: None, endpoint: None });
         let now = Instant::now();
-        assert!((0..10_000).all(|_| limits.admit(0, "a", now).is_ok()));
+        assert!((0..10_000).all(|_| limiter.admit(0, "a", now).is_ok()));
     }
 }

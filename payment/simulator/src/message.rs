@@ -138,7 +138,7 @@ impl RequestMeta {
     }
 
     /// Builds the reply from a stored response, for the original request or a replay.
-    pub(crate) fn reply_from_record(&self, record: &StoredResponse, replayed: bool) -> Reply {
+    pub(crate) fn reply_from_record(&self, record: &StoredResponse, is_replay: bool) -> Reply {
         let mut response = ApiResponse::text(record.status, "application/json", record.body.clone());
         if let Some(retry) = record.should_retry {
             response = response.with_header("stripe-should-retry", retry.to_string());
@@ -146,7 +146,7 @@ impl RequestMeta {
         if self.idempotency_key.is_some() {
             response = response.with_header("original-request", &record.request);
         }
-        if replayed {
+        if is_replay {
             response = response.with_header("idempotent-replayed", "true");
         }
         self.reply(response)

@@ -19,7 +19,7 @@ pub struct Options {
     /// Listen address. Port 0 selects a free port.
     pub listen: SocketAddr,
     /// Ledger directory, created if missing. Two simulators cannot share one.
-    pub data: PathBuf,
+    pub data_dir: PathBuf,
     /// Seed for ids and faults. A seed in the fault script overrides it for faults.
     pub seed: u64,
     /// Fault script.
@@ -40,7 +40,7 @@ pub struct Options {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WebhookOptions {
     /// Delay before the first retry, on the simulator's clock. It doubles after each failure.
-    pub first_retry: Duration,
+    pub first_retry_delay: Duration,
     /// Maximum time from the first attempt to the last, on the simulator's clock.
     pub give_up_after: Duration,
     /// Response timeout, in real time.
@@ -51,7 +51,7 @@ impl Default for WebhookOptions {
     /// Retries after ten seconds at first and, like Stripe, for up to three days. The timeout is ten seconds.
     fn default() -> WebhookOptions {
         WebhookOptions {
-            first_retry: Duration::from_secs(10),
+            first_retry_delay: Duration::from_secs(10),
             give_up_after: Duration::from_secs(3 * 24 * 60 * 60),
             timeout: Duration::from_secs(10),
         }
@@ -61,10 +61,10 @@ impl Default for WebhookOptions {
 impl Options {
     /// Returns the defaults: four accounts, [`DEFAULT_PORT`] on loopback, the system clock, Stripe's rate
     /// limits and no faults.
-    pub fn new(data: impl Into<PathBuf>) -> Options {
+    pub fn new(data_dir: impl Into<PathBuf>) -> Options {
         Options {
             listen: SocketAddr::from((Ipv4Addr::LOCALHOST, DEFAULT_PORT)),
-            data: data.into(),
+            data_dir: data_dir.into(),
             seed: 1,
             faults: FaultScript::default(),
             clock: ClockMode::Real,
@@ -84,14 +84,14 @@ impl Options {
         if self.accounts.is_empty() {
             return invalid("at least one account is required".into());
         }
-        let mut names: Vec<&str> = self
+        let mut ids_and_keys: Vec<&str> = self
             .accounts
             .iter()
             .flat_map(|account| [&account.id, &account.secret_key, &account.publishable_key])
             .map(String::as_str)
             .collect();
-        names.sort_unstable();
-        if names.windows(2).any(|pair| pair.first() == pair.last()) || names.contains(&"") {
+        ids_and_keys.sort_unstable();
+        if ids_and_keys.windows(2).any(|pair| pair.first() == pair.last()) || ids_and_keys.contains(&"") {
             return invalid(
                 "account ids, secret keys and publishable keys must be non-empty and unique".into(),
             );

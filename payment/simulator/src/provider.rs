@@ -24,7 +24,7 @@ pub(crate) struct ProviderState {
     pub(crate) stores: Vec<AccountStore>,
     pub(crate) counters: Counters,
     pub(crate) faults: FaultInjector,
-    pub(crate) limits: RateLimiter,
+    pub(crate) rate_limiter: RateLimiter,
 }
 
 /// The simulated provider, shared by all tasks of a simulator.
@@ -58,7 +58,7 @@ impl Provider {
                 stores,
                 counters,
                 faults: options.faults.into_injector(options.seed),
-                limits: RateLimiter::new(options.rates),
+                rate_limiter: RateLimiter::new(options.rates),
             }),
             wakeup: Notify::new(),
             stop: CancellationToken::new(),
@@ -125,8 +125,8 @@ impl Provider {
     pub(crate) fn fire_due_timers(&self, state: &mut ProviderState, now: i64) {
         let context = self.internal_context(now);
         for account in 0..state.stores.len() {
-            while let Some((at, timer)) = pop_due_timer(state, account, now) {
-                self.transact(state, account, &context, |txn| fire_timer(txn, at, &timer));
+            while let Some((due_at, timer)) = pop_due_timer(state, account, now) {
+                self.transact(state, account, &context, |txn| fire_timer(txn, due_at, &timer));
             }
         }
     }
@@ -164,10 +164,13 @@ impl InitialState {
     pub(crate) fn replay(options: &Options) -> Result<InitialState, LedgerError> {
         let mut initial = InitialState::empty(&options.accounts, Ledger::discarding());
         let InitialState { stores, counters, latest_ms, .. } = &mut initial;
-        let ledger = ledger::open(&options.data, |entry: LedgerEntry| {
-            let unknown =
-                || LedgerError::UnknownAccount { path: options.data.clone(), account: entry.account.clone() };
-            let store = stores.iter_mut().find(|store| store.id == entry.account).ok_or_else(unknown)?;
+        let ledger = ledger::open(&options.data_dir, |entry: LedgerEntry| {
+            let unknown_account = || LedgerError::UnknownAccount {
+                path: options.data_dir.clone(),
+                account: entry.account.clone(),
+            };
+            let store =
+                stores.iter_mut().find(|store| store.id == entry.account).ok_or_else(unknown_account)?;
             *counters = Counters { serial: entry.serial, orders: OrderNumbers::after(entry.orders) };
             *latest_ms = entry.at.max(*latest_ms);
             for change in entry.changes {

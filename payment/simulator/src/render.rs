@@ -20,8 +20,8 @@ pub(crate) struct Renderer<'a> {
 impl Renderer<'_> {
     pub(crate) fn intent(&self, intent: &Intent, expand: &Expand) -> Value {
         let latest_charge =
-            expandable(intent.latest_charge.as_deref(), expand, "latest_charge", |id, inner| {
-                self.store.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, inner))
+            expandable(intent.latest_charge.as_deref(), expand, "latest_charge", |id, nested| {
+                self.store.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, nested))
             });
         let payment_method =
             expandable(intent.payment_method.as_deref(), expand, "payment_method", |id, _| self.method(id));
@@ -110,8 +110,8 @@ impl Renderer<'_> {
     }
 
     pub(crate) fn charge(&self, charge: &Charge, expand: &Expand) -> Value {
-        let payment_intent = expandable(Some(&charge.intent), expand, "payment_intent", |id, inner| {
-            self.store.intents.get(id).map_or(Value::Null, |intent| self.intent(intent, inner))
+        let payment_intent = expandable(Some(&charge.intent), expand, "payment_intent", |id, nested| {
+            self.store.intents.get(id).map_or(Value::Null, |intent| self.intent(intent, nested))
         });
         let paid = charge.status == ChargeStatus::Succeeded;
         let mut rendered = json!({
@@ -197,18 +197,18 @@ impl Renderer<'_> {
             "three_d_secure": null,
             "wallet": null,
         });
-        if let Some(before) = charge.capture_before {
-            details["capture_before"] = json!(before);
+        if let Some(capture_before) = charge.capture_before {
+            details["capture_before"] = json!(capture_before);
         }
         json!({ "card": details, "type": "card" })
     }
 
     pub(crate) fn refund(&self, refund: &Refund, expand: &Expand) -> Value {
-        let charge = expandable(Some(&refund.charge), expand, "charge", |id, inner| {
-            self.store.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, inner))
+        let charge = expandable(Some(&refund.charge), expand, "charge", |id, nested| {
+            self.store.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, nested))
         });
-        let payment_intent = expandable(Some(&refund.intent), expand, "payment_intent", |id, inner| {
-            self.store.intents.get(id).map_or(Value::Null, |intent| self.intent(intent, inner))
+        let payment_intent = expandable(Some(&refund.intent), expand, "payment_intent", |id, nested| {
+            self.store.intents.get(id).map_or(Value::Null, |intent| self.intent(intent, nested))
         });
         let mut rendered = json!({
             "id": refund.id,
@@ -326,7 +326,7 @@ fn expandable(
     match (id, expand.nested(name)) {
         (None, _) => Value::Null,
         (Some(id), None) => Value::from(id),
-        (Some(id), Some(inner)) => render_object(id, &inner),
+        (Some(id), Some(nested)) => render_object(id, &nested),
     }
 }
 

@@ -21,8 +21,8 @@ fn suite_dir() -> PathBuf {
 
 /// Returns the directory in which the clients are installed.
 fn install_dir() -> PathBuf {
-    let given = std::env::var_os("FLASHSALE_CONFORMANCE_DIR").map(PathBuf::from);
-    given.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/conformance"))
+    let configured = std::env::var_os("FLASHSALE_CONFORMANCE_DIR").map(PathBuf::from);
+    configured.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/conformance"))
 }
 
 /// Writes a line directly to stderr. The test harness captures the print macros and shows their output only
@@ -34,7 +34,7 @@ fn print_uncaptured(line: &str) {
 
 /// Runs a suite against a new simulator, or reports why it was skipped.
 async fn run_suite(name: &str, mut suite: Command, package: &Path) {
-    let required = std::env::var("FLASHSALE_CONFORMANCE").is_ok_and(|value| value == "required");
+    let is_required = std::env::var("FLASHSALE_CONFORMANCE").is_ok_and(|value| value == "required");
     let program = suite.as_std().get_program().to_owned();
     let is_runnable =
         Command::new(&program).arg("--version").output().await.is_ok_and(|output| output.status.success());
@@ -44,7 +44,7 @@ async fn run_suite(name: &str, mut suite: Command, package: &Path) {
         } else {
             format!("cannot run {program:?}")
         };
-        assert!(!required, "the {name} suite is required: {reason}; run simulator/conformance/install");
+        assert!(!is_required, "the {name} suite is required: {reason}; run simulator/conformance/install");
         print_uncaptured(&format!(
             "skipped the {name} suite: {reason}; run simulator/conformance/install to install its client"
         ));
@@ -102,11 +102,11 @@ async fn node_client_conformance() {
 
 #[tokio::test]
 async fn skip_notice_bypasses_output_capture() {
-    let empty = tempfile::tempdir().expect("create temp dir");
+    let empty_dir = tempfile::tempdir().expect("create temp dir");
     for (test, suite) in [("python_client_conformance", "Python"), ("node_client_conformance", "Node")] {
         let harness = std::env::current_exe().expect("locate test binary");
         let mut harness = Command::new(harness);
-        harness.args(["--exact", test]).env("FLASHSALE_CONFORMANCE_DIR", empty.path());
+        harness.args(["--exact", test]).env("FLASHSALE_CONFORMANCE_DIR", empty_dir.path());
         let output = harness.env_remove("FLASHSALE_CONFORMANCE").output().await.expect("run test binary");
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{stderr}");

@@ -95,7 +95,7 @@ impl Call {
     /// payment attempt number.
     pub fn refund(
         task: &Task,
-        refund: engine::RefundId,
+        refund_id: engine::RefundId,
         intent: &IntentId,
         amount: u64,
         exhausted_keys: u32,
@@ -104,9 +104,9 @@ impl Call {
             .with(&["payment_intent"], intent)
             .with(&["amount"], amount)
             .with(&["metadata", "reservation"], task.reservation)
-            .with(&["metadata", "refund"], refund);
+            .with(&["metadata", "refund"], refund_id);
         let mut call = Call::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form);
-        call.key = Some(key(task, "refund", refund, exhausted_keys));
+        call.key = Some(idempotency_key(task, "refund", refund_id, exhausted_keys));
         call
     }
 
@@ -172,7 +172,7 @@ impl Call {
     }
 
     fn with_key(mut self, task: &Task, step: &str, exhausted_keys: u32) -> Call {
-        self.key = Some(key(task, step, task.attempt, exhausted_keys));
+        self.key = Some(idempotency_key(task, step, task.attempt, exhausted_keys));
         self
     }
 
@@ -201,7 +201,7 @@ impl Call {
 /// `exhausted_keys` counts the earlier keys of this step for which the provider only replays a failure; if
 /// nonzero, it is appended. A key is skipped only after such a response, so every run of the task on any node
 /// uses the same keys in the same order.
-fn key(task: &Task, step: &str, discriminator: impl Display, exhausted_keys: u32) -> String {
+fn idempotency_key(task: &Task, step: &str, discriminator: impl Display, exhausted_keys: u32) -> String {
     let key = format!("{}:{}:{step}:{discriminator}", task.account, task.reservation);
     #[cfg(feature = "injected-bugs")]
     let key = inject_key_bug(key);
@@ -211,7 +211,7 @@ fn key(task: &Task, step: &str, discriminator: impl Display, exhausted_keys: u32
 /// Replaces manual capture with automatic capture if that bug is injected.
 #[cfg(feature = "injected-bugs")]
 fn inject_form_bug(task: &Task, method: &PaymentMethod, form: Form) -> Form {
-    if !engine::injected_bugs::is_active(engine::injected_bugs::Bug::ChargedAtOnce) {
+    if !engine::injected_bugs::is_active(engine::injected_bugs::Bug::ChargeOnCreate) {
         return form;
     }
     Form::new()
@@ -230,9 +230,9 @@ fn inject_key_bug(key: String) -> String {
     use std::sync::atomic::{AtomicU64, Ordering};
     static CALLS: AtomicU64 = AtomicU64::new(0);
     let is_creation = key.contains(":create:");
-    let charges_at_once =
-        is_creation && engine::injected_bugs::is_active(engine::injected_bugs::Bug::ChargedAtOnce);
-    if charges_at_once || engine::injected_bugs::is_active(engine::injected_bugs::Bug::FreshKeys) {
+    let captures_immediately =
+        is_creation && engine::injected_bugs::is_active(engine::injected_bugs::Bug::ChargeOnCreate);
+    if captures_immediately || engine::injected_bugs::is_active(engine::injected_bugs::Bug::NewKeyPerCall) {
         return format!("{key}:call-{}", CALLS.fetch_add(1, Ordering::Relaxed));
     }
     key

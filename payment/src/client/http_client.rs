@@ -23,7 +23,7 @@ const AGENT: &str = concat!("flashsale/", env!("CARGO_PKG_VERSION"));
 #[derive(Clone, Debug)]
 pub struct Client {
     transport: Arc<dyn Transport>,
-    base: BaseUrl,
+    base_url: BaseUrl,
     accounts: Arc<Accounts>,
     timeouts: Timeouts,
 }
@@ -33,7 +33,7 @@ impl Client {
     pub fn new(transport: Arc<dyn Transport>, config: &Config) -> Client {
         Client {
             transport,
-            base: config.base_url.clone(),
+            base_url: config.base_url.clone(),
             accounts: Arc::new(config.accounts.clone()),
             timeouts: config.timeouts,
         }
@@ -62,7 +62,7 @@ impl Client {
         bearer.set_sensitive(true);
         let mut request = Request::builder()
             .method(call.endpoint.method())
-            .uri(format!("{}{}", self.base.as_str(), call.target()))
+            .uri(format!("{}{}", self.base_url.as_str(), call.target()))
             .header(ACCEPT, "application/json")
             .header(AUTHORIZATION, bearer)
             .header(USER_AGENT, AGENT)

@@ -100,8 +100,8 @@ impl ErrorResponse<'_> {
         if kind == "idempotency_error" {
             return CallOutcome::KeyExhausted { status };
         }
-        let failure = ErrorCode { kind, code: error.code };
-        CallOutcome::Refused(RefusedRequest { status, error: failure, param: error.param })
+        let error_code = ErrorCode { kind, code: error.code };
+        CallOutcome::Refused(RefusedRequest { status, error: error_code, param: error.param })
     }
 
     /// Returns the scope of the rate limit that was hit. The provider omits the reason header only for lock
@@ -115,8 +115,8 @@ impl ErrorResponse<'_> {
     }
 
     fn retry(&self, reason: RetryReason) -> CallOutcome {
-        let seconds = self.header("retry-after").and_then(|text| text.parse().ok()).map(Duration::from_secs);
-        CallOutcome::Retry(Retry { after: seconds.filter(|after| *after <= RETRY_AFTER_MAX), reason })
+        let delay = self.header("retry-after").and_then(|text| text.parse().ok()).map(Duration::from_secs);
+        CallOutcome::Retry(Retry { after: delay.filter(|after| *after <= RETRY_AFTER_MAX), reason })
     }
 
     fn code(&self) -> Option<&str> {
@@ -200,14 +200,14 @@ mod tests {
 
     #[test]
     fn indefinite_responses_are_retried() {
-        let lock = error("invalid_request_error", "lock_timeout");
-        let busy = error("idempotency_error", "idempotency_key_in_use");
-        let api = error("api_error", "");
+        let lock_timeout = error("invalid_request_error", "lock_timeout");
+        let key_in_use = error("idempotency_error", "idempotency_key_in_use");
+        let api_error = error("api_error", "");
         for (status, header, body, reason) in [
-            (409, None, busy.as_str(), RetryReason::KeyInUse),
-            (409, Some(("stripe-should-retry", "false")), &busy, RetryReason::KeyInUse),
+            (409, None, key_in_use.as_str(), RetryReason::KeyInUse),
+            (409, Some(("stripe-should-retry", "false")), &key_in_use, RetryReason::KeyInUse),
             (409, None, "", RetryReason::KeyInUse),
-            (429, None, &lock, RetryReason::LockTimeout),
+            (429, None, &lock_timeout, RetryReason::LockTimeout),
             (429, None, "", RetryReason::RateLimited(RateLimitScope::Endpoint)),
             (
                 429,
@@ -239,13 +239,13 @@ mod tests {
                 "",
                 RetryReason::RateLimited(RateLimitScope::Account),
             ),
-            (500, None, &api, RetryReason::ServerError(500)),
+            (500, None, &api_error, RetryReason::ServerError(500)),
             (503, Some(("stripe-should-retry", "true")), "", RetryReason::ServerError(503)),
-            (500, Some(("stripe-should-retry", "true")), &api, RetryReason::ServerError(500)),
-            (400, Some(("stripe-should-retry", "true")), &api, RetryReason::ShouldRetry(400)),
-            (402, Some(("stripe-should-retry", "true")), &api, RetryReason::ShouldRetry(402)),
-            (401, None, &api, RetryReason::Unauthorized(401)),
-            (403, None, &api, RetryReason::Unauthorized(403)),
+            (500, Some(("stripe-should-retry", "true")), &api_error, RetryReason::ServerError(500)),
+            (400, Some(("stripe-should-retry", "true")), &api_error, RetryReason::ShouldRetry(400)),
+            (402, Some(("stripe-should-retry", "true")), &api_error, RetryReason::ShouldRetry(402)),
+            (401, None, &api_error, RetryReason::Unauthorized(401)),
+            (403, None, &api_error, RetryReason::Unauthorized(403)),
             (404, None, "<html>not the provider</html>", RetryReason::UnexpectedStatus(404)),
             (400, None, r#"{"error": "not the provider"}"#, RetryReason::UnexpectedStatus(400)),
             (302, None, "", RetryReason::UnexpectedStatus(302)),
@@ -261,9 +261,9 @@ mod tests {
 
     #[test]
     fn stored_failure_exhausts_key() {
-        let api = error("api_error", "");
+        let api_error = error("api_error", "");
         assert_eq!(
-            classify_with(500, &[("idempotent-replayed", "true")], &api),
+            classify_with(500, &[("idempotent-replayed", "true")], &api_error),
             CallOutcome::KeyExhausted { status: 500 }
         );
         assert_eq!(
@@ -273,7 +273,7 @@ mod tests {
         let reused = error("idempotency_error", "");
         assert_eq!(classify_with(400, &[], &reused), CallOutcome::KeyExhausted { status: 400 });
         let should_retry = [("idempotent-replayed", "true"), ("stripe-should-retry", "true")];
-        let replayed = classify_with(500, &should_retry, &api);
+        let replayed = classify_with(500, &should_retry, &api_error);
         assert_eq!(
             replayed,
             CallOutcome::KeyExhausted { status: 500 },
@@ -297,9 +297,9 @@ mod tests {
     fn refusal_carries_type_code_and_param() {
         let body =
             r#"{"error": {"type": "invalid_request_error", "code": "resource_missing", "param": "intent"}}"#;
-        let failure =
+        let error_code =
             ErrorCode { kind: "invalid_request_error".to_owned(), code: Some("resource_missing".to_owned()) };
-        let refused = RefusedRequest { status: 404, error: failure, param: Some("intent".to_owned()) };
+        let refused = RefusedRequest { status: 404, error: error_code, param: Some("intent".to_owned()) };
         assert_eq!(classify_with(404, &[], body), CallOutcome::Refused(refused));
         let no_retry = [("stripe-should-retry", "false")];
         let conflict = classify_with(409, &no_retry, &error("invalid_request_error", "conflict"));
@@ -308,12 +308,12 @@ mod tests {
 
     #[test]
     fn retry_after_is_honoured_up_to_one_minute() {
-        let after = |text| match classify_with(503, &[("retry-after", text)], "") {
+        let retry_after = |text| match classify_with(503, &[("retry-after", text)], "") {
             CallOutcome::Retry(retry) => retry.after,
             other => panic!("{other:?}"),
         };
-        assert_eq!(after("7"), Some(Duration::from_secs(7)));
-        assert_eq!(after("61"), None);
-        assert_eq!(after("Wed, 21 Oct 2026 07:28:00 GMT"), None);
+        assert_eq!(retry_after("7"), Some(Duration::from_secs(7)));
+        assert_eq!(retry_after("61"), None);
+        assert_eq!(retry_after("Wed, 21 Oct 2026 07:28:00 GMT"), None);
     }
 }

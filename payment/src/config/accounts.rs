@@ -138,7 +138,7 @@ impl Accounts {
         self.0
             .values()
             .filter(|account| !account.retired)
-            .max_by_key(|account| weight(&account.name, buyer))
+            .max_by_key(|account| rendezvous_hash(&account.name, buyer))
             .expect("the constructor checked that at least one account is active")
     }
 }
@@ -158,18 +158,18 @@ fn check_key_prefixes(account: &Account) -> Result<(), AccountsError> {
 fn check_unique_secret_keys(accounts: &BTreeMap<AccountName, Account>) -> Result<(), AccountsError> {
     let mut names: BTreeMap<&str, &AccountName> = BTreeMap::new();
     for (name, account) in accounts {
-        if let Some(other) = names.insert(account.secret_key.expose(), name) {
-            return Err(AccountsError::DuplicateSecretKey(other.clone(), name.clone()));
+        if let Some(other_name) = names.insert(account.secret_key.expose(), name) {
+            return Err(AccountsError::DuplicateSecretKey(other_name.clone(), name.clone()));
         }
     }
     Ok(())
 }
 
-fn weight(account: &AccountName, buyer: &BuyerId) -> u64 {
+fn rendezvous_hash(account: &AccountName, buyer: &BuyerId) -> u64 {
     let digest =
         Sha256::new().chain_update(account.as_bytes()).chain_update([0]).chain_update(buyer.as_bytes());
     let digest = digest.finalize();
-    digest.iter().take(8).fold(0, |weight, &byte| (weight << 8) | u64::from(byte))
+    digest.iter().take(8).fold(0, |hash, &byte| (hash << 8) | u64::from(byte))
 }
 
 #[cfg(test)]

@@ -22,13 +22,10 @@ pub enum BaseUrlError {
 #[derive(Clone, PartialEq, Eq)]
 pub struct BaseUrl {
     text: String,
-    encrypted: bool,
+    is_encrypted: bool,
 }
 
 impl BaseUrl {
-    /// Base URL of Stripe's API.
-    pub const STRIPE: &'static str = "https://api.stripe.com";
-
     /// Parses a base URL. `insecure` allows `http` for hosts other than loopback.
     ///
     /// # Errors
@@ -36,24 +33,25 @@ impl BaseUrl {
     pub fn new(text: &str, insecure: bool) -> Result<BaseUrl, BaseUrlError> {
         let uri: Uri = text.parse().map_err(|_| BaseUrlError::Malformed)?;
         let authority = uri.authority().ok_or(BaseUrlError::Malformed)?;
-        let is_bare = matches!(uri.path(), "" | "/") && uri.query().is_none() && !text.contains(['@', '#']);
+        let is_origin_only =
+            matches!(uri.path(), "" | "/") && uri.query().is_none() && !text.contains(['@', '#']);
         let has_port = authority.as_str().len() > authority.host().len();
-        if !is_bare || (has_port && authority.port_u16().is_none_or(|port| port == 0)) {
+        if !is_origin_only || (has_port && authority.port_u16().is_none_or(|port| port == 0)) {
             return Err(BaseUrlError::Malformed);
         }
-        let encrypted = match uri.scheme_str() {
+        let is_encrypted = match uri.scheme_str() {
             Some("https") => true,
             Some("http") if insecure || is_loopback(authority.host()) => false,
             Some("http") => return Err(BaseUrlError::Insecure),
             _ => return Err(BaseUrlError::Malformed),
         };
-        let scheme = if encrypted { "https" } else { "http" };
-        Ok(BaseUrl { text: format!("{scheme}://{authority}"), encrypted })
+        let scheme = if is_encrypted { "https" } else { "http" };
+        Ok(BaseUrl { text: format!("{scheme}://{authority}"), is_encrypted })
     }
 
     /// Returns whether the scheme is `https`.
     pub fn is_encrypted(&self) -> bool {
-        self.encrypted
+        self.is_encrypted
     }
 
     /// Returns the URL without a trailing slash.
@@ -71,8 +69,8 @@ impl fmt::Debug for BaseUrl {
 /// Returns whether `host` is `localhost` or a loopback address. Other names are not resolved, because DNS
 /// records can change.
 fn is_loopback(host: &str) -> bool {
-    let bare = host.trim_start_matches('[').trim_end_matches(']');
-    host == "localhost" || bare.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    let unbracketed = host.trim_start_matches('[').trim_end_matches(']');
+    host == "localhost" || unbracketed.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 #[cfg(test)]

@@ -87,14 +87,14 @@ mod tests {
 
     const MS: fn(u64) -> Duration = Duration::from_millis;
 
-    fn taken_in(bucket: &mut TokenBucket, from: Duration, to: Duration) -> u32 {
+    fn drain_between(bucket: &mut TokenBucket, from: Duration, to: Duration) -> u32 {
         let mut count = 0;
         loop {
-            let at = bucket.ready_at().max(from);
-            if at >= to {
+            let taken_at = bucket.ready_at().max(from);
+            if taken_at >= to {
                 return count;
             }
-            bucket.take(at);
+            bucket.take(taken_at);
             count += 1;
         }
     }
@@ -102,8 +102,8 @@ mod tests {
     #[test]
     fn tokens_do_not_accumulate() {
         let mut bucket = TokenBucket::new(25.0);
-        assert_eq!(taken_in(&mut bucket, MS(0), MS(1_000)), 25);
-        assert_eq!(taken_in(&mut bucket, MS(60_000), MS(61_000)), 25);
+        assert_eq!(drain_between(&mut bucket, MS(0), MS(1_000)), 25);
+        assert_eq!(drain_between(&mut bucket, MS(60_000), MS(61_000)), 25);
     }
 
     #[test]
@@ -111,15 +111,16 @@ mod tests {
         let mut bucket = TokenBucket::new(25.0);
         let mut times = Vec::new();
         while times.len() < 1_000 {
-            let late = MS(if times.len() % 7 < 5 { 9 } else { 0 });
-            let at = bucket.ready_at() + late;
-            bucket.take(at);
-            times.push(at);
+            let delay = MS(if times.len() % 7 < 5 { 9 } else { 0 });
+            let taken_at = bucket.ready_at() + delay;
+            bucket.take(taken_at);
+            times.push(taken_at);
         }
-        let last = times.last().expect("tokens were taken").as_secs_f64();
-        assert!(last <= 1_000.0 / 25.0 / 0.95, "{last}");
-        let second = |from: Duration| times.iter().filter(move |at| **at >= from && **at < from + MS(1_000));
-        assert!(times.iter().all(|from| second(*from).count() <= 25));
+        let last_secs = times.last().expect("tokens were taken").as_secs_f64();
+        assert!(last_secs <= 1_000.0 / 25.0 / 0.95, "{last_secs}");
+        let in_second_from =
+            |from: Duration| times.iter().filter(move |at| **at >= from && **at < from + MS(1_000));
+        assert!(times.iter().all(|from| in_second_from(*from).count() <= 25));
     }
 
     #[test]
@@ -128,8 +129,8 @@ mod tests {
         bucket.take(MS(0));
         bucket.throttle(MS(10), None);
         assert!((bucket.rate(MS(10)) - 10.0).abs() < 1e-6 && bucket.ready_at() == MS(110), "{bucket:?}");
-        let recovering = taken_in(&mut bucket, MS(110), MS(10_110));
-        assert!((120..=160).contains(&recovering), "{recovering}");
+        let taken_in_recovery = drain_between(&mut bucket, MS(110), MS(10_110));
+        assert!((120..=160).contains(&taken_in_recovery), "{taken_in_recovery}");
         assert!((bucket.rate(MS(13_000)) - 20.0).abs() < 1e-6, "{bucket:?}");
     }
 

@@ -51,7 +51,7 @@ struct AccountQueue<W> {
 #[derive(Debug)]
 pub(super) struct CallQueue<W> {
     accounts: BTreeMap<AccountName, AccountQueue<W>>,
-    arrivals: u64,
+    arrival_count: u64,
 }
 
 impl<W> CallQueue<W> {
@@ -61,7 +61,7 @@ impl<W> CallQueue<W> {
             let (starts, admitted) = (StartQueue::new(), ExpectedArrivals::default());
             (account.name.clone(), AccountQueue { starts, endpoints, admitted })
         };
-        CallQueue { accounts: accounts.iter().map(account).collect(), arrivals: 0 }
+        CallQueue { accounts: accounts.iter().map(account).collect(), arrival_count: 0 }
     }
 
     /// Queues `waiter` and returns its key.
@@ -73,8 +73,8 @@ impl<W> CallQueue<W> {
         waiter: W,
     ) -> Result<QueueKey, PermitError> {
         let account = self.accounts.get_mut(account).ok_or(PermitError::UnknownAccount)?;
-        self.arrivals += 1;
-        let key = (deadline, self.arrivals);
+        self.arrival_count += 1;
+        let key = (deadline, self.arrival_count);
         if account.is_full(has_deadline(key)) {
             return Err(PermitError::QueueFull);
         }
@@ -135,7 +135,9 @@ impl<W> CallQueue<W> {
 
     /// Returns the number of waiters at `account`.
     pub(super) fn waiting(&self, account: &str) -> usize {
-        self.accounts.get(account).map_or(0, |account| account.endpoints.waiting + account.starts.waiting())
+        self.accounts
+            .get(account)
+            .map_or(0, |account| account.endpoints.waiter_count + account.starts.waiting())
     }
 
     /// Admits a payment that can be authorized by `deadline`, or returns how late it would be.
@@ -164,7 +166,7 @@ impl<W> CallQueue<W> {
 
 impl<W> AccountQueue<W> {
     fn is_full(&self, has_deadline: bool) -> bool {
-        let EndpointQueues { waiting, with_deadline: deadline_count, .. } = self.endpoints;
+        let EndpointQueues { waiter_count: waiting, deadline_count, .. } = self.endpoints;
         let count =
             if has_deadline { deadline_count + self.starts.waiting() } else { waiting - deadline_count };
         count >= WAITING_MAX
@@ -184,18 +186,19 @@ impl<W> AccountQueue<W> {
     /// without a deadline still get their share of the account's rate. Every pending create also needs a
     /// confirm.
     fn estimate_latency(&mut self, now: Duration) -> Duration {
-        let expected = self.admitted.count(now) + self.starts.waiting() + self.starts.started(now) + 1;
+        let expected_payments =
+            self.admitted.count(now) + self.starts.waiting() + self.starts.started(now) + 1;
         let waiting = |endpoint| self.endpoints.queue(endpoint).waiting.len();
-        let create = waiting(Endpoint::CreateIntent) + expected;
-        let confirm = waiting(Endpoint::ConfirmIntent) + create;
-        let all = self.endpoints.with_deadline + expected + create;
-        let pairs = [
-            (create, self.endpoints.queue(Endpoint::CreateIntent).bucket.rate(now)),
-            (confirm, self.endpoints.queue(Endpoint::ConfirmIntent).bucket.rate(now)),
-            (all, self.endpoints.bucket.rate(now) * DEADLINE_SHARE),
+        let creates = waiting(Endpoint::CreateIntent) + expected_payments;
+        let confirms = waiting(Endpoint::ConfirmIntent) + creates;
+        let all_calls = self.endpoints.deadline_count + expected_payments + creates;
+        let backlogs = [
+            (creates, self.endpoints.queue(Endpoint::CreateIntent).bucket.rate(now)),
+            (confirms, self.endpoints.queue(Endpoint::ConfirmIntent).bucket.rate(now)),
+            (all_calls, self.endpoints.bucket.rate(now) * DEADLINE_SHARE),
         ];
-        let longest = pairs.into_iter().map(|(calls, rate)| drain_time(calls, rate)).max();
-        longest.unwrap_or_default() + PAYMENT_OVERHEAD
+        let longest_drain = backlogs.into_iter().map(|(calls, rate)| drain_time(calls, rate)).max();
+        longest_drain.unwrap_or_default() + PAYMENT_OVERHEAD
     }
 }
 

@@ -40,21 +40,22 @@ impl<W> EndpointQueue<W> {
 pub(super) struct EndpointQueues<W> {
     pub(super) bucket: TokenBucket,
     queues: [EndpointQueue<W>; Endpoint::COUNT],
-    pub(super) waiting: usize,
+    pub(super) waiter_count: usize,
     /// Number of waiters that have a deadline.
-    pub(super) with_deadline: usize,
+    pub(super) deadline_count: usize,
     /// Number of consecutive permits granted to waiters with a deadline.
     deadline_streak: u32,
 }
 
 impl<W> EndpointQueues<W> {
     pub(super) fn new(rates: AccountRateLimits) -> EndpointQueues<W> {
-        let queue = |_| EndpointQueue { bucket: TokenBucket::new(rates.endpoint), waiting: BTreeMap::new() };
+        let new_queue =
+            |_| EndpointQueue { bucket: TokenBucket::new(rates.endpoint), waiting: BTreeMap::new() };
         EndpointQueues {
             bucket: TokenBucket::new(rates.account),
-            queues: Endpoint::ALL.map(queue),
-            waiting: 0,
-            with_deadline: 0,
+            queues: Endpoint::ALL.map(new_queue),
+            waiter_count: 0,
+            deadline_count: 0,
             deadline_streak: 0,
         }
     }
@@ -69,8 +70,8 @@ impl<W> EndpointQueues<W> {
 
     pub(super) fn enqueue(&mut self, endpoint: Endpoint, key: QueueKey, waiter: W) {
         self.queue_mut(endpoint).waiting.insert(key, waiter);
-        self.waiting += 1;
-        self.with_deadline += usize::from(has_deadline(key));
+        self.waiter_count += 1;
+        self.deadline_count += usize::from(has_deadline(key));
     }
 
     pub(super) fn remove(&mut self, endpoint: Endpoint, key: QueueKey) {
@@ -103,8 +104,8 @@ impl<W> EndpointQueues<W> {
     }
 
     fn count_removal(&mut self, key: QueueKey) {
-        self.waiting -= 1;
-        self.with_deadline -= usize::from(has_deadline(key));
+        self.waiter_count -= 1;
+        self.deadline_count -= usize::from(has_deadline(key));
     }
 
     /// Returns the earliest time at which another permit can be granted.

@@ -19,7 +19,7 @@ use crate::config::Accounts;
 #[derive(Debug)]
 struct Shared {
     queue: Mutex<CallQueue<oneshot::Sender<()>>>,
-    changed: Notify,
+    waiter_added: Notify,
     epoch: Instant,
 }
 
@@ -42,7 +42,7 @@ impl Shared {
         let mut queue = self.queue();
         while let Some(waiter) = queue.grant(now) {
             // If the waiter was just dropped, its token is wasted. That errs on the side of fewer calls.
-            let _gone = waiter.send(());
+            let _result = waiter.send(());
         }
         queue.next_grant_at().map(|at| self.epoch + at)
     }
@@ -63,7 +63,7 @@ impl CallRateLimiter {
     /// Creates a limiter for `accounts`. Must be called within a Tokio runtime with timers enabled.
     pub fn new(accounts: &Accounts) -> CallRateLimiter {
         let queue = Mutex::new(CallQueue::new(accounts));
-        let shared = Arc::new(Shared { queue, changed: Notify::new(), epoch: Instant::now() });
+        let shared = Arc::new(Shared { queue, waiter_added: Notify::new(), epoch: Instant::now() });
         let shutdown = CancellationToken::new();
         let (run_loop, token) = (run(Arc::clone(&shared)), shutdown.clone());
         let stopped = CancellationToken::new();
@@ -115,7 +115,7 @@ impl CallRateLimiter {
         let (sender, permit) = oneshot::channel();
         let key = self.shared.queue().enqueue(account, request, deadline, sender)?;
         let _guard = QueueGuard { shared: &self.shared, account, request, key };
-        self.shared.changed.notify_one();
+        self.shared.waiter_added.notify_one();
         tokio::select! {
             permit = permit => permit.map_err(|_| PermitError::ShutDown),
             () = self.shutdown.cancelled() => Err(PermitError::ShutDown),
@@ -161,11 +161,11 @@ impl CallRateLimiter {
 async fn run(shared: Arc<Shared>) {
     loop {
         match shared.grant_permits() {
-            Some(next) => tokio::select! {
-                () = sleep_until(next) => {}
-                () = shared.changed.notified() => {}
+            Some(next_grant_at) => tokio::select! {
+                () = sleep_until(next_grant_at) => {}
+                () = shared.waiter_added.notified() => {}
             },
-            None => shared.changed.notified().await,
+            None => shared.waiter_added.notified().await,
         }
     }
 }

@@ -47,8 +47,8 @@ impl<W> StartQueue<W> {
     /// Returns the next waiter that may start at `now`, given `queued_creates` create calls that drain at
     /// `rate` per second.
     pub(super) fn grant(&mut self, now: Duration, queued_creates: usize, rate: f64) -> Option<W> {
-        let ahead = f64::from(u32::try_from(queued_creates + self.started.count(now)).unwrap_or(u32::MAX));
-        if ahead >= (rate * LOOKAHEAD_SECONDS).max(1.0) {
+        let backlog = f64::from(u32::try_from(queued_creates + self.started.count(now)).unwrap_or(u32::MAX));
+        if backlog >= (rate * LOOKAHEAD_SECONDS).max(1.0) {
             return None;
         }
         let (_, waiter) = self.waiting.pop_first()?;
@@ -92,11 +92,11 @@ impl ExpectedArrivals {
 
     /// Returns when the oldest entry expires.
     fn next_expiry(&self) -> Option<Duration> {
-        self.0.front().map(|passed_at| *passed_at + ENTRY_TTL)
+        self.0.front().map(|added_at| *added_at + ENTRY_TTL)
     }
 
     fn expire(&mut self, now: Duration) {
-        while self.0.front().is_some_and(|passed_at| *passed_at + ENTRY_TTL <= now) {
+        while self.0.front().is_some_and(|added_at| *added_at + ENTRY_TTL <= now) {
             self.0.pop_front();
         }
     }

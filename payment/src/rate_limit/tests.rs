@@ -61,12 +61,12 @@ async fn run_order(
     for endpoint in STEPS {
         let deadline = if endpoint == Endpoint::CaptureIntent { started_at + CAPTURE_WITHIN } else { pay_by };
         limiter.acquire(&account, endpoint, Some(deadline)).await.expect("a permit");
-        let (at, deadline) = (started_at.elapsed(), deadline - started_at);
+        let (granted_at, deadline) = (started_at.elapsed(), deadline - started_at);
         assert!(
-            at <= deadline,
-            "{endpoint:?} at {account} got its permit at {at:?}, after the deadline {deadline:?}"
+            granted_at <= deadline,
+            "{endpoint:?} at {account} got its permit at {granted_at:?}, after the deadline {deadline:?}"
         );
-        log.lock().expect("the log").entry((account.clone(), endpoint)).or_default().push(at);
+        log.lock().expect("the log").entry((account.clone(), endpoint)).or_default().push(granted_at);
     }
 }
 
@@ -130,14 +130,14 @@ async fn earliest_deadline_first_and_dropped_waiter_leaves_queue() {
     let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
     permit(&limiter, Endpoint::CreateIntent).await;
-    let order = Arc::new(Mutex::new(Vec::new()));
+    let grant_order = Arc::new(Mutex::new(Vec::new()));
     let mut calls = JoinSet::new();
     for deadline in [None, Some(30), Some(10), Some(20)] {
-        let (limiter, order) = (Arc::clone(&limiter), Arc::clone(&order));
+        let (limiter, grant_order) = (Arc::clone(&limiter), Arc::clone(&grant_order));
         calls.spawn(async move {
-            let at = deadline.map(|deadline| started_at + Duration::from_secs(deadline));
-            limiter.acquire(&name("a"), Endpoint::CreateIntent, at).await.expect("a permit");
-            order.lock().expect("the order").push(deadline);
+            let due_at = deadline.map(|deadline| started_at + Duration::from_secs(deadline));
+            limiter.acquire(&name("a"), Endpoint::CreateIntent, due_at).await.expect("a permit");
+            grant_order.lock().expect("the order").push(deadline);
         });
     }
     let account = name("a");
@@ -146,7 +146,7 @@ async fn earliest_deadline_first_and_dropped_waiter_leaves_queue() {
     assert!(timed_out.is_err(), "the next permit is not available yet");
     assert_eq!(limiter.waiting("a"), 4);
     calls.join_all().await;
-    assert_eq!(*order.lock().expect("the order"), [Some(10), Some(20), Some(30), None]);
+    assert_eq!(*grant_order.lock().expect("the order"), [Some(10), Some(20), Some(30), None]);
     assert!(started_at.elapsed() >= Duration::from_millis(120), "{:?}", started_at.elapsed());
     limiter.shutdown().await;
 }
@@ -163,15 +163,18 @@ async fn throttling_affects_only_one_account() {
     };
     let before = time_twenty_calls("a").await;
     limiter.on_rate_limited(&name("a"), Endpoint::ConfirmIntent, RateLimitScope::Endpoint, None);
-    let (after, other) = (time_twenty_calls("a").await, time_twenty_calls("b").await);
+    let (after, other_account) = (time_twenty_calls("a").await, time_twenty_calls("b").await);
     assert!(after > before.mul_f64(1.7), "{before:?}, then {after:?}");
     assert!(
-        other <= before + Duration::from_millis(40),
-        "{before:?} before, {other:?} for the other account"
+        other_account <= before + Duration::from_millis(40),
+        "{before:?} before, {other_account:?} for the other account"
     );
     advance(Duration::from_secs(30)).await;
-    let later = time_twenty_calls("a").await;
-    assert!(later <= before + Duration::from_millis(40), "{before:?} before, {later:?} after recovery");
+    let recovered = time_twenty_calls("a").await;
+    assert!(
+        recovered <= before + Duration::from_millis(40),
+        "{before:?} before, {recovered:?} after recovery"
+    );
     limiter.shutdown().await;
 }
 
@@ -205,11 +208,11 @@ async fn release_frees_capacity_for_one_payment() {
     }
     assert_eq!((0..10).filter(|_| admit("a")).count(), 3);
     // Releasing without an admitted payment has no effect.
-    let empty = new_limiter(&["a"]);
-    ["a", "none"].iter().for_each(|account| empty.admission().release(account));
-    assert!(empty.admission().try_admit("a", deadline).is_ok());
+    let idle_limiter = new_limiter(&["a"]);
+    ["a", "none"].iter().for_each(|account| idle_limiter.admission().release(account));
+    assert!(idle_limiter.admission().try_admit("a", deadline).is_ok());
     limiter.shutdown().await;
-    empty.shutdown().await;
+    idle_limiter.shutdown().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -295,11 +298,11 @@ async fn calls_without_deadline_are_not_starved() {
     for endpoint in
         [Endpoint::CancelIntent, Endpoint::CancelIntent, Endpoint::GetIntent, Endpoint::CaptureIntent]
     {
-        let from = Instant::now();
+        let batch_start = Instant::now();
         for _ in 0..25 {
             permit(&limiter, endpoint).await;
         }
-        assert!(from.elapsed() <= Duration::from_secs(3), "{endpoint:?}: {:?}", from.elapsed());
+        assert!(batch_start.elapsed() <= Duration::from_secs(3), "{endpoint:?}: {:?}", batch_start.elapsed());
     }
     assert!(limiter.waiting("a") > 4 * 1_000, "the account stayed saturated");
     limiter.shutdown().await;
@@ -313,9 +316,9 @@ fn capacity_is_separate_with_and_without_deadline() {
     let mut fill = |request, deadline| {
         (0..).find_map(|_| queue.enqueue("a", request, deadline, ()).err().map(|e| (e, queue.waiting("a"))))
     };
-    let (calls, start) = (PermitRequest::Call(Endpoint::CancelIntent), PermitRequest::Start);
-    assert_eq!(fill(calls, second), Some((PermitError::QueueFull, 50_000)));
-    assert_eq!(fill(calls, never), Some((PermitError::QueueFull, 100_000)));
+    let (call, start) = (PermitRequest::Call(Endpoint::CancelIntent), PermitRequest::Start);
+    assert_eq!(fill(call, second), Some((PermitError::QueueFull, 50_000)));
+    assert_eq!(fill(call, never), Some((PermitError::QueueFull, 100_000)));
     assert_eq!(fill(start, second), Some((PermitError::QueueFull, 100_000)));
 }
 
@@ -323,11 +326,12 @@ fn capacity_is_separate_with_and_without_deadline() {
 async fn shutdown_fails_waiters() {
     let limiter = new_limiter(&["a"]);
     permit(&limiter, Endpoint::GetIntent).await;
-    let waiter = Arc::clone(&limiter);
-    let waiting = tokio::spawn(async move { waiter.acquire(&name("a"), Endpoint::GetIntent, None).await });
+    let shared_limiter = Arc::clone(&limiter);
+    let waiter =
+        tokio::spawn(async move { shared_limiter.acquire(&name("a"), Endpoint::GetIntent, None).await });
     tokio::task::yield_now().await;
     limiter.shutdown().await;
-    assert_eq!(waiting.await.expect("no panic"), Err(PermitError::ShutDown));
+    assert_eq!(waiter.await.expect("no panic"), Err(PermitError::ShutDown));
     assert_eq!(limiter.acquire(&name("a"), Endpoint::GetIntent, None).await, Err(PermitError::ShutDown));
     assert_eq!(limiter.waiting("a"), 0);
     let unknown = new_limiter(&["a"]);

@@ -36,7 +36,7 @@ pub(super) fn check_orphan(
     order: Option<OrderId>,
     intent: &Intent,
 ) -> Option<Difference> {
-    let (account, kept, held) = (account.clone(), kept(intent), held(intent));
+    let (account, kept, held) = (account.clone(), net_captured(intent), uncaptured(intent));
     let intent = intent.id.clone();
     if kept > 0 {
         Some(Difference::ExtraCharge { account, intent, reservation, kept })
@@ -81,7 +81,7 @@ fn refunded(intent: &Intent) -> u64 {
 }
 
 /// Returns the amount that was captured and not refunded.
-pub(super) fn kept(intent: &Intent) -> u64 {
+pub(super) fn net_captured(intent: &Intent) -> u64 {
     if intent.status == IntentStatus::Succeeded {
         received(intent).saturating_sub(refunded(intent))
     } else {
@@ -90,7 +90,7 @@ pub(super) fn kept(intent: &Intent) -> u64 {
 }
 
 /// Returns the amount that is authorized but not captured.
-pub(super) fn held(intent: &Intent) -> u64 {
+pub(super) fn uncaptured(intent: &Intent) -> u64 {
     if intent.status == IntentStatus::RequiresCapture { intent.amount.unwrap_or(0) } else { 0 }
 }
 
@@ -110,7 +110,7 @@ impl RefundTotals {
     }
 
     /// Adds `refund` to the totals, unless it failed or was cancelled.
-    pub(super) fn with(self, refund: &Refund, is_pending: bool) -> RefundTotals {
+    pub(super) fn with_refund(self, refund: &Refund, is_pending: bool) -> RefundTotals {
         let amount = refund.amount.filter(|_| refund.is_active()).unwrap_or(0);
         match is_pending {
             true => RefundTotals { pending: self.pending.saturating_add(amount), ..self },

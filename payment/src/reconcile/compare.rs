@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use engine::OrderId;
 use engine::types::text::AccountName;
 
-use super::check::{self, RefundTotals, held, kept};
+use super::check::{self, RefundTotals, net_captured, uncaptured};
 use super::difference::{Difference, Reconciliation};
 use super::order_source::{CaptureState, ReservationProgress, SaleRecord};
 use crate::client::Intent;
@@ -14,7 +14,7 @@ use crate::client::Intent;
 /// ledger.
 #[derive(Debug)]
 pub(super) struct Comparison {
-    sales: BTreeMap<String, SaleRecord>,
+    unmatched_sales: BTreeMap<String, SaleRecord>,
     report: Reconciliation,
 }
 
@@ -23,7 +23,7 @@ impl Comparison {
         let keyed = |sale: SaleRecord| (sale.intent.to_string(), sale);
         let sales: BTreeMap<_, _> = sales.into_iter().map(keyed).collect();
         let orders = u64::try_from(sales.len()).unwrap_or(u64::MAX);
-        Comparison { sales, report: Reconciliation { orders, ..Reconciliation::default() } }
+        Comparison { unmatched_sales: sales, report: Reconciliation { orders, ..Reconciliation::default() } }
     }
 
     /// Matches one intent from the ledger. Returns a suspected difference, which the caller must verify
@@ -33,7 +33,7 @@ impl Comparison {
         account: &AccountName,
         intent: &Intent,
     ) -> Option<SuspectedDifference> {
-        let sale = self.sales.remove(&intent.id);
+        let sale = self.unmatched_sales.remove(&intent.id);
         match (sale, intent.metadata("reservation")) {
             (Some(sale), _) => {
                 self.report.intents += 1;
@@ -43,12 +43,12 @@ impl Comparison {
             }
             (None, Some(reservation)) => {
                 self.report.intents += 1;
-                let has_funds = kept(intent) > 0 || held(intent) > 0;
+                let has_funds = net_captured(intent) > 0 || uncaptured(intent) > 0;
                 has_funds
                     .then(|| SuspectedDifference::Orphan(OrphanIntent::new(intent, reservation.to_owned())))
             }
             (None, None) => {
-                self.report.foreign += 1;
+                self.report.foreign_intents += 1;
                 None
             }
         }
@@ -62,7 +62,7 @@ impl Comparison {
     /// Reports the unmatched sales as missing charges. They need no verification: the sales were read before
     /// the ledger, so their intents already existed.
     pub(super) fn finish(mut self) -> Reconciliation {
-        for sale in std::mem::take(&mut self.sales).into_values() {
+        for sale in std::mem::take(&mut self.unmatched_sales).into_values() {
             if sale.is_in_period && sale.capture != CaptureState::Failed {
                 self.report.push(check::missing_charge(&sale, None));
             }
@@ -201,7 +201,7 @@ mod tests {
         ];
         let report = compare(&sales, &intents);
         assert!(report.is_clean(), "{report:?}");
-        assert_eq!((report.orders, report.intents, report.foreign), (6, 7, 1));
+        assert_eq!((report.orders, report.intents, report.foreign_intents), (6, 7, 1));
     }
 
     #[test]

@@ -79,7 +79,7 @@ pub struct Reconciliation {
     /// Number of intents in the ledger that flashsale created.
     pub intents: u64,
     /// Number of intents that other software created with the same accounts.
-    pub foreign: u64,
+    pub foreign_intents: u64,
 }
 
 impl Reconciliation {

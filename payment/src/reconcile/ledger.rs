@@ -44,7 +44,7 @@ pub(super) struct Ledger<'a> {
 
 impl Ledger<'_> {
     /// Fetches one page of intents, newest first, starting after the id `after`.
-    pub(super) async fn page(
+    pub(super) async fn intents_page(
         self,
         period: Period,
         after: Option<&str>,

@@ -30,18 +30,18 @@ pub enum ReconcileError<E> {
 /// # Errors
 /// Returns [`ReconcileError`] if a provider request still fails after retries, or if `orders` cannot be
 /// queried.
-pub async fn reconcile<B: OrderSource + Sync>(
+pub async fn reconcile<S: OrderSource + Sync>(
     provider: &Provider,
     sales: impl IntoIterator<Item = SaleRecord>,
-    orders: &B,
+    orders: &S,
     period: Period,
-) -> Result<Reconciliation, ReconcileError<B::Error>> {
+) -> Result<Reconciliation, ReconcileError<S::Error>> {
     let mut comparison = Comparison::new(sales);
     for account in provider.accounts().iter() {
         let ledger = Ledger { provider, account: &account.name };
         let mut after: Option<String> = None;
         loop {
-            let page = ledger.page(period, after.as_deref()).await?;
+            let page = ledger.intents_page(period, after.as_deref()).await?;
             for intent in &page.data {
                 if let Some(suspected) = comparison.match_intent(&account.name, intent) {
                     let verified = DifferenceVerifier { ledger, orders }.verify(suspected, intent).await?;
@@ -49,7 +49,7 @@ pub async fn reconcile<B: OrderSource + Sync>(
                 }
             }
             match page.data.into_iter().next_back() {
-                Some(last) if page.has_more => after = Some(last.id),
+                Some(last_intent) if page.has_more => after = Some(last_intent.id),
                 _ => break,
             }
         }
@@ -63,18 +63,18 @@ const ROUNDS_MAX: u32 = 5;
 
 /// Verifies a suspected difference by reading both sides again. The first reads happened at different times,
 /// and sales may have continued in between.
-struct DifferenceVerifier<'a, B> {
+struct DifferenceVerifier<'a, S> {
     ledger: Ledger<'a>,
-    orders: &'a B,
+    orders: &'a S,
 }
 
-impl<B: OrderSource> DifferenceVerifier<'_, B> {
+impl<S: OrderSource> DifferenceVerifier<'_, S> {
     /// Returns the differences that remain after verification.
     async fn verify(
         &self,
         suspected: SuspectedDifference,
         intent: &Intent,
-    ) -> Result<Vec<Difference>, ReconcileError<B::Error>> {
+    ) -> Result<Vec<Difference>, ReconcileError<S::Error>> {
         match suspected {
             SuspectedDifference::Sale(sale) => self.verify_sale(&sale).await,
             SuspectedDifference::Orphan(orphan) => {
@@ -89,7 +89,7 @@ impl<B: OrderSource> DifferenceVerifier<'_, B> {
         &self,
         orphan: OrphanIntent,
         intent: &Intent,
-    ) -> Result<Option<Difference>, ReconcileError<B::Error>> {
+    ) -> Result<Option<Difference>, ReconcileError<S::Error>> {
         let progress =
             self.orders.reservation_progress(&orphan.reservation).await.map_err(ReconcileError::Orders)?;
         let Some(orphan) = orphan.unexplained_by(intent, &progress) else { return Ok(None) };
@@ -104,19 +104,19 @@ impl<B: OrderSource> DifferenceVerifier<'_, B> {
 
     /// Re-reads a sale until the result is stable. State can change between the two reads of one round, so a
     /// single round does not prove a difference.
-    async fn verify_sale(&self, listed: &SaleRecord) -> Result<Vec<Difference>, ReconcileError<B::Error>> {
-        let mut last = Vec::new();
+    async fn verify_sale(&self, listed: &SaleRecord) -> Result<Vec<Difference>, ReconcileError<S::Error>> {
+        let mut previous = Vec::new();
         for _ in 0..ROUNDS_MAX {
             let differences = self.compare_once(listed).await?;
-            if differences.is_empty() || differences == last {
+            if differences.is_empty() || differences == previous {
                 return Ok(differences);
             }
-            last = differences;
+            previous = differences;
         }
-        Ok(last)
+        Ok(previous)
     }
 
-    async fn compare_once(&self, listed: &SaleRecord) -> Result<Vec<Difference>, ReconcileError<B::Error>> {
+    async fn compare_once(&self, listed: &SaleRecord) -> Result<Vec<Difference>, ReconcileError<S::Error>> {
         let sale = self.orders.sale(listed.order).await.map_err(ReconcileError::Orders)?;
         let sale = sale.unwrap_or_else(|| listed.clone());
         let intent = self.ledger.intent(&sale.intent).await?;
@@ -130,7 +130,7 @@ impl<B: OrderSource> DifferenceVerifier<'_, B> {
         &self,
         sale: &SaleRecord,
         intent: &Intent,
-    ) -> Result<RefundTotals, ReconcileError<B::Error>> {
+    ) -> Result<RefundTotals, ReconcileError<S::Error>> {
         let from_intent = RefundTotals::from_intent(intent);
         let is_captured = sale.capture != CaptureState::Failed && intent.status == IntentStatus::Succeeded;
         if !is_captured || from_intent.is_consistent_with(sale.refunded) {
@@ -145,7 +145,7 @@ impl<B: OrderSource> DifferenceVerifier<'_, B> {
                 }
                 _ => false,
             };
-            totals = totals.with(&refund, is_pending);
+            totals = totals.with_refund(&refund, is_pending);
         }
         Ok(totals)
     }

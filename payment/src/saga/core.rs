@@ -85,8 +85,8 @@ impl SagaCore {
     /// Starts running the tasks of `shard`, which this node now leads. `tasks` is the complete list.
     pub fn on_leader_elected(&mut self, now: LogTime, shard: ShardId, tasks: Vec<Task>) {
         self.led_shards.insert(shard);
-        let all = JobId::range(shard, RESERVATION_MIN, RESERVATION_MAX);
-        self.replace(now, all, tasks);
+        let all_jobs = JobId::range(shard, RESERVATION_MIN, RESERVATION_MAX);
+        self.replace_tasks(now, all_jobs, tasks);
     }
 
     /// Replaces the tasks of the given reservations. Ignored unless this node leads `shard`.
@@ -95,21 +95,21 @@ impl SagaCore {
             return;
         }
         for SagaTasks { reservation, tasks } in changed {
-            self.replace(now, JobId::range(shard, reservation, reservation), tasks);
+            self.replace_tasks(now, JobId::range(shard, reservation, reservation), tasks);
         }
     }
 
     /// Drops all tasks of `shard`. The outcomes of calls still in flight are ignored.
     pub fn on_leader_lost(&mut self, shard: ShardId) {
         self.led_shards.remove(&shard);
-        self.replace(LogTime(0), JobId::range(shard, RESERVATION_MIN, RESERVATION_MAX), Vec::new());
+        self.replace_tasks(LogTime(0), JobId::range(shard, RESERVATION_MIN, RESERVATION_MAX), Vec::new());
         self.timers.remove(&shard);
     }
 
     /// Handles the result of a start permit request. If it was not granted, retries after a backoff.
-    pub fn on_start_permit(&mut self, now: LogTime, op_id: OperationId, granted: bool) {
+    pub fn on_start_permit(&mut self, now: LogTime, op_id: OperationId, is_granted: bool) {
         let Some((job, mut entry)) = self.take_entry(op_id) else { return };
-        if !granted {
+        if !is_granted {
             return self.retry_later(now, job, entry, LogDuration(0));
         }
         entry.pending_results.push_back(ProviderResult::Started);
@@ -135,9 +135,10 @@ impl SagaCore {
                 self.report_or_poll(now, job, entry);
             }
             Decision::Continue => self.advance(now, job, entry),
-            Decision::Retry(after) => {
-                let after = after.map_or(0, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
-                self.retry_later(now, job, entry, LogDuration(after));
+            Decision::Retry(min_delay) => {
+                let min_delay =
+                    min_delay.map_or(0, |min_delay| u64::try_from(min_delay.as_millis()).unwrap_or(u64::MAX));
+                self.retry_later(now, job, entry, LogDuration(min_delay));
             }
             Decision::PollLater => {
                 entry.queue_results(Vec::new());
@@ -162,8 +163,8 @@ impl SagaCore {
     /// Advances all tasks of `shard` whose timers have expired.
     pub fn on_timer(&mut self, now: LogTime, shard: ShardId) {
         while self.wake_at(shard).is_some_and(|at| at <= now) {
-            let first = self.timers.get_mut(&shard).and_then(BTreeSet::pop_first);
-            if let Some((_, job)) = first
+            let earliest = self.timers.get_mut(&shard).and_then(BTreeSet::pop_first);
+            if let Some((_, job)) = earliest
                 && let Some(entry) = self.entries.remove(&job)
             {
                 self.advance(now, job, entry);
@@ -202,7 +203,7 @@ impl SagaCore {
     }
 
     /// Replaces all jobs in `range` with those of `tasks`.
-    fn replace(&mut self, now: LogTime, range: RangeInclusive<JobId>, tasks: Vec<Task>) {
+    fn replace_tasks(&mut self, now: LogTime, range: RangeInclusive<JobId>, tasks: Vec<Task>) {
         let tasks: BTreeMap<JobId, Task> =
             tasks.into_iter().map(|task| (JobId::for_task(range.start().shard, &task), task)).collect();
         let removed: Vec<JobId> = self.entries.jobs(range).filter(|job| !tasks.contains_key(job)).collect();
@@ -220,8 +221,8 @@ impl SagaCore {
         }
         let has_new_event = entry.update(task);
         match entry.state {
-            TaskState::Waiting(at) if has_new_event => {
-                self.cancel_timer(at, job);
+            TaskState::Waiting(wake_at) if has_new_event => {
+                self.cancel_timer(wake_at, job);
                 entry.progress.polls = 0;
                 entry.progress.require_fetch();
                 self.advance(now, job, entry);
@@ -236,9 +237,9 @@ impl SagaCore {
         if !entry.is_recheck() {
             return self.advance(now, job, entry);
         }
-        let wait = self.jitter.full_jitter(self.policy.poll_interval(&entry.task, 0));
+        let delay = self.jitter.full_jitter(self.policy.poll_interval(&entry.task, 0));
         entry.progress.polls = 1;
-        self.wait(now, job, entry, wait);
+        self.wait(now, job, entry, delay);
     }
 
     fn remove(&mut self, job: JobId) {
@@ -308,8 +309,8 @@ impl SagaCore {
     /// Schedules a retry with exponential backoff.
     fn retry_later(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry, min_delay: LogDuration) {
         entry.progress.failures = entry.progress.failures.saturating_add(1);
-        let wait = self.jitter.equal_jitter(self.policy.backoff(&entry.task, entry.progress.failures));
-        self.wait(now, job, entry, wait.max(min_delay));
+        let delay = self.jitter.equal_jitter(self.policy.backoff(&entry.task, entry.progress.failures));
+        self.wait(now, job, entry, delay.max(min_delay));
     }
 
     /// Schedules the next poll, which fetches the object again. Polls immediately if a new webhook event has
@@ -319,23 +320,23 @@ impl SagaCore {
             entry.restart_fetch();
             return self.advance(now, job, entry);
         }
-        let wait = self.jitter.equal_jitter(self.policy.poll_interval(&entry.task, entry.progress.polls));
+        let delay = self.jitter.equal_jitter(self.policy.poll_interval(&entry.task, entry.progress.polls));
         entry.progress.polls = entry.progress.polls.saturating_add(1);
         (entry.progress.failures, entry.progress.must_back_off) = (0, false);
         entry.progress.require_fetch();
-        self.wait(now, job, entry, wait);
+        self.wait(now, job, entry, delay);
     }
 
     fn wait(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry, wait: LogDuration) {
-        let at = now.after(wait);
-        entry.state = TaskState::Waiting(at);
-        self.timers.entry(job.shard).or_default().insert((at, job));
+        let wake_at = now.after(wait);
+        entry.state = TaskState::Waiting(wake_at);
+        self.timers.entry(job.shard).or_default().insert((wake_at, job));
         self.entries.insert(job, entry);
     }
 
-    fn cancel_timer(&mut self, at: LogTime, job: JobId) {
+    fn cancel_timer(&mut self, wake_at: LogTime, job: JobId) {
         if let Some(timers) = self.timers.get_mut(&job.shard) {
-            timers.remove(&(at, job));
+            timers.remove(&(wake_at, job));
         }
     }
 

@@ -15,7 +15,7 @@ const EXPIRED: &str = "charge_expired_for_capture";
 const ALREADY_CAPTURED: &str = "charge_already_captured";
 
 /// Handles a response that contains the intent.
-pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, fetched: bool, intent: &Intent) -> Decision {
+pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &Intent) -> Decision {
     if is_cancel_complete(handler.task, intent) {
         return Decision::Report(vec![ProviderResult::Cancelled]);
     }
@@ -36,9 +36,9 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, fetched: bool, intent:
     }
     match handler.task.step {
         TaskStep::Create { .. } => on_created(handler, intent),
-        TaskStep::Confirm { .. } | TaskStep::Poll { .. } => while_authorizing(handler, fetched, intent),
-        TaskStep::Capture { .. } => while_capturing(handler, fetched, intent),
-        TaskStep::Cancel { .. } => while_cancelling(handler, fetched, intent),
+        TaskStep::Confirm { .. } | TaskStep::Poll { .. } => while_authorizing(handler, is_fetch, intent),
+        TaskStep::Capture { .. } => while_capturing(handler, is_fetch, intent),
+        TaskStep::Cancel { .. } => while_cancelling(handler, is_fetch, intent),
         TaskStep::Start
         | TaskStep::Compensate { .. }
         | TaskStep::Refund { .. }
@@ -93,7 +93,7 @@ fn on_created(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> Decision {
     }
 }
 
-fn while_authorizing(handler: &mut OutcomeHandler<'_>, fetched: bool, intent: &Intent) -> Decision {
+fn while_authorizing(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &Intent) -> Decision {
     let result = match &intent.status {
         IntentStatus::RequiresCapture => {
             ProviderResult::Authorized { capture_before: capture_before(intent) }
@@ -108,30 +108,30 @@ fn while_authorizing(handler: &mut OutcomeHandler<'_>, fetched: bool, intent: &I
         IntentStatus::RequiresPaymentMethod => {
             ProviderResult::Declined(failure_code(handler, intent.decline_code(), "payment_failed"))
         }
-        IntentStatus::RequiresConfirmation => return on_unconfirmed(handler, fetched),
+        IntentStatus::RequiresConfirmation => return on_unconfirmed(handler, is_fetch),
         IntentStatus::Unknown(_) => return Decision::PollLater,
     };
     Decision::Report(vec![result])
 }
 
 /// Handles an intent that is still in `requires_confirmation`.
-fn on_unconfirmed(handler: &mut OutcomeHandler<'_>, fetched: bool) -> Decision {
+fn on_unconfirmed(handler: &mut OutcomeHandler<'_>, is_fetch: bool) -> Decision {
     match (&handler.task.step, &handler.progress.refusal) {
         (TaskStep::Poll { .. }, _) => Decision::PollLater,
         (_, Some(refusal)) => Decision::Report(vec![ProviderResult::Rejected(refusal.code.clone())]),
-        _ if !fetched => Decision::Retry(None),
+        _ if !is_fetch => Decision::Retry(None),
         _ if handler.now >= handler.task.due => Decision::PollLater,
         _ => handler.proceed(),
     }
 }
 
-fn while_capturing(handler: &mut OutcomeHandler<'_>, fetched: bool, intent: &Intent) -> Decision {
+fn while_capturing(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &Intent) -> Decision {
     let is_final = handler.progress.refusal.as_ref().is_some_and(|refusal| refusal.is_final);
     let code = match &intent.status {
         IntentStatus::Succeeded => return Decision::Report(vec![ProviderResult::Captured]),
         IntentStatus::Processing | IntentStatus::Unknown(_) => return Decision::PollLater,
         IntentStatus::RequiresCapture if !is_final => {
-            return if fetched { handler.proceed() } else { Decision::Retry(None) };
+            return if is_fetch { handler.proceed() } else { Decision::Retry(None) };
         }
         IntentStatus::Canceled => failure_code(handler, intent.cancellation_reason.as_deref(), "canceled"),
         _ => failure_code(handler, intent.decline_code(), "hold_lost"),
@@ -140,12 +140,12 @@ fn while_capturing(handler: &mut OutcomeHandler<'_>, fetched: bool, intent: &Int
     Decision::Report(vec![ProviderResult::CaptureFailed(code)])
 }
 
-fn while_cancelling(handler: &mut OutcomeHandler<'_>, fetched: bool, intent: &Intent) -> Decision {
+fn while_cancelling(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &Intent) -> Decision {
     match &intent.status {
         IntentStatus::Canceled => Decision::Report(vec![ProviderResult::Cancelled]),
         IntentStatus::Succeeded => Decision::Report(vec![ProviderResult::Captured]),
         IntentStatus::Processing | IntentStatus::Unknown(_) => Decision::PollLater,
-        _ if fetched => handler.proceed(),
+        _ if is_fetch => handler.proceed(),
         _ => {
             handler.progress.require_fetch();
             Decision::Retry(None)
@@ -178,7 +178,7 @@ fn is_cancel_complete(task: &Task, intent: &Intent) -> bool {
 
 /// Returns whether the intent's id, amount and currency match the task, where present.
 fn matches_task(task: &Task, intent: &Intent) -> bool {
-    let id = match &task.step {
+    let expected_id = match &task.step {
         TaskStep::Confirm { intent, .. }
         | TaskStep::Poll { intent }
         | TaskStep::Capture { intent, .. }
@@ -186,7 +186,7 @@ fn matches_task(task: &Task, intent: &Intent) -> bool {
         _ => None,
     };
     let currency = task.price.currency.to_string();
-    id.is_none_or(|id| **id == *intent.id)
+    expected_id.is_none_or(|id| **id == *intent.id)
         && intent.amount.is_none_or(|amount| amount == task.price.amount)
         && intent.currency.as_ref().is_none_or(|actual| *actual == currency)
 }

@@ -29,11 +29,11 @@ impl OutcomeHandler<'_> {
 
     /// Handles an unusable idempotency key: fetches the object to see whether the write took effect, then
     /// moves on to the next key.
-    pub(super) fn on_key_exhausted(&mut self, fetched: bool, status: u16) -> Decision {
+    pub(super) fn on_key_exhausted(&mut self, is_fetch: bool, status: u16) -> Decision {
         if status < 500 {
             self.alarms.push(AlarmCause::Refused("idempotency_error".to_owned()));
         }
-        if fetched {
+        if is_fetch {
             return Decision::Retry(None);
         }
         self.progress.exhausted_keys = self.progress.exhausted_keys.saturating_add(1);

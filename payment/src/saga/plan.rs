@@ -58,10 +58,10 @@ pub(super) fn next(task: &Task, progress: &TaskProgress, now: LogTime) -> NextSt
         TaskStep::Compensate { intent, .. } if progress.fetch == FetchState::ListRefunds => {
             list_refunds(task, intent, progress)
         }
-        TaskStep::Compensate { provider_refund: Some(made), .. }
-        | TaskStep::Refund { provider_refund: Some(made), .. }
-        | TaskStep::Recheck { provider_refund: made, .. } => {
-            NextStep::Call(Call::get_refund(&task.account, made))
+        TaskStep::Compensate { provider_refund: Some(provider_refund), .. }
+        | TaskStep::Refund { provider_refund: Some(provider_refund), .. }
+        | TaskStep::Recheck { provider_refund, .. } => {
+            NextStep::Call(Call::get_refund(&task.account, provider_refund))
         }
         // Always list the refunds first, because the idempotency key of a new one depends on how many exist.
         TaskStep::Compensate { intent, provider_refund: None } if progress.fetch != FetchState::Fresh => {

@@ -86,5 +86,5 @@ impl TaskProgress {
 
 /// Returns whether the provider may have expired the task's idempotency keys.
 pub(super) fn keys_may_have_expired(task: &Task, now: LogTime) -> bool {
-    now.since(task.since) >= KEY_LIFETIME
+    now.since(task.step_started_at) >= KEY_LIFETIME
 }

@@ -21,8 +21,8 @@ const INCOMPLETE: &str = "refund_incomplete";
 
 /// Kind of refund that a task performs. `is_recorded` is whether the shard has the provider's refund id.
 enum RefundGoal {
-    Compensation { created: bool },
-    Refund { id: RefundId, created: bool },
+    Compensation { is_recorded: bool },
+    Refund { id: RefundId, is_recorded: bool },
 }
 
 /// Handles a response that contains a refund.
@@ -32,8 +32,8 @@ pub(super) fn on_refund(handler: &mut OutcomeHandler<'_>, refund: &Refund) -> De
     };
     let is_full = refund.amount.is_none_or(|amount| amount >= handler.task.price.amount);
     match goal {
-        RefundGoal::Compensation { created } if refund.status == RefundState::Succeeded && !is_full => {
-            on_partial_refund(handler, created, refund)
+        RefundGoal::Compensation { is_recorded } if refund.status == RefundState::Succeeded && !is_full => {
+            on_partial_refund(handler, is_recorded, refund)
         }
         goal => report_refund(handler, &goal, refund),
     }
@@ -41,17 +41,17 @@ pub(super) fn on_refund(handler: &mut OutcomeHandler<'_>, refund: &Refund) -> De
 
 /// Handles a succeeded refund of less than the price. Only the other refunds and the intent show whether the
 /// whole captured amount has been returned.
-fn on_partial_refund(handler: &mut OutcomeHandler<'_>, created: bool, refund: &Refund) -> Decision {
+fn on_partial_refund(handler: &mut OutcomeHandler<'_>, is_recorded: bool, refund: &Refund) -> Decision {
     if is_recheck(&handler.task.step) {
         return Decision::PollLater;
     }
-    if created {
+    if is_recorded {
         handler.progress.require_fetch();
         handler.progress.fetch = FetchState::ListRefunds;
         return Decision::Continue;
     }
     match ProviderRefundId::new(&refund.id) {
-        Ok(id) => Decision::Report(vec![ProviderResult::CompensationMade(id)]),
+        Ok(id) => Decision::Report(vec![ProviderResult::CompensationCreated(id)]),
         Err(_) => handler.invalid_response("invalid refund id"),
     }
 }
@@ -66,9 +66,11 @@ fn report_refund(handler: &mut OutcomeHandler<'_>, goal: &RefundGoal, refund: &R
     };
     let mut results = Vec::with_capacity(2);
     match goal {
-        RefundGoal::Compensation { created: false } => results.push(ProviderResult::CompensationMade(id)),
-        RefundGoal::Refund { id: refund, created: false } => {
-            results.push(ProviderResult::RefundMade(*refund, id))
+        RefundGoal::Compensation { is_recorded: false } => {
+            results.push(ProviderResult::CompensationCreated(id))
+        }
+        RefundGoal::Refund { id: refund_id, is_recorded: false } => {
+            results.push(ProviderResult::RefundCreated(*refund_id, id))
         }
         _ => {}
     }
@@ -87,7 +89,7 @@ fn final_result(
         (RefundState::Succeeded, _) if is_recheck(&handler.task.step) => None,
         (RefundState::Succeeded, RefundGoal::Compensation { .. }) => Some(ProviderResult::Compensated),
         (RefundState::Succeeded, RefundGoal::Refund { id, .. }) => Some(ProviderResult::RefundSucceeded(*id)),
-        _ => Some(fail(handler, goal, refund.failure_reason.as_deref().unwrap_or("refund_failed"))),
+        _ => Some(on_failed(handler, goal, refund.failure_reason.as_deref().unwrap_or("refund_failed"))),
     }
 }
 
@@ -97,7 +99,7 @@ fn is_recheck(step: &TaskStep) -> bool {
 }
 
 /// Raises an alarm for a failed refund and returns the result to report.
-fn fail(handler: &mut OutcomeHandler<'_>, goal: &RefundGoal, reason: &str) -> ProviderResult {
+fn on_failed(handler: &mut OutcomeHandler<'_>, goal: &RefundGoal, reason: &str) -> ProviderResult {
     handler.alarms.push(AlarmCause::RefundFailed(reason.to_owned()));
     match goal {
         RefundGoal::Compensation { .. } => ProviderResult::CompensationFailed(sanitize::decline_code(reason)),
@@ -116,7 +118,7 @@ pub(super) fn on_refund_page(handler: &mut OutcomeHandler<'_>, page: Page<Refund
         return handler.invalid_response("more than a thousand refunds of one intent");
     }
     match refund_goal(handler) {
-        Some(RefundGoal::Compensation { created }) => check_compensation(handler, created),
+        Some(RefundGoal::Compensation { is_recorded }) => check_compensation(handler, is_recorded),
         Some(RefundGoal::Refund { id, .. }) => find_operator_refund(handler, id),
         None => handler.invalid_response("unexpected list of refunds for this step"),
     }
@@ -124,22 +126,22 @@ pub(super) fn on_refund_page(handler: &mut OutcomeHandler<'_>, page: Page<Refund
 
 /// Continues a compensation once all refunds are listed. If any is active, fetches the intent to learn the
 /// captured amount.
-fn check_compensation(handler: &mut OutcomeHandler<'_>, created: bool) -> Decision {
+fn check_compensation(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> Decision {
     if handler.progress.refunds.iter().any(Refund::is_active) {
         handler.progress.fetch = FetchState::CapturedAmount;
         return Decision::Continue;
     }
-    on_incomplete(handler, created)
+    on_incomplete(handler, is_recorded)
 }
 
 /// Handles the intent of a compensation: checks whether active refunds already cover the captured amount.
 /// That amount may be less than the price after a partial capture in the provider's dashboard.
 pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> Decision {
-    let created = match (refund_goal(handler), &handler.task.step) {
-        (Some(RefundGoal::Compensation { created }), TaskStep::Compensate { intent: expected, .. })
+    let is_recorded = match (refund_goal(handler), &handler.task.step) {
+        (Some(RefundGoal::Compensation { is_recorded }), TaskStep::Compensate { intent: expected, .. })
             if **expected == *intent.id =>
         {
-            created
+            is_recorded
         }
         _ => return handler.invalid_response("unexpected intent for this step"),
     };
@@ -147,33 +149,37 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> De
     let captured = received.unwrap_or(handler.task.price.amount);
     let active = || handler.progress.refunds.iter().filter(|refund| refund.is_active());
     let refunded: u64 = active().map(|refund| refund.amount.unwrap_or(0)).fold(0, u64::saturating_add);
-    let least_advanced = active().min_by_key(|refund| refund.status == RefundState::Succeeded).cloned();
-    match least_advanced.filter(|_| refunded >= captured) {
+    let refund_to_report = active().min_by_key(|refund| refund.status == RefundState::Succeeded).cloned();
+    match refund_to_report.filter(|_| refunded >= captured) {
         Some(refund) => {
             handler.progress.require_fetch();
-            report_refund(handler, &RefundGoal::Compensation { created }, &refund)
+            report_refund(handler, &RefundGoal::Compensation { is_recorded }, &refund)
         }
-        None => on_incomplete(handler, created),
+        None => on_incomplete(handler, is_recorded),
     }
 }
 
 /// Handles a compensation that existing refunds do not cover. If the shard has recorded a refund, reports it
 /// as failed so that the shard allows another. Otherwise creates another refund, with a backoff that grows
 /// with the number of earlier ones.
-fn on_incomplete(handler: &mut OutcomeHandler<'_>, created: bool) -> Decision {
-    if created {
-        return Decision::Report(vec![fail(handler, &RefundGoal::Compensation { created }, INCOMPLETE)]);
+fn on_incomplete(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> Decision {
+    if is_recorded {
+        return Decision::Report(vec![on_failed(
+            handler,
+            &RefundGoal::Compensation { is_recorded },
+            INCOMPLETE,
+        )]);
     }
-    let earlier = u32::try_from(handler.progress.refunds.len()).unwrap_or(u32::MAX);
-    handler.progress.failures = handler.progress.failures.max(earlier);
-    handler.progress.must_back_off |= earlier > 0;
+    let earlier_refunds = u32::try_from(handler.progress.refunds.len()).unwrap_or(u32::MAX);
+    handler.progress.failures = handler.progress.failures.max(earlier_refunds);
+    handler.progress.must_back_off |= earlier_refunds > 0;
     handler.proceed()
 }
 
 /// Searches the listed refunds for the one that the operator requested.
 fn find_operator_refund(handler: &mut OutcomeHandler<'_>, id: RefundId) -> Decision {
-    let name = id.to_string();
-    let is_match = |refund: &&Refund| refund.metadata("refund") == Some(&name);
+    let id_text = id.to_string();
+    let is_match = |refund: &&Refund| refund.metadata("refund") == Some(&id_text);
     if let Some(refund) = handler.progress.refunds.iter().find(is_match).cloned() {
         return on_refund(handler, &refund);
     }
@@ -188,17 +194,19 @@ fn find_operator_refund(handler: &mut OutcomeHandler<'_>, id: RefundId) -> Decis
 
 /// Handles a refund that the provider refused.
 pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decision {
-    let created = match refund_goal(handler) {
+    let is_recorded = match refund_goal(handler) {
         Some(RefundGoal::Refund { .. }) if code != RESOURCE_MISSING => {
             return handler.fetch_after_refusal(code, true);
         }
-        Some(RefundGoal::Compensation { created } | RefundGoal::Refund { created, .. }) => created,
+        Some(RefundGoal::Compensation { is_recorded } | RefundGoal::Refund { is_recorded, .. }) => {
+            is_recorded
+        }
         None => return handler.invalid_response("unexpected refund for this step"),
     };
     if code != ALREADY_REFUNDED {
         handler.alarms.push(AlarmCause::Refused(code.to_owned()));
     }
-    if !created {
+    if !is_recorded {
         // The provider stores the refusal under this idempotency key. List the refunds, then use the next key
         // if a refund is still needed.
         handler.progress.exhausted_keys = handler.progress.exhausted_keys.saturating_add(1);
@@ -209,16 +217,16 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decisi
 
 fn refund_goal(handler: &OutcomeHandler<'_>) -> Option<RefundGoal> {
     match &handler.task.step {
-        TaskStep::Compensate { provider_refund: created, .. } => {
-            Some(RefundGoal::Compensation { created: created.is_some() })
+        TaskStep::Compensate { provider_refund, .. } => {
+            Some(RefundGoal::Compensation { is_recorded: provider_refund.is_some() })
         }
-        TaskStep::Refund { refund, provider_refund: created, .. } => {
-            Some(RefundGoal::Refund { id: *refund, created: created.is_some() })
+        TaskStep::Refund { refund: refund_id, provider_refund, .. } => {
+            Some(RefundGoal::Refund { id: *refund_id, is_recorded: provider_refund.is_some() })
         }
-        TaskStep::Recheck { refund: Some(refund), .. } => {
-            Some(RefundGoal::Refund { id: *refund, created: true })
+        TaskStep::Recheck { refund: Some(refund_id), .. } => {
+            Some(RefundGoal::Refund { id: *refund_id, is_recorded: true })
         }
-        TaskStep::Recheck { refund: None, .. } => Some(RefundGoal::Compensation { created: true }),
+        TaskStep::Recheck { refund: None, .. } => Some(RefundGoal::Compensation { is_recorded: true }),
         _ => None,
     }
 }

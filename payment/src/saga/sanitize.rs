@@ -5,13 +5,13 @@ use serde_json::{Value, json};
 
 use crate::client::Intent;
 
-const LENGTH_MAX: usize = 64;
+const CODE_LENGTH_MAX: usize = 64;
 /// Action type that only the provider's SDK can perform, in the buyer's browser.
 const USE_SDK: &str = "use_stripe_sdk";
 
 /// Converts a provider error code, dropping invalid characters and truncating it.
 pub(super) fn decline_code(raw: &str) -> DeclineCode {
-    let sanitized: String = raw.chars().filter(char::is_ascii_graphic).take(LENGTH_MAX).collect();
+    let sanitized: String = raw.chars().filter(char::is_ascii_graphic).take(CODE_LENGTH_MAX).collect();
     DeclineCode::new(&sanitized)
         .unwrap_or_else(|_| DeclineCode::new("unknown").expect("the fallback code is valid"))
 }
@@ -23,17 +23,17 @@ pub(super) fn decline_code(raw: &str) -> DeclineCode {
 /// provider.
 pub(super) fn next_action(intent: &Intent) -> Option<NextAction> {
     let action = intent.next_action.as_ref()?.expose();
-    let kind = json!({ "type": action.get("type") });
-    let secret = intent.client_secret.as_ref().filter(|_| kind["type"] == USE_SDK);
+    let type_only = json!({ "type": action.get("type") });
+    let secret = intent.client_secret.as_ref().filter(|_| type_only["type"] == USE_SDK);
     let with_secret = |mut action: Value| {
-        if let (Some(secret), Some(members)) = (secret, action.as_object_mut()) {
-            members.insert("client_secret".to_owned(), json!(secret.expose()));
+        if let (Some(secret), Some(fields)) = (secret, action.as_object_mut()) {
+            fields.insert("client_secret".to_owned(), json!(secret.expose()));
         }
         NextAction::new(&action.to_string()).ok()
     };
     with_secret(action.clone())
-        .or_else(|| with_secret(kind.clone()))
-        .or_else(|| NextAction::new(&kind.to_string()).ok())
+        .or_else(|| with_secret(type_only.clone()))
+        .or_else(|| NextAction::new(&type_only.to_string()).ok())
 }
 
 #[cfg(test)]

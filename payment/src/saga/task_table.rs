@@ -92,11 +92,11 @@ impl TaskTable {
 
     /// Returns the shard and start time (in that shard's log time) of the oldest task in `phase`.
     pub(super) fn oldest(&self, phase: PaymentPhase) -> Option<(ShardId, LogTime)> {
-        let (first_phase, since, job) = self.by_age.range((phase, LogTime(0), JobId::MIN)..).next()?;
-        (*first_phase == phase).then_some((job.shard, *since))
+        let (first_phase, started_at, job) = self.by_age.range((phase, LogTime(0), JobId::MIN)..).next()?;
+        (*first_phase == phase).then_some((job.shard, *started_at))
     }
 }
 
 fn age_key(job: JobId, entry: &TaskEntry) -> Option<(PaymentPhase, LogTime, JobId)> {
-    PaymentPhase::for_task(&entry.task).map(|phase| (phase, entry.task.since, job))
+    PaymentPhase::for_task(&entry.task).map(|phase| (phase, entry.task.step_started_at, job))
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedEvent {
     /// Event id, for deduplication. The provider resends an event until it gets a success response.
-    pub event: ProviderEventId,
+    pub id: ProviderEventId,
     /// Account whose secret signed the event, if the secret belongs to one account.
     pub account: Option<AccountName>,
     /// Intent that the event refers to.
@@ -50,13 +50,14 @@ struct RawEvent {
 pub(super) fn parse_event(body: &[u8]) -> Option<VerifiedEvent> {
     let event: RawEvent = serde_json::from_slice(body).ok()?;
     let object = event.data.get("object").unwrap_or(&Value::Null);
-    let text = |name: &str| object.get(name).and_then(Value::as_str);
-    let object_type = text("object").unwrap_or_default();
-    let intent = if object_type == "payment_intent" { text("id") } else { text("payment_intent") };
-    let refund = text("id").filter(|_| object_type == "refund");
+    let string_field = |name: &str| object.get(name).and_then(Value::as_str);
+    let object_type = string_field("object").unwrap_or_default();
+    let intent =
+        if object_type == "payment_intent" { string_field("id") } else { string_field("payment_intent") };
+    let refund = string_field("id").filter(|_| object_type == "refund");
     let metadata = |name: &str| object.get("metadata").and_then(|metadata| metadata.get(name)?.as_str());
     Some(VerifiedEvent {
-        event: ProviderEventId::new(&event.id).ok()?,
+        id: ProviderEventId::new(&event.id).ok()?,
         account: None,
         intent: intent.and_then(|id| id.parse().ok()),
         refund: refund.and_then(|id| id.parse().ok()),
@@ -133,9 +134,9 @@ mod tests {
             ),
         ] {
             let event = parse(kind, &object);
-            let found =
+            let actual =
                 (event.kind, event.intent.is_some(), event.refund.is_some(), event.reservation.is_some());
-            assert_eq!(found, expected, "{kind} {object}");
+            assert_eq!(actual, expected, "{kind} {object}");
         }
     }
 

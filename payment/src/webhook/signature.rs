@@ -33,7 +33,7 @@ impl Signature {
                     timestamp = Some((value.parse().ok()?, value.to_owned()));
                 }
                 ("t", _) => return None,
-                ("v1", value) if signatures.len() < SIGNATURES_MAX => signatures.extend(decode(value)),
+                ("v1", value) if signatures.len() < SIGNATURES_MAX => signatures.extend(decode_hex(value)),
                 _ => {}
             }
         }
@@ -53,7 +53,7 @@ impl Signature {
 }
 
 /// Returns `None` unless `text` is valid hex for exactly `N` bytes.
-fn decode<const N: usize>(text: &str) -> Option<[u8; N]> {
+fn decode_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
     let digits = text.as_bytes();
     if digits.len() != 2 * N {
         return None;
@@ -101,9 +101,9 @@ mod tests {
 
     #[test]
     fn decodes_either_case() {
-        assert_eq!(decode("00fFa5"), Some([0, 0xff, 0xa5]));
+        assert_eq!(decode_hex("00fFa5"), Some([0, 0xff, 0xa5]));
         for wrong in ["", "00ff", "00ffa5a5", "00fg00", "00ff0", "ääa"] {
-            assert_eq!(decode::<3>(wrong), None, "{wrong}");
+            assert_eq!(decode_hex::<3>(wrong), None, "{wrong}");
         }
     }
 }

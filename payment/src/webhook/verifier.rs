@@ -94,7 +94,7 @@ mod tests {
 
     fn verify(header: &str, body: &str, now: u64) -> Result<Option<String>, VerifyError> {
         let event = verifier().verify(header, body.as_bytes(), now)?;
-        assert_eq!(&*event.event, "evt_1");
+        assert_eq!(&*event.id, "evt_1");
         Ok(event.account.map(|account| account.to_string()))
     }
 
@@ -113,13 +113,13 @@ mod tests {
 
     #[test]
     fn forged_events_are_rejected() {
-        let good = format!("t={SIGNED_AT},v1={NEW_SIGNATURE}");
+        let valid_header = format!("t={SIGNED_AT},v1={NEW_SIGNATURE}");
         for (header, body) in [
             (format!("t={SIGNED_AT},v1={}", "0".repeat(64)), BODY.to_owned()),
             (format!("t={},v1={NEW_SIGNATURE}", SIGNED_AT + 1), BODY.to_owned()),
             (format!("t=0{SIGNED_AT},v1={NEW_SIGNATURE}"), BODY.to_owned()),
-            (good.clone(), BODY.replace("evt_1", "evt_2")),
-            (good.clone(), format!("{BODY} ")),
+            (valid_header.clone(), BODY.replace("evt_1", "evt_2")),
+            (valid_header.clone(), format!("{BODY} ")),
         ] {
             assert_eq!(
                 verify(&header, &body, SIGNED_AT),
@@ -127,7 +127,8 @@ mod tests {
                 "{header} {body}"
             );
         }
-        let without_secrets = WebhookVerifier::new(Vec::new()).verify(&good, BODY.as_bytes(), SIGNED_AT);
+        let without_secrets =
+            WebhookVerifier::new(Vec::new()).verify(&valid_header, BODY.as_bytes(), SIGNED_AT);
         assert_eq!(without_secrets.err(), Some(VerifyError::NoSecret));
     }
 

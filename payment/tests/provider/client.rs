@@ -151,8 +151,8 @@ async fn https_requires_server_certificate() {
     let server = MockServer::start(Vec::new()).await;
     let config = fixtures::config_at(&format!("https://{}", server.address));
     let outcome = client(&config).send(&confirm()).await;
-    let closed = [RetryReason::Unreachable, RetryReason::TimedOut].map(CallOutcome::retry);
-    assert!(closed.contains(&outcome), "{outcome:?}");
+    let expected = [RetryReason::Unreachable, RetryReason::TimedOut].map(CallOutcome::retry);
+    assert!(expected.contains(&outcome), "{outcome:?}");
     assert!(server.requests().is_empty());
 }
 

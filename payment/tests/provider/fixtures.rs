@@ -36,7 +36,7 @@ pub(crate) fn task(step: TaskStep) -> Task {
         product: ProductId::new("iphone-17").expect("an id"),
         buyer: BuyerId::new("b-1").expect("an id"),
         price: Money { amount: 99_900, currency: "usd".parse().expect("a currency") },
-        since: LogTime(0),
+        step_started_at: LogTime(0),
         due: LogTime(120_000),
         pending_event: None,
         step,
@@ -52,7 +52,7 @@ pub(crate) fn confirm() -> TaskStep {
     TaskStep::Confirm { intent: "pi_1".parse().expect("an id"), method, return_url: None }
 }
 
-pub(crate) fn config_at(base: &str) -> Config {
+pub(crate) fn config_at(base_url: &str) -> Config {
     let account = Account {
         name: eu(),
         secret_key: Secret::new(SECRET).expect("a secret"),
@@ -63,7 +63,7 @@ pub(crate) fn config_at(base: &str) -> Config {
     let short = Duration::from_millis(150);
     let timeouts = Timeouts { connect: short, read: short, create: short, confirm: short, settle: short };
     Config {
-        base_url: BaseUrl::new(base, false).expect("a base URL"),
+        base_url: BaseUrl::new(base_url, false).expect("a base URL"),
         accounts: Accounts::new(vec![account]).expect("valid accounts"),
         webhook_secrets: Vec::new(),
         timeouts,

@@ -101,7 +101,7 @@ async fn unreadable_ledger_fails_promptly_and_names_the_remedy() {
     // The eighth attempt is the last, so there is no reason to wait for its `Retry-After`.
     let outage = [vec![unavailable("0"); 7], vec![unavailable("60")]].concat();
     let wrong_key = vec![MockResponse::error(401, "invalid_request_error", "")];
-    for (responses, ending) in [
+    for (responses, message_suffix) in [
         (outage, "cannot be read: server; try again later"),
         (wrong_key, "cannot be read: unauthorized; check the account's key and the base URL"),
     ] {
@@ -110,7 +110,7 @@ async fn unreadable_ledger_fails_promptly_and_names_the_remedy() {
         let (result, requests) = finished.expect("no wait after the last attempt");
         let Err(ReconcileError::Ledger(error)) = &result else { panic!("{result:?}") };
         assert_eq!((&error.account, requests.len()), (&fixtures::eu(), attempts));
-        assert!(error.to_string().ends_with(ending), "{error}");
+        assert!(error.to_string().ends_with(message_suffix), "{error}");
     }
 }
 

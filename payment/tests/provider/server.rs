@@ -101,8 +101,8 @@ async fn serve_connection(mut stream: TcpStream, number: usize, script: Arc<Mute
         if stream.readable().await.is_err() {
             return;
         }
-        let mut first = [0];
-        if !matches!(stream.peek(&mut first).await, Ok(1)) {
+        let mut first_byte = [0];
+        if !matches!(stream.peek(&mut first_byte).await, Ok(1)) {
             return;
         }
         let response = script.lock().expect("the script").responses.pop_front();
@@ -110,7 +110,7 @@ async fn serve_connection(mut stream: TcpStream, number: usize, script: Arc<Mute
         if matches!(response, MockResponse::ResetBefore) {
             return;
         }
-        let Some(recorded) = read(&mut stream, number).await else { return };
+        let Some(recorded) = read_request(&mut stream, number).await else { return };
         script.lock().expect("the script").requests.push(recorded);
         if !play(&mut stream, response).await {
             return;
@@ -146,10 +146,10 @@ async fn play(stream: &mut TcpStream, response: MockResponse) -> bool {
 }
 
 /// Reads a request. Returns `None` if the connection closes first.
-async fn read(stream: &mut TcpStream, connection: usize) -> Option<RecordedRequest> {
+async fn read_request(stream: &mut TcpStream, connection: usize) -> Option<RecordedRequest> {
     let mut bytes = Vec::new();
     loop {
-        if let Some(recorded) = parse(&bytes, connection) {
+        if let Some(recorded) = parse_request(&bytes, connection) {
             return Some(recorded);
         }
         if stream.read_buf(&mut bytes).await.ok()? == 0 {
@@ -158,15 +158,15 @@ async fn read(stream: &mut TcpStream, connection: usize) -> Option<RecordedReque
     }
 }
 
-fn parse(bytes: &[u8], connection: usize) -> Option<RecordedRequest> {
+fn parse_request(bytes: &[u8], connection: usize) -> Option<RecordedRequest> {
     let mut headers = [httparse::EMPTY_HEADER; 32];
     let mut request = httparse::Request::new(&mut headers);
-    let httparse::Status::Complete(head) = request.parse(bytes).expect("a request") else { return None };
+    let httparse::Status::Complete(head_len) = request.parse(bytes).expect("a request") else { return None };
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("text");
     let headers = request.headers.iter().map(|header| (header.name.to_lowercase(), text(header.value)));
     let line = format!("{} {}", request.method.expect("a method"), request.path.expect("a path"));
     let mut recorded = RecordedRequest { line, headers: headers.collect(), body: String::new(), connection };
     let length = recorded.header("content-length").map_or(0, |length| length.parse().expect("a length"));
-    recorded.body = text(bytes.get(head..head + length)?);
+    recorded.body = text(bytes.get(head_len..head_len + length)?);
     Some(recorded)
 }

@@ -91,14 +91,18 @@ mod tests {
         }
         let direct = DirectFile::open(&path).expect("file system supports direct I/O");
         let bytes: Vec<u8> = (0..=250).cycle().take(WRITE_BYTES_MAX + 3 * BLOCK_BYTES).collect();
-        for (offset, from, written) in [
+        for (offset, source_offset, expected_len) in [
             (0, 0, WRITE_BYTES_MAX + 3 * BLOCK_BYTES),
             (4_096, 1, WRITE_BYTES_MAX + 2 * BLOCK_BYTES),
             (100, 0, 0),
             (8_192, WRITE_BYTES_MAX + 2 * BLOCK_BYTES + 1, 0),
         ] {
-            let blocks = direct.write_blocks(offset, &bytes[from..]);
-            assert_eq!(blocks.expect("write blocks"), written, "source offset {from}, file offset {offset}");
+            let written = direct.write_blocks(offset, &bytes[source_offset..]);
+            assert_eq!(
+                written.expect("write blocks"),
+                expected_len,
+                "source offset {source_offset}, file offset {offset}"
+            );
         }
         let actual = fs::read(&path).expect("read file");
         assert!(actual[..BLOCK_BYTES] == bytes[..BLOCK_BYTES]);

@@ -130,9 +130,9 @@ impl SegmentAllocator {
         let mut throttle = IoThrottle::new(&self.throttle_bypass);
         let mut written = 0;
         while written < self.segment_bytes {
-            let bytes = next_write_len(written, throttle.is_active()).min(self.segment_bytes - written);
-            let mut result = file.zero_fill(written.into(), bytes.into());
-            written += bytes;
+            let len = next_write_len(written, throttle.is_active()).min(self.segment_bytes - written);
+            let mut result = file.zero_fill(written.into(), len.into());
+            written += len;
             if written.is_multiple_of(SYNC_EVERY_BYTES) || written == self.segment_bytes {
                 result = result.and_then(|()| file.sync());
             }
@@ -183,7 +183,8 @@ pub(super) mod tests {
         let dir = Path::new("/log");
         disk.create_dir(dir).expect("create log directory");
         let high_water_mark = SegmentHighWaterMark::open(disk, dir, 0).expect("open high-water mark");
-        SegmentAllocator::open(disk.process(), dir, 5 << 20, 1, high_water_mark).expect("open allocator")
+        SegmentAllocator::open(disk.process_handle(), dir, 5 << 20, 1, high_water_mark)
+            .expect("open allocator")
     }
 
     #[test]

@@ -14,8 +14,8 @@ pub(super) struct Checkpoint {
     vote: Option<wire_types::Vote>,
     committed: Option<wire_types::LogId>,
     purged: Option<wire_types::LogId>,
-    first: u64,
-    next: u64,
+    first_index: u64,
+    next_index: u64,
     /// The first log id of each run of entries from the same leader.
     leaders: Vec<wire_types::LogId>,
 }
@@ -31,8 +31,8 @@ impl Checkpoint {
             vote,
             committed: committed.map(Into::into),
             purged: extent.purged.map(Into::into),
-            first: extent.first,
-            next: extent.next,
+            first_index: extent.first,
+            next_index: extent.next,
             leaders: leaders.collect(),
         }
     }
@@ -49,8 +49,8 @@ impl Checkpoint {
         let leaders = self.leaders.iter().map(|&id| LogId::from(id)).map(|id| (id.index, id.leader_id));
         Extent {
             purged: self.purged.map(Into::into),
-            first: self.first,
-            next: self.next,
+            first: self.first_index,
+            next: self.next_index,
             leaders: leaders.collect(),
         }
     }

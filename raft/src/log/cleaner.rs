@@ -21,9 +21,9 @@ impl Writer {
     /// Enables cleaning while less than half of the stored bytes are live. At that ratio, each copied byte
     /// reclaims at least one dead byte.
     pub(super) fn update_cleaning(&mut self) {
-        let stored: u64 = self.segments.iter().map(|segment| u64::from(segment.bytes)).sum();
-        let live: u64 = self.views.values().map(ShardView::live_bytes).sum();
-        self.is_cleaning = self.segments.len() >= SEGMENTS_MIN && live < stored / 2;
+        let stored_bytes: u64 = self.segments.iter().map(|segment| u64::from(segment.bytes)).sum();
+        let live_bytes: u64 = self.views.values().map(ShardView::live_bytes).sum();
+        self.is_cleaning = self.segments.len() >= SEGMENTS_MIN && live_bytes < stored_bytes / 2;
     }
 
     /// Adds live entries from the oldest segment to the frame, if cleaning is enabled and they fit.
@@ -54,8 +54,10 @@ impl Writer {
     /// removed.
     fn relocate(&mut self, shard: &Arc<Shard>, index: u64, segment: &Arc<Segment>) -> bool {
         // If the entry is gone, a purge or truncation queued after this frame will free it.
-        let Some(entry) = fetch(shard, index, segment) else { return false };
-        let Some((offset, bytes)) = self.encode(shard.id, &Record::Relocated(entry)) else { return false };
+        let Some(entry) = load_entry(shard, index, segment) else { return false };
+        let Some((offset, bytes)) = self.add_record(shard.id, &Record::Relocated(entry)) else {
+            return false;
+        };
         self.builder.placements.push(Placement {
             shard: Arc::clone(shard),
             index,
@@ -68,11 +70,11 @@ impl Writer {
     }
 }
 
-fn fetch(shard: &Shard, index: u64, segment: &Segment) -> Option<Entry> {
+fn load_entry(shard: &Shard, index: u64, segment: &Segment) -> Option<Entry> {
     let source = shard.state().find_in_segment(index, segment.number)?;
     match source {
         EntrySource::Cached(entry) => Some(entry),
-        EntrySource::Stored(index, location) => match read::one(shard.id, index, &location) {
+        EntrySource::Stored(index, location) => match read::read_entry(shard.id, index, &location) {
             Ok(entry) => Some(entry),
             Err(error) => {
                 // The segment is kept. Reading the entry or reopening the log reports the same error.

@@ -64,7 +64,7 @@ impl Driver {
 
     /// Writes the queued records now or schedules the deferred write, depending on the mode. Does nothing if
     /// the writer has its own thread.
-    pub(super) fn drive(&self) {
+    pub(super) fn trigger_write(&self) {
         #[cfg(feature = "simulation")]
         if self.shared.options.write_mode == WriteMode::Deferred {
             return self.queued.notify_one();
@@ -74,10 +74,10 @@ impl Driver {
 
     fn write_now(&self) {
         let mut writer = lock(&self.writer);
-        let Some(running) = writer.as_mut() else { return };
+        let Some(active_writer) = writer.as_mut() else { return };
         let mut batch = VecDeque::new();
         while self.shared.queue.try_take(&mut batch) {
-            if let Err(error) = running.write(&mut batch) {
+            if let Err(error) = active_writer.write(&mut batch) {
                 writer.take();
                 return self.shared.fail(&error);
             }

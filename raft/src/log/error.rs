@@ -10,11 +10,10 @@ use crate::remedy;
 
 /// An error that prevents the log from opening or from continuing to write.
 #[derive(Debug, thiserror::Error)]
-#[expect(missing_docs, reason = "the messages describe the fields")]
 pub enum Error {
     /// The options are invalid.
     #[error("invalid log options: {reason}")]
-    Options { reason: &'static str },
+    InvalidOptions { reason: &'static str },
     /// A file system operation failed.
     #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
@@ -55,8 +54,8 @@ pub enum Error {
     )]
     MissingEntry { shard: ShardId, index: u64, path: PathBuf },
     /// The file was written by a newer version.
-    #[error("{path} has format {found}, but this version supports format {known}; run a newer version")]
-    UnknownFormat { path: PathBuf, found: u32, known: u32 },
+    #[error("{path} has format {found}, but this version supports format {supported}; run a newer version")]
+    UnknownFormat { path: PathBuf, found: u32, supported: u32 },
     /// The checkpoints of all shards do not fit in the first frame of a segment.
     #[error(
         "the checkpoint for {shards} shards is {bytes} bytes, more than a quarter of a segment; increase \

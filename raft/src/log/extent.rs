@@ -96,14 +96,14 @@ impl Extent {
     }
 
     /// Returns the id of the last entry, or the last purged id if the log is empty.
-    pub(super) fn last(&self) -> Option<LogId> {
+    pub(super) fn last_log_id(&self) -> Option<LogId> {
         self.next.checked_sub(1).and_then(|index| self.log_id(index)).or(self.purged)
     }
 
     /// Returns the last id of each leader among the entries `from..=to`.
     pub(super) fn last_of_each_leader(&self, from: u64, to: u64) -> Vec<LogId> {
-        let ends = self.leaders.iter().skip(1).map(|(start, _)| start - 1);
-        let mut ids: Vec<LogId> = ends
+        let run_ends = self.leaders.iter().skip(1).map(|(start, _)| start - 1);
+        let mut ids: Vec<LogId> = run_ends
             .filter(|end| (from..to).contains(end))
             .chain([to])
             .filter_map(|index| self.log_id(index))
@@ -134,7 +134,7 @@ mod tests {
         let mut extent = extent(&[(1, 0), (1, 1), (2, 2), (2, 3), (4, 4)]);
         assert_eq!(extent.last_of_each_leader(0, 4), [id(1, 1), id(2, 3), id(4, 4)]);
         extent.truncate_after(Some(id(2, 2)));
-        assert_eq!(extent.last(), Some(id(2, 2)));
+        assert_eq!(extent.last_log_id(), Some(id(2, 2)));
         extent.append(id(5, 3)).expect("entry is contiguous");
         extent.purge(id(1, 1));
         assert_eq!(
@@ -149,7 +149,7 @@ mod tests {
         let mut extent = extent(&[(1, 7)]);
         assert!(extent.append(id(1, 9)).is_err());
         extent.purge(id(1, 20));
-        assert_eq!((extent.is_empty(), extent.last()), (true, Some(id(1, 20))));
+        assert_eq!((extent.is_empty(), extent.last_log_id()), (true, Some(id(1, 20))));
         assert!(extent.append(id(1, 22)).is_err());
         assert!(extent.append(id(1, 21)).is_ok());
     }
@@ -159,7 +159,7 @@ mod tests {
         let mut extent = extent(&[(1, 0), (1, 1), (1, 2)]);
         extent.purge(id(1, 1));
         extent.truncate_after(None);
-        assert_eq!((extent.first, extent.next, extent.last()), (2, 2, Some(id(1, 1))));
+        assert_eq!((extent.first, extent.next, extent.last_log_id()), (2, 2, Some(id(1, 1))));
         assert!(extent.leaders.is_empty());
     }
 }

@@ -13,7 +13,7 @@ const MAGIC: u32 = u32::from_le_bytes(*b"FRAM");
 pub(super) struct Header {
     /// Frame sequence number. Increases by one per frame, across segments.
     pub(super) sequence: u64,
-    pub(super) records: u32,
+    pub(super) record_count: u32,
     /// Total size of the records, excluding padding.
     pub(super) body_bytes: u32,
     /// Whether this is the first frame of its segment, which starts with a checkpoint of every shard.
@@ -38,7 +38,7 @@ impl Header {
         let opens_segment = read_u32(20) == 1;
         Some(Header {
             sequence,
-            records: read_u32(4),
+            record_count: read_u32(4),
             body_bytes: read_u32(16),
             opens_segment,
             body_crc: read_u32(24),
@@ -51,7 +51,7 @@ impl Header {
     }
 
     /// Returns `true` if the body checksum matches. `frame` must be [`Header::frame_bytes`] long.
-    pub(super) fn matches(&self, frame: &[u8], seed: u32) -> bool {
+    pub(super) fn is_body_intact(&self, frame: &[u8], seed: u32) -> bool {
         crc32c::crc32c_append(seed, &frame[HEADER_BYTES..]) == self.body_crc
     }
 }
@@ -63,13 +63,13 @@ pub(super) fn checksum(frame: &[u8]) -> u32 {
 
 /// Pads the frame in `buffer` and fills in its header. `buffer` must contain space for the header, followed
 /// by the records.
-pub(super) fn seal(buffer: &mut Vec<u8>, sequence: u64, records: u32, opens_segment: bool, seed: u32) {
+pub(super) fn seal(buffer: &mut Vec<u8>, sequence: u64, record_count: u32, opens_segment: bool, seed: u32) {
     let body_bytes =
         u32::try_from(buffer.len() - HEADER_BYTES).expect("frame fits in a segment of at most 1 GiB");
     buffer.resize(buffer.len().next_multiple_of(PAGE_BYTES as usize), 0);
     let body_crc = crc32c::crc32c_append(seed, &buffer[HEADER_BYTES..]);
     buffer[0..4].copy_from_slice(&MAGIC.to_le_bytes());
-    buffer[4..8].copy_from_slice(&records.to_le_bytes());
+    buffer[4..8].copy_from_slice(&record_count.to_le_bytes());
     buffer[8..16].copy_from_slice(&sequence.to_le_bytes());
     buffer[16..20].copy_from_slice(&body_bytes.to_le_bytes());
     buffer[20..24].copy_from_slice(&u32::from(opens_segment).to_le_bytes());
@@ -94,8 +94,8 @@ mod tests {
         let frame = frame();
         assert_eq!(frame.len(), PAGE_BYTES as usize);
         let header = Header::decode(&frame, 99).expect("header is valid");
-        assert_eq!((header.sequence, header.records, header.body_bytes), (7, 1, 7));
-        assert!(header.matches(&frame, 99));
+        assert_eq!((header.sequence, header.record_count, header.body_bytes), (7, 1, 7));
+        assert!(header.is_body_intact(&frame, 99));
     }
 
     #[test]
@@ -104,7 +104,7 @@ mod tests {
             let mut frame = frame();
             frame[bit / 8] ^= 1 << (bit % 8);
             assert!(
-                !Header::decode(&frame, 99).is_some_and(|header| header.matches(&frame, 99)),
+                !Header::decode(&frame, 99).is_some_and(|header| header.is_body_intact(&frame, 99)),
                 "bit {bit}"
             );
         }

@@ -16,7 +16,7 @@ const RETAINED_BYTES_MAX: usize = 8 << 20;
 #[derive(Default)]
 pub(super) struct FrameBuilder {
     buffer: Vec<u8>,
-    pub(super) records: u32,
+    pub(super) record_count: u32,
     /// Whether the frame contains a queued record, as opposed to only checkpoints and relocated entries.
     pub(super) has_requests: bool,
     /// Whether a segment may become unused once the frame is synced.
@@ -40,7 +40,7 @@ impl FrameBuilder {
         self.buffer.clear();
         self.buffer.shrink_to(RETAINED_BYTES_MAX);
         self.buffer.resize(frame::HEADER_BYTES, 0);
-        (self.records, self.has_requests, self.may_free_segments) = (0, false, false);
+        (self.record_count, self.has_requests, self.may_free_segments) = (0, false, false);
         self.placements.clear();
         self.waiters.clear();
     }
@@ -52,18 +52,18 @@ impl FrameBuilder {
 
     pub(super) fn add(&mut self, shard: ShardId, record: &Record, seed: u32) {
         record.encode(shard, seed, &mut self.buffer);
-        self.records += 1;
+        self.record_count += 1;
     }
 
     /// Removes the last record by truncating the frame to its size before that record.
-    pub(super) fn remove_last(&mut self, len: usize) {
-        self.buffer.truncate(len);
-        self.records -= 1;
+    pub(super) fn remove_last(&mut self, previous_len: usize) {
+        self.buffer.truncate(previous_len);
+        self.record_count -= 1;
     }
 
     /// Pads the frame, fills in its header and returns its bytes.
     pub(super) fn seal(&mut self, sequence: u64, opens_segment: bool, seed: u32) -> &[u8] {
-        frame::seal(&mut self.buffer, sequence, self.records, opens_segment, seed);
+        frame::seal(&mut self.buffer, sequence, self.record_count, opens_segment, seed);
         &self.buffer
     }
 }

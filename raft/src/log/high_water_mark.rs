@@ -12,8 +12,8 @@ use super::segment::{self, PAGE_BYTES};
 use crate::disk::{Disk, File};
 
 const MAGIC: [u8; 8] = *b"FLASHTAL";
-const BYTES: usize = 28;
-const NAME: &str = "made";
+const ENCODED_BYTES: usize = 28;
+const FILE_NAME: &str = "made";
 const TEMP_NAME: &str = "made.unfinished";
 /// Slots are a page apart so that they never share a sector.
 const SLOT_BYTES: u64 = PAGE_BYTES as u64;
@@ -31,25 +31,25 @@ pub(super) struct SegmentHighWaterMark {
 struct Slot {
     /// Update counter. The slot with the higher generation is current.
     generation: u64,
-    newest: u64,
+    newest_segment: u64,
 }
 
 impl Slot {
     /// Encodes the slot. Layout (little-endian): magic (8 bytes), generation (8), segment (8), checksum (4).
-    fn encode(self) -> [u8; BYTES] {
-        let mut bytes = [0; BYTES];
+    fn encode(self) -> [u8; ENCODED_BYTES] {
+        let mut bytes = [0; ENCODED_BYTES];
         bytes[..8].copy_from_slice(&MAGIC);
         bytes[8..16].copy_from_slice(&self.generation.to_le_bytes());
-        bytes[16..24].copy_from_slice(&self.newest.to_le_bytes());
+        bytes[16..24].copy_from_slice(&self.newest_segment.to_le_bytes());
         let checksum = crc32c::crc32c(&bytes[..24]);
         bytes[24..].copy_from_slice(&checksum.to_le_bytes());
         bytes
     }
 
-    fn decode(bytes: &[u8; BYTES]) -> Option<Slot> {
+    fn decode(bytes: &[u8; ENCODED_BYTES]) -> Option<Slot> {
         let read_u64 = |pos: usize| u64::from_le_bytes(bytes[pos..pos + 8].try_into().expect("eight bytes"));
         let is_intact = bytes[..8] == MAGIC && bytes[24..] == crc32c::crc32c(&bytes[..24]).to_le_bytes();
-        is_intact.then(|| Slot { generation: read_u64(8), newest: read_u64(16) })
+        is_intact.then(|| Slot { generation: read_u64(8), newest_segment: read_u64(16) })
     }
 
     fn offset(self) -> u64 {
@@ -63,11 +63,15 @@ impl SegmentHighWaterMark {
     ///
     /// # Errors
     /// Fails if a recorded segment is missing, if the file is corrupt, or on an I/O error.
-    pub(super) fn open(disk: &dyn Disk, dir: &Path, newest: u64) -> Result<SegmentHighWaterMark, Error> {
-        let path = dir.join(NAME);
+    pub(super) fn open(
+        disk: &dyn Disk,
+        dir: &Path,
+        newest_on_disk: u64,
+    ) -> Result<SegmentHighWaterMark, Error> {
+        let path = dir.join(FILE_NAME);
         let file = match disk.open(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return SegmentHighWaterMark::create(disk, dir, newest);
+                return SegmentHighWaterMark::create(disk, dir, newest_on_disk);
             }
             other => other.map_err(Error::io("open", &path))?,
         };
@@ -77,26 +81,26 @@ impl SegmentHighWaterMark {
         }
         let mut latest = None;
         for offset in [0, SLOT_BYTES] {
-            let mut bytes = [0; BYTES];
+            let mut bytes = [0; ENCODED_BYTES];
             file.read_at(offset, &mut bytes).map_err(Error::io("read", &path))?;
             latest = latest.max(Slot::decode(&bytes));
         }
         let latest = latest.ok_or_else(|| corrupt("checksum mismatch"))?;
-        if latest.newest > newest {
-            return Err(Error::MissingSegment { path: segment::path(dir, newest + 1) });
+        if latest.newest_segment > newest_on_disk {
+            return Err(Error::MissingSegment { path: segment::path(dir, newest_on_disk + 1) });
         }
         let mut high_water_mark = SegmentHighWaterMark { path, file, latest };
         // Either the node crashed between creating a segment and recording it, or the newer slot is corrupt.
-        if latest.newest < newest {
-            high_water_mark.write(newest)?;
+        if latest.newest_segment < newest_on_disk {
+            high_water_mark.write(newest_on_disk)?;
         }
         Ok(high_water_mark)
     }
 
-    fn create(disk: &dyn Disk, dir: &Path, newest: u64) -> Result<SegmentHighWaterMark, Error> {
-        let (temp_path, path) = (dir.join(TEMP_NAME), dir.join(NAME));
+    fn create(disk: &dyn Disk, dir: &Path, newest_segment: u64) -> Result<SegmentHighWaterMark, Error> {
+        let (temp_path, path) = (dir.join(TEMP_NAME), dir.join(FILE_NAME));
         let file = disk.create(&temp_path).map_err(Error::io("create", &temp_path))?;
-        let latest = Slot { generation: 0, newest };
+        let latest = Slot { generation: 0, newest_segment };
         file.zero_fill(0, FILE_BYTES).map_err(Error::io("allocate", &temp_path))?;
         file.write_at(latest.offset(), &latest.encode()).map_err(Error::io("write", &temp_path))?;
         file.sync().map_err(Error::sync(&temp_path))?;
@@ -106,8 +110,8 @@ impl SegmentHighWaterMark {
     }
 
     /// Durably updates the mark. Costs one sync and needs no additional disk space.
-    pub(super) fn write(&mut self, newest: u64) -> Result<(), Error> {
-        let next = Slot { generation: self.latest.generation + 1, newest };
+    pub(super) fn write(&mut self, newest_segment: u64) -> Result<(), Error> {
+        let next = Slot { generation: self.latest.generation + 1, newest_segment };
         self.file.write_at(next.offset(), &next.encode()).map_err(Error::io("write", &self.path))?;
         self.file.sync().map_err(Error::sync(&self.path))?;
         self.latest = next;

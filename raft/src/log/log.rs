@@ -19,7 +19,7 @@ use super::shard_log::ShardLog;
 use super::shared::Shared;
 use super::shutdown_marker::CleanShutdownMarker;
 use super::stats::Stats;
-use super::writer::{Position, Writer};
+use super::writer::{ResumeState, Writer};
 use crate::blocking;
 use crate::disk::Disk;
 
@@ -39,23 +39,23 @@ impl Log {
     /// Fails if synced data is corrupt or missing (the error names the file and offset), if the log does not
     /// end where it did at a clean shutdown, if the options are invalid, or on an I/O error.
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, options: Options) -> Result<Log, Error> {
-        options.check()?;
+        options.validate()?;
         disk.create_dir(dir).map_err(Error::io("create", dir))?;
         let recovered = recover(&*disk, dir)?;
         let marker = CleanShutdownMarker::new(Arc::clone(&disk), dir);
-        marker.check(recovered.end, recovered.torn)?;
-        let Recovered { mut replay, mut segments, mut preallocated, mut offset, end, torn } = recovered;
-        warn_if_torn(dir, torn);
+        marker.check(recovered.end, recovered.torn_at)?;
+        let Recovered { mut replay, mut segments, mut preallocated, mut offset, end, torn_at } = recovered;
+        warn_if_torn(dir, torn_at);
         let last_used = segments.back().map_or(0, |segment| segment.number);
-        let newest = |preallocated: &VecDeque<Segment>| {
+        let newest_number = |preallocated: &VecDeque<Segment>| {
             preallocated.back().map_or(last_used, |segment| segment.number)
         };
-        let mut high_water_mark = SegmentHighWaterMark::open(&*disk, dir, newest(&preallocated))?;
+        let mut high_water_mark = SegmentHighWaterMark::open(&*disk, dir, newest_number(&preallocated))?;
         if preallocated.iter().any(|segment| segment.bytes != options.segment_bytes) {
             high_water_mark.write(last_used)?;
-            remove_segments(&*disk, dir, &mut preallocated)?;
+            remove_preallocated(&*disk, dir, &mut preallocated)?;
         }
-        let next_number = newest(&preallocated) + 1;
+        let next_number = newest_number(&preallocated) + 1;
         let mut allocator = SegmentAllocator::open(
             Arc::clone(&disk),
             dir,
@@ -69,14 +69,14 @@ impl Log {
             segments.push_back(Arc::new(first));
             offset = segment::PAGE_BYTES;
         }
-        let shared = Shared::new(options, replay.shards(dir)?);
+        let shared = Shared::new(options, replay.build_shards(dir)?);
         // The marker must be gone before the first write, or it would be stale.
         marker.remove()?;
         let pool = SegmentPool::start(allocator, preallocated, Arc::clone(&shared))?;
         let sequence = replay.next_sequence.unwrap_or(1);
-        let end = end.filter(|_| torn.is_none());
-        let position = Position { segments, offset, sequence, end, views: replay.views };
-        let writer = Writer::new(Arc::clone(&shared), pool, marker, position);
+        let end = end.filter(|_| torn_at.is_none());
+        let resume_state = ResumeState { segments, offset, sequence, end, views: replay.views };
+        let writer = Writer::new(Arc::clone(&shared), pool, marker, resume_state);
         let driver = Arc::new(Driver::start(shared, writer, dir)?);
         #[cfg(feature = "simulation")]
         driver.spawn_deferred_writer();
@@ -126,8 +126,8 @@ impl Drop for Log {
     }
 }
 
-fn warn_if_torn(dir: &Path, torn: Option<(u64, u32)>) {
-    if let Some((number, offset)) = torn {
+fn warn_if_torn(dir: &Path, torn_at: Option<(u64, u32)>) {
+    if let Some((number, offset)) = torn_at {
         let path = segment::path(dir, number);
         tracing::warn!(
             "discarding torn final frame at byte {offset} of {}; it was never acknowledged",
@@ -137,7 +137,11 @@ fn warn_if_torn(dir: &Path, torn: Option<(u64, u32)>) {
 }
 
 /// Removes unused preallocated segments, newest first, so that a crash cannot leave a gap.
-fn remove_segments(disk: &dyn Disk, dir: &Path, preallocated: &mut VecDeque<Segment>) -> Result<(), Error> {
+fn remove_preallocated(
+    disk: &dyn Disk,
+    dir: &Path,
+    preallocated: &mut VecDeque<Segment>,
+) -> Result<(), Error> {
     while let Some(segment) = preallocated.pop_back() {
         disk.remove(&segment.path).map_err(Error::io("remove", &segment.path))?;
         disk.sync_dir(dir).map_err(Error::sync(dir))?;

@@ -45,7 +45,7 @@ pub use error::Error;
 pub use log::Log;
 pub use options::{OnFatal, Options, WriteMode};
 #[cfg(feature = "fuzzing")]
-pub(crate) use record::is_body as is_record_body;
+pub(crate) use record::is_valid_body as is_record_body;
 pub use segment::PAGE_BYTES;
 pub use shard_log::ShardLog;
 pub use stats::Stats;

@@ -47,14 +47,14 @@ pub struct OnFatal(Arc<dyn Fn(&Error) + Send + Sync>);
 impl OnFatal {
     /// Creates a hook that calls `hook` instead of exiting the process. After it returns, every write to the
     /// log fails.
-    pub fn call(hook: impl Fn(&Error) + Send + Sync + 'static) -> OnFatal {
+    pub fn new(hook: impl Fn(&Error) + Send + Sync + 'static) -> OnFatal {
         OnFatal(Arc::new(hook))
     }
 
     /// Creates a hook that logs the error and exits with code 1, so that the node acknowledges nothing
     /// further.
     pub fn exit_process() -> OnFatal {
-        OnFatal::call(|error| {
+        OnFatal::new(|error| {
             process::fail(&format!("fatal write-ahead log error, exiting: {error}"));
         })
     }
@@ -84,17 +84,17 @@ impl Default for Options {
 }
 
 impl Options {
-    const SEGMENT_BYTES: std::ops::RangeInclusive<u32> = 64 << 10..=1 << 30;
+    const SEGMENT_BYTES_RANGE: std::ops::RangeInclusive<u32> = 64 << 10..=1 << 30;
 
-    pub(super) fn check(&self) -> Result<(), Error> {
+    pub(super) fn validate(&self) -> Result<(), Error> {
         let bytes = self.segment_bytes;
-        if !Self::SEGMENT_BYTES.contains(&bytes) || !bytes.is_multiple_of(PAGE_BYTES) {
-            return Err(Error::Options {
+        if !Self::SEGMENT_BYTES_RANGE.contains(&bytes) || !bytes.is_multiple_of(PAGE_BYTES) {
+            return Err(Error::InvalidOptions {
                 reason: "segment_bytes must be a multiple of 4096 from 65536 to 1073741824",
             });
         }
         if self.queue_bytes == 0 || self.frame_bytes_max == 0 {
-            return Err(Error::Options { reason: "queue_bytes and frame_bytes_max must not be 0" });
+            return Err(Error::InvalidOptions { reason: "queue_bytes and frame_bytes_max must not be 0" });
         }
         Ok(())
     }

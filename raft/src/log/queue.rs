@@ -59,7 +59,7 @@ pub(super) struct Queue {
 #[derive(Default)]
 struct Inner {
     requests: VecDeque<Request>,
-    closed: bool,
+    is_closed: bool,
     is_writer_waiting: bool,
 }
 
@@ -87,7 +87,7 @@ impl Queue {
     /// Appends `requests`. If the queue is closed, drops them, which fails their waiters.
     pub(super) fn push(&self, requests: impl IntoIterator<Item = Request>) {
         let mut inner = lock(&self.inner);
-        if inner.closed {
+        if inner.is_closed {
             return;
         }
         inner.requests.extend(requests);
@@ -101,7 +101,7 @@ impl Queue {
     /// once the queue is closed and drained.
     pub(super) fn take(&self, batch: &mut VecDeque<Request>) -> bool {
         let mut inner = lock(&self.inner);
-        while inner.requests.is_empty() && !inner.closed {
+        while inner.requests.is_empty() && !inner.is_closed {
             inner.is_writer_waiting = true;
             inner = self.not_empty.wait(inner).unwrap_or_else(PoisonError::into_inner);
         }
@@ -119,7 +119,7 @@ impl Queue {
     /// Stops accepting requests. Those already queued can still be taken.
     pub(super) fn close(&self) {
         self.capacity.close();
-        lock(&self.inner).closed = true;
+        lock(&self.inner).is_closed = true;
         self.not_empty.notify_one();
     }
 }

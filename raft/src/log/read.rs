@@ -16,7 +16,7 @@ const READ_BYTES_MAX: u32 = 4 << 20;
 const GAP_BYTES_MAX: u32 = 16 << 10;
 
 /// Resolves `sources` to entries, with blocking reads for those that are not cached.
-pub(super) fn all(shard: ShardId, sources: Vec<EntrySource>) -> io::Result<Vec<Entry>> {
+pub(super) fn load_entries(shard: ShardId, sources: Vec<EntrySource>) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::with_capacity(sources.len());
     let mut run: Vec<(u64, Location)> = Vec::new();
     for source in sources {
@@ -38,7 +38,7 @@ pub(super) fn all(shard: ShardId, sources: Vec<EntrySource>) -> io::Result<Vec<E
 }
 
 /// Reads one entry with blocking I/O.
-pub(super) fn one(shard: ShardId, index: u64, location: &Location) -> io::Result<Entry> {
+pub(super) fn read_entry(shard: ShardId, index: u64, location: &Location) -> io::Result<Entry> {
     let bytes = read_bytes(location, location.offset, location.bytes)?;
     decode(shard, index, location, &bytes)
 }
@@ -64,9 +64,9 @@ fn read_run(shard: ShardId, run: &mut Vec<(u64, Location)>, entries: &mut Vec<En
     Ok(())
 }
 
-fn read_bytes(location: &Location, offset: u32, bytes: u32) -> io::Result<Bytes> {
+fn read_bytes(location: &Location, offset: u32, len: u32) -> io::Result<Bytes> {
     let segment = &location.segment;
-    let mut buffer = vec![0; bytes as usize];
+    let mut buffer = vec![0; len as usize];
     segment.file.read_at(offset.into(), &mut buffer).map_err(|error| {
         io::Error::new(
             error.kind(),

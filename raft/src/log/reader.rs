@@ -24,14 +24,14 @@ impl ShardLog {
     /// returned even if it exceeds the limit.
     async fn read(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let sources = locate(&self.shard.state(), from, to, bytes_max);
-        let cached = sources.iter().filter(|source| matches!(source, EntrySource::Cached(_))).count();
-        let uncached = sources.len() - cached;
-        self.driver.shared.counters.record_rereads(uncached);
+        let cached_count = sources.iter().filter(|source| matches!(source, EntrySource::Cached(_))).count();
+        let uncached_count = sources.len() - cached_count;
+        self.driver.shared.counters.record_rereads(uncached_count);
         let shard = self.shard.id;
-        if uncached == 0 || self.driver.shared.options.write_mode == WriteMode::Caller {
-            return read::all(shard, sources);
+        if uncached_count == 0 || self.driver.shared.options.write_mode == WriteMode::Caller {
+            return read::load_entries(shard, sources);
         }
-        blocking::run(move || read::all(shard, sources)).await?
+        blocking::run(move || read::load_entries(shard, sources)).await?
     }
 
     /// Reads the next batch of a stream, which is empty at the end of `from..to` or of the log.

@@ -65,9 +65,9 @@ impl Record {
         buffer.extend_from_slice(&shard.0.to_le_bytes());
         buffer.extend_from_slice(&[0; 8]);
         self.encode_body(buffer);
-        let body = buffer.len() - start - HEADER_BYTES;
-        let body = u32::try_from(body).expect("record fits in a segment of at most 1 GiB");
-        buffer[start + 4..start + 8].copy_from_slice(&body.to_le_bytes());
+        let body_len = buffer.len() - start - HEADER_BYTES;
+        let body_len = u32::try_from(body_len).expect("record fits in a segment of at most 1 GiB");
+        buffer[start + 4..start + 8].copy_from_slice(&body_len.to_le_bytes());
         let crc = checksum(seed, &buffer[start..]);
         buffer[start + 8..start + 12].copy_from_slice(&crc.to_le_bytes());
     }
@@ -118,8 +118,8 @@ fn decode_body(kind: u8, mut body: Bytes) -> Result<Record, String> {
             let leader_id = decode_leader(&mut body)?;
             Record::Vote(Vote { leader_id, committed: take::<1>(&mut body)? == [1] })
         }
-        COMMITTED => Record::Committed(decode_optional(&mut body)?),
-        TRUNCATE_AFTER => Record::TruncateAfter(decode_optional(&mut body)?),
+        COMMITTED => Record::Committed(decode_optional_log_id(&mut body)?),
+        TRUNCATE_AFTER => Record::TruncateAfter(decode_optional_log_id(&mut body)?),
         PURGE => Record::Purge(decode_log_id(&mut body)?),
         BLANK | NORMAL | MEMBERSHIP => Record::Append(decode_entry(kind, &mut body)?),
         CHECKPOINT => {
@@ -134,7 +134,7 @@ fn decode_body(kind: u8, mut body: Bytes) -> Result<Record, String> {
 
 /// Returns `true` if `bytes` is a kind byte followed by a valid record body of that kind.
 #[cfg(feature = "fuzzing")]
-pub(crate) fn is_body(bytes: &Bytes) -> bool {
+pub(crate) fn is_valid_body(bytes: &Bytes) -> bool {
     bytes.first().is_some_and(|&kind| decode_body(kind, bytes.slice(1..)).is_ok())
 }
 
@@ -186,7 +186,7 @@ fn decode_log_id(body: &mut Bytes) -> Result<LogId, String> {
     Ok(LogId { leader_id, index: u64::from_le_bytes(take(body)?) })
 }
 
-fn decode_optional(body: &mut Bytes) -> Result<Option<LogId>, String> {
+fn decode_optional_log_id(body: &mut Bytes) -> Result<Option<LogId>, String> {
     if body.is_empty() { Ok(None) } else { decode_log_id(body).map(Some) }
 }
 

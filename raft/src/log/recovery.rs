@@ -26,7 +26,7 @@ pub(super) struct Recovered {
     pub(super) end: Option<LogEnd>,
     /// Segment number and offset of a torn frame after `end`. It must be the last write, because any later
     /// frame would have overwritten it or reused its sequence number.
-    pub(super) torn: Option<(u64, u32)>,
+    pub(super) torn_at: Option<(u64, u32)>,
 }
 
 /// Reads and replays the segments in `dir`.
@@ -34,30 +34,36 @@ pub(super) struct Recovered {
 /// # Errors
 /// Fails if any synced data is corrupt or missing.
 pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<Recovered, Error> {
-    let numbers = segment::numbers(disk, dir)?;
+    let numbers = segment::list_numbers(disk, dir)?;
     let segments = numbers.into_iter().map(|number| Segment::open(disk, dir, number).map(Arc::new));
     let segments = segments.collect::<Result<Vec<_>, Error>>()?;
     let replay = Replay::default();
-    let mut scanner =
-        Scanner { segments: &segments, replay, index: 0, offset: PAGE_BYTES, end: None, torn: None };
+    let mut scanner = Scanner {
+        segments: &segments,
+        replay,
+        segment_index: 0,
+        offset: PAGE_BYTES,
+        end: None,
+        torn_at: None,
+    };
     scanner.read_all()?;
     disk.sync_dir(dir).map_err(Error::sync(dir))?;
-    let Scanner { replay, index, offset, end, torn, .. } = scanner;
-    let used = if replay.next_sequence.is_some() { index + 1 } else { 0 };
+    let Scanner { replay, segment_index, offset, end, torn_at, .. } = scanner;
+    let used_count = if replay.next_sequence.is_some() { segment_index + 1 } else { 0 };
     let mut segments = VecDeque::from(segments);
-    let preallocated = segments.split_off(used).into_iter().filter_map(Arc::into_inner).collect();
-    Ok(Recovered { replay, segments, preallocated, offset, end, torn })
+    let preallocated = segments.split_off(used_count).into_iter().filter_map(Arc::into_inner).collect();
+    Ok(Recovered { replay, segments, preallocated, offset, end, torn_at })
 }
 
 struct Scanner<'a> {
     segments: &'a [Arc<Segment>],
     replay: Replay,
     /// Index of the segment that contains the last frame read.
-    index: usize,
+    segment_index: usize,
     /// Offset just past that frame.
     offset: u32,
     end: Option<LogEnd>,
-    torn: Option<(u64, u32)>,
+    torn_at: Option<(u64, u32)>,
 }
 
 impl Scanner<'_> {
@@ -67,7 +73,7 @@ impl Scanner<'_> {
             if frame_at(segment, &bytes, PAGE_BYTES, self.replay.next_sequence).is_none() {
                 return self.check_ends_before(index);
             }
-            (self.index, self.offset) = (index, PAGE_BYTES);
+            (self.segment_index, self.offset) = (index, PAGE_BYTES);
             self.read_segment(segment, &bytes)?;
         }
         Ok(())
@@ -84,7 +90,7 @@ impl Scanner<'_> {
                 sequence: frame.header.sequence,
                 checksum: frame::checksum(&frame.bytes),
             });
-            self.torn = None;
+            self.torn_at = None;
         }
         self.check_nothing_follows(segment, bytes, self.offset)
     }
@@ -95,9 +101,9 @@ impl Scanner<'_> {
     /// Frame n + 1 is written only after frame n is synced, so a higher number means that synced data was
     /// lost. Only headers are checked, because the body of that frame may be corrupt too.
     fn check_nothing_follows(&mut self, segment: &Segment, bytes: &Bytes, from: u32) -> Result<(), Error> {
-        let torn = bytes.get(from as usize..).and_then(|bytes| frame::Header::decode(bytes, segment.seed));
-        if torn.is_some_and(|header| header.sequence == self.expected_sequence()) {
-            self.torn.get_or_insert((segment.number, from));
+        let header = bytes.get(from as usize..).and_then(|bytes| frame::Header::decode(bytes, segment.seed));
+        if header.is_some_and(|header| header.sequence == self.expected_sequence()) {
+            self.torn_at.get_or_insert((segment.number, from));
         }
         match self.first_later_frame(segment, bytes, from) {
             Some((offset, sequence)) => Err(self.corrupt(format!(
@@ -122,22 +128,22 @@ impl Scanner<'_> {
     }
 
     fn corrupt(&self, reason: String) -> Error {
-        self.segments[self.index].corrupt(self.offset, reason)
+        self.segments[self.segment_index].corrupt(self.offset, reason)
     }
 
     /// Checks that the log ends before the segment at `index`: no frame in it or in a newer segment may have
     /// a higher sequence number than expected.
     fn check_ends_before(&mut self, index: usize) -> Result<(), Error> {
-        let nothing_read = self.replay.next_sequence.is_none();
-        if nothing_read && self.segments[0].number != 1 {
+        let is_log_empty = self.replay.next_sequence.is_none();
+        if is_log_empty && self.segments[0].number != 1 {
             return Err(self.corrupt("the oldest segment does not start with a valid frame".to_owned()));
         }
-        for (current, segment) in self.segments.iter().enumerate().skip(index) {
+        for (position, segment) in self.segments.iter().enumerate().skip(index) {
             let bytes = read_from_device(segment)?;
-            let found = self.first_later_frame(segment, &bytes, PAGE_BYTES);
-            if current == index && found.is_some_and(|(offset, _)| offset != PAGE_BYTES) {
+            let later_frame = self.first_later_frame(segment, &bytes, PAGE_BYTES);
+            if position == index && later_frame.is_some_and(|(offset, _)| offset != PAGE_BYTES) {
                 // Only the start of this segment is unreadable, so blame it instead of the previous segment.
-                (self.index, self.offset) = (index, PAGE_BYTES);
+                (self.segment_index, self.offset) = (index, PAGE_BYTES);
             }
             self.check_nothing_follows(segment, &bytes, PAGE_BYTES)?;
         }

@@ -18,7 +18,7 @@ use super::view::ShardView;
 #[derive(Default)]
 pub(super) struct Replay {
     pub(super) views: BTreeMap<ShardId, ShardView>,
-    entry_indexes: BTreeMap<ShardId, EntryIndex>,
+    entry_locations: BTreeMap<ShardId, EntryLocations>,
     /// Required sequence number of the next frame, or `None` before the first frame.
     pub(super) next_sequence: Option<u64>,
 }
@@ -26,8 +26,8 @@ pub(super) struct Replay {
 /// Locations of the entries in one shard's extent. A location is `None` until replay finds the entry in a
 /// segment.
 #[derive(Default)]
-struct EntryIndex {
-    first: u64,
+struct EntryLocations {
+    first_index: u64,
     locations: VecDeque<Option<Location>>,
 }
 
@@ -50,7 +50,7 @@ impl Replay {
         let end = frame::HEADER_BYTES + frame.header.body_bytes as usize;
         let mut pos = frame::HEADER_BYTES;
         let mut awaiting_checkpoint = self.required_checkpoints(frame);
-        for _ in 0..frame.header.records {
+        for _ in 0..frame.header.record_count {
             let rest = frame.bytes.slice(pos..end);
             let (shard, record, len) =
                 Record::decode(&rest, frame.segment.seed).map_err(|reason| corrupt(pos, reason))?;
@@ -93,8 +93,8 @@ impl Replay {
     /// state replayed so far.
     fn apply_checkpoint(&mut self, shard: ShardId, checkpoint_view: ShardView) -> Result<(), String> {
         if self.next_sequence.is_none() {
-            let entry_index = EntryIndex::unlocated(&checkpoint_view);
-            self.entry_indexes.insert(shard, entry_index);
+            let entries = EntryLocations::unlocated(&checkpoint_view);
+            self.entry_locations.insert(shard, entries);
             self.views.insert(shard, checkpoint_view);
             return Ok(());
         }
@@ -109,10 +109,10 @@ impl Replay {
     fn apply_record(&mut self, shard: ShardId, record: &Record, location: Location) -> Result<(), String> {
         let view = self.views.entry(shard).or_default();
         view.apply(record, location.segment.number, location.bytes.into())?;
-        let entry_index = self.entry_indexes.entry(shard).or_default();
-        entry_index.resize_to(view);
+        let entries = self.entry_locations.entry(shard).or_default();
+        entries.resize_to(view);
         if let Record::Append(entry) | Record::Relocated(entry) = record {
-            entry_index.set(entry.log_id.index, location);
+            entries.set(entry.log_id.index, location);
         }
         Ok(())
     }
@@ -121,30 +121,30 @@ impl Replay {
     ///
     /// # Errors
     /// Fails if an entry in a shard's extent is not in any segment.
-    pub(super) fn shards(&mut self, dir: &Path) -> Result<BTreeMap<ShardId, Arc<Shard>>, Error> {
+    pub(super) fn build_shards(&mut self, dir: &Path) -> Result<BTreeMap<ShardId, Arc<Shard>>, Error> {
         let mut shards = BTreeMap::new();
         for (&id, view) in &self.views {
-            let entry_index = self.entry_indexes.remove(&id).unwrap_or_default();
-            let first = entry_index.first;
-            let complete: Option<Vec<Location>> = entry_index.locations.iter().cloned().collect();
-            let complete = complete.ok_or_else(|| {
-                let located = entry_index.locations.iter().take_while(|location| location.is_some()).count();
+            let entries = self.entry_locations.remove(&id).unwrap_or_default();
+            let first = entries.first_index;
+            let locations: Option<Vec<Location>> = entries.locations.iter().cloned().collect();
+            let locations = locations.ok_or_else(|| {
+                let located = entries.locations.iter().take_while(|location| location.is_some()).count();
                 Error::MissingEntry { shard: id, index: first + located as u64, path: dir.to_owned() }
             })?;
-            let state = State::recovered(view.vote, view.committed, view.extent.clone(), complete);
+            let state = State::recovered(view.vote, view.committed, view.extent.clone(), locations);
             shards.insert(id, Shard::new(id, state));
         }
         Ok(shards)
     }
 }
 
-impl EntryIndex {
+impl EntryLocations {
     /// Creates an empty slot for each entry that precedes a checkpoint. Later records must relocate or remove
     /// those entries.
-    fn unlocated(view: &ShardView) -> EntryIndex {
-        let mut entry_index = EntryIndex { first: view.extent.first, locations: VecDeque::new() };
-        entry_index.resize_to(view);
-        entry_index
+    fn unlocated(view: &ShardView) -> EntryLocations {
+        let mut entries = EntryLocations { first_index: view.extent.first, locations: VecDeque::new() };
+        entries.resize_to(view);
+        entries
     }
 
     /// Resizes to match the view's extent, dropping purged and truncated entries and adding slots for
@@ -152,16 +152,17 @@ impl EntryIndex {
     fn resize_to(&mut self, view: &ShardView) {
         let (first, next) = (view.extent.first, view.extent.next);
         if self.locations.is_empty() {
-            self.first = first;
+            self.first_index = first;
         }
-        let purged = usize::try_from(first - self.first).unwrap_or(usize::MAX).min(self.locations.len());
+        let purged =
+            usize::try_from(first - self.first_index).unwrap_or(usize::MAX).min(self.locations.len());
         self.locations.drain(..purged);
-        self.first = first;
+        self.first_index = first;
         self.locations.resize(usize::try_from(next - first).expect("entry count fits in usize"), None);
     }
 
     fn set(&mut self, index: u64, location: Location) {
-        let pos = usize::try_from(index - self.first).expect("entry position fits in usize");
+        let pos = usize::try_from(index - self.first_index).expect("entry position fits in usize");
         self.locations[pos] = Some(location);
     }
 }
@@ -177,7 +178,7 @@ pub(super) fn frame_at<'a>(
     let rest = bytes.get(offset as usize..)?;
     let header = frame::Header::decode(rest, segment.seed)?;
     let len = usize::try_from(header.frame_bytes()).ok()?;
-    let is_intact = rest.get(..len).is_some_and(|frame| header.matches(frame, segment.seed));
+    let is_intact = rest.get(..len).is_some_and(|frame| header.is_body_intact(frame, segment.seed));
     let is_in_sequence = expected.is_none_or(|expected| expected == header.sequence);
     let has_valid_position = header.opens_segment == (offset == PAGE_BYTES);
     (is_intact && is_in_sequence && has_valid_position).then(|| {

@@ -56,18 +56,21 @@ impl Header {
     fn decode(page: &[u8], path: &Path) -> Result<Header, Error> {
         let corrupt =
             |reason: &str| Error::Corrupt { path: path.to_owned(), offset: 0, reason: reason.to_owned() };
-        let (covered, rest) = page.split_at(32);
-        if crc32c::crc32c(covered).to_le_bytes() != rest[..4] {
+        let (fields, rest) = page.split_at(32);
+        if crc32c::crc32c(fields).to_le_bytes() != rest[..4] {
             return Err(corrupt("segment header checksum mismatch"));
         }
-        if covered[..8] != MAGIC {
+        if fields[..8] != MAGIC {
             return Err(corrupt("not a log segment"));
         }
-        let read_u32 = |pos: usize| u32::from_le_bytes(covered[pos..pos + 4].try_into().expect("four bytes"));
-        let read_u64 =
-            |pos: usize| u64::from_le_bytes(covered[pos..pos + 8].try_into().expect("eight bytes"));
+        let read_u32 = |pos: usize| u32::from_le_bytes(fields[pos..pos + 4].try_into().expect("four bytes"));
+        let read_u64 = |pos: usize| u64::from_le_bytes(fields[pos..pos + 8].try_into().expect("eight bytes"));
         if read_u32(8) != FORMAT {
-            return Err(Error::UnknownFormat { path: path.to_owned(), found: read_u32(8), known: FORMAT });
+            return Err(Error::UnknownFormat {
+                path: path.to_owned(),
+                found: read_u32(8),
+                supported: FORMAT,
+            });
         }
         if rest[4..].iter().any(|&byte| byte != 0) {
             return Err(corrupt("non-zero padding in the header page"));
@@ -120,7 +123,7 @@ pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
 }
 
 /// Returns the sorted numbers of the segments in `dir`. Fails if there is a gap.
-pub(super) fn numbers(disk: &dyn Disk, dir: &Path) -> Result<Vec<u64>, Error> {
+pub(super) fn list_numbers(disk: &dyn Disk, dir: &Path) -> Result<Vec<u64>, Error> {
     let names = disk.list(dir).map_err(Error::io("list", dir))?;
     let mut numbers: Vec<u64> =
         names.iter().filter_map(|name| name.strip_suffix(SUFFIX)?.parse().ok()).collect();

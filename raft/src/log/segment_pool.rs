@@ -34,7 +34,7 @@ pub(super) struct SegmentPool {
 }
 
 enum Source {
-    Caller(Box<SegmentAllocator>),
+    Inline(Box<SegmentAllocator>),
     Thread {
         requests: Option<Sender<AllocatorRequest>>,
         allocated: Receiver<Result<Segment, Error>>,
@@ -63,7 +63,7 @@ impl SegmentPool {
                 dir,
                 throttle_bypass,
                 bypass_guard: None,
-                source: Source::Caller(Box::new(allocator)),
+                source: Source::Inline(Box::new(allocator)),
             });
         }
         let (requests, request_receiver) = channel();
@@ -94,7 +94,7 @@ impl SegmentPool {
     ///
     /// # Errors
     /// Fails if the disk is full or allocation fails for another reason.
-    pub(super) fn next(&mut self) -> Result<Segment, Error> {
+    pub(super) fn next_segment(&mut self) -> Result<Segment, Error> {
         let segment = match self.preallocated.pop_front() {
             Some(segment) => segment,
             None => self.receive()?,
@@ -109,7 +109,7 @@ impl SegmentPool {
     fn receive(&mut self) -> Result<Segment, Error> {
         let _bypass = self.throttle_bypass.engage();
         let received = match &mut self.source {
-            Source::Caller(allocator) => allocator.allocate(),
+            Source::Inline(allocator) => allocator.allocate(),
             Source::Thread { requests, allocated, .. } => match allocated.try_recv() {
                 Err(TryRecvError::Empty) => {
                     // A failed send means that the thread has exited and reported the cause. `recv` then
@@ -119,7 +119,7 @@ impl SegmentPool {
                     allocated.recv().unwrap_or_else(|_| Err(Error::ThreadExited { path: self.dir.clone() }))
                 }
                 Err(TryRecvError::Disconnected) => Err(Error::ThreadExited { path: self.dir.clone() }),
-                Ok(allocated) => allocated,
+                Ok(result) => result,
             },
         };
         received.map_err(|error| match error {
@@ -133,7 +133,7 @@ impl SegmentPool {
     /// Releases a segment that the log no longer needs. Segments must be freed in ascending order.
     pub(super) fn free(&mut self, segment: Arc<Segment>) -> Result<(), Error> {
         match &mut self.source {
-            Source::Caller(allocator) => allocator.free(segment),
+            Source::Inline(allocator) => allocator.free(segment),
             Source::Thread { .. } => {
                 self.request(AllocatorRequest::Free(segment));
                 Ok(())
@@ -175,12 +175,12 @@ impl AllocatorThread {
     /// Handles requests until the writer is dropped or the disk fails.
     fn run(mut self, requests: &Receiver<AllocatorRequest>) {
         loop {
-            let next = if self.has_pending_request {
+            let request = if self.has_pending_request {
                 requests.recv_timeout(RETRY_INTERVAL)
             } else {
                 requests.recv().map_err(|_| RecvTimeoutError::Disconnected)
             };
-            let result = match next {
+            let result = match request {
                 Ok(AllocatorRequest::Allocate) => {
                     self.has_pending_request = true;
                     self.try_allocate(false)
@@ -214,8 +214,8 @@ impl AllocatorThread {
                 }
                 Ok(())
             }
-            allocated => {
-                let segment = allocated?;
+            result => {
+                let segment = result?;
                 self.has_pending_request = false;
                 self.shared.set_allocation_error(None);
                 let _writer_dropped = self.allocated.send(Ok(segment));
@@ -247,7 +247,7 @@ mod tests {
         assert!(throttle.is_active());
         pool.report_remaining(24, 100);
         assert!(!throttle.is_active());
-        pool.next().expect("allocate segment");
+        pool.next_segment().expect("allocate segment");
         assert!(throttle.is_active());
     }
 }

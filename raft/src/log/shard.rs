@@ -107,9 +107,10 @@ impl State {
     }
 
     pub(super) fn purge(&mut self, last: LogId) {
-        let first = self.extent.first;
+        let old_first = self.extent.first;
         self.extent.purge(last);
-        let purged = usize::try_from(self.extent.first - first).unwrap_or(usize::MAX).min(self.slots.len());
+        let purged =
+            usize::try_from(self.extent.first - old_first).unwrap_or(usize::MAX).min(self.slots.len());
         self.slots.drain(..purged);
         self.trim_to_extent();
     }
@@ -134,7 +135,7 @@ impl State {
     /// has been removed or replaced.
     pub(super) fn mark_stored(&mut self, index: u64, append_id: u64, location: Location) {
         if let Some(slot) = self.slot_mut(index)
-            && matches!(slot, Slot::Queued { append_id: queued } if *queued == append_id)
+            && matches!(slot, Slot::Queued { append_id: queued_id } if *queued_id == append_id)
         {
             *slot = Slot::Stored(location);
         }
@@ -175,9 +176,9 @@ impl State {
 
     /// Looks up the entry at `index` if it is stored in the given segment. Returns `None` if it was removed
     /// or replaced by an entry that is still queued.
-    pub(super) fn find_in_segment(&self, index: u64, number: u64) -> Option<EntrySource> {
+    pub(super) fn find_in_segment(&self, index: u64, segment_number: u64) -> Option<EntrySource> {
         match self.slot(index)? {
-            Slot::Stored(location) if location.segment.number == number => self.find(index),
+            Slot::Stored(location) if location.segment.number == segment_number => self.find(index),
             _ => None,
         }
     }
@@ -189,15 +190,15 @@ impl State {
     /// Evicts the oldest cached entries until `bytes` are freed or an entry that is not yet stored is
     /// reached. Returns the number of bytes freed.
     pub(super) fn evict(&mut self, bytes: usize) -> usize {
-        let before = self.cached_bytes;
-        while before - self.cached_bytes < bytes {
+        let initial_bytes = self.cached_bytes;
+        while initial_bytes - self.cached_bytes < bytes {
             let Some(first) = self.cache.front().map(|entry| entry.log_id.index) else { break };
             if !matches!(self.slot(first), Some(Slot::Stored(_))) {
                 break;
             }
             self.evict_first();
         }
-        before - self.cached_bytes
+        initial_bytes - self.cached_bytes
     }
 }
 

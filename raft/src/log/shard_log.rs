@@ -14,7 +14,7 @@ use super::shard::{Shard, State, entry_bytes};
 use crate::types::{Entry, LogId, Types, Vote};
 
 /// Queue capacity reserved for a record that has no entry.
-const CONTROL_BYTES: usize = 64;
+const NON_ENTRY_BYTES: usize = 64;
 
 /// A handle to one shard's log. Clones share the log; openraft writes through one and reads through others.
 ///
@@ -51,13 +51,13 @@ impl ShardLog {
             let request = self.request(record, 0, Some(waiter));
             self.driver.shared.queue.push(self.take_commit_request(state).into_iter().chain([request]));
         });
-        self.driver.drive();
+        self.driver.trigger_write();
     }
 
     /// Updates the shard, queues a record that has no entry, and waits until it is synced.
     async fn update_synced(&self, record: Record, update: impl FnOnce(&mut State)) -> io::Result<()> {
         let (sender, synced) = Types::oneshot();
-        let waiter = self.reserve(CONTROL_BYTES, Some(IOFlushed::signal(sender))).await?;
+        let waiter = self.reserve(NON_ENTRY_BYTES, Some(IOFlushed::signal(sender))).await?;
         self.update(waiter, record, update);
         synced.await.map_err(|_| closed_error())?
     }
@@ -101,7 +101,7 @@ impl ShardLog {
         });
         match result {
             Ok(()) => {
-                self.driver.drive();
+                self.driver.trigger_write();
                 Ok(())
             }
             Err(reason) => Err(self.reject(waiter, reason)),
@@ -123,7 +123,7 @@ impl RaftLogStorage<Types> for ShardLog {
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let state = self.shard.state();
-        Ok(LogState { last_purged_log_id: state.extent.purged, last_log_id: state.extent.last() })
+        Ok(LogState { last_purged_log_id: state.extent.purged, last_log_id: state.extent.last_log_id() })
     }
 
     async fn get_log_reader(&mut self) -> ShardLog {
@@ -133,7 +133,7 @@ impl RaftLogStorage<Types> for ShardLog {
     /// Returns once the vote is synced.
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         #[cfg(feature = "injected-bugs")]
-        if primitives::injected_bugs::is_active(primitives::injected_bugs::Bug::VoteForgotten) {
+        if primitives::injected_bugs::is_active(primitives::injected_bugs::Bug::VoteNotPersisted) {
             self.shard.state().vote = Some(*vote);
             return Ok(());
         }
@@ -183,7 +183,7 @@ impl RaftLogStorage<Types> for ShardLog {
     }
 
     async fn purge(&mut self, last: LogId) -> io::Result<()> {
-        let waiter = self.reserve(CONTROL_BYTES, None).await?;
+        let waiter = self.reserve(NON_ENTRY_BYTES, None).await?;
         self.update(waiter, Record::Purge(last), |state| state.purge(last));
         Ok(())
     }

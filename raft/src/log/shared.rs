@@ -23,7 +23,7 @@ pub(super) struct Shared {
     pub(super) counters: Counters,
     shards: Mutex<BTreeMap<ShardId, Arc<Shard>>>,
     cached_bytes: AtomicUsize,
-    failed: AtomicBool,
+    has_failed: AtomicBool,
     allocation_error: watch::Sender<Option<Arc<str>>>,
 }
 
@@ -35,7 +35,7 @@ impl Shared {
             counters: Counters::default(),
             shards: Mutex::new(shards),
             cached_bytes: AtomicUsize::new(0),
-            failed: AtomicBool::new(false),
+            has_failed: AtomicBool::new(false),
             allocation_error: watch::Sender::new(None),
         })
     }
@@ -89,7 +89,7 @@ impl Shared {
     /// that the process reports the root cause instead of a secondary error.
     pub(super) fn fail(&self, error: &Error) {
         self.queue.close();
-        if !self.failed.swap(true, Relaxed) {
+        if !self.has_failed.swap(true, Relaxed) {
             self.options.on_fatal.report(error);
         }
         let mut queued = VecDeque::new();
@@ -103,9 +103,9 @@ impl Shared {
     pub(super) fn set_allocation_error(&self, error: Option<&Error>) {
         let error = error.map(|error| Arc::from(error.to_string()));
         self.allocation_error.send_if_modified(|current| {
-            let changed = current.is_some() != error.is_some();
+            let is_changed = current.is_some() != error.is_some();
             *current = error;
-            changed
+            is_changed
         });
     }
 
@@ -114,7 +114,7 @@ impl Shared {
     }
 
     pub(super) fn has_failed(&self) -> bool {
-        self.failed.load(Relaxed)
+        self.has_failed.load(Relaxed)
     }
 
     pub(super) fn stats(&self) -> Stats {

@@ -19,8 +19,8 @@ use crate::disk::Disk;
 const FORMAT: u32 = 1;
 
 const MAGIC: [u8; 8] = *b"FLASHCLO";
-const BYTES: usize = 40;
-const NAME: &str = "closed";
+const ENCODED_BYTES: usize = 40;
+const FILE_NAME: &str = "closed";
 const TEMP_NAME: &str = "closed.unfinished";
 
 /// The position and identity of a log's last frame.
@@ -39,7 +39,7 @@ impl LogEnd {
     /// Encodes the marker. Layout (little-endian): magic (8 bytes), format (4), segment (8), offset (4),
     /// sequence (8), frame checksum (4), marker checksum (4).
     fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(BYTES);
+        let mut bytes = Vec::with_capacity(ENCODED_BYTES);
         bytes.extend_from_slice(&MAGIC);
         bytes.extend_from_slice(&FORMAT.to_le_bytes());
         bytes.extend_from_slice(&self.segment.to_le_bytes());
@@ -50,14 +50,18 @@ impl LogEnd {
         bytes
     }
 
-    fn decode(bytes: &[u8; BYTES], path: &Path) -> Result<LogEnd, Error> {
+    fn decode(bytes: &[u8; ENCODED_BYTES], path: &Path) -> Result<LogEnd, Error> {
         let read_u32 = |pos: usize| u32::from_le_bytes(bytes[pos..pos + 4].try_into().expect("four bytes"));
         let read_u64 = |pos: usize| u64::from_le_bytes(bytes[pos..pos + 8].try_into().expect("eight bytes"));
         if bytes[..8] != MAGIC || read_u32(36) != crc32c::crc32c(&bytes[..36]) {
             return Err(corrupt_marker(path, "checksum mismatch"));
         }
         if read_u32(8) != FORMAT {
-            return Err(Error::UnknownFormat { path: path.to_owned(), found: read_u32(8), known: FORMAT });
+            return Err(Error::UnknownFormat {
+                path: path.to_owned(),
+                found: read_u32(8),
+                supported: FORMAT,
+            });
         }
         Ok(LogEnd {
             segment: read_u64(12),
@@ -84,31 +88,31 @@ impl CleanShutdownMarker {
     ///
     /// # Errors
     /// Fails if the log does not end where it did at shutdown, or if the marker is corrupt.
-    pub(super) fn check(&self, found: Option<LogEnd>, torn: Option<(u64, u32)>) -> Result<(), Error> {
+    pub(super) fn check(&self, actual: Option<LogEnd>, torn_at: Option<(u64, u32)>) -> Result<(), Error> {
         let Some(expected) = self.read()? else { return Ok(()) };
         let prefix = format!("the log was shut down cleanly after frame {}", expected.sequence);
-        let Some(found) = found else {
+        let Some(actual) = actual else {
             return Err(self.corrupt_segment(
                 (expected.segment, expected.offset),
                 format!("{prefix}, but now contains no frames"),
             ));
         };
         let expected_position = format!("at byte {} of segment {}", expected.offset, expected.segment);
-        let (pos, reason) = match (found, torn) {
-            (found, None) if found == expected => return Ok(()),
-            (found, Some(torn)) if found == expected => {
-                (torn, format!("{prefix}, but another frame starts here"))
+        let (pos, reason) = match (actual, torn_at) {
+            (actual, None) if actual == expected => return Ok(()),
+            (actual, Some(torn_at)) if actual == expected => {
+                (torn_at, format!("{prefix}, but another frame starts here"))
             }
-            (found, _) if found.sequence < expected.sequence => (
-                (found.segment, found.offset),
-                format!("{prefix} ({expected_position}), but the last readable frame is {}", found.sequence),
+            (actual, _) if actual.sequence < expected.sequence => (
+                (actual.segment, actual.offset),
+                format!("{prefix} ({expected_position}), but the last readable frame is {}", actual.sequence),
             ),
-            (found, _) if found.sequence > expected.sequence => (
+            (actual, _) if actual.sequence > expected.sequence => (
                 (expected.segment, expected.offset),
-                format!("{prefix}, which ends here, but now continues to frame {}", found.sequence),
+                format!("{prefix}, which ends here, but now continues to frame {}", actual.sequence),
             ),
-            (found, _) => (
-                (found.segment, found.offset),
+            (actual, _) => (
+                (actual.segment, actual.offset),
                 format!("{prefix} ({expected_position}), but now ends with a different frame"),
             ),
         };
@@ -120,13 +124,13 @@ impl CleanShutdownMarker {
     }
 
     fn read(&self) -> Result<Option<LogEnd>, Error> {
-        let path = self.dir.join(NAME);
+        let path = self.dir.join(FILE_NAME);
         let file = match self.disk.open(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             other => other.map_err(Error::io("open", &path))?,
         };
-        let mut bytes = [0; BYTES];
-        if file.len().map_err(Error::io("stat", &path))? != BYTES as u64 {
+        let mut bytes = [0; ENCODED_BYTES];
+        if file.len().map_err(Error::io("stat", &path))? != ENCODED_BYTES as u64 {
             return Err(corrupt_marker(&path, "invalid file length"));
         }
         file.read_at(0, &mut bytes).map_err(Error::io("read", &path))?;
@@ -136,12 +140,12 @@ impl CleanShutdownMarker {
     /// Durably removes the marker and any temporary marker file left by an earlier run.
     pub(super) fn remove(&self) -> Result<(), Error> {
         let names = self.disk.list(&self.dir).map_err(Error::io("list", &self.dir))?;
-        let existing: Vec<String> =
-            names.into_iter().filter(|name| name == NAME || name == TEMP_NAME).collect();
-        for path in existing.iter().map(|name| self.dir.join(name)) {
+        let marker_names: Vec<String> =
+            names.into_iter().filter(|name| name == FILE_NAME || name == TEMP_NAME).collect();
+        for path in marker_names.iter().map(|name| self.dir.join(name)) {
             self.disk.remove(&path).map_err(Error::io("remove", path))?;
         }
-        if existing.is_empty() { Ok(()) } else { self.sync_dir() }
+        if marker_names.is_empty() { Ok(()) } else { self.sync_dir() }
     }
 
     /// Durably writes the marker. The log must not be written to afterwards.
@@ -150,7 +154,7 @@ impl CleanShutdownMarker {
         let file = self.disk.create(&temp_path).map_err(Error::io("create", &temp_path))?;
         file.write_at(0, &end.encode()).map_err(Error::io("write", &temp_path))?;
         file.sync().map_err(Error::sync(&temp_path))?;
-        self.disk.rename(&temp_path, &self.dir.join(NAME)).map_err(Error::io("rename", &temp_path))?;
+        self.disk.rename(&temp_path, &self.dir.join(FILE_NAME)).map_err(Error::io("rename", &temp_path))?;
         self.sync_dir()
     }
 

@@ -28,7 +28,7 @@ pub struct Stats {
     /// Entries read from segments because they were not cached.
     pub entries_reread: u64,
     /// Time taken to write and sync each frame.
-    pub syncs: HistogramSnapshot,
+    pub sync_latency: HistogramSnapshot,
     /// Segments that contain frames.
     pub segments: u64,
     /// Bytes of cached entries.
@@ -43,7 +43,7 @@ pub(super) struct Counters {
     bytes: AtomicU64,
     entries_relocated: AtomicU64,
     entries_reread: AtomicU64,
-    syncs: Histogram,
+    sync_latency: Histogram,
     segments: AtomicU64,
 }
 
@@ -55,7 +55,7 @@ impl Default for Counters {
             bytes: AtomicU64::default(),
             entries_relocated: AtomicU64::default(),
             entries_reread: AtomicU64::default(),
-            syncs: Histogram::new(SYNC_BUCKETS),
+            sync_latency: Histogram::new(SYNC_BUCKETS),
             segments: AtomicU64::default(),
         }
     }
@@ -66,7 +66,7 @@ impl Counters {
         self.frames.fetch_add(1, Relaxed);
         self.records.fetch_add(records.into(), Relaxed);
         self.bytes.fetch_add(bytes as u64, Relaxed);
-        self.syncs.record_duration(elapsed);
+        self.sync_latency.record_duration(elapsed);
     }
 
     pub(super) fn record_relocation(&self) {
@@ -88,7 +88,7 @@ impl Counters {
             bytes: self.bytes.load(Relaxed),
             entries_relocated: self.entries_relocated.load(Relaxed),
             entries_reread: self.entries_reread.load(Relaxed),
-            syncs: self.syncs.snapshot(),
+            sync_latency: self.sync_latency.snapshot(),
             segments: self.segments.load(Relaxed),
             cached_bytes,
             queued_bytes,

@@ -31,8 +31,8 @@ pub(super) struct SegmentSpan {
 
 impl SegmentSpan {
     fn shrink_to(&mut self, first: u64, next: u64) {
-        let (before, after) = (self.next - self.first, next - first);
-        self.bytes = (u128::from(self.bytes) * u128::from(after) / u128::from(before.max(1)))
+        let (old_len, new_len) = (self.next - self.first, next - first);
+        self.bytes = (u128::from(self.bytes) * u128::from(new_len) / u128::from(old_len.max(1)))
             .try_into()
             .expect("span only shrinks");
         (self.first, self.next) = (first, next);
@@ -63,7 +63,7 @@ impl ShardView {
             Record::Committed(committed) => self.committed = *committed,
             Record::Append(entry) => {
                 self.extent.append(entry.log_id)?;
-                self.locate(entry.log_id.index, segment, bytes);
+                self.record_append(entry.log_id.index, segment, bytes);
             }
             Record::Relocated(entry) => {
                 if self.extent.log_id(entry.log_id.index) != Some(entry.log_id) {
@@ -73,11 +73,11 @@ impl ShardView {
             }
             Record::TruncateAfter(last) => {
                 self.extent.truncate_after(*last);
-                self.trim();
+                self.trim_to_extent();
             }
             Record::Purge(last) => {
                 self.extent.purge(*last);
-                self.trim();
+                self.trim_to_extent();
             }
             Record::Checkpoint(_) => return Err("unexpected checkpoint record".to_owned()),
         }
@@ -95,7 +95,7 @@ impl ShardView {
     }
 
     /// Records that the newly appended entry at `index` is in `segment`.
-    fn locate(&mut self, index: u64, segment: u64, bytes: u64) {
+    fn record_append(&mut self, index: u64, segment: u64, bytes: u64) {
         match self.spans.back_mut() {
             Some(last) if last.segment == segment && last.next == index => {
                 last.next += 1;
@@ -121,20 +121,20 @@ impl ShardView {
                 self.spans.remove(pos);
             }
         }
-        match pos.checked_sub(1).and_then(|before| self.spans.get_mut(before)) {
-            Some(before) if before.segment == segment && before.next == index => {
-                before.next += 1;
-                before.bytes += bytes;
+        match pos.checked_sub(1).and_then(|previous_pos| self.spans.get_mut(previous_pos)) {
+            Some(previous) if previous.segment == segment && previous.next == index => {
+                previous.next += 1;
+                previous.bytes += bytes;
             }
             _ => self.spans.insert(pos, SegmentSpan { segment, first: index, next: index + 1, bytes }),
         }
     }
 
-    fn trim(&mut self) {
+    fn trim_to_extent(&mut self) {
         let (first, next) = (self.extent.first, self.extent.next);
         self.spans.retain(|span| span.first < next && span.next > first);
-        for span in [0, self.spans.len().saturating_sub(1)] {
-            if let Some(span) = self.spans.get_mut(span) {
+        for pos in [0, self.spans.len().saturating_sub(1)] {
+            if let Some(span) = self.spans.get_mut(pos) {
                 span.shrink_to(span.first.max(first), span.next.min(next));
             }
         }

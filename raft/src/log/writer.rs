@@ -40,7 +40,7 @@ pub(super) struct Writer {
 }
 
 /// The state from which the writer resumes after recovery.
-pub(super) struct Position {
+pub(super) struct ResumeState {
     pub(super) segments: VecDeque<Arc<Segment>>,
     pub(super) offset: u32,
     pub(super) sequence: u64,
@@ -53,9 +53,9 @@ impl Writer {
         shared: Arc<Shared>,
         pool: SegmentPool,
         marker: CleanShutdownMarker,
-        position: Position,
+        resume_state: ResumeState,
     ) -> Writer {
-        let Position { segments, offset, sequence, end, views } = position;
+        let ResumeState { segments, offset, sequence, end, views } = resume_state;
         shared.counters.set_segments(segments.len());
         let (builder, is_cleaning) = (FrameBuilder::default(), false);
         Writer { shared, pool, segments, offset, sequence, end, marker, views, builder, is_cleaning }
@@ -102,7 +102,7 @@ impl Writer {
             if is_full && self.builder.has_requests {
                 break;
             }
-            if !self.add(request) {
+            if !self.add_request(request) {
                 if self.builder.has_requests {
                     break;
                 }
@@ -116,12 +116,12 @@ impl Writer {
         self.finish_frame()
     }
 
-    fn current(&self) -> &Arc<Segment> {
+    fn current_segment(&self) -> &Arc<Segment> {
         self.segments.back().expect("the log always has a current segment")
     }
 
     fn remaining_bytes(&self) -> usize {
-        (self.current().bytes - self.offset) as usize
+        (self.current_segment().bytes - self.offset) as usize
     }
 
     /// Starts a frame. The first frame of a segment starts with a checkpoint of every shard.
@@ -133,7 +133,7 @@ impl Writer {
         if self.offset != PAGE_BYTES {
             return Ok(());
         }
-        let seed = self.current().seed;
+        let seed = self.current_segment().seed;
         for (shard, view) in &self.views {
             self.builder.add(*shard, &Record::Checkpoint(view.checkpoint()), seed);
         }
@@ -150,7 +150,7 @@ impl Writer {
             // allowed size, so the checkpoints must be too large.
             return Err(Error::CheckpointTooLarge { shards: self.views.len(), bytes: self.builder.len() });
         }
-        let segment = self.pool.next()?;
+        let segment = self.pool.next_segment()?;
         self.segments.push_back(Arc::new(segment));
         self.offset = PAGE_BYTES;
         self.shared.counters.set_segments(self.segments.len());
@@ -159,8 +159,8 @@ impl Writer {
     }
 
     /// Adds a request to the frame. Returns `false` if it does not fit in the segment.
-    fn add(&mut self, request: &Request) -> bool {
-        let Some((offset, bytes)) = self.encode(request.shard.id, &request.record) else { return false };
+    fn add_request(&mut self, request: &Request) -> bool {
+        let Some((offset, bytes)) = self.add_record(request.shard.id, &request.record) else { return false };
         match &request.record {
             Record::Append(entry) => self.builder.placements.push(Placement {
                 shard: Arc::clone(&request.shard),
@@ -176,9 +176,9 @@ impl Writer {
     }
 
     /// Adds a record to the frame and returns its segment offset and size, or `None` if it does not fit.
-    pub(super) fn encode(&mut self, shard: ShardId, record: &Record) -> Option<(u32, u32)> {
+    pub(super) fn add_record(&mut self, shard: ShardId, record: &Record) -> Option<(u32, u32)> {
         let (seed, segment, remaining_bytes) =
-            (self.current().seed, self.current().number, self.remaining_bytes());
+            (self.current_segment().seed, self.current_segment().number, self.remaining_bytes());
         let start = self.builder.len();
         self.builder.add(shard, record, seed);
         if self.builder.len() > remaining_bytes {
@@ -197,7 +197,7 @@ impl Writer {
 
     /// Writes and syncs the frame, then notifies its waiters.
     fn finish_frame(&mut self) -> Result<(), Error> {
-        let segment = Arc::clone(self.current());
+        let segment = Arc::clone(self.current_segment());
         let frame = self.builder.seal(self.sequence, self.offset == PAGE_BYTES, segment.seed);
         let checksum = frame::checksum(frame);
         let started_at = Instant::now();
@@ -205,7 +205,11 @@ impl Writer {
         if must_sync() {
             segment.file.sync().map_err(Error::sync(&segment.path))?;
         }
-        self.shared.counters.record_frame(self.builder.records, self.builder.len(), started_at.elapsed());
+        self.shared.counters.record_frame(
+            self.builder.record_count,
+            self.builder.len(),
+            started_at.elapsed(),
+        );
         self.offset += u32::try_from(self.builder.len()).expect("frame fits in a segment of at most 1 GiB");
         self.end =
             Some(LogEnd { segment: segment.number, offset: self.offset, sequence: self.sequence, checksum });
@@ -239,9 +243,10 @@ impl Writer {
     /// Frees the oldest segments that hold no live entries. Recovery will never need them, because the
     /// records that removed or relocated their entries are synced.
     fn free_segments(&mut self) -> Result<(), Error> {
-        let current = self.current().number;
-        let needed = self.views.values().filter_map(ShardView::oldest_segment).min().unwrap_or(current);
-        while let Some(oldest) = self.segments.pop_front_if(|oldest| oldest.number < needed.min(current)) {
+        let current = self.current_segment().number;
+        let oldest_live = self.views.values().filter_map(ShardView::oldest_segment).min().unwrap_or(current);
+        while let Some(oldest) = self.segments.pop_front_if(|oldest| oldest.number < oldest_live.min(current))
+        {
             self.pool.free(oldest)?;
         }
         self.shared.counters.set_segments(self.segments.len());
@@ -273,7 +278,7 @@ mod tests {
         let mut allocator = test_allocator(&disk);
         let (throttle, marker) = (
             IoThrottle::new(allocator.throttle_bypass()),
-            CleanShutdownMarker::new(disk.process(), allocator.dir()),
+            CleanShutdownMarker::new(disk.process_handle(), allocator.dir()),
         );
         let segment = Arc::new(allocator.allocate().expect("allocate segment"));
         let shared =
@@ -281,8 +286,8 @@ mod tests {
         let pool = SegmentPool::start(allocator, VecDeque::new(), Arc::clone(&shared))
             .expect("caller mode spawns no thread");
         let (offset, segments) = (segment.bytes / 4 * 3 - PAGE_BYTES, [segment].into());
-        let position = Position { segments, offset, sequence: 1, end: None, views: BTreeMap::new() };
-        let mut writer = Writer::new(shared, pool, marker, position);
+        let resume_state = ResumeState { segments, offset, sequence: 1, end: None, views: BTreeMap::new() };
+        let mut writer = Writer::new(shared, pool, marker, resume_state);
         for is_throttled in [true, false] {
             writer.start_frame().and_then(|()| writer.finish_frame()).expect("write frame");
             assert_eq!(throttle.is_active(), is_throttled);

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::{CallKind, FrameKind};
 
 /// Exclusive upper bound of frame kind numbers.
-const KINDS: usize = 128;
+const FRAME_KINDS: usize = 128;
 const CALL_KINDS: usize = 256;
 
 /// Direction of traffic.
@@ -21,7 +21,7 @@ pub enum Direction {
 #[derive(Debug)]
 pub struct Counters {
     bytes: [AtomicU64; 2],
-    frames: [[AtomicU64; KINDS]; 2],
+    frames: [[AtomicU64; FRAME_KINDS]; 2],
     calls: [AtomicU64; CALL_KINDS],
     pub(crate) connected: AtomicU64,
     pub(crate) disconnected: AtomicU64,

@@ -14,7 +14,6 @@ const REASON_BYTES_MAX: usize = 512;
 
 /// Error of a request to a peer. Check [`Error::is_outcome_unknown`] before retrying.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[expect(missing_docs, reason = "the messages describe the fields")]
 pub enum Error {
     /// No address is known for the node. Nothing was sent.
     #[error("no address is known for node {node}: add it to the cluster's configuration")]
@@ -90,7 +89,7 @@ pub enum Refusal {
     UnknownShard,
     /// The node does not support this call kind. Not executed.
     #[error("unsupported call kind")]
-    UnknownKind,
+    UnknownCallKind,
     /// The connection is at its in-flight limit. Not executed; retry later.
     #[error("too many requests in flight on this connection")]
     Busy,
@@ -125,7 +124,7 @@ impl Refusal {
     /// Returns whether the request may have taken effect despite the refusal.
     pub fn is_outcome_unknown(&self) -> bool {
         match self {
-            Self::UnknownShard | Self::UnknownKind | Self::Busy | Self::Stopping => false,
+            Self::UnknownShard | Self::UnknownCallKind | Self::Busy | Self::Stopping => false,
             Self::PipelineFailed | Self::Expired | Self::Abandoned | Self::Failed { .. } => true,
         }
     }

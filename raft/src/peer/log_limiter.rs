@@ -27,8 +27,8 @@ impl LogLimiter {
     pub(crate) fn allow(&self) -> Option<u64> {
         let mut state = lock(&self.state);
         let now = Instant::now();
-        let due = state.logged_at.is_none_or(|logged_at| now.duration_since(logged_at) >= self.interval);
-        if !due {
+        let is_due = state.logged_at.is_none_or(|logged_at| now.duration_since(logged_at) >= self.interval);
+        if !is_due {
             state.suppressed += 1;
             return None;
         }
@@ -48,10 +48,10 @@ mod tests {
 
     #[test]
     fn allows_one_message_per_interval() {
-        let limit = LogLimiter::new(Duration::from_secs(3600));
-        assert_eq!(limit.allow(), Some(0));
-        assert_eq!((limit.allow(), limit.allow()), (None, None));
-        limit.reset();
-        assert_eq!(limit.allow(), Some(0));
+        let limiter = LogLimiter::new(Duration::from_secs(3600));
+        assert_eq!(limiter.allow(), Some(0));
+        assert_eq!((limiter.allow(), limiter.allow()), (None, None));
+        limiter.reset();
+        assert_eq!(limiter.allow(), Some(0));
     }
 }

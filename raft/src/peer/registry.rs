@@ -66,7 +66,7 @@ pub(crate) enum RegisterError {
     )]
     Retired { node: NodeId },
     #[error("cannot register node {node}: the limit of {PEERS_MAX} peers is reached")]
-    TooMany { node: NodeId },
+    TooManyPeers { node: NodeId },
     #[error("cannot register node {node}: {source}")]
     Write { node: NodeId, source: atomic_file::Error },
 }
@@ -86,7 +86,7 @@ pub enum RecordError {
     Conflict(#[from] ReplacementConflict),
     /// The history is full.
     #[error("the limit of {} node replacements is reached; back up the cluster and restore it into a new one", HISTORY_MAX / 2)]
-    TooMany,
+    HistoryFull,
     /// The history could not be persisted.
     #[error("cannot write the peer registry: {0}")]
     Write(Box<dyn std::error::Error + Send + Sync>),
@@ -142,9 +142,9 @@ impl PeerRegistry {
     /// Verifies the instance id of `node`. A new node is registered durably before this returns, which
     /// rewrites the whole file.
     pub(crate) async fn register(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
-        let verified = self.0.data.borrow().verify(node, instance);
-        if let Some(verified) = verified {
-            return verified;
+        let result = self.0.data.borrow().verify(node, instance);
+        if let Some(result) = result {
+            return result;
         }
         let this = self.clone();
         let result = blocking::run(move || this.register_blocking(node, instance)).await;
@@ -155,11 +155,11 @@ impl PeerRegistry {
     fn register_blocking(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
         let _guard = lock(&self.0.write_lock);
         let mut data = self.0.data.borrow().clone();
-        if let Some(verified) = data.verify(node, instance) {
-            return verified;
+        if let Some(result) = data.verify(node, instance) {
+            return result;
         }
         if data.instances.len() >= PEERS_MAX {
-            return Err(RegisterError::TooMany { node });
+            return Err(RegisterError::TooManyPeers { node });
         }
         data.instances.insert(node, instance);
         self.persist(data).map_err(|source| RegisterError::Write { node, source })
@@ -188,9 +188,9 @@ impl PeerRegistry {
             return Ok(());
         }
         let replacements = data.replacements.clone().merge(&update.history);
-        let reserved = update.starts.map_or(0, |_| 1);
-        if replacements.len() + reserved > HISTORY_MAX {
-            return Err(RecordError::TooMany);
+        let retirement_slots = update.starts.map_or(0, |_| 1);
+        if replacements.len() + retirement_slots > HISTORY_MAX {
+            return Err(RecordError::HistoryFull);
         }
         data.replacements = replacements;
         self.persist(data).map_err(|error| RecordError::Write(error.into()))
@@ -248,7 +248,7 @@ mod tests {
     const DIR: &str = "/data";
 
     fn open(disk: &SimDisk) -> PeerRegistry {
-        let disk = disk.process();
+        let disk = disk.process_handle();
         disk.create_dir(Path::new(DIR)).expect("create data directory");
         PeerRegistry::open(disk, Path::new(DIR), Uuid::from_u128(7)).expect("readable")
     }
@@ -310,22 +310,22 @@ mod tests {
             let nodes = [1, 2, 3, 4].map(|node| (node, PeerRegistry::in_memory(node)));
             let registry_of =
                 |node: NodeId| &nodes.iter().find(|(id, _)| *id == node).expect("one of four").1;
-            let mut attempts = [((1, 4), vec![4, 2, 3]), ((2, 4), vec![4, 1, 3])];
+            let mut replacements = [((1, 4), vec![4, 2, 3]), ((2, 4), vec![4, 1, 3])];
             for turn in 0..6 {
-                let ((old, new), members) = &mut attempts[usize::from(order & 1 << turn != 0)];
+                let ((old, new), members) = &mut replacements[usize::from(order & 1 << turn != 0)];
                 if !members.is_empty()
                     && registry_of(members.remove(0)).record(start_of(*old, *new)).await.is_err()
                 {
                     members.clear();
                 }
             }
-            let all = nodes
-                .iter()
-                .fold(ReplacementHistory::default(), |all, (_, one)| all.merge(&one.replacements()));
+            let merged = nodes.iter().fold(ReplacementHistory::default(), |merged, (_, registry)| {
+                merged.merge(&registry.replacements())
+            });
             let viable =
-                [(1, 4), (2, 4)].into_iter().filter(|&(old, new)| all.nodes_to_remove(old, new).is_ok());
-            assert_eq!(viable.count(), 1, "{order:06b}: {all:?}");
-            assert_eq!(all.len(), 1, "{order:06b}: {all:?}");
+                [(1, 4), (2, 4)].into_iter().filter(|&(old, new)| merged.nodes_to_remove(old, new).is_ok());
+            assert_eq!(viable.count(), 1, "{order:06b}: {merged:?}");
+            assert_eq!(merged.len(), 1, "{order:06b}: {merged:?}");
         }
     }
 
@@ -333,7 +333,7 @@ mod tests {
     async fn history_is_bounded() {
         let registry = PeerRegistry::in_memory(1);
         let too_many = registry.record(retirement((2..10_000).collect())).await;
-        assert!(matches!(too_many, Err(RecordError::TooMany)), "{too_many:?}");
+        assert!(matches!(too_many, Err(RecordError::HistoryFull)), "{too_many:?}");
         assert_eq!(registry.replacements(), ReplacementHistory::default());
     }
 
@@ -343,7 +343,7 @@ mod tests {
         let large_ids = |count: usize| (0..count as u64).map(|node| u64::from(u32::MAX) - node);
         let instances = large_ids(PEERS_MAX).map(|node| (node, u128::MAX)).collect();
         let pairs = large_ids(HISTORY_MAX).map(|node| ReplacementHistory::from_pair(node, node));
-        let replacements = pairs.fold(ReplacementHistory::default(), |all, pair| all.merge(&pair));
+        let replacements = pairs.fold(ReplacementHistory::default(), |merged, pair| merged.merge(&pair));
         open(&disk).persist(RegistryData { instances, replacements }).expect("the registry fits in its file");
     }
 

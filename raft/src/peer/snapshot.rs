@@ -36,8 +36,8 @@ impl SnapshotSink for SnapshotWriter {
     type Snapshot = SnapshotFile;
 
     async fn write(mut self, bytes: Bytes) -> io::Result<Self> {
-        let written = move || SnapshotWriter::write(&mut self, &bytes).map(|()| self);
-        Ok(blocking::run(written).await??)
+        let write_chunk = move || SnapshotWriter::write(&mut self, &bytes).map(|()| self);
+        Ok(blocking::run(write_chunk).await??)
     }
 
     async fn finish(self) -> io::Result<SnapshotFile> {

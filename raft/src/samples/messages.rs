@@ -39,7 +39,7 @@ fn connection_frames() -> Vec<Sample> {
         HelloRejection { reason: "node 1 belongs to another cluster".to_owned(), is_permanent: false };
     let refusals = [
         ("refusal: unknown shard", Refusal::UnknownShard),
-        ("refusal: unknown kind", Refusal::UnknownKind),
+        ("refusal: unknown kind", Refusal::UnknownCallKind),
         ("refusal: busy", Refusal::Busy),
         ("refusal: stopping", Refusal::Stopping),
         ("refusal: behind failed", Refusal::PipelineFailed),
@@ -89,18 +89,18 @@ fn first_entry() -> Entry {
 }
 
 fn append(kind: FrameKind, name: &'static str, append: Append) -> Sample {
-    let encode = |(stream, vote, prev, committed, entries): &Append| {
+    let encode = |(stream_id, vote, prev, committed, entries): &Append| {
         let append = AppendEntriesRequest {
             vote: *vote,
             prev_log_id: *prev,
             leader_commit: *committed,
             entries: entries.clone(),
         };
-        wire::encode_append(*stream, append)
+        wire::encode_append(*stream_id, append)
     };
     let decode = |bytes: &Bytes| {
-        let (stream, append) = wire::decode_append(bytes.clone(), 1).unwrap();
-        (stream, append.vote, append.prev_log_id, append.leader_commit, append.entries)
+        let (stream_id, append) = wire::decode_append(bytes.clone(), 1).unwrap();
+        (stream_id, append.vote, append.prev_log_id, append.leader_commit, append.entries)
     };
     Sample::new(kind, name, append, encode, decode)
 }
@@ -182,8 +182,8 @@ fn snapshot_begin(name: &'static str, meta: SnapshotMeta) -> Sample {
     let vote = committed_vote(5, 1);
     let encode = move |meta: &SnapshotMeta| wire::encode(&SnapshotBegin::new(vote, meta));
     let decode = move |bytes: &Bytes| {
-        let (sender, meta) = wire::decode::<SnapshotBegin>(bytes).unwrap().validate(1).unwrap();
-        assert_eq!(sender, vote);
+        let (decoded_vote, meta) = wire::decode::<SnapshotBegin>(bytes).unwrap().validate(1).unwrap();
+        assert_eq!(decoded_vote, vote);
         meta
     };
     Sample::new(FrameKind::SnapshotBegin, name, meta, encode, decode)

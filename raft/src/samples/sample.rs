@@ -68,12 +68,12 @@ impl Sample {
     }
 
     /// Creates a sample with a literal body.
-    pub fn raw(kind: FrameKind, name: &'static str, prefix: &'static [u8]) -> Sample {
-        Sample::new(kind, name, Bytes::from_static(prefix), |body| smallvec![body.clone()], Bytes::clone)
+    pub fn raw(kind: FrameKind, name: &'static str, body: &'static [u8]) -> Sample {
+        Sample::new(kind, name, Bytes::from_static(body), |bytes| smallvec![bytes.clone()], Bytes::clone)
     }
 
     /// Encodes the whole frame with the current encoder.
-    pub fn bytes(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let (head, body) = OutgoingFrame::new(self.header, smallvec![self.body.clone()]).into_parts();
         head.into_iter().chain(body.into_iter().flatten()).collect()
     }

@@ -7,7 +7,6 @@ use crate::disk;
 
 /// An error reading or writing a snapshot. Every message names the file.
 #[derive(Debug, thiserror::Error)]
-#[expect(missing_docs, reason = "the messages describe the fields")]
 pub enum Error {
     /// A file system operation failed.
     #[error("cannot {action} {path}: {source}")]
@@ -23,8 +22,8 @@ pub enum Error {
     )]
     Corrupt { path: PathBuf, offset: u64, reason: String },
     /// The file was written by a newer version.
-    #[error("{path} has format {found}, but this version supports format {known}; run a newer version")]
-    UnknownFormat { path: PathBuf, found: u32, known: u32 },
+    #[error("{path} has format {found}, but this version supports format {supported}; run a newer version")]
+    UnknownFormat { path: PathBuf, found: u32, supported: u32 },
 }
 
 impl From<Error> for io::Error {

@@ -56,18 +56,18 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// Fails on an I/O error or a corrupt chunk. The error names the file and, for corruption, the offset.
-    pub fn read_at(&self, offset: u64, max: usize) -> Result<Bytes, Error> {
+    pub fn read_at(&self, offset: u64, bytes_max: usize) -> Result<Bytes, Error> {
         let remaining = self.len().saturating_sub(offset);
-        let wanted = usize::try_from(remaining).unwrap_or(usize::MAX).min(max);
-        let mut number = offset / CHUNK_BYTES as u64;
+        let wanted = usize::try_from(remaining).unwrap_or(usize::MAX).min(bytes_max);
+        let mut chunk_number = offset / CHUNK_BYTES as u64;
         let mut skip =
             usize::try_from(offset % CHUNK_BYTES as u64).expect("offset within a chunk fits in usize");
         let mut content = BytesMut::with_capacity(wanted);
         while content.len() < wanted {
-            let (chunk, _) = self.inner.chunk(number)?;
+            let (chunk, _) = self.inner.read_chunk(chunk_number)?;
             let end = chunk.len().min(skip + wanted - content.len());
             content.extend_from_slice(&chunk[skip..end]);
-            (skip, number) = (0, number + 1);
+            (skip, chunk_number) = (0, chunk_number + 1);
         }
         Ok(content.freeze())
     }
@@ -82,9 +82,9 @@ impl SnapshotFile {
     /// end of the file.
     ///
     /// The bytes are not verified. A copy made from them is verified when it is opened.
-    pub fn read_raw_at(&self, offset: u64, max: usize) -> Result<Bytes, Error> {
+    pub fn read_raw_at(&self, offset: u64, bytes_max: usize) -> Result<Bytes, Error> {
         let remaining = self.file_bytes().saturating_sub(offset);
-        let mut bytes = vec![0; usize::try_from(remaining).unwrap_or(usize::MAX).min(max)];
+        let mut bytes = vec![0; usize::try_from(remaining).unwrap_or(usize::MAX).min(bytes_max)];
         self.inner.file.read_at(offset, &mut bytes).map_err(Error::io("read", &self.inner.path))?;
         Ok(bytes.into())
     }
@@ -139,33 +139,33 @@ impl Inner {
     }
 
     fn verify_chunks(&self) -> Result<(), Error> {
-        let mut total = self.header_crc;
+        let mut total_crc = self.header_crc;
         for number in 0..self.content_bytes.div_ceil(CHUNK_BYTES as u64) {
-            let (_, checksum) = self.chunk(number)?;
-            total = crc32c::crc32c_append(total, &checksum);
+            let (_, checksum) = self.read_chunk(number)?;
+            total_crc = crc32c::crc32c_append(total_crc, &checksum);
         }
         let footer_offset =
             self.chunks_offset + layout::stored_bytes(self.content_bytes).expect("stored size fits in u64");
         let mut footer = [0; FOOTER_BYTES];
         self.file.read_at(footer_offset, &mut footer).map_err(Error::io("read", &self.path))?;
         match layout::decode_footer(self.header_crc, &footer) {
-            Ok((_, expected)) if expected == total => Ok(()),
+            Ok((_, expected)) if expected == total_crc => Ok(()),
             Ok(_) => Err(self.corrupt(footer_offset, "total checksum mismatch")),
             Err(error) => Err(to_error(&self.path, footer_offset, error)),
         }
     }
 
     /// Reads and verifies chunk `number`. Returns its content and checksum.
-    fn chunk(&self, number: u64) -> Result<(Bytes, [u8; CHECKSUM_BYTES]), Error> {
+    fn read_chunk(&self, number: u64) -> Result<(Bytes, [u8; CHECKSUM_BYTES]), Error> {
         let remaining = self.content_bytes - number * CHUNK_BYTES as u64;
         let len = usize::try_from(remaining).unwrap_or(usize::MAX).min(CHUNK_BYTES);
         let offset = self.chunks_offset + layout::chunk_offset(number);
         let mut bytes = vec![0; len + CHECKSUM_BYTES];
         self.file.read_at(offset, &mut bytes).map_err(Error::io("read", &self.path))?;
         let mut content = Bytes::from(bytes);
-        let stored = content.split_off(len);
+        let stored_checksum = content.split_off(len);
         let checksum = layout::chunk_checksum(self.header_crc, number, &content).to_le_bytes();
-        if stored != checksum[..] {
+        if stored_checksum != checksum[..] {
             return Err(self.corrupt(offset, "chunk checksum mismatch"));
         }
         Ok((content, checksum))
@@ -179,7 +179,7 @@ impl Inner {
 fn to_error(path: &Path, offset: u64, error: LayoutError) -> Error {
     let path = path.to_owned();
     match error {
-        LayoutError::UnknownFormat(found) => Error::UnknownFormat { path, found, known: layout::FORMAT },
+        LayoutError::UnknownFormat(found) => Error::UnknownFormat { path, found, supported: layout::FORMAT },
         LayoutError::Corrupt(reason) => Error::Corrupt { path, offset, reason: reason.to_owned() },
     }
 }

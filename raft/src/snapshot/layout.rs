@@ -67,9 +67,9 @@ pub(super) fn header_bytes(prefix: &[u8; PREFIX_BYTES]) -> Result<usize, LayoutE
 
 /// Decodes a complete header into its shard, metadata and checksum.
 pub(super) fn decode_header(header: &[u8]) -> Result<(ShardId, SnapshotMeta, u32), LayoutError> {
-    let (covered, stored) = header.split_at(header.len() - CHECKSUM_BYTES);
+    let (covered, stored_crc) = header.split_at(header.len() - CHECKSUM_BYTES);
     let crc = crc32c::crc32c(covered);
-    if crc.to_le_bytes() != *stored {
+    if crc.to_le_bytes() != *stored_crc {
         return Err(LayoutError::Corrupt("header checksum mismatch"));
     }
     let shard = ShardId(u16::from_le_bytes([covered[12], covered[13]]));
@@ -98,9 +98,9 @@ pub(super) fn decode_footer(header_crc: u32, footer: &[u8; FOOTER_BYTES]) -> Res
     if footer[..8] != FOOTER_MAGIC || checksum.to_le_bytes() != footer[20..] {
         return Err(LayoutError::Corrupt("footer checksum mismatch"));
     }
-    let content = u64::from_le_bytes(footer[8..16].try_into().expect("eight bytes"));
+    let content_bytes = u64::from_le_bytes(footer[8..16].try_into().expect("eight bytes"));
     let total_crc = u32::from_le_bytes(footer[16..20].try_into().expect("four bytes"));
-    Ok((content, total_crc))
+    Ok((content_bytes, total_crc))
 }
 
 /// Returns the size of `content_bytes` of content plus its chunk checksums, or `None` on overflow.

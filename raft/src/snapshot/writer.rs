@@ -25,15 +25,15 @@ pub struct SnapshotWriter {
     directory: Arc<Directory>,
     shard: ShardId,
     file: Arc<dyn File>,
-    path: PathBuf,
+    temp_path: PathBuf,
     meta: SnapshotMeta,
     header_crc: u32,
     chunks_offset: u64,
     /// Bytes written to the file so far, excluding `buffer`.
-    written: u64,
+    written_bytes: u64,
     buffer: Vec<u8>,
     /// Running checksum of the current chunk.
-    checksum: u32,
+    chunk_crc: u32,
     total_crc: u32,
     content_bytes: u64,
     unsynced_bytes: u64,
@@ -46,7 +46,7 @@ impl SnapshotWriter {
         shard: ShardId,
         meta: SnapshotMeta,
     ) -> Result<SnapshotWriter, Error> {
-        let (file, path) = directory.create_temp(shard)?;
+        let (file, temp_path) = directory.create_temp(shard)?;
         let (mut buffer, header_crc) = layout::encode_header(shard, &meta);
         let chunks_offset = buffer.len() as u64;
         buffer.reserve(FLUSH_THRESHOLD_BYTES + CHUNK_BYTES);
@@ -54,13 +54,13 @@ impl SnapshotWriter {
             directory,
             shard,
             file,
-            path,
+            temp_path,
             meta,
             header_crc,
             chunks_offset,
-            written: 0,
+            written_bytes: 0,
             buffer,
-            checksum: layout::chunk_checksum(header_crc, 0, &[]),
+            chunk_crc: layout::chunk_checksum(header_crc, 0, &[]),
             total_crc: header_crc,
             content_bytes: 0,
             unsynced_bytes: 0,
@@ -74,12 +74,12 @@ impl SnapshotWriter {
     /// After an I/O error, such as a full disk, the writer is unusable and must be dropped.
     pub fn write(&mut self, mut bytes: &[u8]) -> Result<(), Error> {
         while !bytes.is_empty() {
-            let (head, tail) = bytes.split_at(bytes.len().min(CHUNK_BYTES - self.chunk_bytes()));
+            let (head, tail) = bytes.split_at(bytes.len().min(CHUNK_BYTES - self.bytes_in_chunk()));
             self.buffer.extend_from_slice(head);
-            self.checksum = crc32c::crc32c_append(self.checksum, head);
+            self.chunk_crc = crc32c::crc32c_append(self.chunk_crc, head);
             self.content_bytes += head.len() as u64;
             bytes = tail;
-            if self.chunk_bytes() == 0 {
+            if self.bytes_in_chunk() == 0 {
                 self.finish_chunk();
             }
             if self.buffer.len() >= FLUSH_THRESHOLD_BYTES {
@@ -96,12 +96,12 @@ impl SnapshotWriter {
     /// After an I/O error, the store still returns the previous snapshot and no temporary file remains. If
     /// only the directory sync failed, either snapshot may be current after a restart.
     pub fn finish(mut self) -> Result<SnapshotFile, Error> {
-        if self.chunk_bytes() > 0 {
+        if self.bytes_in_chunk() > 0 {
             self.finish_chunk();
         }
         self.buffer.extend(layout::encode_footer(self.header_crc, self.content_bytes, self.total_crc));
-        self.write_at(self.written, &self.buffer)?;
-        self.file.sync().map_err(Error::sync(&self.path))?;
+        self.write_at(self.written_bytes, &self.buffer)?;
+        self.file.sync().map_err(Error::sync(&self.temp_path))?;
         let inner = Inner {
             file: Arc::clone(&self.file),
             path: self.directory.current_path(self.shard),
@@ -111,21 +111,21 @@ impl SnapshotWriter {
             content_bytes: self.content_bytes,
         };
         let file = SnapshotFile::new(inner);
-        self.is_published = self.directory.publish(self.shard, &self.path, &file)?;
+        self.is_published = self.directory.publish(self.shard, &self.temp_path, &file)?;
         Ok(file)
     }
 
     /// Returns the number of content bytes in the current chunk.
-    fn chunk_bytes(&self) -> usize {
+    fn bytes_in_chunk(&self) -> usize {
         usize::try_from(self.content_bytes % CHUNK_BYTES as u64).expect("offset within a chunk fits in usize")
     }
 
     fn finish_chunk(&mut self) {
-        let checksum = self.checksum.to_le_bytes();
+        let checksum = self.chunk_crc.to_le_bytes();
         self.buffer.extend(checksum);
         self.total_crc = crc32c::crc32c_append(self.total_crc, &checksum);
         let chunks = self.content_bytes.div_ceil(CHUNK_BYTES as u64);
-        self.checksum = layout::chunk_checksum(self.header_crc, chunks, &[]);
+        self.chunk_crc = layout::chunk_checksum(self.header_crc, chunks, &[]);
     }
 
     /// Writes buffered data in multiples of 64 KiB and keeps the remainder. Calling this often lowers
@@ -138,26 +138,26 @@ impl SnapshotWriter {
         if bytes == 0 {
             return Ok(());
         }
-        self.write_at(self.written, &self.buffer[..bytes])?;
+        self.write_at(self.written_bytes, &self.buffer[..bytes])?;
         self.buffer.drain(..bytes);
-        self.written += bytes as u64;
+        self.written_bytes += bytes as u64;
         self.unsynced_bytes += bytes as u64;
         if self.unsynced_bytes >= SYNC_EVERY_BYTES {
-            self.file.sync().map_err(Error::sync(&self.path))?;
+            self.file.sync().map_err(Error::sync(&self.temp_path))?;
             self.unsynced_bytes = 0;
         }
         Ok(())
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), Error> {
-        self.file.write_at(offset, bytes).map_err(Error::io("write", &self.path))
+        self.file.write_at(offset, bytes).map_err(Error::io("write", &self.temp_path))
     }
 }
 
 impl Drop for SnapshotWriter {
     fn drop(&mut self) {
         if !self.is_published {
-            self.directory.discard(&self.path);
+            self.directory.discard(&self.temp_path);
         }
     }
 }

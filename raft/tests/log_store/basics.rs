@@ -11,35 +11,41 @@ use crate::support::*;
 
 #[tokio::test]
 async fn state_survives_reopen() {
-    let (disk, log, mut one) = new_log(options(WriteMode::Threads));
-    one.save_vote(&vote(3)).await.unwrap();
-    append(&mut one, entries(3, 0..10, 100)).await.unwrap();
-    one.truncate_after(Some(id(3, 7))).await.unwrap();
-    append(&mut one, entries(4, 8..9, 100)).await.unwrap();
-    one.purge(id(3, 1)).await.unwrap();
-    one.save_committed(Some(id(3, 5))).await.unwrap();
-    let before = all(&mut one).await;
+    let (disk, log, mut shard1) = new_log(options(WriteMode::Threads));
+    shard1.save_vote(&vote(3)).await.unwrap();
+    append(&mut shard1, entries(3, 0..10, 100)).await.unwrap();
+    shard1.truncate_after(Some(log_id(3, 7))).await.unwrap();
+    append(&mut shard1, entries(4, 8..9, 100)).await.unwrap();
+    shard1.purge(log_id(3, 1)).await.unwrap();
+    shard1.save_committed(Some(log_id(3, 5))).await.unwrap();
+    let before = read_all(&mut shard1).await;
     log.close().await;
 
     let log = open(&disk, WriteMode::Threads).unwrap();
-    let mut one = shard(&log, 1);
-    assert_eq!(all(&mut one).await, before);
+    let mut shard1 = shard(&log, 1);
+    assert_eq!(read_all(&mut shard1).await, before);
     assert_eq!(before.iter().map(|entry| entry.log_id.index).collect::<Vec<_>>(), [2, 3, 4, 5, 6, 7, 8]);
-    assert_eq!(one.read_vote().await.unwrap(), Some(vote(3)));
-    assert_eq!(one.read_committed().await.unwrap(), Some(id(3, 5)));
-    assert_eq!((purged(&mut one).await, last(&mut one).await), (Some(id(3, 1)), Some(id(4, 8))));
-    assert_eq!(one.get_key_log_ids(id(3, 2)..=id(4, 8)).await.unwrap(), [id(3, 7), id(4, 8)]);
+    assert_eq!(shard1.read_vote().await.unwrap(), Some(vote(3)));
+    assert_eq!(shard1.read_committed().await.unwrap(), Some(log_id(3, 5)));
+    assert_eq!(
+        (purged_id(&mut shard1).await, last_id(&mut shard1).await),
+        (Some(log_id(3, 1)), Some(log_id(4, 8)))
+    );
+    assert_eq!(
+        shard1.get_key_log_ids(log_id(3, 2)..=log_id(4, 8)).await.unwrap(),
+        [log_id(3, 7), log_id(4, 8)]
+    );
 }
 
 #[tokio::test]
 async fn entries_are_readable_before_sync_and_acknowledged_after() {
-    let (disk, _log, mut one) = new_log(options(WriteMode::Threads));
-    append(&mut one, entries(1, 0..1, 10)).await.unwrap();
+    let (disk, _log, mut shard1) = new_log(options(WriteMode::Threads));
+    append(&mut shard1, entries(1, 0..1, 10)).await.unwrap();
 
     let stall = stall_syncs(&disk);
-    let mut synced = start_append(&mut one, entries(1, 1..3, 10)).await.unwrap();
-    assert_eq!(last(&mut one).await, Some(id(1, 2)));
-    assert_eq!(all(&mut one).await.len(), 3);
+    let mut synced = start_append(&mut shard1, entries(1, 1..3, 10)).await.unwrap();
+    assert_eq!(last_id(&mut shard1).await, Some(log_id(1, 2)));
+    assert_eq!(read_all(&mut shard1).await.len(), 3);
     assert!(synced.try_recv().is_err(), "append must not be acknowledged before the sync returns");
     drop(stall);
     synced.await.unwrap().unwrap();
@@ -69,67 +75,67 @@ async fn appends_during_sync_share_next_frame() {
 
 #[tokio::test]
 async fn frame_costs_one_write_and_one_sync() {
-    let (disk, log, mut one) = new_log(options(WriteMode::Caller));
-    append(&mut one, entries(1, 0..1, 10)).await.unwrap();
+    let (disk, log, mut shard1) = new_log(options(WriteMode::Caller));
+    append(&mut shard1, entries(1, 0..1, 10)).await.unwrap();
     let (writes, syncs, frames) = (disk.writes(), disk.syncs(), log.stats().frames);
     for index in 1..6 {
-        append(&mut one, entries(1, index..index + 1, 10)).await.unwrap();
+        append(&mut shard1, entries(1, index..index + 1, 10)).await.unwrap();
     }
     assert_eq!((disk.writes() - writes, disk.syncs() - syncs, log.stats().frames - frames), (5, 5, 5));
 }
 
 #[tokio::test]
 async fn commit_index_is_written_with_next_record() {
-    let (disk, _log, mut one) = new_log(options(WriteMode::Caller));
-    append(&mut one, entries(1, 0..5, 10)).await.unwrap();
+    let (disk, _log, mut shard1) = new_log(options(WriteMode::Caller));
+    append(&mut shard1, entries(1, 0..5, 10)).await.unwrap();
     let writes = disk.writes();
-    one.save_committed(Some(id(1, 3))).await.unwrap();
+    shard1.save_committed(Some(log_id(1, 3))).await.unwrap();
     assert_eq!(disk.writes(), writes);
-    append(&mut one, entries(1, 5..6, 10)).await.unwrap();
+    append(&mut shard1, entries(1, 5..6, 10)).await.unwrap();
     disk.crash(1);
 
     let log = open(&disk, WriteMode::Caller).unwrap();
-    assert_eq!(shard(&log, 1).read_committed().await.unwrap(), Some(id(1, 3)));
+    assert_eq!(shard(&log, 1).read_committed().await.unwrap(), Some(log_id(1, 3)));
 }
 
 #[tokio::test]
 async fn replacement_is_not_confused_with_truncated_queued_entry() {
-    let (disk, _log, mut one) = new_log(Options { cache_bytes: 0, ..options(WriteMode::Threads) });
-    append(&mut one, entries(1, 0..1, 100)).await.unwrap();
+    let (disk, _log, mut shard1) = new_log(Options { cache_bytes: 0, ..options(WriteMode::Threads) });
+    append(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
     let stall = stall_syncs(&disk);
-    let first = start_append(&mut one, entries(1, 1..4, 100)).await.unwrap();
-    let mut other = one.clone();
-    let mut truncated = Box::pin(other.truncate_after(Some(id(1, 0))));
-    assert!(futures_util::poll!(&mut truncated).is_pending(), "truncation must wait for the sync");
-    let second = start_append(&mut one, entries(2, 1..4, 100)).await.unwrap();
+    let first = start_append(&mut shard1, entries(1, 1..4, 100)).await.unwrap();
+    let mut truncator = shard1.clone();
+    let mut truncation = Box::pin(truncator.truncate_after(Some(log_id(1, 0))));
+    assert!(futures_util::poll!(&mut truncation).is_pending(), "truncation must wait for the sync");
+    let second = start_append(&mut shard1, entries(2, 1..4, 100)).await.unwrap();
     drop(stall);
-    truncated.await.unwrap();
+    truncation.await.unwrap();
     first.await.unwrap().unwrap();
-    assert_eq!(one.try_get_log_entries(1..).await.unwrap(), entries(2, 1..4, 100));
+    assert_eq!(shard1.try_get_log_entries(1..).await.unwrap(), entries(2, 1..4, 100));
     second.await.unwrap().unwrap();
     // After one more frame, the earlier entries are certain to have been evicted from the cache.
-    append(&mut one, entries(2, 4..5, 100)).await.unwrap();
-    assert_eq!(one.try_get_log_entries(1..).await.unwrap(), entries(2, 1..5, 100));
+    append(&mut shard1, entries(2, 4..5, 100)).await.unwrap();
+    assert_eq!(shard1.try_get_log_entries(1..).await.unwrap(), entries(2, 1..5, 100));
 }
 
 /// Truncation must be durable on return, because a snapshot that replaces the entries may reach the disk
 /// before the next frame.
 #[tokio::test]
 async fn truncation_survives_crash() {
-    let (disk, log, mut one) = new_log(options(WriteMode::Threads));
-    append(&mut one, entries(1, 0..4, 100)).await.unwrap();
-    one.truncate_after(Some(id(1, 1))).await.unwrap();
+    let (disk, log, mut shard1) = new_log(options(WriteMode::Threads));
+    append(&mut shard1, entries(1, 0..4, 100)).await.unwrap();
+    shard1.truncate_after(Some(log_id(1, 1))).await.unwrap();
     disk.crash(1);
     drop(log);
     let log = open(&disk, WriteMode::Threads).unwrap();
-    assert_eq!(last(&mut shard(&log, 1)).await, Some(id(1, 1)));
+    assert_eq!(last_id(&mut shard(&log, 1)).await, Some(log_id(1, 1)));
 }
 
 #[tokio::test]
 async fn shards_are_isolated() {
     let disk = SimDisk::new();
     let log = open(&disk, WriteMode::Threads).unwrap();
-    let appending = (0..50_u16).map(|number| {
+    let tasks = (0..50_u16).map(|number| {
         let mut shard = shard(&log, number);
         tokio::spawn(async move {
             for index in 0..20 {
@@ -137,7 +143,7 @@ async fn shards_are_isolated() {
             }
         })
     });
-    for task in appending.collect::<Vec<_>>() {
+    for task in tasks.collect::<Vec<_>>() {
         task.await.unwrap();
     }
     log.close().await;
@@ -145,7 +151,7 @@ async fn shards_are_isolated() {
     let log = open(&disk, WriteMode::Threads).unwrap();
     for number in 0..50 {
         assert_eq!(
-            all(&mut shard(&log, number)).await,
+            read_all(&mut shard(&log, number)).await,
             entries(u64::from(number), 0..20, 300),
             "shard {number}"
         );
@@ -156,57 +162,58 @@ async fn shards_are_isolated() {
 async fn evicted_entries_are_read_from_segments() {
     let disk = SimDisk::new();
     let log = open_with(&disk, Options { cache_bytes: 20_000, ..options(WriteMode::Threads) }).unwrap();
-    let (mut one, mut two) = (shard(&log, 1), shard(&log, 2));
+    let (mut shard1, mut shard2) = (shard(&log, 1), shard(&log, 2));
     for index in 0..200 {
-        append(&mut one, entries(1, index..index + 1, 1000)).await.unwrap();
-        append(&mut two, entries(2, index..index + 1, 100)).await.unwrap();
+        append(&mut shard1, entries(1, index..index + 1, 1000)).await.unwrap();
+        append(&mut shard2, entries(2, index..index + 1, 100)).await.unwrap();
     }
     let stats = log.stats();
     assert!(stats.cached_bytes <= 20_000, "{stats:?}");
-    assert_eq!(all(&mut one).await, entries(1, 0..200, 1000));
-    assert_eq!(all(&mut two).await, entries(2, 0..200, 100));
-    assert_eq!(one.try_get_log_entries(17..=18).await.unwrap(), entries(1, 17..19, 1000));
+    assert_eq!(read_all(&mut shard1).await, entries(1, 0..200, 1000));
+    assert_eq!(read_all(&mut shard2).await, entries(2, 0..200, 100));
+    assert_eq!(shard1.try_get_log_entries(17..=18).await.unwrap(), entries(1, 17..19, 1000));
     assert!(log.stats().entries_reread >= 200);
 }
 
 #[tokio::test]
 async fn limited_read_stops_at_4_mib_but_returns_at_least_one_entry() {
-    let big = Options { segment_bytes: 16 << 20, cache_bytes: 6 << 20, ..options(WriteMode::Caller) };
-    let (_, _log, mut one) = new_log(big);
+    let large_segments =
+        Options { segment_bytes: 16 << 20, cache_bytes: 6 << 20, ..options(WriteMode::Caller) };
+    let (_, _log, mut shard1) = new_log(large_segments);
     for index in 0..8 {
-        append(&mut one, entries(1, index..index + 1, 1 << 20)).await.unwrap();
+        append(&mut shard1, entries(1, index..index + 1, 1 << 20)).await.unwrap();
     }
-    append(&mut one, entries(1, 8..9, 5 << 20)).await.unwrap();
+    append(&mut shard1, entries(1, 8..9, 5 << 20)).await.unwrap();
     for (from, expected) in [(0, 3), (5, 3), (8, 1)] {
-        let read = one.limited_get_log_entries(from, 9).await.unwrap();
+        let read = shard1.limited_get_log_entries(from, 9).await.unwrap();
         assert_eq!(read.len(), expected, "from {from}");
         assert_eq!(read[0].log_id.index, from);
     }
-    let streamed: Vec<_> = one.entries_stream(2..).await.try_collect().await.unwrap();
+    let streamed: Vec<_> = shard1.entries_stream(2..).await.try_collect().await.unwrap();
     assert_eq!(streamed.len(), 7);
-    assert_eq!(streamed, one.try_get_log_entries(2..9).await.unwrap());
+    assert_eq!(streamed, shard1.try_get_log_entries(2..9).await.unwrap());
 }
 
 #[tokio::test]
 async fn multi_frame_append_is_acknowledged_after_last_frame() {
-    let (disk, _log, mut one) = new_log(options(WriteMode::Threads));
-    append(&mut one, entries(1, 0..400, 1000)).await.unwrap();
+    let (disk, _log, mut shard1) = new_log(options(WriteMode::Threads));
+    append(&mut shard1, entries(1, 0..400, 1000)).await.unwrap();
     disk.crash(7);
 
     let log = open(&disk, WriteMode::Threads).unwrap();
-    assert_eq!(all(&mut shard(&log, 1)).await, entries(1, 0..400, 1000));
+    assert_eq!(read_all(&mut shard(&log, 1)).await, entries(1, 0..400, 1000));
 }
 
 #[tokio::test]
 async fn out_of_sequence_or_oversized_append_is_rejected() {
-    let (_, _log, mut one) = new_log(options(WriteMode::Threads));
-    append(&mut one, entries(1, 0..3, 10)).await.unwrap();
+    let (_, _log, mut shard1) = new_log(options(WriteMode::Threads));
+    append(&mut shard1, entries(1, 0..3, 10)).await.unwrap();
     for invalid in [entries(1, 4..6, 10), entries(1, 2..4, 10), entries(1, 3..4, SEGMENT as usize)] {
-        let error = start_append(&mut one, invalid).await.unwrap_err();
+        let error = start_append(&mut shard1, invalid).await.unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::InvalidInput, "{error}");
     }
-    append(&mut one, entries(1, 3..4, 10)).await.unwrap();
-    assert_eq!(all(&mut one).await, entries(1, 0..4, 10));
+    append(&mut shard1, entries(1, 3..4, 10)).await.unwrap();
+    assert_eq!(read_all(&mut shard1).await, entries(1, 0..4, 10));
 }
 
 #[tokio::test]
@@ -215,7 +222,7 @@ async fn full_queue_applies_backpressure() {
     let log = open_with(&disk, Options { queue_bytes: 10_000, ..options(WriteMode::Threads) }).unwrap();
     append(&mut shard(&log, 0), entries(1, 0..1, 10)).await.unwrap();
     let stall = stall_syncs(&disk);
-    let started: Vec<_> = (1..30_u16)
+    let tasks: Vec<_> = (1..30_u16)
         .map(|number| {
             let mut shard = shard(&log, number);
             tokio::spawn(async move { append(&mut shard, entries(1, 0..1, 1000)).await })
@@ -233,20 +240,20 @@ async fn full_queue_applies_backpressure() {
     assert!(log.stats().queued_bytes <= 10_000);
     let accepted = futures_util::future::join_all((1..30).map(|number| {
         let mut shard = shard(&log, number);
-        async move { last(&mut shard).await.is_some() }
+        async move { last_id(&mut shard).await.is_some() }
     }));
     assert_eq!(accepted.await.into_iter().filter(|accepted| *accepted).count(), 9);
     drop(stall);
-    for task in started {
+    for task in tasks {
         task.await.unwrap().unwrap();
     }
 }
 
 #[tokio::test]
 async fn closed_log_rejects_writes() {
-    let (_, log, mut one) = new_log(options(WriteMode::Threads));
-    append(&mut one, entries(1, 0..1, 10)).await.unwrap();
+    let (_, log, mut shard1) = new_log(options(WriteMode::Threads));
+    append(&mut shard1, entries(1, 0..1, 10)).await.unwrap();
     log.close().await;
-    assert!(start_append(&mut one, entries(1, 1..2, 10)).await.is_err());
-    assert!(one.save_vote(&vote(1)).await.is_err());
+    assert!(start_append(&mut shard1, entries(1, 1..2, 10)).await.is_err());
+    assert!(shard1.save_vote(&vote(1)).await.is_err());
 }

@@ -39,7 +39,7 @@ fn last_frame(disk: &SimDisk) -> (PathBuf, usize, usize) {
 }
 
 async fn entry_count(log: &Log) -> usize {
-    all(&mut shard(log, 1)).await.len()
+    read_all(&mut shard(log, 1)).await.len()
 }
 
 #[tokio::test]
@@ -89,24 +89,24 @@ async fn lost_page_in_last_frame_is_reported() {
 #[tokio::test]
 async fn missing_last_segment_fails_open() {
     let disk = closed_log_disk().await;
-    let (last, ..) = last_frame(&disk);
-    for segment in segments(&disk).into_iter().filter(|segment| *segment >= last) {
+    let (last_segment, ..) = last_frame(&disk);
+    for segment in segments(&disk).into_iter().filter(|segment| *segment >= last_segment) {
         disk.remove(&segment).unwrap();
     }
-    let before = segments(&disk).pop().unwrap();
+    let previous_segment = segments(&disk).pop().unwrap();
     let error = open_error(&disk);
-    assert!(matches!(&error, Error::Corrupt { path, .. } if *path == before), "{error}");
+    assert!(matches!(&error, Error::Corrupt { path, .. } if *path == previous_segment), "{error}");
     for segment in segments(&disk) {
         disk.remove(&segment).unwrap();
     }
     let error = open_error(&disk);
-    assert!(matches!(&error, Error::Corrupt { path, .. } if *path == last), "{error}");
+    assert!(matches!(&error, Error::Corrupt { path, .. } if *path == last_segment), "{error}");
 }
 
 /// Simulates an older version that appends to the log without removing the marker.
 #[tokio::test]
 async fn frames_after_marker_fail_open() {
-    for torn in [false, true] {
+    for is_torn in [false, true] {
         let disk = closed_log_disk().await;
         let (segment, start, len) = last_frame(&disk);
         let marker_bytes = disk.bytes(&marker_path());
@@ -116,7 +116,7 @@ async fn frames_after_marker_fail_open() {
         drop(log);
         disk.create(&marker_path()).unwrap();
         overwrite(&disk, &marker_path(), 0, &marker_bytes);
-        if torn {
+        if is_torn {
             let (segment, start, _) = last_frame(&disk);
             disk.flip_bit(&segment, start + 100, 1);
         }

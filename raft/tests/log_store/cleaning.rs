@@ -12,11 +12,11 @@ use crate::support::*;
 #[tokio::test]
 async fn purge_frees_and_recycles_segments() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
-        let (disk, log, mut one) = new_log(options(write_mode));
+        let (disk, log, mut shard1) = new_log(options(write_mode));
         for index in 0..300 {
-            append(&mut one, entries(1, index..index + 1, 5000)).await.unwrap();
+            append(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
             if index > 10 {
-                one.purge(id(1, index - 10)).await.unwrap();
+                shard1.purge(log_id(1, index - 10)).await.unwrap();
             }
         }
         assert!(log.stats().segments <= 4, "{:?}", log.stats());
@@ -26,7 +26,7 @@ async fn purge_frees_and_recycles_segments() {
 
         disk.crash(1);
         let log = open(&disk, write_mode).unwrap();
-        assert_eq!(all(&mut shard(&log, 1)).await, entries(1, 290..300, 5000));
+        assert_eq!(read_all(&mut shard(&log, 1)).await, entries(1, 290..300, 5000));
     }
 }
 
@@ -36,14 +36,14 @@ async fn real_disk_rotates_frees_and_detects_corruption() {
     let dir = temp_dir.path().join("node/log");
     let open = || Log::open(Arc::new(RealDisk), &dir, options(WriteMode::Threads));
     let log = open().unwrap();
-    let mut one = shard(&log, 1);
+    let mut shard1 = shard(&log, 1);
     for index in 0..60 {
-        append(&mut one, entries(1, index..index + 1, 5000)).await.unwrap();
-        one.purge(id(1, index.saturating_sub(20))).await.unwrap();
+        append(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
+        shard1.purge(log_id(1, index.saturating_sub(20))).await.unwrap();
     }
     log.close().await;
     let log = open().unwrap();
-    assert_eq!(all(&mut shard(&log, 1)).await, entries(1, 40..60, 5000));
+    assert_eq!(read_all(&mut shard(&log, 1)).await, entries(1, 40..60, 5000));
     log.close().await;
 
     let oldest = RealDisk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
@@ -55,10 +55,10 @@ async fn real_disk_rotates_frees_and_detects_corruption() {
 
 #[tokio::test]
 async fn stale_frames_in_recycled_segment_are_ignored() {
-    let (disk, log, mut one) = new_log(options(WriteMode::Caller));
+    let (disk, log, mut shard1) = new_log(options(WriteMode::Caller));
     for index in 0..100 {
-        append(&mut one, entries(1, index..index + 1, 5000)).await.unwrap();
-        one.purge(id(1, index)).await.unwrap();
+        append(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
+        shard1.purge(log_id(1, index)).await.unwrap();
     }
     let recycled = segments(&disk).into_iter().next_back().unwrap();
     assert!(frames(&disk, &recycled).len() > 1, "segment file should have been recycled");
@@ -66,8 +66,8 @@ async fn stale_frames_in_recycled_segment_are_ignored() {
     drop(log);
     assert_eq!(disk.writes(), writes + 1, "closing should write only the shutdown marker");
     let log = open(&disk, WriteMode::Caller).unwrap();
-    assert_eq!(all(&mut shard(&log, 1)).await, []);
-    assert_eq!(last(&mut shard(&log, 1)).await, Some(id(1, 99)));
+    assert_eq!(read_all(&mut shard(&log, 1)).await, []);
+    assert_eq!(last_id(&mut shard(&log, 1)).await, Some(log_id(1, 99)));
 }
 
 #[tokio::test]
@@ -83,12 +83,12 @@ async fn idle_shards_do_not_pin_segments() {
         let mut busy = shard(&log, 1);
         for index in 0..400 {
             append(&mut busy, entries(1, index..index + 1, 3000)).await.unwrap();
-            busy.purge(id(1, index)).await.unwrap();
+            busy.purge(log_id(1, index)).await.unwrap();
         }
         assert!(log.stats().segments <= 6, "{:?}", log.stats());
         assert!(log.stats().entries_relocated >= 30, "{:?}", log.stats());
         let mut idle = shard(&log, 7);
-        assert_eq!(all(&mut idle).await, entries(7, 5..8, 700));
+        assert_eq!(read_all(&mut idle).await, entries(7, 5..8, 700));
         append(&mut idle, entries(7, 8..9, 700)).await.unwrap();
         disk.crash(9);
         drop(log);
@@ -97,7 +97,7 @@ async fn idle_shards_do_not_pin_segments() {
         for number in 2..12_u16 {
             let mut idle = shard(&log, number);
             let end = if number == 7 { 9 } else { 8 };
-            assert_eq!(all(&mut idle).await, entries(u64::from(number), 5..end, 700));
+            assert_eq!(read_all(&mut idle).await, entries(u64::from(number), 5..end, 700));
             assert_eq!(idle.read_vote().await.unwrap(), Some(vote(u64::from(number))));
         }
     }
@@ -112,17 +112,17 @@ async fn large_idle_shard_does_not_pin_segments() {
     let mut busy = shard(&log, 1);
     for index in 0..600 {
         append(&mut busy, entries(1, index..index + 1, 3000)).await.unwrap();
-        busy.purge(id(1, index)).await.unwrap();
+        busy.purge(log_id(1, index)).await.unwrap();
     }
     assert!(log.stats().segments <= 8, "{:?}", log.stats());
-    assert_eq!(all(&mut idle).await, entries(2, 0..50, 1000));
+    assert_eq!(read_all(&mut idle).await, entries(2, 0..50, 1000));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_are_consistent_during_segment_recycling() {
-    let (_, _log, mut one) = new_log(Options { cache_bytes: 0, ..options(WriteMode::Threads) });
-    append(&mut one, entries(1, 0..10, 3000)).await.unwrap();
-    let (mut reader, reads) = (one.clone(), Arc::new(AtomicU64::new(0)));
+    let (_, _log, mut shard1) = new_log(Options { cache_bytes: 0, ..options(WriteMode::Threads) });
+    append(&mut shard1, entries(1, 0..10, 3000)).await.unwrap();
+    let (mut reader, reads) = (shard1.clone(), Arc::new(AtomicU64::new(0)));
     let read_count = Arc::clone(&reads);
     let reading = tokio::spawn(async move {
         loop {
@@ -135,11 +135,11 @@ async fn reads_are_consistent_during_segment_recycling() {
     });
     let mut index = 10;
     while index < 200 || (reads.load(Ordering::Relaxed) < 20 && !reading.is_finished()) {
-        append(&mut one, entries(1, index..index + 1, 3000)).await.unwrap();
-        one.purge(id(1, index - 10)).await.unwrap();
+        append(&mut shard1, entries(1, index..index + 1, 3000)).await.unwrap();
+        shard1.purge(log_id(1, index - 10)).await.unwrap();
         index += 1;
     }
-    one.purge(id(1, index - 1)).await.unwrap();
+    shard1.purge(log_id(1, index - 1)).await.unwrap();
     reading.await.unwrap();
 }
 
@@ -156,7 +156,7 @@ async fn new_segment_size_applies_to_next_segment() {
     append(&mut shard(&log, 1), entries(1, 60..61, 100_000)).await.unwrap();
     log.close().await;
     let log = open(&disk, WriteMode::Threads).unwrap();
-    assert_eq!(all(&mut shard(&log, 1)).await.len(), 61);
+    assert_eq!(read_all(&mut shard(&log, 1)).await.len(), 61);
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ async fn killed_log_disk() -> SimDisk {
 
 async fn recovered_entry_count(disk: &SimDisk) -> usize {
     let log = open(disk, WriteMode::Caller).unwrap();
-    all(&mut shard(&log, 1)).await.len()
+    read_all(&mut shard(&log, 1)).await.len()
 }
 
 #[tokio::test]
@@ -130,10 +130,10 @@ async fn renamed_segment_fails_open() {
 
 #[tokio::test]
 async fn entry_corrupted_at_runtime_fails_read() {
-    let (disk, _log, mut one) = new_log(Options { cache_bytes: 0, ..options(WriteMode::Caller) });
-    append(&mut one, entries(1, 0..3, 1000)).await.unwrap();
+    let (disk, _log, mut shard1) = new_log(Options { cache_bytes: 0, ..options(WriteMode::Caller) });
+    append(&mut shard1, entries(1, 0..3, 1000)).await.unwrap();
     let segment = &segments(&disk)[0];
     disk.flip_bit(segment, frames(&disk, segment)[0].0 + 500, 1);
-    let error = openraft::storage::RaftLogReader::try_get_log_entries(&mut one, 0..3).await.unwrap_err();
+    let error = openraft::storage::RaftLogReader::try_get_log_entries(&mut shard1, 0..3).await.unwrap_err();
     assert!(error.to_string().contains(segment.to_str().unwrap()), "{error}");
 }

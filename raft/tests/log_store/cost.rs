@@ -36,10 +36,10 @@ async fn measure(shards: u16, appends: u64, entry_bytes: usize) {
     let [p50, p99] = [50, 99].map(|percent| micros[(micros.len() - 1) * percent / 100]);
     let per_second = u128::from(appends) * u128::from(shards) * 1_000_000 / elapsed.as_micros();
     let per_frame = stats.records / stats.frames;
-    let sync = stats.syncs.sum() / stats.frames;
+    let sync_micros = stats.sync_latency.sum() / stats.frames;
     eprintln!(
         "{shards:3} shards, {entry_bytes:6} bytes: {per_second:7} appends/s, p50 {p50} µs, p99 {p99} µs; \
-         {} frames, {per_frame} records each, write and sync {sync} µs",
+         {} frames, {per_frame} records each, write and sync {sync_micros} µs",
         stats.frames
     );
     log.close().await;

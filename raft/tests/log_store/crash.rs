@@ -27,12 +27,12 @@ struct Model {
 }
 
 impl Model {
-    fn last(&self) -> Option<LogId> {
+    fn last_id(&self) -> Option<LogId> {
         self.entries.last().map(|entry| entry.log_id).or(self.purged)
     }
 
-    fn next(&self) -> u64 {
-        self.last().map_or(0, |last| last.index + 1)
+    fn next_index(&self) -> u64 {
+        self.last_id().map_or(0, |last| last.index + 1)
     }
 }
 
@@ -80,7 +80,7 @@ impl History {
     }
 
     /// Checks that `recovered` is an allowed state and restarts the history from it.
-    fn accept(&mut self, recovered: Model) -> Result<(), String> {
+    fn check_recovered(&mut self, recovered: Model) -> Result<(), String> {
         if self.states.is_empty() {
             self.states.push(Model::default());
         }
@@ -149,7 +149,7 @@ impl Run {
         let log = open_with(&self.disk, self.options()).map_err(|error| error.to_string())?;
         for number in 0..SHARDS {
             let recovered = read_state(&mut shard(&log, number)).await.map_err(|error| error.to_string())?;
-            let accepted = self.shards.entry(number).or_default().accept(recovered);
+            let accepted = self.shards.entry(number).or_default().check_recovered(recovered);
             accepted.map_err(|reason| format!("shard {number}: {reason}"))?;
         }
         Ok(log)
@@ -178,8 +178,8 @@ impl Run {
                 history.acknowledge();
             }
             1 | 2 => {
-                history.committed = state.last();
-                log.save_committed(state.last()).await?;
+                history.committed = state.last_id();
+                log.save_committed(state.last_id()).await?;
             }
             3 if !state.entries.is_empty() => {
                 let pos = usize::try_from(self.rng.below(state.entries.len() as u64)).unwrap();
@@ -191,9 +191,9 @@ impl Run {
                 log.purge(last_purged).await?;
             }
             4 if !state.entries.is_empty() => {
-                let kept = usize::try_from(self.rng.below(state.entries.len() as u64)).unwrap();
-                let after = state.entries.get(kept).map(|entry| entry.log_id);
-                history.step(|model| model.entries.truncate(kept + 1));
+                let last_kept = usize::try_from(self.rng.below(state.entries.len() as u64)).unwrap();
+                let after = state.entries.get(last_kept).map(|entry| entry.log_id);
+                history.step(|model| model.entries.truncate(last_kept + 1));
                 self.term += 1;
                 log.truncate_after(after).await?;
             }
@@ -209,15 +209,15 @@ impl Run {
 
     async fn append(&mut self, number: u16, log: &mut ShardLog) -> io::Result<()> {
         let history = self.shards.entry(number).or_default();
-        let next = history.current().next();
+        let next_index = history.current().next_index();
         let count = 1 + self.rng.below(6);
         let bytes = usize::try_from(self.rng.below(4000)).unwrap();
-        let new = entries(self.term, next..next + count, bytes);
-        for entry in &new {
+        let new_entries = entries(self.term, next_index..next_index + count, bytes);
+        for entry in &new_entries {
             history.step(|model| model.entries.push(entry.clone()));
         }
         let waits_for_sync = self.rng.below(3) > 0;
-        let synced = start_append(log, new).await?;
+        let synced = start_append(log, new_entries).await?;
         if waits_for_sync {
             synced.await.expect("sync callback always runs")?;
             history.acknowledge();

@@ -29,8 +29,8 @@ fn shard_count_mismatch_is_rejected() {
 #[test]
 fn owner_and_instance_persist() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-    let created = DataDir::open(&disk, path(), &owner("shop", 3)).unwrap().instance();
-    assert_eq!(DataDir::open(&disk, path(), &owner("shop", 3)).unwrap().instance(), created);
+    let created = DataDir::open(&disk, path(), &owner("shop", 3)).unwrap().instance_id();
+    assert_eq!(DataDir::open(&disk, path(), &owner("shop", 3)).unwrap().instance_id(), created);
     for (cluster, node) in [("shop", 4), ("other", 3)] {
         let error = DataDir::open(&disk, path(), &owner(cluster, node)).err().unwrap();
         let message = error.to_string();
@@ -46,12 +46,12 @@ fn creation_is_crash_atomic() {
         let sim = SimDisk::new();
         let disk: Arc<dyn Disk> = Arc::new(sim.clone());
         sim.cut_power_after(SeededRng(seed).below(8));
-        let created = DataDir::open(&disk, path(), &owner("shop", 3)).ok().map(|dir| dir.instance());
+        let created = DataDir::open(&disk, path(), &owner("shop", 3)).ok().map(|dir| dir.instance_id());
         sim.crash(seed);
         let reopened = DataDir::open(&disk, path(), &owner("shop", 3))
             .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         if let Some(created) = created {
-            assert_eq!(reopened.instance(), created, "seed {seed}");
+            assert_eq!(reopened.instance_id(), created, "seed {seed}");
         }
     }
 }
@@ -93,12 +93,12 @@ fn corrupt_or_missing_identity_fails_open() {
 #[test]
 fn deleted_log_fails_open() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-    let data = DataDir::open(&disk, path(), &owner("shop", 3)).unwrap();
-    drop(data);
-    let data = DataDir::open(&disk, path(), &owner("shop", 3)).expect("no log has been created yet");
-    drop(Log::open(Arc::clone(&disk), &data.log_dir(), Options::default()).unwrap());
-    data.mark_log_created(&*disk).unwrap();
-    drop(data);
+    let data_dir = DataDir::open(&disk, path(), &owner("shop", 3)).unwrap();
+    drop(data_dir);
+    let data_dir = DataDir::open(&disk, path(), &owner("shop", 3)).expect("no log has been created yet");
+    drop(Log::open(Arc::clone(&disk), &data_dir.log_dir(), Options::default()).unwrap());
+    data_dir.mark_log_created(&*disk).unwrap();
+    drop(data_dir);
     drop(DataDir::open(&disk, path(), &owner("shop", 3)).expect("an empty log is accepted"));
     for name in disk.list(&path().join("log")).unwrap() {
         disk.remove(&path().join("log").join(name)).unwrap();

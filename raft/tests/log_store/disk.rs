@@ -69,32 +69,32 @@ fn both_disks_satisfy_contract() {
 
 #[test]
 fn crash_keeps_synced_data_and_randomizes_the_rest() {
-    let (mut lost, mut torn, mut kept, mut lost_names) = (0, 0, 0, 0);
+    let (mut lost, mut torn, mut kept, mut lost_files) = (0, 0, 0, 0);
     for seed in 0..200 {
         let disk = SimDisk::new();
-        let (dir, path, new) = (Path::new("/a"), Path::new("/a/file"), Path::new("/a/new"));
+        let (dir, path, new_path) = (Path::new("/a"), Path::new("/a/file"), Path::new("/a/new"));
         disk.create_dir(dir).unwrap();
         let file = disk.create(path).unwrap();
         file.write_at(0, &[1; 4096]).unwrap();
         file.sync().unwrap();
         disk.sync_dir(dir).unwrap();
         file.write_at(1024, &[2; 2048]).unwrap();
-        disk.create(new).unwrap();
+        disk.create(new_path).unwrap();
         disk.crash(seed);
 
         assert!(file.len().is_err(), "a crash must invalidate open files");
         let bytes = read(&disk, path);
         assert_eq!((&bytes[..1024], &bytes[3072..]), (&[1; 1024][..], &[1; 1024][..]), "seed {seed}");
         match &bytes[1024..3072] {
-            all if all == [1; 2048] => lost += 1,
-            all if all == [2; 2048] => kept += 1,
+            unsynced if unsynced == [1; 2048] => lost += 1,
+            unsynced if unsynced == [2; 2048] => kept += 1,
             _ => torn += 1,
         }
-        lost_names += usize::from(disk.open(new).is_err());
+        lost_files += usize::from(disk.open(new_path).is_err());
     }
     assert!(
-        lost > 20 && kept > 20 && torn > 50 && (50..150).contains(&lost_names),
-        "{lost} {kept} {torn} {lost_names}"
+        lost > 20 && kept > 20 && torn > 50 && (50..150).contains(&lost_files),
+        "{lost} {kept} {torn} {lost_files}"
     );
 }
 
@@ -117,9 +117,9 @@ fn failed_sync_data_is_visible_until_cache_is_dropped() {
 #[test]
 fn killed_process_cannot_use_disk() {
     let disk = SimDisk::new();
-    let process = disk.process();
+    let process = disk.process_handle();
     process.create_dir(Path::new("/a")).unwrap();
     disk.kill();
     assert!(process.create(Path::new("/a/file")).is_err());
-    disk.process().create(Path::new("/a/file")).unwrap();
+    disk.process_handle().create(Path::new("/a/file")).unwrap();
 }

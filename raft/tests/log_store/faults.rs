@@ -16,12 +16,12 @@ async fn failed_sync_fails_log_and_calls_hook_once() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
         let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
         let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(write_mode) }).unwrap();
-        let (mut one, mut two) = (shard(&log, 1), shard(&log, 2));
-        append(&mut one, entries(1, 0..3, 100)).await.unwrap();
+        let (mut shard1, mut shard2) = (shard(&log, 1), shard(&log, 2));
+        append(&mut shard1, entries(1, 0..3, 100)).await.unwrap();
         disk.fail_next_sync_of(&segments(&disk)[0]);
-        assert!(append(&mut one, entries(1, 3..4, 100)).await.is_err());
-        assert!(append(&mut two, entries(1, 0..1, 100)).await.is_err());
-        assert!(two.save_vote(&vote(1)).await.is_err());
+        assert!(append(&mut shard1, entries(1, 3..4, 100)).await.is_err());
+        assert!(append(&mut shard2, entries(1, 0..1, 100)).await.is_err());
+        assert!(shard2.save_vote(&vote(1)).await.is_err());
         drop(log);
         let messages = fatal.messages();
         assert_eq!(messages.len(), 1, "{messages:?}");
@@ -30,12 +30,12 @@ async fn failed_sync_fails_log_and_calls_hook_once() {
         // The page cache still holds the failed frame. Recovery may return it, but then it must be durable.
         disk.kill();
         let log = open(&disk, write_mode).unwrap();
-        let recovered = all(&mut shard(&log, 1)).await;
+        let recovered = read_all(&mut shard(&log, 1)).await;
         assert_eq!(recovered[..3], entries(1, 0..3, 100));
         disk.crash(3);
         drop(log);
         let log = open(&disk, write_mode).unwrap();
-        assert_eq!(all(&mut shard(&log, 1)).await, recovered);
+        assert_eq!(read_all(&mut shard(&log, 1)).await, recovered);
     }
 }
 
@@ -62,11 +62,11 @@ async fn failed_sync_fails_all_waiters() {
 async fn full_disk_fails_log_only_when_segments_run_out() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
         let fatal = FatalErrors::default();
-        let (disk, log, mut one) = new_log(Options { on_fatal: fatal.hook(), ..options(write_mode) });
-        append(&mut one, entries(1, 0..1, 100)).await.unwrap();
+        let (disk, log, mut shard1) = new_log(Options { on_fatal: fatal.hook(), ..options(write_mode) });
+        append(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
         disk.set_capacity(Some(2 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
         let mut written = 1;
-        while append(&mut one, entries(1, written..written + 1, 5000)).await.is_ok() {
+        while append(&mut shard1, entries(1, written..written + 1, 5000)).await.is_ok() {
             written += 1;
         }
         drop(log);
@@ -77,7 +77,7 @@ async fn full_disk_fails_log_only_when_segments_run_out() {
         disk.set_capacity(None);
         disk.crash(5);
         let log = open(&disk, write_mode).unwrap();
-        assert_eq!(all(&mut shard(&log, 1)).await.len() as u64, written);
+        assert_eq!(read_all(&mut shard(&log, 1)).await.len() as u64, written);
     }
 }
 
@@ -85,35 +85,35 @@ async fn full_disk_fails_log_only_when_segments_run_out() {
 async fn allocation_error_is_published_early_and_clears() {
     let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
     let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(WriteMode::Threads) }).unwrap();
-    let (mut one, mut allocation_error) = (shard(&log, 1), log.allocation_error());
-    append(&mut one, entries(1, 0..1, 100)).await.unwrap();
+    let (mut shard1, mut allocation_error) = (shard(&log, 1), log.allocation_error());
+    append(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
     disk.set_capacity(Some(2 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
     let mut written = 1;
     while log.stats().segments == 1 {
-        append(&mut one, entries(1, written..written + 1, 5000)).await.unwrap();
+        append(&mut shard1, entries(1, written..written + 1, 5000)).await.unwrap();
         written += 1;
     }
     let reason = allocation_error.wait_for(Option::is_some).await.unwrap().clone().unwrap();
     assert!(reason.contains("cannot allocate"), "{reason}");
     // Most of the segment is still free: it has 16 pages and each entry uses two.
     for _ in 0..5 {
-        append(&mut one, entries(1, written..written + 1, 5000)).await.unwrap();
+        append(&mut shard1, entries(1, written..written + 1, 5000)).await.unwrap();
         written += 1;
     }
     disk.set_capacity(None);
     assert_eq!(*allocation_error.wait_for(Option::is_none).await.unwrap(), None);
-    append(&mut one, entries(1, written..written + 40, 5000)).await.unwrap();
-    drop((one, log));
+    append(&mut shard1, entries(1, written..written + 40, 5000)).await.unwrap();
+    drop((shard1, log));
     assert!(fatal.messages().is_empty(), "{:?}", fatal.messages());
 }
 
 #[tokio::test]
 async fn recycling_needs_no_free_space() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
-        let (disk, _log, mut one) = new_log(options(write_mode));
+        let (disk, _log, mut shard1) = new_log(options(write_mode));
         for index in 0..200 {
-            append(&mut one, entries(1, index..index + 1, 5000)).await.unwrap();
-            one.purge(id(1, index)).await.unwrap();
+            append(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
+            shard1.purge(log_id(1, index)).await.unwrap();
             if index == 50 {
                 // Leave space only for the existing segments and one whose allocation may be in progress.
                 disk.set_capacity(Some(4 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
@@ -206,11 +206,11 @@ impl File for FaultyFile {
 #[tokio::test]
 async fn writer_panic_fails_all_waiters() {
     let (disk, log, fatal) = faulty_log(WriteMode::Threads);
-    let mut one = shard(&log, 1);
-    append(&mut one, entries(1, 0..1, 100)).await.unwrap();
+    let mut shard1 = shard(&log, 1);
+    append(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
     disk.panic_on_sync.store(true, Ordering::SeqCst);
-    assert!(append(&mut one, entries(1, 1..2, 100)).await.is_err());
-    assert!(append(&mut one, entries(1, 2..3, 100)).await.is_err());
+    assert!(append(&mut shard1, entries(1, 1..2, 100)).await.is_err());
+    assert!(append(&mut shard1, entries(1, 2..3, 100)).await.is_err());
     drop(log);
     assert_eq!(fatal.messages().len(), 1, "{:?}", fatal.messages());
 }
@@ -220,14 +220,14 @@ async fn allocation_io_error_is_fatal_and_not_reported_as_full_disk() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
         for (fails_create, cause) in [(false, "the disk may be faulty"), (true, "injected create failure")] {
             let (disk, log, fatal) = faulty_log(write_mode);
-            let mut one = shard(&log, 1);
+            let mut shard1 = shard(&log, 1);
             let fault = if fails_create { &disk.fail_creates } else { &disk.fail_writes };
             fault.store(true, Ordering::SeqCst);
             let mut written = 0;
-            while append(&mut one, entries(1, written..written + 1, 5000)).await.is_ok() {
+            while append(&mut shard1, entries(1, written..written + 1, 5000)).await.is_ok() {
                 written += 1;
             }
-            drop((one, log));
+            drop((shard1, log));
             let message = &fatal.messages()[0];
             assert!(message.contains(cause) && !message.contains("no disk space"), "{message}");
         }

@@ -23,10 +23,10 @@ fn membership() -> Membership<u64, BasicNode> {
 
 fn expected_entries() -> Vec<Entry> {
     vec![
-        Entry { log_id: id(1, 2), payload: EntryPayload::Membership(membership()) },
-        Entry { log_id: id(4, 3), payload: EntryPayload::Blank },
+        Entry { log_id: log_id(1, 2), payload: EntryPayload::Membership(membership()) },
+        Entry { log_id: log_id(4, 3), payload: EntryPayload::Blank },
         Entry {
-            log_id: id(4, 4),
+            log_id: log_id(4, 4),
             payload: EntryPayload::Normal(Payload::from(Bytes::from_static(b"a batch"))),
         },
     ]
@@ -52,11 +52,11 @@ fn restore_log(disk: &SimDisk) {
 
 async fn check(disk: &SimDisk) {
     let log = open(disk, WriteMode::Caller).unwrap();
-    let mut seven = shard(&log, 7);
-    assert_eq!(all(&mut seven).await, expected_entries());
-    assert_eq!(seven.read_vote().await.unwrap(), Some(vote(4)));
-    assert_eq!(seven.read_committed().await.unwrap(), Some(id(1, 2)));
-    assert_eq!(purged(&mut seven).await, Some(id(1, 1)));
+    let mut shard7 = shard(&log, 7);
+    assert_eq!(read_all(&mut shard7).await, expected_entries());
+    assert_eq!(shard7.read_vote().await.unwrap(), Some(vote(4)));
+    assert_eq!(shard7.read_committed().await.unwrap(), Some(log_id(1, 2)));
+    assert_eq!(purged_id(&mut shard7).await, Some(log_id(1, 1)));
 }
 
 #[tokio::test]
@@ -85,19 +85,19 @@ async fn reads_and_enforces_format_1_marker() {
 async fn write_sample() {
     let disk = SimDisk::new();
     let log = open(&disk, WriteMode::Caller).unwrap();
-    let mut seven = shard(&log, 7);
-    seven.save_vote(&vote(4)).await.unwrap();
-    append(&mut seven, entries(1, 0..2, 50)).await.unwrap();
-    append(&mut seven, expected_entries()[..1].to_vec()).await.unwrap();
-    append(&mut seven, entries(1, 3..9, 50)).await.unwrap();
-    seven.truncate_after(Some(id(1, 2))).await.unwrap();
-    seven.save_committed(Some(id(1, 2))).await.unwrap();
-    seven.purge(id(1, 1)).await.unwrap();
-    append(&mut seven, expected_entries()[1..].to_vec()).await.unwrap();
+    let mut shard7 = shard(&log, 7);
+    shard7.save_vote(&vote(4)).await.unwrap();
+    append(&mut shard7, entries(1, 0..2, 50)).await.unwrap();
+    append(&mut shard7, expected_entries()[..1].to_vec()).await.unwrap();
+    append(&mut shard7, entries(1, 3..9, 50)).await.unwrap();
+    shard7.truncate_after(Some(log_id(1, 2))).await.unwrap();
+    shard7.save_committed(Some(log_id(1, 2))).await.unwrap();
+    shard7.purge(log_id(1, 1)).await.unwrap();
+    append(&mut shard7, expected_entries()[1..].to_vec()).await.unwrap();
     drop(log);
     let mut bytes = disk.bytes(&segments(&disk)[0]);
-    let used = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
-    bytes.truncate(used);
+    let used_len = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
+    bytes.truncate(used_len);
     fs::write(sample_path(), bytes).unwrap();
     check(&disk).await;
 }

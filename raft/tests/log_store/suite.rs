@@ -81,13 +81,13 @@ struct Builder {
     dir: tempfile::TempDir,
     write_mode: WriteMode,
     reopens: bool,
-    built: AtomicU64,
+    build_count: AtomicU64,
 }
 
 impl Builder {
     fn new(disk: impl Disk, write_mode: WriteMode, reopens: bool) -> Builder {
         let dir = tempfile::tempdir().unwrap();
-        Builder { disk: Arc::new(disk), dir, write_mode, reopens, built: AtomicU64::new(0) }
+        Builder { disk: Arc::new(disk), dir, write_mode, reopens, build_count: AtomicU64::new(0) }
     }
 
     fn open(&self, dir: &Path) -> Log {
@@ -98,7 +98,7 @@ impl Builder {
 
 impl StoreBuilder<Types, ShardLog, StubStateMachine, Log> for Builder {
     async fn build(&self) -> Result<(Log, ShardLog, StubStateMachine), StorageError<Types>> {
-        let number = self.built.fetch_add(1, Ordering::Relaxed);
+        let number = self.build_count.fetch_add(1, Ordering::Relaxed);
         let dir = self.dir.path().join(number.to_string());
         let mut log = self.open(&dir);
         if self.reopens {

@@ -32,12 +32,12 @@ impl FatalErrors {
 
     pub(crate) fn hook(&self) -> OnFatal {
         let messages = Arc::clone(&self.0);
-        OnFatal::call(move |error| messages.lock().unwrap().push(error.to_string()))
+        OnFatal::new(move |error| messages.lock().unwrap().push(error.to_string()))
     }
 }
 
 pub(crate) fn options(write_mode: WriteMode) -> Options {
-    let on_fatal = OnFatal::call(|error| eprintln!("fatal log error: {error}"));
+    let on_fatal = OnFatal::new(|error| eprintln!("fatal log error: {error}"));
     Options { segment_bytes: SEGMENT, cache_bytes: 1 << 20, write_mode, on_fatal, ..Options::default() }
 }
 
@@ -64,22 +64,22 @@ pub(crate) fn open(disk: &SimDisk, write_mode: WriteMode) -> Result<Log, Error> 
 }
 
 pub(crate) fn open_with(disk: &SimDisk, options: Options) -> Result<Log, Error> {
-    Log::open(disk.process(), &dir(), options)
+    Log::open(disk.process_handle(), &dir(), options)
 }
 
 /// Opens a log on a new simulated disk. Returns the disk, the log and its handle for shard 1.
 pub(crate) fn new_log(options: Options) -> (SimDisk, Log, ShardLog) {
     let disk = SimDisk::new();
     let log = open_with(&disk, options).unwrap();
-    let one = shard(&log, 1);
-    (disk, log, one)
+    let shard1 = shard(&log, 1);
+    (disk, log, shard1)
 }
 
 pub(crate) fn shard(log: &Log, number: u16) -> ShardLog {
     log.shard(ShardId(number))
 }
 
-pub(crate) fn id(term: u64, index: u64) -> LogId {
+pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId { leader_id: LeaderId { term, node_id: 1 }, index }
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn vote(term: u64) -> Vote {
 }
 
 pub(crate) fn entry(term: u64, index: u64, payload: impl Into<Bytes>) -> Entry {
-    Entry { log_id: id(term, index), payload: EntryPayload::Normal(Payload::from(payload.into())) }
+    Entry { log_id: log_id(term, index), payload: EntryPayload::Normal(Payload::from(payload.into())) }
 }
 
 /// Returns entries of `term` at `indexes`, each with a distinct payload padded to `bytes` bytes.
@@ -117,23 +117,23 @@ pub(crate) async fn append(log: &mut ShardLog, entries: Vec<Entry>) -> io::Resul
 
 /// Creates a log with 40 entries across several segments. Its last frame spans several pages.
 pub(crate) async fn several_segments() -> (SimDisk, Log) {
-    let (disk, log, mut one) = new_log(options(WriteMode::Caller));
+    let (disk, log, mut shard1) = new_log(options(WriteMode::Caller));
     for index in 0..40 {
-        append(&mut one, entries(1, index..index + 1, 8000)).await.unwrap();
+        append(&mut shard1, entries(1, index..index + 1, 8000)).await.unwrap();
     }
     assert!(segments(&disk).len() >= 5);
     (disk, log)
 }
 
-pub(crate) async fn all(log: &mut ShardLog) -> Vec<Entry> {
+pub(crate) async fn read_all(log: &mut ShardLog) -> Vec<Entry> {
     log.try_get_log_entries(..).await.unwrap()
 }
 
-pub(crate) async fn last(log: &mut ShardLog) -> Option<LogId> {
+pub(crate) async fn last_id(log: &mut ShardLog) -> Option<LogId> {
     log.get_log_state().await.unwrap().last_log_id
 }
 
-pub(crate) async fn purged(log: &mut ShardLog) -> Option<LogId> {
+pub(crate) async fn purged_id(log: &mut ShardLog) -> Option<LogId> {
     log.get_log_state().await.unwrap().last_purged_log_id
 }
 

@@ -90,7 +90,7 @@ async fn inline_call_is_answered_through_responder() {
 async fn errors_indicate_whether_call_may_have_run() {
     let (server, _, peers) = start_server_and_client().await;
     let unknown = call(&peers, CallKind(99)).await.unwrap_err();
-    assert_eq!(unknown, Error::Refused { node: 2, refusal: Refusal::UnknownKind });
+    assert_eq!(unknown, Error::Refused { node: 2, refusal: Refusal::UnknownCallKind });
     assert!(!unknown.is_outcome_unknown());
     let panicked = call(&peers, PANIC).await.unwrap_err();
     assert_eq!(panicked, Error::Refused { node: 2, refusal: Refusal::Abandoned });
@@ -203,15 +203,15 @@ async fn silent_connection_is_closed() {
     let stalled = tokio::sync::watch::channel(false);
     let mut stall = stalled.1.clone();
     let relay_task = tokio::spawn(async move {
-        let (mut near, _) = listener.accept().await.unwrap();
-        let mut far = tokio::net::TcpStream::connect(target.0.address()).await.unwrap();
+        let (mut client_side, _) = listener.accept().await.unwrap();
+        let mut server_side = tokio::net::TcpStream::connect(target.0.address()).await.unwrap();
         tokio::select! {
-            _ = tokio::io::copy_bidirectional(&mut near, &mut far) => {}
+            _ = tokio::io::copy_bidirectional(&mut client_side, &mut server_side) => {}
             _ = stall.changed() => {}
         }
         // Keep both connections open without forwarding data.
         std::future::pending::<()>().await;
-        drop((near, far, target));
+        drop((client_side, server_side, target));
     });
     let peers = peers_for(options(1), 2, relay);
     assert!(call(&peers, ECHO).await.is_ok());

@@ -129,20 +129,21 @@ async fn three_nodes_elect_a_leader_and_replicate_in_order() {
 async fn leadership_transfer_is_faster_than_election() {
     let cluster = Cluster::start().await;
     cluster.write(&payload("before")).await;
-    let old = cluster.leader().await;
-    let new = (1..=3).find(|&node| node != old).unwrap();
+    let old_leader = cluster.leader().await;
+    let new_leader = (1..=3).find(|&node| node != old_leader).unwrap();
     let started_at = Instant::now();
-    cluster.nodes[&old].raft.trigger().transfer_leader(new).await.unwrap();
-    wait_until("the target is the leader", async || cluster.nodes[&new].raft.is_leader()).await;
+    cluster.nodes[&old_leader].raft.trigger().transfer_leader(new_leader).await.unwrap();
+    wait_until("the target is the leader", async || cluster.nodes[&new_leader].raft.is_leader()).await;
     assert!(
         started_at.elapsed() < Duration::from_millis(600),
         "should be faster than an election: {:?}",
         started_at.elapsed()
     );
-    let transfers = cluster.nodes[&new].server.counters().frames(Direction::In, FrameKind::TransferLeader);
+    let transfers =
+        cluster.nodes[&new_leader].server.counters().frames(Direction::In, FrameKind::TransferLeader);
     assert!(transfers > 0);
     cluster.write(&payload("after")).await;
-    cluster.wait_applied(old, &[payload("before"), payload("after")]).await;
+    cluster.wait_applied(old_leader, &[payload("before"), payload("after")]).await;
     cluster.stop_all().await;
 }
 
@@ -160,8 +161,8 @@ async fn stale_pre_vote_is_denied_without_election() {
     let last = disk.log.entries().last().unwrap().log_id;
     let peers = Peers::new(options(stale), cluster.addresses.clone());
     let mut factory = network_factory(&peers);
-    let other = (1..=3).find(|&node| node != leader && node != stale).unwrap();
-    let mut network = factory.new_client(other, &BasicNode::default()).await;
+    let voter = (1..=3).find(|&node| node != leader && node != stale).unwrap();
+    let mut network = factory.new_client(voter, &BasicNode::default()).await;
     let request = VoteRequest::new(Vote::new(term + 1, stale), Some(last));
     let response = network.pre_vote(request.clone(), RPCOption::new(Duration::from_secs(5))).await.unwrap();
     assert!(!response.vote_granted, "{response}");
@@ -193,7 +194,7 @@ async fn lagging_node_receives_chunked_snapshot() {
     let last = raft.metrics().borrow_watched().last_applied.unwrap().index;
     raft.trigger().snapshot().await.unwrap();
     wait_until("the snapshot is built", async || {
-        raft.metrics().borrow_watched().snapshot.is_some_and(|at| at.index >= last)
+        raft.metrics().borrow_watched().snapshot.is_some_and(|snapshot| snapshot.index >= last)
     })
     .await;
     raft.trigger().purge_log(last).await.unwrap();

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use crate::support::handler::{ECHO, SHARD, SLEEP};
 use crate::support::node::{ANY_PORT, Disk, Node, call, listen, peers_for, start_server};
 use crate::support::random::SeededRng;
-use crate::support::raw::{frame, read_frame, recorded_hello, write_until_closed};
+use crate::support::raw::{frame, read_frame, recorded_hello, write_and_await_close};
 use crate::support::{TEST_TIMEOUT, options, wait_until};
 
 async fn connect(server: &Server) -> TcpStream {
@@ -87,10 +87,10 @@ async fn corrupt_hello_does_not_break_server() {
     let (server, _) = start_server(options(2), ANY_PORT).await;
     let hello = recorded_hello(1, 2).await;
     for offset in 4..hello.len() {
-        let mut changed = hello.clone();
-        changed[offset] ^= 0x41;
+        let mut corrupted = hello.clone();
+        corrupted[offset] ^= 0x41;
         let mut stream = connect(&server).await;
-        stream.write_all(&changed).await.unwrap();
+        stream.write_all(&corrupted).await.unwrap();
         stream.shutdown().await.unwrap();
         assert!(is_closed_by_peer(&mut stream).await, "byte {offset}");
     }
@@ -104,7 +104,7 @@ async fn invalid_frame_length_closes_connection_immediately() {
     let hello = recorded_hello(1, 2).await;
     for length in [0_u32, 14, (8 << 20) + 1, u32::MAX] {
         let mut stream = connect_with_hello(&server, &hello).await;
-        let received = write_until_closed(&mut stream, &length.to_le_bytes()).await;
+        let received = write_and_await_close(&mut stream, &length.to_le_bytes()).await;
         assert!(received.is_empty());
     }
     assert_eq!(server.counters().malformed(), 4);
@@ -117,10 +117,10 @@ async fn silent_peer_is_closed_at_hello_timeout() {
     let (server, _) = start_server(options(2), ANY_PORT).await;
     let started_at = Instant::now();
     let mut silent = connect(&server).await;
-    write_until_closed(&mut silent, &[]).await;
+    write_and_await_close(&mut silent, &[]).await;
     assert!(started_at.elapsed() >= Duration::from_millis(400), "{:?}", started_at.elapsed());
     let mut slow = connect(&server).await;
-    write_until_closed(&mut slow, &[40, 0, 0]).await;
+    write_and_await_close(&mut slow, &[40, 0, 0]).await;
     assert_eq!(server.counters().connect_failures(), 2);
     server.shutdown().await;
 }
@@ -129,7 +129,7 @@ async fn silent_peer_is_closed_at_hello_timeout() {
 async fn idle_peer_is_closed_after_hello() {
     let (server, _) = start_server(options(2), ANY_PORT).await;
     let mut stream = connect_with_hello(&server, &recorded_hello(1, 2).await).await;
-    write_until_closed(&mut stream, &[]).await;
+    write_and_await_close(&mut stream, &[]).await;
     assert_eq!(server.counters().disconnected(), 1);
     server.shutdown().await;
 }
@@ -143,7 +143,7 @@ async fn connection_limit_is_enforced_and_released() {
         held.push(connect_with_hello(&server, &hello).await);
     }
     let mut fourth = connect(&server).await;
-    assert!(write_until_closed(&mut fourth, &[]).await.is_empty());
+    assert!(write_and_await_close(&mut fourth, &[]).await.is_empty());
     assert_eq!(server.counters().connect_failures(), 1);
     drop(held);
     wait_until("all slots are released", async || server.counters().disconnected() == 3).await;

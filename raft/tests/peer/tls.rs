@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::support::authority::TestCa;
 use crate::support::handler::ECHO;
 use crate::support::node::{ANY_PORT, listen, peers_for, start_server};
-use crate::support::raw::{recorded_hello, write_until_closed};
+use crate::support::raw::{recorded_hello, write_and_await_close};
 use crate::support::tls_probe::{probe_as_client, probe_as_server};
 use crate::support::{CALL_TIMEOUT_MS, deadline_in_ms, options, wait_until};
 
@@ -85,7 +85,7 @@ async fn client_with_wrong_certificate_receives_nothing() {
         assert_eq!(probe_as_client(server.address(), identity, &hello).await, b"", "{case}");
     }
     let mut plain = TcpStream::connect(server.address()).await.unwrap();
-    let received = write_until_closed(&mut plain, &hello).await;
+    let received = write_and_await_close(&mut plain, &hello).await;
     assert!(
         received.len() <= 7 && !received.starts_with(&hello[..1]),
         "expected at most a TLS alert: {received:?}"
@@ -159,7 +159,7 @@ async fn stalled_handshakes_do_not_block_other_sources() {
     let address = server.address();
     let silent = [connect_from_other_ip(address).await, connect_from_other_ip(address).await];
     let mut third = connect_from_other_ip(address).await;
-    assert_eq!(write_until_closed(&mut third, &[]).await, b"");
+    assert_eq!(write_and_await_close(&mut third, &[]).await, b"");
     let (started_at, peers) = (Instant::now(), peers_for(ca.options(1), 2, address));
     assert_eq!(echo(&peers, 2).await, Ok(()));
     assert!(started_at.elapsed() < Duration::from_secs(CALL_TIMEOUT_MS / 1000));
@@ -192,10 +192,10 @@ async fn ca_is_rotated_without_downtime() {
         }
     }
     senders[0].send_replace(old.credentials(1, &[&new]));
-    let late = peers_for(options(1), 2, server.address());
-    assert!(echo(&late, 2).await.is_err(), "the old CA is no longer trusted");
+    let old_ca_client = peers_for(options(1), 2, server.address());
+    assert!(echo(&old_ca_client, 2).await.is_err(), "the old CA is no longer trusted");
     assert_eq!(server.counters().connected(), 7, "the first connection stayed open");
-    late.shutdown().await;
+    old_ca_client.shutdown().await;
     long_lived.shutdown().await;
     server.shutdown().await;
 }

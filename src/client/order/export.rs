@@ -24,7 +24,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
     /// Time zone of the CSV's times and of a --since without an offset, such as Europe/Berlin.
-    #[arg(long, value_name = "ZONE", value_parser = catalog::time::zone)]
+    #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     timezone: Option<TimeZone>,
     /// Output format.
     #[arg(long, value_enum, default_value = "csv", ignore_case = true, conflicts_with = "json")]
@@ -99,7 +99,7 @@ impl Export {
         let failed = |source| Error::Output { source };
         let mut sheet =
             Sheet::start(io::stdout(), io::stdout().is_terminal(), options, zone).map_err(failed)?;
-        let count = self.for_each(|order, created, _| sheet.order(&order, created)).await?;
+        let count = self.for_each(|order, created_at, _| sheet.write_order(&order, created_at)).await?;
         sheet.finish().map_err(failed)?;
         Ok(count)
     }
@@ -119,12 +119,12 @@ impl Export {
                     url: "a node".to_owned(),
                     reason: format!("created_at: {error}"),
                 };
-                let created: Timestamp = details.order.created_at.parse().map_err(invalid)?;
+                let created_at: Timestamp = details.order.created_at.parse().map_err(invalid)?;
                 // The list is sorted newest first, so all remaining orders are older.
-                if self.since.is_some_and(|since| created < since) {
+                if self.since.is_some_and(|since| created_at < since) {
                     return Ok(count);
                 }
-                visit(details, created, json).map_err(|source| Error::Output { source })?;
+                visit(details, created_at, json).map_err(|source| Error::Output { source })?;
                 count += 1;
             }
         }

@@ -63,26 +63,26 @@ impl Filter {
 /// The pages of a list. A cursor is valid on every node, so reading continues after a node fails.
 pub(super) struct Pages<'a> {
     api: &'a Api,
-    first: Call,
-    next: Option<Call>,
+    first_call: Call,
+    next_call: Option<Call>,
 }
 
 impl Pages<'_> {
     pub(super) fn new(api: &Api, list: Call) -> Pages<'_> {
-        let first = list.query("limit", Some("100"));
-        Pages { api, next: Some(first.clone()), first }
+        let first_call = list.query("limit", Some("100"));
+        Pages { api, next_call: Some(first_call.clone()), first_call }
     }
 
     /// Returns the next page. Each item comes with its JSON, which may have fields that `T` lacks.
     pub(super) async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<Vec<(T, Value)>>, Error> {
-        let Some(call) = self.next.take() else { return Ok(None) };
+        let Some(call) = self.next_call.take() else { return Ok(None) };
         let reply = self.fetch(call).await?;
         let url = reply.url.clone();
         let invalid = |reason: String| Error::InvalidResponse { url: url.clone(), reason };
         let page: List<Value> = reply.json()?;
         if page.has_more {
             let cursor = page.next_cursor.ok_or_else(|| invalid("a page has no cursor".to_owned()))?;
-            self.next = Some(self.first.clone().query("after", Some(cursor)));
+            self.next_call = Some(self.first_call.clone().query("after", Some(cursor)));
         }
         let items = page.data.into_iter().map(|json| T::deserialize(&json).map(|item| (item, json)));
         items.collect::<Result<_, _>>().map(Some).map_err(|error| invalid(error.to_string()))

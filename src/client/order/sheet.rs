@@ -106,20 +106,20 @@ impl<W: Write> Sheet<W> {
             .from_writer(out);
         let mut sheet = Sheet { writer, is_terminal, keys: options.metadata_keys, zone };
         // The prefix keeps a buyer's key from being a formula or shadowing a column such as `sku`.
-        let metadata = sheet.keys.iter().map(|key| cell(&format!("metadata.{key}"), is_terminal));
+        let metadata = sheet.keys.iter().map(|key| escape_cell(&format!("metadata.{key}"), is_terminal));
         sheet.writer.write_record(COLUMNS.map(String::from).into_iter().chain(metadata))?;
         Ok(sheet)
     }
 
-    pub(super) fn order(&mut self, details: &OrderDetails, created: Timestamp) -> io::Result<()> {
+    pub(super) fn write_order(&mut self, details: &OrderDetails, created_at: Timestamp) -> io::Result<()> {
         let OrderDetails { order, product_id, sku, reference, metadata } = details;
-        let local = self
+        let local_time = self
             .zone
             .as_ref()
-            .map(|zone| format!("{:.3}", created.display_with_offset(zone.to_offset(created))));
+            .map(|zone| format!("{:.3}", created_at.display_with_offset(zone.to_offset(created_at))));
         let fixed: [&str; COLUMNS.len()] = [
             &order.id,
-            local.as_ref().unwrap_or(&order.created_at),
+            local_time.as_ref().unwrap_or(&order.created_at),
             &order.status,
             product_id,
             sku.as_deref().unwrap_or_default(),
@@ -135,7 +135,7 @@ impl<W: Write> Sheet<W> {
             &serde_json::to_string(metadata)?,
         ];
         let values = self.keys.iter().map(|key| metadata.get(key).map_or("", String::as_str));
-        let cells = fixed.into_iter().chain(values).map(|text| cell(text, self.is_terminal));
+        let cells = fixed.into_iter().chain(values).map(|text| escape_cell(text, self.is_terminal));
         Ok(self.writer.write_record(cells)?)
     }
 
@@ -146,7 +146,7 @@ impl<W: Write> Sheet<W> {
 
 /// Prefixes an apostrophe to text that a spreadsheet could evaluate as a formula. Some spreadsheets first
 /// trim the text or convert full-width signs to ASCII.
-fn cell(text: &str, is_terminal: bool) -> String {
+fn escape_cell(text: &str, is_terminal: bool) -> String {
     let trimmed = text.trim_start_matches(|c: char| c.is_whitespace() || c.is_control() || c == '\u{feff}');
     let is_formula = trimmed.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
     let text = if is_formula { format!("'{text}") } else { text.to_owned() };
@@ -160,9 +160,9 @@ mod tests {
     #[test]
     fn formulas_become_text() {
         for text in ["=1+1", "+49 30", "-2", "@SUM(A1)", " \t\r\n=1", "\0=1", "＝1"] {
-            assert_eq!(cell(text, false), format!("'{text}"));
+            assert_eq!(escape_cell(text, false), format!("'{text}"));
         }
-        assert_eq!(cell("a@shop.example", false), "a@shop.example");
+        assert_eq!(escape_cell("a@shop.example", false), "a@shop.example");
     }
 
     #[test]

@@ -74,22 +74,22 @@ impl Precondition {
 }
 
 pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
-    let mut body = body(&args.fields, args.file.as_deref())?;
-    let shown = body.clone();
+    let mut body = build_body(&args.fields, args.file.as_deref())?;
+    let input = body.clone();
     // Older servers reject the read-only fields that `product show --json` prints.
-    if let Some(members) = body.as_object_mut() {
-        members.retain(|name, _| !product::READ_ONLY.contains(&name.as_str()));
+    if let Some(fields) = body.as_object_mut() {
+        fields.retain(|name, _| !product::READ_ONLY_FIELDS.contains(&name.as_str()));
     }
     if let Some(stock) = args.stock {
         body["stock"] = stock.into();
     }
-    if args.paused || (shown["status"] == "paused" && body.get("paused").is_none()) {
+    if args.paused || (input["status"] == "paused" && body.get("paused").is_none()) {
         body["paused"] = true.into();
     }
     let call = Call::put(product_path(&args.id, ""), body);
-    let is_shown = shown.get("id").or(shown.get("revision")).is_some();
-    let call = if is_shown && args.precondition.if_match.as_deref() != Some("*") {
-        guard_shown(&args, &shown, call).await?
+    let is_show_output = input.get("id").or(input.get("revision")).is_some();
+    let call = if is_show_output && args.precondition.if_match.as_deref() != Some("*") {
+        guard_show_output(&args, &input, call).await?
     } else {
         args.precondition.apply(call)
     };
@@ -98,29 +98,33 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
 
 /// Adds a precondition to a PUT whose `input` is the output of `product show --json`, so that it cannot
 /// overwrite another product or undo a later edit.
-async fn guard_shown(args: &PutArgs, shown: &Value, call: Call) -> Result<Call, Error> {
+async fn guard_show_output(args: &PutArgs, input: &Value, call: Call) -> Result<Call, Error> {
     let id = &args.id;
-    let has_flag = args.precondition.if_match.is_some();
-    let Some(current) = find(&args.target.api()?, id).await? else {
-        return Ok(if has_flag { args.precondition.apply(call) } else { call.header("If-None-Match", "*") });
+    let has_if_match = args.precondition.if_match.is_some();
+    let Some(current) = find_product(&args.target.api()?, id).await? else {
+        return Ok(if has_if_match {
+            args.precondition.apply(call)
+        } else {
+            call.header("If-None-Match", "*")
+        });
     };
     let refuse = |cause: String| {
         Error::Usage(format!(
             "{cause}; edit the output of `flashsale product show {id} --json`, or pass --if-match '*' to overwrite it"
         ))
     };
-    if shown.get("id").is_some_and(|shown| *shown != current["id"]) {
-        let described = &shown["id"];
-        return Err(refuse(format!("the file describes the product {described}, and {id} already exists")));
+    if input.get("id").is_some_and(|input| *input != current["id"]) {
+        let file_id = &input["id"];
+        return Err(refuse(format!("the file describes the product {file_id}, and {id} already exists")));
     }
-    if has_flag {
+    if has_if_match {
         return Ok(args.precondition.apply(call));
     }
     let revision = &current["revision"];
-    if let Some(stale) = shown.get("revision").filter(|&shown| shown != revision) {
+    if let Some(stale) = input.get("revision").filter(|&input| input != revision) {
         return Err(refuse(format!("the file has revision {stale}, but {id} is at {revision}")));
     }
-    if current["status"] == "paused" && shown["status"] != "paused" && shown["paused"] != false {
+    if current["status"] == "paused" && input["status"] != "paused" && input["paused"] != false {
         output::note(format_args!(
             "warning: {id} stays paused; run `flashsale product resume {id}` to resume it"
         ));
@@ -128,7 +132,7 @@ async fn guard_shown(args: &PutArgs, shown: &Value, call: Call) -> Result<Call, 
     Ok(call.header("If-Match", format!("\"{revision}\"")))
 }
 
-async fn find(api: &Api, id: &str) -> Result<Option<Value>, Error> {
+async fn find_product(api: &Api, id: &str) -> Result<Option<Value>, Error> {
     match api.call(Call::get(product_path(id, ""))).await {
         Ok(reply) => Ok(Some(reply.body)),
         // Either the product is new, or the write fails too and reports the cause.
@@ -138,7 +142,7 @@ async fn find(api: &Api, id: &str) -> Result<Option<Value>, Error> {
 }
 
 pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
-    let body = body(&args.fields, args.file.as_deref())?;
+    let body = build_body(&args.fields, args.file.as_deref())?;
     if body == json!({}) {
         return Err(Error::Usage("nothing to update; pass a field, such as --price".to_owned()));
     }
@@ -146,7 +150,7 @@ pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
     write(&args.target, &args.id, args.precondition.apply(call)).await
 }
 
-fn body(fields: &Fields, file: Option<&Path>) -> Result<Value, Error> {
+fn build_body(fields: &Fields, file: Option<&Path>) -> Result<Value, Error> {
     let flags = fields.body()?;
     let Some(path) = file else { return Ok(flags) };
     if flags != json!({}) {
@@ -166,7 +170,7 @@ fn body(fields: &Fields, file: Option<&Path>) -> Result<Value, Error> {
 /// API response.
 pub(super) async fn write(target: &Target, id: &str, call: Call) -> Result<(), Error> {
     let api = target.api()?;
-    let old = find(&api, id).await?;
+    let old = find_product(&api, id).await?;
     let reply = api.call(call).await?;
     let new = &reply.body;
     let summary = old.as_ref().map_or("created".to_owned(), |old| describe_changes(old, new));
@@ -196,7 +200,7 @@ pub(super) async fn write(target: &Target, id: &str, call: Call) -> Result<(), E
 }
 
 fn describe_changes(old: &Value, new: &Value) -> String {
-    let mut changes = product::changes(old, new);
+    let mut changes = product::diff(old, new);
     if old["status"] != new["status"] {
         let (from, to) = (old["status"].clone(), new["status"].clone());
         changes.push(Change { field: "status".to_owned(), from, to });

@@ -38,7 +38,7 @@ pub(super) struct Fields {
     #[arg(long, value_name = "UNITS")]
     max_per_buyer_in_group: Option<u32>,
     /// How long a hold lasts, such as 600 or 10m, up to 24h; 10m if unset.
-    #[arg(long, value_name = "DURATION", value_parser = catalog::time::seconds)]
+    #[arg(long, value_name = "DURATION", value_parser = catalog::time::parse_seconds)]
     hold_seconds: Option<u64>,
     /// `provider`, `external` (the shop confirms payments) or `none` (a hold becomes an order immediately); `provider` if unset.
     #[arg(long, value_name = "MODE")]
@@ -76,7 +76,7 @@ pub(crate) struct Schedule {
     #[arg(long, value_name = "TIME")]
     closes_at: Option<String>,
     /// The time zone of times without a UTC offset, such as Europe/Berlin.
-    #[arg(long, value_name = "ZONE", value_parser = catalog::time::zone)]
+    #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     timezone: Option<TimeZone>,
 }
 
@@ -117,12 +117,12 @@ impl Schedule {
     /// Sets `opens_at` and `closes_at` in `body` to UTC times. A flag overrides a time that is already in
     /// `body`.
     pub(super) fn apply(&self, body: &mut Value) -> Result<(), Error> {
-        for (field, flag, unset) in
+        for (field, flag, unset_keyword) in
             [("opens_at", &self.opens_at, "now"), ("closes_at", &self.closes_at, "never")]
         {
             let Some(text) = flag.as_deref().or(body[field].as_str()) else { continue };
-            body[field] = match time(text, self.timezone.as_ref()) {
-                _ if text.eq_ignore_ascii_case(unset) => Value::Null,
+            body[field] = match parse_time(text, self.timezone.as_ref()) {
+                _ if text.eq_ignore_ascii_case(unset_keyword) => Value::Null,
                 Ok(time) => time.to_string().into(),
                 // The API accepts the last day of the year 9999, which is beyond jiff's range.
                 Err(_) if humantime::parse_rfc3339(text).is_ok() => text.into(),
@@ -134,7 +134,7 @@ impl Schedule {
 }
 
 /// Parses a time on the command line.
-pub(super) fn time(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, catalog::time::Error> {
+pub(super) fn parse_time(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, catalog::time::Error> {
     if text.eq_ignore_ascii_case("now") { Ok(now()) } else { catalog::time::parse(text, zone) }
 }
 

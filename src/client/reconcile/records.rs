@@ -41,13 +41,13 @@ impl OrderSource for Api {
 
     async fn reservation_progress(&self, reservation: &str) -> Result<ReservationProgress, Error> {
         let Ok(id) = reservation.parse::<ReservationId>() else { return Ok(ReservationProgress::Closed) };
-        let Some(found) = get_optional::<Reservation>(self, format!("/v1/reservations/{id}")).await? else {
+        let Some(fetched) = get_optional::<Reservation>(self, format!("/v1/reservations/{id}")).await? else {
             return Ok(ReservationProgress::Closed);
         };
-        if let Some(payment) = found.payment.filter(|payment| payment.is_in_progress(SystemTime::now())) {
+        if let Some(payment) = fetched.payment.filter(|payment| payment.is_in_progress(SystemTime::now())) {
             return Ok(ReservationProgress::InProgress { attempt: payment.attempt });
         }
-        let Some(order) = found.order_id.and_then(|order| order.parse().ok()) else {
+        let Some(order) = fetched.order_id.and_then(|order| order.parse().ok()) else {
             return Ok(ReservationProgress::Closed);
         };
         Ok(self.sale(order).await?.map_or(ReservationProgress::Closed, ReservationProgress::Sold))
@@ -78,16 +78,16 @@ async fn get_optional<T: serde::de::DeserializeOwned>(api: &Api, path: String) -
 ///
 /// An order created before `check_from` may have a payment older than `read_from`, so that payment is allowed
 /// to be missing from the part of the ledger that is read.
-pub(super) async fn list_sales(api: &Api, from: u64, since: u64) -> Result<Vec<SaleRecord>, Error> {
+pub(super) async fn list_sales(api: &Api, read_from: u64, check_from: u64) -> Result<Vec<SaleRecord>, Error> {
     let (mut sales, mut after) = (Vec::new(), None);
     loop {
         let call = Call::get("/v1/orders").query("limit", Some("100")).query("after", after);
         let page: List<Order> = api.call(call).await?.json()?;
         for order in &page.data {
-            if created_at_secs(order) < from {
+            if created_at_secs(order) < read_from {
                 return Ok(sales);
             }
-            sales.extend(to_sale(order, since));
+            sales.extend(to_sale(order, check_from));
         }
         match page.next_cursor.filter(|_| page.has_more) {
             Some(cursor) => after = Some(cursor),
@@ -97,7 +97,7 @@ pub(super) async fn list_sales(api: &Api, from: u64, since: u64) -> Result<Vec<S
 }
 
 /// Converts an order to a sale. Returns `None` if it was not paid through the provider.
-fn to_sale(order: &Order, since: u64) -> Option<SaleRecord> {
+fn to_sale(order: &Order, check_from: u64) -> Option<SaleRecord> {
     let capture = match order.capture.as_str() {
         "pending" => CaptureState::Pending,
         "captured" => CaptureState::Captured,
@@ -111,12 +111,12 @@ fn to_sale(order: &Order, since: u64) -> Option<SaleRecord> {
         price: Money { amount: order.amount, currency: order.currency.parse().ok()? },
         capture,
         refunded: order.refunded_amount,
-        is_in_period: created_at_secs(order) >= since,
+        is_in_period: created_at_secs(order) >= check_from,
     })
 }
 
-pub(super) fn unix_secs(at: SystemTime) -> u64 {
-    at.duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_secs())
+pub(super) fn unix_secs(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_secs())
 }
 
 fn created_at_secs(order: &Order) -> u64 {
@@ -148,13 +148,13 @@ mod tests {
 
     #[test]
     fn only_provider_paid_orders_are_sales() {
-        let sale_for = |capture, since| to_sale(&order(capture, Some("pi_1")), since);
-        let sold = sale_for("captured", CREATED_AT).expect("a sale");
+        let sale_for = |capture, check_from| to_sale(&order(capture, Some("pi_1")), check_from);
+        let sale = sale_for("captured", CREATED_AT).expect("a sale");
         assert_eq!(
-            (&*sold.intent, sold.capture, sold.refunded, sold.is_in_period),
+            (&*sale.intent, sale.capture, sale.refunded, sale.is_in_period),
             ("pi_1", CaptureState::Captured, 100, true)
         );
-        assert!(sale_for("captured", CREATED_AT + 1).is_some_and(|sold| !sold.is_in_period));
+        assert!(sale_for("captured", CREATED_AT + 1).is_some_and(|sale| !sale.is_in_period));
         assert_eq!(sale_for("external", 0), None);
         assert_eq!(to_sale(&order("captured", None), 0), None);
         assert_eq!(created_at_secs(&order("captured", None)), CREATED_AT);

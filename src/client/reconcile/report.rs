@@ -9,20 +9,20 @@ use serde_json::{Value, json};
 use crate::output::escape;
 
 /// Formats the result as text. `currencies` is keyed by payment id.
-pub(super) fn show(result: &Reconciliation, currencies: &HashMap<String, String>) -> String {
+pub(super) fn to_text(result: &Reconciliation, currencies: &HashMap<String, String>) -> String {
     let mut lines: Vec<String> =
         result.differences.iter().map(|difference| escape(&describe(difference, currencies))).collect();
     if result.unlisted > 0 {
         lines.push(format!("and {} more", result.unlisted));
     }
-    let Reconciliation { orders, intents, foreign, .. } = result;
+    let Reconciliation { orders, intents, foreign_intents: foreign, .. } = result;
     let summary = if result.is_clean() { "no differences" } else { "differences found" };
     lines.push(format!("{summary}: {orders} orders, {intents} payments, {foreign} unrelated payments"));
     lines.join("\n")
 }
 
 /// Reformats an amount from the form in the JSON report, `500 usd`, to `5.00 USD`.
-fn display_text(money: &str) -> String {
+fn reformat_money(money: &str) -> String {
     let parsed =
         money.split_once(' ').and_then(|(amount, currency)| Some(display(amount.parse().ok()?, currency)));
     parsed.unwrap_or_else(|| money.to_owned())
@@ -38,10 +38,10 @@ fn describe(difference: &Difference, currencies: &HashMap<String, String>) -> St
             let status = status.as_deref().unwrap_or("missing");
             format!("order {order}: payment {intent} is {status}, but should have been captured")
         }
-        Difference::ExtraCharge { account, intent, reservation, kept } => {
-            let kept = money(*kept, intent);
+        Difference::ExtraCharge { account, intent, reservation, kept: net_captured } => {
+            let net_captured = money(*net_captured, intent);
             format!(
-                "account {account}: payment {intent} of {kept} for reservation {reservation} has no order"
+                "account {account}: payment {intent} of {net_captured} for reservation {reservation} has no order"
             )
         }
         Difference::HeldCharge { account, intent, reservation, order, held } => {
@@ -56,7 +56,7 @@ fn describe(difference: &Difference, currencies: &HashMap<String, String>) -> St
             )
         }
         Difference::WrongAmount { order, intent, expected, captured } => {
-            let (expected, captured) = (display_text(expected), display_text(captured));
+            let (expected, captured) = (reformat_money(expected), reformat_money(captured));
             format!("order {order}: payment {intent} captured {captured} instead of {expected}")
         }
         Difference::WrongRefund { order, intent, expected, refunded } => {
@@ -75,7 +75,7 @@ pub(super) fn to_json(result: &Reconciliation) -> Value {
         "unlisted": result.unlisted,
         "orders": result.orders,
         "payments": result.intents,
-        "payments_of_others": result.foreign,
+        "payments_of_others": result.foreign_intents,
     })
 }
 
@@ -84,9 +84,9 @@ fn difference_json(difference: &Difference) -> Value {
         Difference::MissingCharge { order, intent, status } => {
             json!({"kind": "missing_charge", "order_id": order.to_string(), "payment_id": intent, "status": status})
         }
-        Difference::ExtraCharge { account, intent, reservation, kept } => json!({
+        Difference::ExtraCharge { account, intent, reservation, kept: net_captured } => json!({
             "kind": "extra_charge", "account": account.to_string(), "payment_id": intent,
-            "reservation_id": reservation, "amount": kept,
+            "reservation_id": reservation, "amount": net_captured,
         }),
         Difference::HeldCharge { account, intent, reservation, order, held } => json!({
             "kind": "held_charge", "account": account.to_string(), "payment_id": intent,
@@ -120,8 +120,8 @@ mod tests {
         };
         let result =
             Reconciliation { differences: vec![missing, held], orders: 1, ..Reconciliation::default() };
-        let text = show(&result, &HashMap::from([("pi_2".to_owned(), "usd".to_owned())]));
-        assert_eq!(display_text("499 usd"), "4.99 USD");
+        let text = to_text(&result, &HashMap::from([("pi_2".to_owned(), "usd".to_owned())]));
+        assert_eq!(reformat_money("499 usd"), "4.99 USD");
         assert!(
             text.contains("pi_1 is missing")
                 && text.contains("pi_2 for reservation r holds 5.00 USD on a card for no order")

@@ -33,7 +33,7 @@ fn report(node: u64, hash: u64) -> ReplicaReport {
         last_log_index: 7,
         applied_index: 7,
         snapshot_index: 0,
-        audited: Some(audited),
+        audit: Some(audited),
     }
 }
 
@@ -79,7 +79,7 @@ fn alarm(number: u64) -> OpenAlarm {
 /// Returns the report of a replica at `index` with the given unsettled payments.
 fn unsettled(node: u64, index: u64, numbers: impl Iterator<Item = u64>) -> ReplicaReport {
     let mut report = report(node, 5);
-    let audited = report.audited.as_mut().expect("the report has audit data");
+    let audited = report.audit.as_mut().expect("the report has audit data");
     audited.index = index;
     numbers.for_each(|number| audited.payments.alarms.unsettled.add(alarm(number)));
     let alarms = audited.payments.alarms.counts();
@@ -117,7 +117,7 @@ fn alarms_are_summed_and_first_hundred_listed() {
 #[test]
 fn charge_mismatches_are_violations() {
     let mut reports: Vec<ReplicaReport> = (1..=3).map(|node| report(node, 5)).collect();
-    let audited = reports[1].audited.as_mut().expect("the report has audit data");
+    let audited = reports[1].audit.as_mut().expect("the report has audit data");
     let (reservation, order) = (ReservationId::new(ShardId(0), 0, 1), OrderId::new(ShardId(0), 0, 2));
     let mismatch = Mismatch { reservation, order: Some(order), kind: MismatchKind::OverRefunded };
     (0..102).for_each(|_| audited.payments.mismatches.add(mismatch.clone()));

@@ -23,18 +23,18 @@ const REMOVAL_GRACE: Duration = Duration::from_secs(3_600);
 /// The configured consumers, and the time at which each unconfigured one was first seen.
 pub(super) struct ConsumerSync {
     configured: Arc<BTreeSet<ConsumerName>>,
-    unconfigured: BTreeMap<ConsumerName, Instant>,
+    unconfigured_since: BTreeMap<ConsumerName, Instant>,
 }
 
 impl ConsumerSync {
     pub(super) fn new(configured: Arc<BTreeSet<ConsumerName>>) -> ConsumerSync {
-        ConsumerSync { configured, unconfigured: BTreeMap::new() }
+        ConsumerSync { configured, unconfigured_since: BTreeMap::new() }
     }
 
     /// Syncs the shard's consumers periodically while this node is its leader.
     pub(super) async fn run(mut self, node: Weak<Node>, shard: ShardId) {
-        let Some(mut leader) = node.upgrade().and_then(|node| node.leader_info(shard)) else { return };
-        while leader.wait_for(Option::is_some).await.is_ok() {
+        let Some(mut leader_info) = node.upgrade().and_then(|node| node.leader_info(shard)) else { return };
+        while leader_info.wait_for(Option::is_some).await.is_ok() {
             let Some(node) = node.upgrade() else { return };
             let is_synced = self.sync(&node, shard).await;
             drop(node);
@@ -46,7 +46,7 @@ impl ConsumerSync {
     async fn sync(&mut self, node: &Node, shard: ShardId) -> bool {
         let names = |engine: &engine::Shard| engine.consumers().map(|(name, _)| name.clone()).collect();
         let Some(current) = node.inspect(shard, names).await else { return false };
-        for change in self.changes(&current, Instant::now()) {
+        for change in self.plan_changes(&current, Instant::now()) {
             info!(%shard, ?change, "updating the shard's event consumers");
             if !propose(node, shard, change).await {
                 return false;
@@ -57,14 +57,14 @@ impl ConsumerSync {
 
     /// Returns the commands that turn `current` into the configured set. Unconfigured consumers are removed
     /// after `REMOVAL_GRACE`, or immediately if their slots are needed.
-    fn changes(&mut self, current: &BTreeSet<ConsumerName>, now: Instant) -> Vec<Command> {
-        self.unconfigured.retain(|name, _| current.contains(name));
+    fn plan_changes(&mut self, current: &BTreeSet<ConsumerName>, now: Instant) -> Vec<Command> {
+        self.unconfigured_since.retain(|name, _| current.contains(name));
         for name in current.difference(&self.configured) {
-            self.unconfigured.entry(name.clone()).or_insert(now);
+            self.unconfigured_since.entry(name.clone()).or_insert(now);
         }
         let missing = self.configured.difference(current).cloned();
         let excess = (current.len() + missing.clone().count()).saturating_sub(CONSUMERS_MAX);
-        let mut oldest_first: Vec<(&ConsumerName, &Instant)> = self.unconfigured.iter().collect();
+        let mut oldest_first: Vec<(&ConsumerName, &Instant)> = self.unconfigured_since.iter().collect();
         oldest_first.sort_by_key(|(_, since)| **since);
         let should_remove = |index: usize, since: Instant| index < excess || now - since >= REMOVAL_GRACE;
         let removals =
@@ -101,7 +101,7 @@ mod tests {
             Command::Unsubscribe(name) => format!("-{name}"),
             other => panic!("not a consumer command: {other:?}"),
         };
-        consumers.changes(current, now).into_iter().map(describe).collect()
+        consumers.plan_changes(current, now).into_iter().map(describe).collect()
     }
 
     #[test]

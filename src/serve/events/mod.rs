@@ -24,7 +24,7 @@ use crate::outbound;
 const READERS: &str = "readers";
 
 /// Builds the HTTP client for the configured webhooks.
-pub(super) fn client(config: &Config) -> Result<Client, Error> {
+pub(super) fn webhook_client(config: &Config) -> Result<Client, Error> {
     let urls = config.webhooks.iter().map(|webhook| &webhook.endpoint.url);
     outbound::client(urls, config.outbound.proxy.as_ref()).map_err(Error::Webhooks)
 }
@@ -49,12 +49,14 @@ impl EventFeed {
         let dispatcher = Dispatcher::new(client, DeliveryPolicy::default(), metrics, runtime);
         let shards = config.cluster.shards;
         for webhook in &config.webhooks {
-            let consumer = consumer(webhook);
-            let outbox = NodeOutbox { node: Arc::downgrade(node), consumer, events: webhook.events.clone() };
+            let consumer = consumer_name(webhook);
+            let outbox =
+                NodeOutbox { node: Arc::downgrade(node), consumer, event_types: webhook.events.clone() };
             dispatcher.add_endpoint(webhook.endpoint.clone(), outbox, shards);
         }
         let readers = config.cluster.keep_events.then(|| READERS.parse().expect("a name"));
-        let configured = Arc::new(readers.into_iter().chain(config.webhooks.iter().map(consumer)).collect());
+        let configured =
+            Arc::new(readers.into_iter().chain(config.webhooks.iter().map(consumer_name)).collect());
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
         for shard in (0..shards).map(engine::ShardId) {
             let sync = ConsumerSync::new(Arc::clone(&configured)).run(Arc::downgrade(node), shard);
@@ -73,7 +75,7 @@ impl EventFeed {
 }
 
 /// Returns a webhook's consumer name in the replicated state.
-fn consumer(webhook: &WebhookConfig) -> ConsumerName {
+fn consumer_name(webhook: &WebhookConfig) -> ConsumerName {
     let name = format!("webhook-{}", webhook.endpoint.name);
     name.parse().expect("configuration validation accepts only valid webhook names")
 }

@@ -22,7 +22,7 @@ pub(super) struct NodeOutbox {
     pub(super) node: Weak<Node>,
     pub(super) consumer: ConsumerName,
     /// The event types that the webhook subscribes to.
-    pub(super) events: Vec<EventType>,
+    pub(super) event_types: Vec<EventType>,
 }
 
 /// A run of consecutive events.
@@ -35,9 +35,9 @@ struct EventRun {
 impl Outbox for NodeOutbox {
     async fn wait_until_leader(&self, shard: ShardId) -> u64 {
         loop {
-            let leader = self.node.upgrade().and_then(|node| node.leader_info(shard));
-            let Some(mut leader) = leader else { return pending().await };
-            if leader.wait_for(Option::is_some).await.is_err() {
+            let leader_info = self.node.upgrade().and_then(|node| node.leader_info(shard));
+            let Some(mut leader_info) = leader_info else { return pending().await };
+            if leader_info.wait_for(Option::is_some).await.is_err() {
                 return pending().await;
             }
             if let Some(cursor) = self.cursor(shard).await {
@@ -48,32 +48,32 @@ impl Outbox for NodeOutbox {
     }
 
     async fn wait_until_not_leader(&self, shard: ShardId) {
-        let leader = self.node.upgrade().and_then(|node| node.leader_info(shard));
-        if let Some(mut leader) = leader {
+        let leader_info = self.node.upgrade().and_then(|node| node.leader_info(shard));
+        if let Some(mut leader_info) = leader_info {
             // An error means that the node is stopping, which also ends the leader term.
-            drop(leader.wait_for(Option::is_none).await);
+            drop(leader_info.wait_for(Option::is_none).await);
         }
     }
 
-    async fn next_batch(&self, shard: ShardId, last: u64) -> EventBatch {
+    async fn next_batch(&self, shard: ShardId, cursor: u64) -> EventBatch {
         loop {
-            let newest = self.node.upgrade().and_then(|node| node.newest_event(shard));
+            let newest = self.node.upgrade().and_then(|node| node.watch_event_sequence(shard));
             let Some(mut newest) = newest else { return pending().await };
             // A restarted replica may not have reapplied its events yet.
-            if newest.wait_for(|newest| *newest > last).await.is_err() {
+            if newest.wait_for(|newest| *newest > cursor).await.is_err() {
                 return pending().await;
             }
-            let read = self.read(shard, last).await;
-            match read.and_then(|read| self.build_batch(shard, &read)) {
+            let run = self.read_run(shard, cursor).await;
+            match run.and_then(|run| self.build_batch(shard, &run)) {
                 Some(batch) => return batch,
                 None => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
     }
 
-    async fn acknowledge(&self, shard: ShardId, last: u64) -> bool {
+    async fn acknowledge(&self, shard: ShardId, sequence: u64) -> bool {
         let Some(node) = self.node.upgrade() else { return false };
-        let acknowledge = Acknowledge { consumer: self.consumer.clone(), sequence: last };
+        let acknowledge = Acknowledge { consumer: self.consumer.clone(), sequence };
         propose(&node, shard, Command::Acknowledge(acknowledge)).await
     }
 }
@@ -85,12 +85,12 @@ impl NodeOutbox {
         node.inspect(shard, move |engine| engine.consumer_cursor(&consumer)).await?
     }
 
-    async fn read(&self, shard: ShardId, last: u64) -> Option<EventRun> {
+    async fn read_run(&self, shard: ShardId, cursor: u64) -> Option<EventRun> {
         let node = self.node.upgrade()?;
         let read_events = move |engine: &engine::Shard| {
-            let from = last.max(engine.oldest_cursor());
-            let events = engine.events_after(from, BATCH_EVENTS_MAX).unwrap_or_default();
-            EventRun { missed: from - last, events }
+            let after = cursor.max(engine.oldest_cursor());
+            let events = engine.events_after(after, BATCH_EVENTS_MAX).unwrap_or_default();
+            EventRun { missed: after - cursor, events }
         };
         node.inspect(shard, read_events).await
     }
@@ -99,12 +99,13 @@ impl NodeOutbox {
     /// subscribed event or reports missed ones.
     fn build_batch(&self, shard: ShardId, EventRun { missed, events }: &EventRun) -> Option<EventBatch> {
         let last = events.last()?;
-        let is_subscribed = |event: &&Event| self.events.contains(&EventType::from(&event.payload));
+        let is_subscribed = |event: &&Event| self.event_types.contains(&EventType::from(&event.payload));
         let subscribed: Vec<&Event> = events.iter().filter(is_subscribed).collect();
         let id = format!("{}_{}", last.id(shard), subscribed.len());
         let has_body = !subscribed.is_empty() || *missed > 0;
-        let body = has_body.then(|| gateway::webhook_body(shard, &subscribed, *missed, last.at).into());
-        Some(EventBatch { id, last: last.sequence, body, missed: *missed })
+        let body =
+            has_body.then(|| gateway::webhook_body(shard, &subscribed, *missed, last.occurred_at).into());
+        Some(EventBatch { id, last_sequence: last.sequence, body, missed_events: *missed })
     }
 }
 
@@ -126,25 +127,28 @@ mod tests {
             created_at: LogTime(0),
         };
         let payload = EventPayload::Adjustment(Box::new(adjustment));
-        sequences.map(|sequence| Event { sequence, at: LogTime(7), payload: payload.clone() }).collect()
+        sequences
+            .map(|sequence| Event { sequence, occurred_at: LogTime(7), payload: payload.clone() })
+            .collect()
     }
 
-    fn delivered(events: Vec<EventType>, read: &EventRun) -> (u64, Option<(u64, usize)>) {
-        let outbox = NodeOutbox { node: Weak::new(), consumer: "webhook-x".parse().expect("a name"), events };
-        let batch = outbox.build_batch(ShardId(1), read).expect("there are events");
+    fn delivered(event_types: Vec<EventType>, run: &EventRun) -> (u64, Option<(u64, usize)>) {
+        let outbox =
+            NodeOutbox { node: Weak::new(), consumer: "webhook-x".parse().expect("a name"), event_types };
+        let batch = outbox.build_batch(ShardId(1), run).expect("there are events");
         let body = batch.body.map(|body| serde_json::from_slice::<Value>(&body).expect("JSON"));
         let summarize = |body: Value| {
             let events = body["data"].as_array().expect("a list").len();
             (body["missed"].as_u64().expect("a number"), events)
         };
-        (batch.last, body.map(summarize))
+        (batch.last_sequence, body.map(summarize))
     }
 
     #[test]
     fn batch_has_subscribed_events_and_missed_count() {
-        let read = |missed| EventRun { missed, events: adjustments(5..=7) };
-        assert_eq!(delivered(vec![EventType::Adjustment], &read(0)), (7, Some((0, 3))));
-        assert_eq!(delivered(vec![EventType::Order], &read(0)), (7, None));
-        assert_eq!(delivered(vec![EventType::Order], &read(4)), (7, Some((4, 0))));
+        let run = |missed| EventRun { missed, events: adjustments(5..=7) };
+        assert_eq!(delivered(vec![EventType::Adjustment], &run(0)), (7, Some((0, 3))));
+        assert_eq!(delivered(vec![EventType::Order], &run(0)), (7, None));
+        assert_eq!(delivered(vec![EventType::Order], &run(4)), (7, Some((4, 0))));
     }
 }

@@ -86,7 +86,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::serve::test_node::{description, start_cluster};
+    use crate::serve::test_node::{sale_terms, start_cluster};
 
     async fn command(node: &Node, command: Command) {
         let deadline = Instant::now() + Duration::from_secs(60);
@@ -96,7 +96,7 @@ mod tests {
 
     fn put() -> Command {
         let product = "shoe".parse().expect("valid product id");
-        Command::PutProduct(Box::new(PutProduct { product, description: description(), if_revision: None }))
+        Command::PutProduct(Box::new(PutProduct { product, terms: sale_terms(), if_revision: None }))
     }
 
     fn reserve(reservation: ReservationId) -> Command {
@@ -108,7 +108,7 @@ mod tests {
             quantity: 1,
             metadata: Default::default(),
             reference: None,
-            purchase: false,
+            order_immediately: false,
         })
     }
 

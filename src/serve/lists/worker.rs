@@ -118,12 +118,12 @@ impl ListWorker {
     fn resolve_cursor<I: Copy + Send + 'static>(
         &self,
         after: Option<I>,
-        shard: fn(I) -> ShardId,
+        shard_of: fn(I) -> ShardId,
         cursor_of: fn(&Shard, I) -> ListCursor,
     ) -> Option<Option<ListCursor>> {
         let Some(after) = after else { return Some(None) };
         let node = self.node.upgrade()?;
-        let shard = ShardId(shard(after).0 % node.config().shards);
+        let shard = ShardId(shard_of(after).0 % node.config().shards);
         self.runtime.block_on(node.inspect(shard, move |engine| cursor_of(engine, after))).map(Some)
     }
 }

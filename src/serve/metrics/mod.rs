@@ -89,11 +89,11 @@ mod tests {
         let follower = texts.iter().find(|text| !is_leader(text)).expect("one node is a follower");
         for stage in ["queue", "commit"] {
             let count = format!("flashsale_stage_duration_seconds_count{{shard=\"0\",stage=\"{stage}\"}}");
-            let all = format!(
+            let inf_bucket = format!(
                 "flashsale_stage_duration_seconds_bucket{{le=\"+Inf\",shard=\"0\",stage=\"{stage}\"}}"
             );
             assert!(value(leader, &count) >= 2.0, "{stage}");
-            assert_eq!(value(leader, &all), value(leader, &count), "{stage}");
+            assert_eq!(value(leader, &inf_bucket), value(leader, &count), "{stage}");
         }
         assert!(
             value(follower, "flashsale_stage_duration_seconds_count{shard=\"0\",stage=\"forward\"}") >= 1.0

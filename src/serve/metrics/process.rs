@@ -52,19 +52,19 @@ impl ProcessUsage {
     fn read() -> ProcResult<ProcessUsage> {
         let process = Process::myself()?;
         let stat = process.stat()?;
-        let ticks = procfs::ticks_per_second() as f64;
+        let ticks_per_sec = procfs::ticks_per_second() as f64;
         let fds_max = match process.limits()?.max_open_files.soft_limit {
             LimitValue::Value(limit) => Some(limit),
             LimitValue::Unlimited => None,
         };
         Ok(ProcessUsage {
-            cpu_seconds: (stat.utime + stat.stime) as f64 / ticks,
+            cpu_seconds: (stat.utime + stat.stime) as f64 / ticks_per_sec,
             resident_bytes: stat.rss * procfs::page_size(),
             threads: stat.num_threads,
             open_fds: process.fd_count()?,
             fds_max,
             started_at: telemetry::wall_clock::now().as_secs_f64()
-                - (uptime() - stat.starttime as f64 / ticks),
+                - (uptime() - stat.starttime as f64 / ticks_per_sec),
         })
     }
 }

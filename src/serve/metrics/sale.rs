@@ -33,18 +33,19 @@ const ORDERS: [(&str, OrderStatus); 4] = [
 /// The values for one product, or the sum of the unlabeled products.
 #[derive(Debug, Default)]
 struct Row {
-    name: String,
+    product: String,
     stock: Stock,
     stats: SalesStats,
 }
 
 /// Writes stock, reservation, order and revenue metrics.
 pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let led = node.group_statuses().filter(|(_, group)| group.is_leader).map(|(shard, _)| shard).collect();
+    let led_shards =
+        node.group_statuses().filter(|(_, group)| group.is_leader).map(|(shard, _)| shard).collect();
     // This label is not a valid product id and is unique per node, so sums over products stay correct.
     let other_label = format!("other (node {})", node.config().node);
-    let rows = rows(node.product_cache(), &led, node.config().shards, other_label);
-    let label = |row: &Row, name, value: &str| [("product", row.name.clone()), (name, value.to_owned())];
+    let rows = rows(node.product_cache(), &led_shards, node.config().shards, other_label);
+    let label = |row: &Row, name, value: &str| [("product", row.product.clone()), (name, value.to_owned())];
     let units = rows.iter().flat_map(|row| {
         let Stock { available, held, sold, .. } = row.stock;
         [("available", available), ("held", held), ("sold", sold)]
@@ -74,14 +75,14 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
 }
 
 /// Returns the rows for the products of `led_shards`.
-fn rows(cache: &ProductCache, led: &BTreeSet<ShardId>, shards: u16, other_label: String) -> Vec<Row> {
-    let (labeled, others) = split_labeled(products(cache, led, shards));
+fn rows(cache: &ProductCache, led_shards: &BTreeSet<ShardId>, shards: u16, other_label: String) -> Vec<Row> {
+    let (labeled, others) = split_labeled(products(cache, led_shards, shards));
     let stats = |view: &ProductView| cache.sales_stats(&view.id).unwrap_or_default();
     let row =
-        |view: &Arc<ProductView>| Row { name: view.id.to_string(), stock: view.stock, stats: stats(view) };
+        |view: &Arc<ProductView>| Row { product: view.id.to_string(), stock: view.stock, stats: stats(view) };
     let mut rows: Vec<Row> = labeled.iter().map(row).collect();
     if !others.is_empty() {
-        let mut sum = Row { name: other_label, ..Row::default() };
+        let mut sum = Row { product: other_label, ..Row::default() };
         for view in others {
             sum.stock.available += view.stock.available;
             sum.stock.held += view.stock.held;
@@ -93,14 +94,14 @@ fn rows(cache: &ProductCache, led: &BTreeSet<ShardId>, shards: u16, other_label:
     rows
 }
 
-fn products(cache: &ProductCache, led: &BTreeSet<ShardId>, shards: u16) -> Vec<Arc<ProductView>> {
+fn products(cache: &ProductCache, led_shards: &BTreeSet<ShardId>, shards: u16) -> Vec<Arc<ProductView>> {
     let mut products = Vec::new();
     let mut after: Option<ProductId> = None;
     loop {
         let page = cache.products(after.as_ref(), PAGE_SIZE);
         let Some(last) = page.last() else { return products };
         after = Some(last.id.clone());
-        products.extend(page.into_iter().filter(|view| led.contains(&view.id.shard(shards))));
+        products.extend(page.into_iter().filter(|view| led_shards.contains(&view.id.shard(shards))));
     }
 }
 
@@ -127,14 +128,14 @@ mod tests {
     use engine::LogTime;
 
     use super::*;
-    use crate::serve::test_node::description;
+    use crate::serve::test_node::sale_terms;
 
     fn product(id: &str, status: ProductStatus, version: u64) -> Arc<ProductView> {
         let stock = Stock { total: 10, available: 10, version, ..Stock::default() };
         let id = id.parse().expect("an id");
         Arc::new(ProductView {
             id,
-            description: description(),
+            terms: sale_terms(),
             details: Default::default(),
             revision: 1,
             status,

@@ -20,7 +20,7 @@ const STAGES: [Stage; 6] = [
     ("queue", |stats| &stats.queue_us),
     ("commit", |stats| &stats.commit_us),
     ("apply", |stats| &stats.apply_us),
-    ("confirm", |stats| &stats.confirm_us),
+    ("confirm", |stats| &stats.leadership_check_us),
 ];
 
 /// Writes stage latencies, backlog, batch sizes, clock spread, frozen products and payment alarms.
@@ -82,11 +82,11 @@ pub(super) fn write_replication(writer: &mut MetricWriter<'_, '_>, node: &Node) 
     writer.gauges("flashsale_raft_apply_lag_entries", help, lags)?;
     let lags = node
         .replication_lags()
-        .map(|(shard, other, lag)| ([("shard", shard.to_string()), ("node", other.to_string())], lag));
+        .map(|(shard, follower, lag)| ([("shard", shard.to_string()), ("node", follower.to_string())], lag));
     let help = "Log entries that a follower is not yet known to have, reported by the leader";
     writer.gauges("flashsale_raft_replication_lag_entries", help, lags)?;
-    let rules = by_shard(node, |stats| u64::from(stats.rules()));
-    writer.gauges("flashsale_rules", "Active rules (state machine) version", rules)?;
+    let active_rules = by_shard(node, |stats| u64::from(stats.active_rules()));
+    writer.gauges("flashsale_rules", "Active rules (state machine) version", active_rules)?;
     let compared = by_shard(node, |stats| stats.compared_index());
     let help = "Log index of the last state hash comparison with other replicas";
     writer.gauges("flashsale_raft_compared_index", help, compared)?;
@@ -110,7 +110,7 @@ fn peers(node: &Node) -> BTreeSet<u64> {
 pub(super) fn write_storage(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     let stats = node.log_stats();
     let help = "Time to write and sync a frame of the log";
-    writer.histogram("flashsale_log_sync_duration_seconds", help, &stats.syncs)?;
+    writer.histogram("flashsale_log_sync_duration_seconds", help, &stats.sync_latency)?;
     writer.counter("flashsale_log_records", "Records written to the log", stats.records)?;
     writer.counter("flashsale_log_written_bytes", "Bytes written to the log", stats.bytes)?;
     let help = "Log entries read back from disk";
@@ -119,7 +119,7 @@ pub(super) fn write_storage(writer: &mut MetricWriter<'_, '_>, node: &Node) -> W
     let help = "1 while there is not enough disk space for the next log segment";
     writer.gauge("flashsale_log_short_of_room", help, u64::from(node.disk_shortage().is_some()))?;
     // If `statvfs` fails, omit the disk metrics instead of failing the scrape.
-    let Ok(disk) = rustix::fs::statvfs(&node.config().data) else { return Ok(()) };
+    let Ok(disk) = rustix::fs::statvfs(&node.config().data_dir) else { return Ok(()) };
     let help = "Bytes available to this node on the data directory's file system";
     writer.gauge("flashsale_disk_available_bytes", help, disk.f_bavail * disk.f_frsize)?;
     let help = "Size of the data directory's file system in bytes";

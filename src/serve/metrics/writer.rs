@@ -53,8 +53,8 @@ impl MetricWriter<'_, '_> {
     }
 
     /// Writes a histogram without labels.
-    pub(super) fn histogram(&mut self, name: &str, help: &str, reading: &HistogramSnapshot) -> WriteResult {
-        reading.encode(self.descriptor(name, help, MetricType::Histogram)?)
+    pub(super) fn histogram(&mut self, name: &str, help: &str, snapshot: &HistogramSnapshot) -> WriteResult {
+        snapshot.encode(self.descriptor(name, help, MetricType::Histogram)?)
     }
 
     /// Writes a histogram with one series per label set.
@@ -65,7 +65,7 @@ impl MetricWriter<'_, '_> {
         series: impl IntoIterator<Item = (L, HistogramSnapshot)>,
     ) -> WriteResult {
         let mut metric = self.descriptor(name, help, MetricType::Histogram)?;
-        series.into_iter().try_for_each(|(labels, reading)| reading.encode(metric.encode_family(&labels)?))
+        series.into_iter().try_for_each(|(labels, snapshot)| snapshot.encode(metric.encode_family(&labels)?))
     }
 
     fn descriptor<'h>(

@@ -14,7 +14,7 @@ const STOCK: u64 = 150;
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Keeps many requests in flight at the time of a kill.
-fn crowd() -> LoadProfile {
+fn high_concurrency() -> LoadProfile {
     LoadProfile { buyers: 64, pause: Duration::from_millis(1), ..LoadProfile::default() }
 }
 
@@ -22,7 +22,7 @@ fn crowd() -> LoadProfile {
 async fn acknowledged_writes_survive_killing_all_nodes() {
     let mut cluster = Cluster::start(Settings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), crowd()).await;
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), high_concurrency()).await;
     for _ in 0..2 {
         load.wait_for_grants(300).await;
         cluster.kill(&NODES);
@@ -66,9 +66,9 @@ async fn sale_survives_repeated_leader_kills() {
 #[tokio::test]
 async fn killed_leader_is_replaced_before_election_timeout() {
     let mut cluster = Cluster::prepare(Settings::default());
-    for (name, time) in [("MIN", ELECTION_TIMEOUT), ("MAX", 2 * ELECTION_TIMEOUT)] {
+    for (name, timeout) in [("MIN", ELECTION_TIMEOUT), ("MAX", 2 * ELECTION_TIMEOUT)] {
         let variable = format!("FLASHSALE__CLUSTER__ELECTION_TIMEOUT_{name}");
-        cluster.set_env(&variable, &format!("{}s", time.as_secs()));
+        cluster.set_env(&variable, &format!("{}s", timeout.as_secs()));
     }
     cluster.start_all().await;
     let load = BuyerLoad::start(&cluster, Product::new("shoe", 1_000), LoadProfile::default()).await;
@@ -103,7 +103,7 @@ async fn five_nodes_keep_selling_after_two_leaders_are_killed() {
 #[tokio::test]
 async fn one_node_keeps_every_acknowledged_write_across_kills() {
     let mut cluster = Cluster::start(Settings { nodes: 1, ..Settings::small() }).await;
-    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), crowd()).await;
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), high_concurrency()).await;
     for _ in 0..2 {
         load.wait_for_grants(200).await;
         cluster.kill(&[1]);

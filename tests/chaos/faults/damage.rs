@@ -39,8 +39,8 @@ async fn node_with_corrupt_file_refuses_to_start() {
     let victim = cluster.leader_of("shoe").await;
     cluster.kill(&[victim]);
     let killed_at = Instant::now();
-    let oldest = files_with_suffix(&cluster.data_dir(victim).join("log"), ".log").remove(0);
-    let offset = start_with_corruption(&mut cluster, victim, &oldest, LOG_OFFSET).await;
+    let oldest_segment = files_with_suffix(&cluster.data_dir(victim).join("log"), ".log").remove(0);
+    let offset = start_with_corruption(&mut cluster, victim, &oldest_segment, LOG_OFFSET).await;
     assert!(offset <= LOG_OFFSET, "the frame containing byte {LOG_OFFSET} is reported to start at {offset}");
 
     let name = format!("shard-{:05}.snapshot", shard_of("shoe"));

@@ -21,15 +21,15 @@ async fn request_read_after_pause_is_not_granted_after_refusal() {
     let held = cluster.api.call(leader, &ReserveAttempt::new("shoe", "first", "first").request()).await;
 
     cluster.pause(paused);
-    let unread = send_attempt(cluster.ports.http(paused)).await;
+    let unread_connection = send_reservation(cluster.ports.http(paused)).await;
     let_time_pass(CLIENT_TIMEOUT).await;
-    let refused = read_response(send_attempt(cluster.ports.http(other)).await).await;
+    let refused = read_response(send_reservation(cluster.ports.http(other)).await).await;
     assert!(refused.starts_with("HTTP/1.1 409") && refused.contains("sold_out"), "{refused}");
     let cancelled = cluster.api.call(leader, &cluster::cancel(held.text("id"), "first")).await;
     assert_eq!(cancelled.status, 200, "{cancelled:?}");
     cluster.resume(paused);
 
-    let late = read_response(unread).await;
+    let late = read_response(unread_connection).await;
     assert!(late.starts_with("HTTP/1.1 503") && late.contains("unavailable"), "{late}");
     let stock = cluster.api.stock(leader, "shoe").await.expect("node responds");
     assert_eq!(stock["held"], 0, "no unacknowledged hold may exist: {stock}");
@@ -37,7 +37,7 @@ async fn request_read_after_pause_is_not_granted_after_refusal() {
 
 /// Sends a reservation request with a fixed idempotency key. Returns once the kernel has accepted the bytes,
 /// even if the node is paused.
-async fn send_attempt(node: SocketAddr) -> TcpStream {
+async fn send_reservation(node: SocketAddr) -> TcpStream {
     let body = r#"{"quantity":1}"#;
     let request = format!(
         "POST /v1/products/shoe/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: second\r\nIdempotency-Key: second\r\n\

@@ -78,7 +78,7 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
 async fn node_with_full_disk_leads_when_no_other_can() {
     let (mut cluster, disk, product) = start_with_small_disk(2 << 20).await;
     cluster.api.put_product(&product).await;
-    let name = product.id;
+    let product_id = product.id;
     // Send holds one at a time, so that the last segment does not fill before the test ends.
     let mut held = 0;
     disk.fill();
@@ -87,27 +87,27 @@ async fn node_with_full_disk_leads_when_no_other_can() {
             held < HOLDS_MAX,
             "node 1 has not reported low disk space after {held} holds (over two segments)"
         );
-        hold(&cluster, &name, &mut held, 1).await;
+        hold(&cluster, &product_id, &mut held, 1).await;
     }
-    until("another node leads", WAIT_TIMEOUT, || async { cluster.leader_of(&name).await != 1 }).await;
+    until("another node leads", WAIT_TIMEOUT, || async { cluster.leader_of(&product_id).await != 1 }).await;
 
-    let leader = cluster.leader_of(&name).await;
+    let leader = cluster.leader_of(&product_id).await;
     let lagging = if leader == 2 { 3 } else { 2 };
     cluster.pause(lagging);
     for _ in 0..MISSED_HOLDS {
-        hold(&cluster, &name, &mut held, leader).await;
+        hold(&cluster, &product_id, &mut held, leader).await;
     }
     cluster.kill(&[leader]);
     cluster.resume(lagging);
     // Only node 1 has the latest entries, so it must lead first.
-    hold(&cluster, &name, &mut held, lagging).await;
+    hold(&cluster, &product_id, &mut held, lagging).await;
     until("the node with disk space leads", WAIT_TIMEOUT, || async {
-        cluster.leader_of(&name).await == lagging
+        cluster.leader_of(&product_id).await == lagging
     })
     .await;
-    hold(&cluster, &name, &mut held, lagging).await;
+    hold(&cluster, &product_id, &mut held, lagging).await;
     until("node 1 has every hold", WAIT_TIMEOUT, || async {
-        cluster.api.stock(1, &name).await.is_some_and(|stock| stock["held"] == held)
+        cluster.api.stock(1, &product_id).await.is_some_and(|stock| stock["held"] == held)
     })
     .await;
 }
@@ -125,10 +125,10 @@ async fn start_with_small_disk(segment_bytes: u32) -> (Cluster, SmallDisk, Produ
 }
 
 /// Reserves one unit for a new buyer and increments `held`.
-async fn hold(cluster: &Cluster, product: &str, held: &mut u64, first: u64) {
+async fn hold(cluster: &Cluster, product: &str, held: &mut u64, first_node: u64) {
     *held += 1;
     let attempt = ReserveAttempt::new(product, format!("buyer-{held}"), "hold");
-    let response = cluster.api.call(first, &attempt.request()).await;
+    let response = cluster.api.call(first_node, &attempt.request()).await;
     assert!(response.is_success(), "{response:?}");
 }
 

@@ -49,7 +49,7 @@ async fn diverged_node_exits_and_refuses_to_restart() {
 async fn two_differing_nodes_keep_running_until_third_breaks_tie() {
     let mut cluster = Cluster::start(Settings::default()).await;
     let product = Product::on_shard(SHARD, "shoe", 400);
-    let name = product.id.clone();
+    let product_id = product.id.clone();
     let load = BuyerLoad::start(&cluster, product, LoadProfile::default()).await;
     load.wait_for_grants(20).await;
     load.stop().await;
@@ -79,7 +79,7 @@ async fn two_differing_nodes_keep_running_until_third_breaks_tie() {
     let status = cluster.node(1).wait_for_exit().await;
     assert_eq!(status.code(), Some(1));
     assert_eq!(cluster.node(1).log_count("node 1 diverged"), 1);
-    let leader = cluster.leader_of(&name).await;
+    let leader = cluster.leader_of(&product_id).await;
     assert!([2, 3].contains(&leader), "unexpected leader: {leader}");
     let load = BuyerLoad::start(&cluster, Product::on_shard(SHARD, "hat", 400), LoadProfile::default()).await;
     load.wait_for_grants(20).await;
@@ -109,23 +109,23 @@ async fn alter_log(cluster: &Cluster, node: u64) {
     let altered =
         entries.iter().enumerate().rev().find_map(|(index, entry)| Some((index, with_extra_unit(entry)?)));
     let (index, altered) = altered.expect("log has a PutProduct command");
-    let rest: Vec<Entry> = std::iter::once(altered).chain(entries[index + 1..].iter().cloned()).collect();
+    let new_tail: Vec<Entry> = std::iter::once(altered).chain(entries[index + 1..].iter().cloned()).collect();
     shard.truncate_after(Some(entries[index - 1].log_id)).await.expect("truncation succeeds");
     let (sender, synced) = Types::oneshot();
-    shard.append(rest, IOFlushed::signal(sender)).await.expect("append succeeds");
+    shard.append(new_tail, IOFlushed::signal(sender)).await.expect("append succeeds");
     synced.await.expect("log reports the flush").expect("sync succeeds");
     log.close().await;
 }
 
 fn with_extra_unit(entry: &Entry) -> Option<Entry> {
     let EntryPayload::Normal(payload) = &entry.payload else { return None };
-    let mut numbered = node::entry::decode(&payload.bytes).expect("valid entry");
-    let mut commands = numbered.batch.proposals.iter_mut().map(|proposal| &mut proposal.command);
+    let mut decoded = node::entry::decode(&payload.bytes).expect("valid entry");
+    let mut commands = decoded.batch.proposals.iter_mut().map(|proposal| &mut proposal.command);
     let put = commands.find_map(|command| match command {
         Command::PutProduct(put) => Some(put),
         _ => None,
     })?;
-    put.description.stock += 1;
-    let payload = Payload::from(node::entry::encode(numbered.nonce, &numbered.batch));
+    put.terms.stock += 1;
+    let payload = Payload::from(node::entry::encode(decoded.nonce, &decoded.batch));
     Some(Entry { log_id: entry.log_id, payload: EntryPayload::Normal(payload) })
 }

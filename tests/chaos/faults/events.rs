@@ -52,14 +52,14 @@ fn position(event: &EventId) -> (ShardId, u64) {
 
 /// Reads all event ids from `node`.
 async fn read_events(cluster: &Cluster, node: u64) -> Vec<EventId> {
-    let (mut all, mut after) = (Vec::new(), String::new());
+    let (mut event_ids, mut after) = (Vec::new(), String::new());
     loop {
         let page = ApiRequest::get(format!("/v1/events?limit=100{after}")).admin();
         let page = cluster.api.client.send(node, &page).await.expect("node responds").body;
-        all.extend(ids(&page["data"]));
+        event_ids.extend(ids(&page["data"]));
         after = format!("&after={}", page["next_cursor"].as_str().expect("every page has a cursor"));
         if page["has_more"] == false {
-            return all;
+            return event_ids;
         }
     }
 }
@@ -72,7 +72,7 @@ async fn webhooks_deliver_every_event_in_order_across_failovers() {
     let app = Router::new().route("/", post(handle_delivery)).with_state(Arc::clone(&endpoint));
     drop(tokio::spawn(axum::serve(listener, app).into_future()));
 
-    let mut cluster = Cluster::start(Settings { webhook: Some(url), ..Settings::default() }).await;
+    let mut cluster = Cluster::start(Settings { webhook_url: Some(url), ..Settings::default() }).await;
     let load = BuyerLoad::start(&cluster, Product::new("shoe", 100), LoadProfile::default()).await;
     for _ in 0..KILLS {
         load.wait_for_grants(100).await;
@@ -88,11 +88,11 @@ async fn webhooks_deliver_every_event_in_order_across_failovers() {
         (listed == read_events(&cluster, 2).await).then_some(listed)
     })
     .await;
-    let last: BTreeMap<ShardId, u64> = listed.iter().map(position).collect();
+    let last_sequences: BTreeMap<ShardId, u64> = listed.iter().map(position).collect();
     let is_delivered = async || {
         let accepted: BTreeSet<_> =
             endpoint.lock().expect("lock is not poisoned").accepted.iter().map(position).collect();
-        last.iter().all(|(shard, sequence)| accepted.contains(&(*shard, *sequence)))
+        last_sequences.iter().all(|(shard, sequence)| accepted.contains(&(*shard, *sequence)))
     };
     until("the endpoint has the last event of each shard", WAIT_TIMEOUT, is_delivered).await;
 
@@ -105,7 +105,7 @@ async fn webhooks_deliver_every_event_in_order_across_failovers() {
     }
     let accepted: BTreeSet<&EventId> = endpoint.accepted.iter().collect();
     let duplicates = endpoint.accepted.len() - accepted.len();
-    assert!(accepted.len() > 600, "expected at least one event per purchase, got {}", accepted.len());
+    assert!(accepted.len() > 600, "expected at least one event per granted hold, got {}", accepted.len());
     cluster.timeline.record(format!(
         "{} events in {} deliveries, {duplicates} duplicates",
         accepted.len(),

@@ -16,21 +16,21 @@ const DOWNTIME: Duration = Duration::from_millis(2_500);
 #[tokio::test]
 async fn holds_expire_on_time_across_failover() {
     let mut cluster = Cluster::start_with_proxies(Settings::default()).await;
-    let length = Duration::from_secs(sized(2, 4));
+    let hold_duration = Duration::from_secs(sized(2, 4));
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    cluster.api.put_product(&Product::new("shoe", HOLDS).with_hold_seconds(length.as_secs())).await;
-    let holds = reserve_all(&cluster.api, NODES[0], "shoe", length, 0..HOLDS).await;
-    let first_grant = holds.iter().map(|hold| hold.granted_at).min().expect("at least one hold");
+    cluster.api.put_product(&Product::new("shoe", HOLDS).with_hold_seconds(hold_duration.as_secs())).await;
+    let holds = reserve_all(&cluster.api, NODES[0], "shoe", hold_duration, 0..HOLDS).await;
+    let first_grant_at = holds.iter().map(|hold| hold.granted_at).min().expect("at least one hold");
     let leader = cluster.leader_of("shoe").await;
     let pollers = poll_until_expired(&cluster.api, holds);
-    tokio::time::sleep_until((first_grant + length - KILL_LEAD_TIME).into()).await;
+    tokio::time::sleep_until((first_grant_at + hold_duration - KILL_LEAD_TIME).into()).await;
     // Blackhole the links first. Otherwise closed connections would trigger fast failover, and no hold would
     // be due during the outage.
     cluster.set_node_links(leader, LinkState::Blackhole);
     cluster.kill(&[leader]);
     let killed_at = Instant::now();
     let recovered_at = killed_at + probe.assert_recovers(killed_at).await;
-    assert!(first_grant + length < recovered_at, "no hold was due during the outage");
+    assert!(first_grant_at + hold_duration < recovered_at, "no hold was due during the outage");
     assert_expire_on_time(pollers, |_| Some(recovered_at)).await;
     cluster.set_node_links(leader, LinkState::Healthy);
     cluster.start_and_wait(&[leader]).await;
@@ -40,10 +40,10 @@ async fn holds_expire_on_time_across_failover() {
 #[tokio::test]
 async fn holds_expire_on_time_across_full_outage() {
     let mut cluster = Cluster::start(Settings::default()).await;
-    let length = Duration::from_secs(4);
+    let hold_duration = Duration::from_secs(4);
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    cluster.api.put_product(&Product::new("shoe", HOLDS).with_hold_seconds(length.as_secs())).await;
-    let holds = reserve_all(&cluster.api, NODES[0], "shoe", length, 0..HOLDS).await;
+    cluster.api.put_product(&Product::new("shoe", HOLDS).with_hold_seconds(hold_duration.as_secs())).await;
+    let holds = reserve_all(&cluster.api, NODES[0], "shoe", hold_duration, 0..HOLDS).await;
     let pollers = poll_until_expired(&cluster.api, holds);
     cluster.kill(&NODES);
     // Holds keep aging during the outage.

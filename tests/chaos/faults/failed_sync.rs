@@ -33,7 +33,7 @@ async fn exits_when_a_sync_fails() {
     assert!(std::env::var_os(CHILD_ENV_VAR).is_some(), "must be run by the other test");
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
     let disk = SimDisk::new();
-    let log = Log::open(disk.process(), Path::new("/log"), Options::default()).expect("log opens");
+    let log = Log::open(disk.process_handle(), Path::new("/log"), Options::default()).expect("log opens");
     disk.fail_next_sync_of(Path::new("/log/00000000000000000001.log"));
     let vote = Vote { leader_id: LeaderId { term: 1, node_id: 1 }, committed: true };
     let saved = log.shard(ShardId(0)).save_vote(&vote).await;

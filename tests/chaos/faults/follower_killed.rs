@@ -41,16 +41,19 @@ async fn follower_behind_purge_point_catches_up_from_snapshot() {
     load.wait_for_total_grants(50).await;
     let leader = cluster.leader_of("shoe").await;
     let follower = cluster.others(leader)[0];
-    let behind = replica(&cluster, leader, follower).await;
+    let stale_replica = replica(&cluster, leader, follower).await;
     cluster.kill(&[follower]);
     probe.assert_recovers(Instant::now()).await;
-    let records = sell_until_purged(&mut cluster, load, leader, behind).await;
-    let purged = replica(&cluster, leader, leader).await;
-    cluster.timeline.record(format!("behind: {behind:?}; purged: {purged:?}"));
+    let records = sell_until_purged(&mut cluster, load, leader, stale_replica).await;
+    let leader_replica = replica(&cluster, leader, leader).await;
+    cluster.timeline.record(format!("behind: {stale_replica:?}; purged: {leader_replica:?}"));
     cluster.start_and_wait(&[follower]).await;
     check_all(&cluster, &records).await;
-    let installed = assert_has_leaders_snapshot(&cluster, leader, follower).await;
-    assert!(installed >= purged.snapshot_index, "snapshot {installed} after {purged:?}");
+    let installed_index = assert_has_leaders_snapshot(&cluster, leader, follower).await;
+    assert!(
+        installed_index >= leader_replica.snapshot_index,
+        "snapshot {installed_index} after {leader_replica:?}"
+    );
 }
 
 #[tokio::test]
@@ -62,9 +65,9 @@ async fn follower_killed_during_snapshot_transfer_recovers() {
     load.wait_for_total_grants(20).await;
     let leader = cluster.leader_of("shoe").await;
     let follower = cluster.others(leader)[0];
-    let behind = replica(&cluster, leader, follower).await;
+    let stale_replica = replica(&cluster, leader, follower).await;
     cluster.kill(&[follower]);
-    let records = sell_until_purged(&mut cluster, load, leader, behind).await;
+    let records = sell_until_purged(&mut cluster, load, leader, stale_replica).await;
 
     let snapshots = cluster.data_dir(follower).join("snapshots");
     let has_partial_snapshot = || {
@@ -98,12 +101,12 @@ async fn sell_until_purged(
     cluster: &mut Cluster,
     load: BuyerLoad,
     leader: u64,
-    behind: ReplicaState,
+    stale_replica: ReplicaState,
 ) -> Vec<AttemptRecord> {
-    let needed = behind.last_log_index + node::Config::RETAINED_ENTRIES;
+    let snapshot_index_min = stale_replica.last_log_index + node::Config::RETAINED_ENTRIES;
     until("the leader's snapshot is far ahead of the follower", WAIT_TIMEOUT, || async {
         let shard = cluster.shard_state(leader, "shoe").await;
-        shard.replica(leader).is_some_and(|leader| leader.snapshot_index > needed)
+        shard.replica(leader).is_some_and(|leader| leader.snapshot_index > snapshot_index_min)
     })
     .await;
     let records = load.stop().await;

@@ -15,7 +15,7 @@ pub(crate) struct GrantedHold {
     product: String,
     pub(crate) reservation: String,
     buyer: String,
-    length: Duration,
+    duration: Duration,
     pub(crate) requested_at: Instant,
     pub(crate) granted_at: Instant,
     /// The node that responded with the grant.
@@ -28,7 +28,7 @@ pub(crate) async fn reserve_all(
     api: &Api,
     node: u64,
     product: &str,
-    length: Duration,
+    duration: Duration,
     buyers: Range<u64>,
 ) -> Vec<GrantedHold> {
     let holds = buyers.map(|number| async move {
@@ -38,7 +38,7 @@ pub(crate) async fn reserve_all(
         let response = result.response.filter(|response| response.status == 201).expect("a grant");
         let reservation = response.text("id").to_owned();
         let ReserveAttempt { product, buyer, .. } = attempt;
-        GrantedHold { product, reservation, buyer, length, requested_at, granted_at, node: response.node }
+        GrantedHold { product, reservation, buyer, duration, requested_at, granted_at, node: response.node }
     });
     futures_util::future::join_all(holds).await
 }
@@ -68,29 +68,29 @@ pub(crate) async fn assert_expire_on_time(
 
 /// Polls a hold on each node in turn until it expires.
 async fn observe_expiry(api: Api, hold: GrantedHold) -> ExpiryObservation {
-    let GrantedHold { length, requested_at, granted_at, .. } = hold;
-    let mut last_held = requested_at;
+    let GrantedHold { duration, requested_at, granted_at, .. } = hold;
+    let mut last_held_at = requested_at;
     for node in NODES.into_iter().cycle() {
         let polled_at = Instant::now();
         let response = api.reservation(node, &hold.reservation, &hold.buyer).await;
         match response.as_ref().map(|response| (response.status, response.text("status"))) {
-            Ok((200, "held")) => last_held = polled_at,
+            Ok((200, "held")) => last_held_at = polled_at,
             Ok((200, "expired")) => break,
             Ok((503, _)) | Err(_) => {}
             other => panic!("expected held or expired: {other:?}"),
         }
         assert!(
-            polled_at.elapsed() + (polled_at - requested_at) < length * 10,
+            polled_at.elapsed() + (polled_at - requested_at) < duration * 10,
             "hold did not expire: {hold:?}"
         );
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     ExpiryObservation {
-        length,
+        duration,
         requested_at,
         granted_at,
-        last_held,
-        first_expired: Instant::now(),
+        last_held_at,
+        first_expired_at: Instant::now(),
         recovered_at: None,
     }
 }

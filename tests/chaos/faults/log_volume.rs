@@ -24,8 +24,8 @@ async fn unreachable_node_is_logged_once() {
     let before = others.map(|node| cluster.node(node).log_bytes());
     let_time_pass(MEASUREMENT_WINDOW).await;
     for (node, before) in others.into_iter().zip(before) {
-        let grown = cluster.node(node).log_bytes() - before;
-        assert!(grown < BYTES_MAX, "node {node} logged {grown} bytes in {MEASUREMENT_WINDOW:?}");
+        let new_bytes = cluster.node(node).log_bytes() - before;
+        assert!(new_bytes < BYTES_MAX, "node {node} logged {new_bytes} bytes in {MEASUREMENT_WINDOW:?}");
     }
     cluster.start_node(3);
     for (node, before) in others.into_iter().zip(reconnect_counts) {

@@ -35,13 +35,13 @@ async fn same_key_returns_same_result_across_nodes_and_failover() {
     cluster.kill(&[leader]);
     assert!(completed.load(Relaxed) < 9 * BUYERS, "the kill came too late");
     for (reservation, replay) in reservations.iter().zip(resends.await.expect("sending does not panic")) {
-        assert_eq!((replay.status, replay.text("id"), replay.replayed), (201, reservation.as_str(), true));
+        assert_eq!((replay.status, replay.text("id"), replay.is_replay), (201, reservation.as_str(), true));
     }
     cluster.start_and_wait(&[leader]).await;
 
     for (attempt, node) in attempts.iter().zip(NODES.into_iter().cycle()) {
-        let other = cluster.api.call(node, &attempt.request_with_quantity(2)).await;
-        assert_eq!((other.status, other.text("code")), (422, "idempotency_key_reused"), "{other:?}");
+        let response = cluster.api.call(node, &attempt.request_with_quantity(2)).await;
+        assert_eq!((response.status, response.text("code")), (422, "idempotency_key_reused"), "{response:?}");
     }
     assert_one_hold_per_key(&cluster).await;
     let audit = cluster.api.audit(1).await.expect("node responds");
@@ -108,8 +108,8 @@ fn assert_single_grant(responses: Vec<ApiResponse>) -> String {
         responses.iter().all(|response| response.status == 201 && response.text("id") == id),
         "{responses:#?}"
     );
-    let fresh = responses.iter().filter(|response| !response.replayed).count();
-    assert_eq!(fresh, 1, "all but one response must be replays: {responses:#?}");
+    let non_replays = responses.iter().filter(|response| !response.is_replay).count();
+    assert_eq!(non_replays, 1, "all but one response must be replays: {responses:#?}");
     id
 }
 

@@ -33,8 +33,9 @@ async fn node_fails_readiness_before_closing_and_logs_stop_last() {
     };
     let before = transfer_count(&mut cluster);
     cluster.node(1).signal(Signal::TERM);
-    let ready = ApiRequest::get("/readyz");
-    let is_unready = async || client.send(1, &ready).await.is_ok_and(|response| response.status == 503);
+    let ready_request = ApiRequest::get("/readyz");
+    let is_unready =
+        async || client.send(1, &ready_request).await.is_ok_and(|response| response.status == 503);
     until("node 1 reports not ready", WAIT_TIMEOUT, is_unready).await;
     assert!(TcpStream::connect(address).is_ok(), "connections are accepted during the drain notice");
     assert_eq!(cluster.node(1).log_count("node has stopped"), 0);

@@ -30,8 +30,8 @@ const ID_TOLERANCE_MS: u64 = 2_000;
 /// Time allowed for the preferred leader to take over on a loaded machine.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 
-const HOUR: i64 = 3_600_000;
-const DAY: i64 = 24 * HOUR;
+const HOUR_MS: i64 = 3_600_000;
+const DAY_MS: i64 = 24 * HOUR_MS;
 const SHARDS: u16 = 3;
 
 /// Clock offsets in milliseconds. With more than one, the clock cycles through them.
@@ -49,11 +49,11 @@ enum Victim {
 
 /// Scenarios, run in order. Those that kill the skewed node first wait for it to lead its preferred shard.
 const SCENARIOS: [(Skew, Victim); 5] = [
-    (Skew(&[HOUR]), Victim::Skewed),
-    (Skew(&[-HOUR]), Victim::Other),
-    (Skew(&[DAY]), Victim::Other),
-    (Skew(&[-DAY]), Victim::Skewed),
-    (Skew(&[DAY, -DAY, 0, HOUR, -HOUR]), Victim::Other),
+    (Skew(&[HOUR_MS]), Victim::Skewed),
+    (Skew(&[-HOUR_MS]), Victim::Other),
+    (Skew(&[DAY_MS]), Victim::Other),
+    (Skew(&[-DAY_MS]), Victim::Skewed),
+    (Skew(&[DAY_MS, -DAY_MS, 0, HOUR_MS, -HOUR_MS]), Victim::Other),
 ];
 
 #[tokio::test]
@@ -103,9 +103,9 @@ async fn run_scenario(
     let skew_task = start_skewing(cluster.clock(SKEWED_NODE), skew);
     let holds = reserve_each(cluster, products, short_hold(), SHORT_HOLDS).await;
     assert_ids_show_skew(&holds, skew);
-    let first = holds.iter().map(|hold| hold.requested_at).min().expect("at least one hold");
+    let first_request_at = holds.iter().map(|hold| hold.requested_at).min().expect("at least one hold");
     let pollers = poll_until_expired(&cluster.api, holds);
-    tokio::time::sleep_until((first + short_hold() - KILL_LEAD_TIME).into()).await;
+    tokio::time::sleep_until((first_request_at + short_hold() - KILL_LEAD_TIME).into()).await;
     let mut leaders = Vec::new();
     for product in products {
         leaders.push((product.id.clone(), cluster.leader_of(&product.id).await));
@@ -130,7 +130,7 @@ fn products(name: &str, stock: u64, hold: Duration) -> Vec<Product> {
 async fn reserve_each(
     cluster: &Cluster,
     products: &[Product],
-    length: Duration,
+    duration: Duration,
     count: u64,
 ) -> Vec<GrantedHold> {
     let mut holds = Vec::new();
@@ -138,7 +138,9 @@ async fn reserve_each(
         cluster.api.put_product(product).await;
         // Reserve two at a time, so that a jumping clock changes between requests.
         for buyer in (0..count).step_by(2) {
-            holds.extend(reserve_all(&cluster.api, SKEWED_NODE, &product.id, length, buyer..buyer + 2).await);
+            holds.extend(
+                reserve_all(&cluster.api, SKEWED_NODE, &product.id, duration, buyer..buyer + 2).await,
+            );
         }
     }
     holds

@@ -69,8 +69,8 @@ impl CardPayments {
         let product = Product::new(format!("card-{round}"), STOCK).with_provider_payment();
         cluster.api.put_product(&product).await;
         let mut rng = TestRng::new(cluster.seed, (1 << 40) + round);
-        let number = usize::try_from(round).expect("few rounds") * CUSTOMERS;
-        let customers = (number..number + CUSTOMERS).map(|number| {
+        let first_number = usize::try_from(round).expect("few rounds") * CUSTOMERS;
+        let customers = (first_number..first_number + CUSTOMERS).map(|number| {
             let customer = Customer::new(&product.id, number, rng.pick(&WALLETS));
             if rng.below(2) == 0 { customer.single_request() } else { customer }
         });
@@ -100,16 +100,16 @@ impl CardPayments {
 
     /// Returns whether a payment has succeeded and a provider fault has fired.
     pub(crate) fn has_coverage(&self) -> bool {
-        self.paid() > 0 && self.provider.fault_counts().iter().any(|&count| count > 0)
+        self.paid_count() > 0 && self.provider.fault_counts().iter().any(|&count| count > 0)
     }
 
     /// Formats the totals so far.
     pub(crate) fn summary(&self) -> String {
         let faults: u64 = self.provider.fault_counts().iter().sum();
-        format!("{} of {} paid by card, {faults} provider faults", self.paid(), self.records.len())
+        format!("{} of {} paid by card, {faults} provider faults", self.paid_count(), self.records.len())
     }
 
-    fn paid(&self) -> usize {
+    fn paid_count(&self) -> usize {
         self.records.iter().filter(|record| matches!(record.hold_state, HoldState::Paid { .. })).count()
     }
 }

@@ -34,7 +34,7 @@ async fn invariants_hold_under_random_faults() {
     let is_short = minutes.is_none() && !is_full_size();
     let mut mix = MixRun::start().await;
     let deadline = Instant::now() + Duration::from_secs_f64(60.0 * minutes.unwrap_or(MINUTES));
-    while Instant::now() < deadline || mix.fired.is_empty() {
+    while Instant::now() < deadline || mix.fault_counts.is_empty() {
         mix.run_round().await;
         mix.print_progress();
         if is_short && count_ambiguous(&mix.records) > 0 && mix.payments.has_coverage() {
@@ -57,7 +57,7 @@ struct MixRun {
     rng: TestRng,
     payments: CardPayments,
     records: Vec<AttemptRecord>,
-    fired: BTreeMap<Fault, u64>,
+    fault_counts: BTreeMap<Fault, u64>,
     rounds: u64,
 }
 
@@ -70,7 +70,15 @@ impl MixRun {
         cluster.start_all().await;
         let probe = AvailabilityProbe::start(&cluster).await;
         let rng = TestRng::new(cluster.seed, u64::MAX);
-        MixRun { cluster, probe, rng, payments, records: Vec::new(), fired: BTreeMap::new(), rounds: 0 }
+        MixRun {
+            cluster,
+            probe,
+            rng,
+            payments,
+            records: Vec::new(),
+            fault_counts: BTreeMap::new(),
+            rounds: 0,
+        }
     }
 
     /// Injects faults under load, then checks the writes acknowledged in this round.
@@ -86,7 +94,7 @@ impl MixRun {
             load.wait_for_grants(1).await;
             let_time_pass(Duration::from_millis(self.rng.below(DELAY_MS_MAX))).await;
             let fault = self.rng.pick(&FAULTS);
-            *self.fired.entry(fault).or_default() += 1;
+            *self.fault_counts.entry(fault).or_default() += 1;
             self.cluster.timeline.record(format!("{fault:?}"));
             let leader = self.cluster.leader_of(&load.product()).await;
             let (cluster, rng) = (&mut self.cluster, &mut self.rng);
@@ -107,15 +115,15 @@ impl MixRun {
     /// Prints the totals so far. The violation count is always zero, because the first violation fails the
     /// test.
     fn print_progress(&self) {
-        let fired: u64 = self.fired.values().sum();
+        let fault_total: u64 = self.fault_counts.values().sum();
         let (granted, ambiguous) = (count_granted(&self.records), count_ambiguous(&self.records));
         let sends: u64 = self.records.iter().map(|record| u64::from(record.sends)).sum();
         eprintln!(
-            "seed {}: {} rounds, {fired} faults {:?}; {} attempts in {sends} sends, {granted} granted, \
+            "seed {}: {} rounds, {fault_total} faults {:?}; {} attempts in {sends} sends, {granted} granted, \
              {ambiguous} ambiguous; {}; 0 violations",
             self.cluster.seed,
             self.rounds,
-            self.fired,
+            self.fault_counts,
             self.records.len(),
             self.payments.summary()
         );

@@ -23,16 +23,16 @@ const LATE_WALLETS: [&[Card]; 3] = [
     &[Card::INSUFFICIENT_FUNDS, Card::AUTH_SUCCEEDS.responding_late(), Card::AUTH_SUCCEEDS.responding_late()],
 ];
 
-const SHORT_PERCENT: u64 = 20;
+const SHORT_HOLD_PERCENT: u64 = 20;
 const ABANDON_PERCENT: u64 = 5;
 
 /// Ids of the two products on sale.
 #[derive(Clone, Debug)]
 pub(crate) struct ProductIds {
     /// Product whose holds outlast the test.
-    pub(crate) long: String,
+    pub(crate) long_hold: String,
     /// Product whose holds reach their expiry time during payment.
-    pub(crate) short: String,
+    pub(crate) short_hold: String,
 }
 
 /// Generates customer `number`. With `allow_abandon`, some customers never respond to the challenge.
@@ -43,16 +43,17 @@ pub(crate) fn generate_customer(
     allow_abandon: bool,
 ) -> Customer {
     let mut rng = TestRng::new(seed, (1 << 32) + number as u64);
-    let is_short = rng.below(100) < SHORT_PERCENT;
+    let has_short_hold = rng.below(100) < SHORT_HOLD_PERCENT;
     let abandons = allow_abandon && rng.below(100) < ABANDON_PERCENT;
-    let cards = match (abandons, is_short) {
+    let cards = match (abandons, has_short_hold) {
         (true, _) => &[Card::AUTH_ABANDONED],
         (_, true) => rng.pick(&LATE_WALLETS),
         (_, false) => wallet(rng.below(100)),
     };
-    let customer = Customer::new(if is_short { &products.short } else { &products.long }, number, cards);
+    let customer =
+        Customer::new(if has_short_hold { &products.short_hold } else { &products.long_hold }, number, cards);
     // Only a single request guarantees that the payment starts before a short hold expires.
-    if is_short || rng.below(2) == 0 { customer.single_request() } else { customer }
+    if has_short_hold || rng.below(2) == 0 { customer.single_request() } else { customer }
 }
 
 fn wallet(mut percent: u64) -> &'static [Card] {
@@ -72,14 +73,14 @@ mod tests {
     #[test]
     fn customers_are_deterministic_and_varied() {
         assert_eq!(WALLETS.iter().map(|(share, _)| share).sum::<u64>(), 100);
-        let products = ProductIds { long: "long".to_owned(), short: "short".to_owned() };
-        let all = |seed: u64| {
+        let products = ProductIds { long_hold: "long".to_owned(), short_hold: "short".to_owned() };
+        let customers = |seed: u64| {
             (0..150).map(|number| generate_customer(seed, number, &products, true)).collect::<Vec<_>>()
         };
-        assert_eq!(format!("{:?}", all(7)), format!("{:?}", all(7)));
+        assert_eq!(format!("{:?}", customers(7)), format!("{:?}", customers(7)));
         for seed in 0..20 {
             let (short, long): (Vec<_>, Vec<_>) =
-                all(seed).into_iter().partition(|customer| customer.product == "short");
+                customers(seed).into_iter().partition(|customer| customer.product == "short");
             assert!(short.len() >= 10 && long.len() >= 100, "{} and {}", short.len(), long.len());
             assert!(long.iter().chain(&short).any(|customer| customer.cards == [Card::AUTH_ABANDONED]));
         }

@@ -52,8 +52,8 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(300);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn payments_settle_under_combined_faults() {
     let payments = env_number("FLASHSALE_PAYMENTS").unwrap_or(PAYMENTS);
-    let is_long = payments >= LONG_RUN_MIN;
-    let script = |seed| ProviderFaults::new(seed, is_long).script();
+    let is_long_run = payments >= LONG_RUN_MIN;
+    let script = |seed| ProviderFaults::new(seed, is_long_run).script();
     let settings = Settings {
         refund_recheck: Some(REFUND_RECHECK),
         share: MachineShare::Half,
@@ -62,7 +62,7 @@ async fn payments_settle_under_combined_faults() {
     let CardSale { mut cluster, provider, checkout, sampler } =
         CardSale::start_with(settings, payments as u64, script).await;
     let started_at = Instant::now();
-    let (provider, provider_faults) = (Arc::new(provider), ProviderFaults::new(cluster.seed, is_long));
+    let (provider, provider_faults) = (Arc::new(provider), ProviderFaults::new(cluster.seed, is_long_run));
     let (products, short_sampler) = create_short_hold_product(&cluster, payments).await;
     let forger = start_forging(&cluster, Arc::clone(&provider));
     let runner = SessionRunner {
@@ -71,7 +71,8 @@ async fn payments_settle_under_combined_faults() {
         timeline: cluster.timeline.clone(),
         seed: cluster.seed,
     };
-    let customers = (0..payments).map(|number| generate_customer(cluster.seed, number, &products, is_long));
+    let customers =
+        (0..payments).map(|number| generate_customer(cluster.seed, number, &products, is_long_run));
     let customers: Vec<Customer> = customers.collect();
     let completed = Arc::new(AtomicU64::new(0));
     let buyers = tokio::spawn(run_sessions(runner.clone(), customers.clone(), Arc::clone(&completed)));
@@ -87,15 +88,16 @@ async fn payments_settle_under_combined_faults() {
     sampler.stop_and_check().await;
     short_sampler.stop_and_check().await;
     let final_state = wait_until_settled(&cluster, &provider, &products, &sessions).await;
-    check_settled(&cluster, &provider, &[&products.long, &products.short], &final_state.records).await;
+    check_settled(&cluster, &provider, &[&products.long_hold, &products.short_hold], &final_state.records)
+        .await;
     check_alarms(&cluster, &final_state).await;
-    check_attempt_replays(&cluster, &customers, &final_state).await;
+    check_reservation_replays(&cluster, &customers, &final_state).await;
     let coverage = ScenarioCoverage::new(&sessions, &final_state, &kill_cycles, &forged);
     let violations = [
         payment_deadlines::violations(&final_state.timings),
         intent_count_violations(&provider, &provider_faults, &final_state),
         provider_faults.unfired(&provider),
-        coverage.missing(is_long),
+        coverage.missing(is_long_run),
         forged.violations,
     ];
     assert_no_violations(&violations.concat());
@@ -114,11 +116,11 @@ async fn payments_settle_under_combined_faults() {
 
 /// Creates the short-hold product on a different shard and starts sampling its stock.
 async fn create_short_hold_product(cluster: &Cluster, payments: usize) -> (ProductIds, StockSampler) {
-    let other = (shard_of(PRODUCT) + 1) % 3;
-    let short = Product::on_shard(other, "dash", payments as u64)
+    let other_shard = (shard_of(PRODUCT) + 1) % 3;
+    let short = Product::on_shard(other_shard, "dash", payments as u64)
         .with_hold_seconds(SHORT_HOLD_SECONDS)
         .with_provider_payment();
-    let products = ProductIds { long: PRODUCT.to_owned(), short: short.id.clone() };
+    let products = ProductIds { long_hold: PRODUCT.to_owned(), short_hold: short.id.clone() };
     cluster.api.put_product(&short).await;
     (products, StockSampler::start(&cluster.api, short.stock, move || short.id.clone()))
 }
@@ -158,12 +160,12 @@ async fn run_kill_cycles(
     let mut kill_cycles = Vec::new();
     let count = (payments / PAYMENTS_PER_KILL_CYCLE).max(1);
     for number in 1..=count {
-        let enough = (payments * number / (count + 2)) as u64;
+        let completed_min = (payments * number / (count + 2)) as u64;
         until("enough checkouts are complete and others are in flight", PROGRESS_TIMEOUT, || {
-            ready(completed.load(Relaxed) >= enough && runner.checkout.in_flight() >= IN_FLIGHT_MIN)
+            ready(completed.load(Relaxed) >= completed_min && runner.checkout.in_flight() >= IN_FLIGHT_MIN)
         })
         .await;
-        let product = rng.pick(&[&products.long, &products.short]);
+        let product = rng.pick(&[&products.long_hold, &products.short_hold]);
         let target = if number % 2 == 1 { KillTarget::Leader } else { KillTarget::Random };
         let cycle = KillCycle::run(cluster, &mut probe, &mut rng, product, target).await;
         cluster.timeline.record(format!("{cycle:?}; {} checkouts complete", completed.load(Relaxed)));
@@ -213,12 +215,12 @@ async fn check_alarms(cluster: &Cluster, final_state: &FinalState) {
 }
 
 /// Checks that resending a granted reservation request replays its result.
-async fn check_attempt_replays(cluster: &Cluster, customers: &[Customer], final_state: &FinalState) {
+async fn check_reservation_replays(cluster: &Cluster, customers: &[Customer], final_state: &FinalState) {
     let mut violations = Vec::new();
     for (customer, record) in customers.iter().zip(&final_state.records) {
         let Some(reservation) = record.reservation() else { continue };
-        let response = cluster.api.call(1, &customer.attempt()).await;
-        if !(response.is_success() && response.replayed && response.text("id") == reservation) {
+        let response = cluster.api.call(1, &customer.reservation_request()).await;
+        if !(response.is_success() && response.is_replay && response.text("id") == reservation) {
             violations.push(format!(
                 "idempotency (I7): granted as {record:?}, but the resend returned {response:?}"
             ));

@@ -62,7 +62,7 @@ impl ScenarioCoverage {
     }
 
     /// Reports the scenarios that occurred too rarely.
-    pub(crate) fn missing(&self, is_long: bool) -> Vec<String> {
+    pub(crate) fn missing(&self, is_long_run: bool) -> Vec<String> {
         let (one, half) = (1, self.payments / 2);
         let required = [
             ("orders", self.orders, half),
@@ -70,10 +70,10 @@ impl ScenarioCoverage {
             ("failed captures", self.failed_captures, one),
             ("refunds", self.refunds_requested, self.payments / 10),
             ("restocked units", self.units_restocked, one),
-            ("refunds returned", self.refunds_returned, usize::from(is_long)),
+            ("refunds returned", self.refunds_returned, usize::from(is_long_run)),
             ("holds that outlasted their payment", self.still_held, one),
             ("expired holds", self.expired, one),
-            ("abandoned payments", self.abandoned, if is_long { self.payments / 50 } else { 0 }),
+            ("abandoned payments", self.abandoned, if is_long_run { self.payments / 50 } else { 0 }),
             ("forged events", self.forged_events_rejected, one),
             ("false events", self.false_events_accepted, one),
             ("kill cycles", self.kill_cycles, self.payments / PAYMENTS_PER_KILL_CYCLE),

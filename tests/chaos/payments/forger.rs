@@ -113,8 +113,8 @@ fn event(number: u64, kind: &str, intent: &Intent) -> String {
 fn sign(provider: &ProviderSimulator, intent: &Intent, event: &str, forgery: Forgery) -> String {
     let (secret, age) = match forgery {
         Forgery::WrongSecret => ("whsec_guessed", Duration::ZERO),
-        Forgery::Stale => (provider.secret(&intent.account), STALE_AGE),
-        Forgery::FalseContent => (provider.secret(&intent.account), Duration::ZERO),
+        Forgery::Stale => (provider.webhook_secret(&intent.account), STALE_AGE),
+        Forgery::FalseContent => (provider.webhook_secret(&intent.account), Duration::ZERO),
     };
     cluster::signature(secret, event, age)
 }

@@ -27,8 +27,8 @@ const REQUEST_FAULTS: [(&str, &str, f64); 11] = [
     ("stall_after", "milliseconds = 1500", 0.01),
 ];
 /// A step and a stall in milliseconds that exceeds the client's timeout for it. Used in short runs.
-const SHORT_STALL: (&str, u64) = ("create", 21_000);
-const LONG_STALLS: [(&str, u64); 5] =
+const SHORT_RUN_STALL: (&str, u64) = ("create", 21_000);
+const LONG_RUN_STALLS: [(&str, u64); 5] =
     [("create", 21_000), ("confirm", 61_000), ("capture", 81_000), ("cancel", 81_000), ("refund", 81_000)];
 
 /// Faults that change the result of a call, as (kind, options, probability).
@@ -70,10 +70,10 @@ pub(crate) struct ProviderFaults {
 impl ProviderFaults {
     /// Generates the faults for a seed. A long run adds stalls beyond the client's timeout for every write
     /// step.
-    pub(crate) fn new(seed: u64, is_long: bool) -> ProviderFaults {
+    pub(crate) fn new(seed: u64, is_long_run: bool) -> ProviderFaults {
         let mut faults = ProviderFaults { rules: Vec::new() };
         faults.add_expired_authorizations();
-        faults.add_stalls(is_long);
+        faults.add_stalls(is_long_run);
         let mut rng = TestRng::new(seed, u64::MAX - 1);
         for (kind, options, _) in REQUEST_FAULTS {
             for step in WRITE_STEPS {
@@ -105,10 +105,10 @@ impl ProviderFaults {
         self.add("delay_before", "capture", format!("{every}milliseconds = 3000"));
     }
 
-    fn add_stalls(&mut self, is_long: bool) {
-        let stalls: &[(&str, u64)] = if is_long { &LONG_STALLS } else { &[SHORT_STALL] };
+    fn add_stalls(&mut self, is_long_run: bool) {
+        let stalls: &[(&str, u64)] = if is_long_run { &LONG_RUN_STALLS } else { &[SHORT_RUN_STALL] };
         // A short run stalls its first calls, so that it does not end by waiting for a stall that began late.
-        let probability = if is_long || is_full_size() { 0.02 } else { 1.0 };
+        let probability = if is_long_run || is_full_size() { 0.02 } else { 1.0 };
         for &(step, ms) in stalls {
             for kind in ["stall_before", "stall_after"] {
                 let options = format!("times = 2\nprobability = {probability:.2}\nmilliseconds = {ms}");
@@ -136,11 +136,11 @@ impl ProviderFaults {
         &self,
         provider: &ProviderSimulator,
     ) -> BTreeMap<(&'static str, &'static str), u64> {
-        let mut all = BTreeMap::new();
+        let mut counts = BTreeMap::new();
         for (rule, count) in self.rules.iter().zip(provider.fault_counts()) {
-            *all.entry((rule.kind, rule.step)).or_default() += count;
+            *counts.entry((rule.kind, rule.step)).or_default() += count;
         }
-        all
+        counts
     }
 
     /// Reports the required faults that never fired.
@@ -149,8 +149,8 @@ impl ProviderFaults {
         let request_faults =
             REQUEST_FAULTS.iter().flat_map(|(kind, _, _)| WRITE_STEPS.map(|step| (*kind, step)));
         let others = OUTCOME_FAULTS.iter().chain(&WEBHOOK_FAULTS).map(|(kind, _, _)| (*kind, ""));
-        let all = request_faults.chain(others).chain([("hold_ends", "confirm")]);
-        let missing = all.filter(|key| fire_counts.get(key).is_none_or(|times| *times == 0));
+        let required = request_faults.chain(others).chain([("hold_ends", "confirm")]);
+        let missing = required.filter(|key| fire_counts.get(key).is_none_or(|times| *times == 0));
         missing.map(|key| format!("fault never fired: {key:?}")).collect()
     }
 }

@@ -45,8 +45,8 @@ impl BuyerSession {
 pub(crate) struct AbandonedPayment {
     /// Start of the last poll at which the payment could still be authorized. `last_paying_at` is the start
     /// of the last poll that returned `paying`.
-    pub(crate) last_payable: SystemTime,
-    pub(crate) last_paying: SystemTime,
+    pub(crate) last_payable_at: SystemTime,
+    pub(crate) last_paying_at: SystemTime,
 }
 
 /// Runs buyer sessions against a cluster.
@@ -111,7 +111,7 @@ impl SessionRunner {
         let poll_request =
             ApiRequest::get(format!("/v1/reservations/{reservation}")).buyer(&session.record.buyer);
         let started_at = SystemTime::now();
-        let mut observed = AbandonedPayment { last_payable: started_at, last_paying: started_at };
+        let mut observed = AbandonedPayment { last_payable_at: started_at, last_paying_at: started_at };
         for node in NODES.into_iter().cycle() {
             let now = SystemTime::now();
             let Some(response) = self.api.send_with_retry(node, &poll_request).await.response else {
@@ -122,9 +122,9 @@ impl SessionRunner {
             }
             let waited = now.duration_since(started_at).unwrap_or_default();
             assert!(waited < ABANDONED_TIMEOUT, "abandoned payment did not end: {response:?}");
-            observed.last_paying = now;
+            observed.last_paying_at = now;
             if is_payable(&response.body) {
-                observed.last_payable = now;
+                observed.last_payable_at = now;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

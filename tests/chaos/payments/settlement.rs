@@ -48,7 +48,7 @@ impl SettlementReader<'_> {
         let tomorrow = SystemTime::now() + Duration::from_secs(86_400);
         let transitions = ledger.iter().flat_map(|intent| &intent.refund_transitions).copied();
         let (long_running, soon): (Vec<SystemTime>, Vec<SystemTime>) =
-            transitions.partition(|at| *at > tomorrow);
+            transitions.partition(|time| *time > tomorrow);
         let long_running = long_running.len() as u64;
         if !soon.is_empty() {
             pending.push(format!("refunds will change status at {soon:?}"));
@@ -71,8 +71,8 @@ impl SettlementReader<'_> {
     }
 
     async fn orders(&self, node: u64) -> Option<Vec<Order>> {
-        let mut all = list_orders(self.api, node, &self.products.long).await?;
-        all.extend(list_orders(self.api, node, &self.products.short).await?);
+        let mut all = list_orders(self.api, node, &self.products.long_hold).await?;
+        all.extend(list_orders(self.api, node, &self.products.short_hold).await?);
         Some(all)
     }
 
@@ -82,18 +82,18 @@ impl SettlementReader<'_> {
         let orders: HashMap<&str, &Order> = orders.iter().map(|order| (order.id.as_str(), order)).collect();
         let mut intent_created_at: HashMap<String, SystemTime> = HashMap::new();
         for intent in self.provider.ledger() {
-            let last = intent_created_at.entry(intent.reservation).or_insert(intent.created);
-            *last = intent.created.max(*last);
+            let latest = intent_created_at.entry(intent.reservation).or_insert(intent.created_at);
+            *latest = intent.created_at.max(*latest);
         }
-        let returned = self.returned_refunds().await;
+        let returned = self.reservations_with_returned_refund().await;
         let mut state = FinalState { returned_refunds: returned.len(), ..FinalState::default() };
         let has_alarm =
             |session: &&BuyerSession| session.record.reservation().is_some_and(|id| returned.contains(id));
-        let (restocking, alarm_count) =
+        let (restocking_count, alarm_count) =
             (sessions.iter().filter(has_alarm).filter(|session| session.restocks()).count(), returned.len());
-        if restocking != alarm_count {
+        if restocking_count != alarm_count {
             state.violations.push(format!(
-                "charges and orders (I5): {alarm_count} refund_returned alarms, but only {restocking} are for restocking refunds"
+                "charges and orders (I5): {alarm_count} refund_returned alarms, but only {restocking_count} are for restocking refunds"
             ));
         }
         for session in sessions {
@@ -139,8 +139,8 @@ impl SettlementReader<'_> {
         reservation_json: &Value,
         returned: &HashSet<String>,
     ) -> Option<HoldState> {
-        let is_past_expiry =
-            timestamp(reservation_json, "expires_at").is_some_and(|end| SystemTime::now() > end);
+        let is_past_expiry = timestamp(reservation_json, "expires_at")
+            .is_some_and(|expires_at| SystemTime::now() > expires_at);
         match (&session.record.hold_state, reservation_json["status"].as_str()?) {
             (HoldState::Paid { order: id }, "paid") => {
                 let is_returned = returned.contains(&order?.reservation);
@@ -161,7 +161,7 @@ impl SettlementReader<'_> {
     }
 
     /// Returns the ids of reservations whose units were restocked by a refund that later failed.
-    async fn returned_refunds(&self) -> HashSet<String> {
+    async fn reservations_with_returned_refund(&self) -> HashSet<String> {
         let audit = self.api.audit(NODES[0]).await.expect("node responds");
         let alarms = audit["payments"]["open_alarms"].as_array().cloned().unwrap_or_default();
         let returned = alarms.iter().filter(|alarm| alarm["alarm"] == "refund_returned");
@@ -192,7 +192,7 @@ impl FinalState {
             return;
         };
         let is_late = |order: &Order| {
-            timestamp(reservation_json, "expires_at").is_some_and(|end| order.created_at > end)
+            timestamp(reservation_json, "expires_at").is_some_and(|expires_at| order.created_at > expires_at)
         };
         self.late_orders += usize::from(order.is_some_and(is_late));
         self.timings.push(PaymentTiming {
@@ -201,8 +201,8 @@ impl FinalState {
             release_by,
             intent_created_at,
             ordered_at: order.map(|order| order.created_at),
-            last_payable: session.abandoned.map(|abandoned| abandoned.last_payable),
-            last_paying: session.abandoned.map(|abandoned| abandoned.last_paying),
+            last_payable_at: session.abandoned.map(|abandoned| abandoned.last_payable_at),
+            last_paying_at: session.abandoned.map(|abandoned| abandoned.last_paying_at),
         });
     }
 }

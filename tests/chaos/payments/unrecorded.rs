@@ -205,9 +205,9 @@ async fn run_scenario(
 }
 
 /// Waits until another leader has repeated the call and no payment tasks remain.
-async fn wait_for_takeover(cluster: &Cluster, old_leader: u64, scenario: &StepScenario, before: u64) {
+async fn wait_for_takeover(cluster: &Cluster, old_leader: u64, scenario: &StepScenario, calls_before: u64) {
     until(&format!("another leader repeats the {}", scenario.step), WAIT_TIMEOUT, || async move {
-        call_count(cluster, old_leader, scenario).await.is_some_and(|now| now > before)
+        call_count(cluster, old_leader, scenario).await.is_some_and(|calls| calls > calls_before)
     })
     .await;
     cluster.api.wait_for_payment_tasks(&cluster.others(old_leader), 0, SETTLE_TIMEOUT).await;

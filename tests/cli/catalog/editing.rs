@@ -22,10 +22,10 @@ async fn input_is_accepted_as_merchants_write_it() {
     assert_eq!(product["opens_at"], "2130-01-01T09:00:00.000Z");
     assert_eq!(shop.json("product update bell --hold-seconds 10m")["hold_seconds"], 600);
 
-    let local = "product update bell --timezone Europe/Berlin --opens-at";
-    shop.expect(&format!("{local} '2130-07-01 10:00'"), 0, "2130-07-01T08:00:00.000Z");
-    shop.expect(&format!("{local} '2030-03-31 02:30'"), 2, "does not exist");
-    shop.expect(&format!("{local} '2030-10-27 02:30'"), 2, "occurs twice");
+    let set_local_time = "product update bell --timezone Europe/Berlin --opens-at";
+    shop.expect(&format!("{set_local_time} '2130-07-01 10:00'"), 0, "2130-07-01T08:00:00.000Z");
+    shop.expect(&format!("{set_local_time} '2030-03-31 02:30'"), 2, "does not exist");
+    shop.expect(&format!("{set_local_time} '2030-10-27 02:30'"), 2, "occurs twice");
     shop.expect("product update bell --opens-at '2130-07-01 10:00'", 2, "--timezone");
     shop.expect("product update bell --currency eru", 0, "eru is not an ISO 4217 currency");
 
@@ -79,12 +79,16 @@ async fn a_shown_product_can_be_edited_and_put() {
     for ((old, new), encode) in
         [("Bell", "Horn"), ("Horn", "Gong"), ("Gong", "Bell")].into_iter().zip(encodings)
     {
-        let file = shop.file(encode(show().replace(old, new)));
+        let file = shop.write_file(encode(show().replace(old, new)));
         let product = shop.json(&format!("product put bell --file {file}"));
         assert_eq!([&product["name"], &product["sku"], &product["status"]], [new, "B", "paused"]);
     }
     let shown = show();
-    shop.expect(&format!("product put bell --price 1 --file {}", shop.file(shown)), 2, "cannot be used with");
+    shop.expect(
+        &format!("product put bell --price 1 --file {}", shop.write_file(shown)),
+        2,
+        "cannot be used with",
+    );
 }
 
 #[tokio::test]
@@ -128,7 +132,7 @@ async fn a_shown_product_cannot_undo_an_edit_or_overwrite_another_product() {
     let shop = Shop::start(1).await;
     let shown = shop.json(&format!("product put bell {FIELDS} --sku B")).to_string();
     shop.json(&format!("product put horn {FIELDS} --sku H"));
-    let file = shop.file(&shown);
+    let file = shop.write_file(&shown);
     shop.expect(&format!("product put horn --file {file}"), 2, "horn already exists");
     shop.expect(&format!("product put horn --if-match 1 --file {file}"), 2, "horn already exists");
     assert_eq!(shop.json("product show horn")["sku"], "H");
@@ -139,10 +143,10 @@ async fn a_shown_product_cannot_undo_an_edit_or_overwrite_another_product() {
     assert_eq!(shop.json(&format!("product put bell --if-match * --file {file}"))["status"], "open");
 
     let open = shop.json("product show bell").to_string();
-    let file = shop.file(open.replace("\"open\"", "\"paused\""));
+    let file = shop.write_file(open.replace("\"open\"", "\"paused\""));
     for id in ["bell", "copy"] {
         assert_eq!(shop.json(&format!("product put {id} --file {file}"))["status"], "paused");
     }
-    let file = shop.file(shop.json("product show bell").to_string().replace("\"paused\"", "\"open\""));
+    let file = shop.write_file(shop.json("product show bell").to_string().replace("\"paused\"", "\"open\""));
     shop.expect(&format!("product put bell --file {file}"), 0, "bell stays paused");
 }

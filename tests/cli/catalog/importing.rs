@@ -32,18 +32,19 @@ async fn an_import_validates_first_and_can_be_repeated() {
         let product = shop.json("product show trail-runner.42");
         json!([product["price"]["amount"], product["current_stock"]["total"], product["status"]])
     };
-    let sheet = format!("product import {}", shop.file("sku;price;stock\nTrail Runner - 42;99,50;3\n"));
-    shop.expect(&format!("{sheet} --dry-run"), 0, "price: 129.00 EUR -> 99.50 EUR");
-    shop.expect(&sheet, 0, "existing stock is left unchanged");
+    let import_sheet =
+        format!("product import {}", shop.write_file("sku;price;stock\nTrail Runner - 42;99,50;3\n"));
+    shop.expect(&format!("{import_sheet} --dry-run"), 0, "price: 129.00 EUR -> 99.50 EUR");
+    shop.expect(&import_sheet, 0, "existing stock is left unchanged");
     assert_eq!(state(), json!([9950, 20, "scheduled"]));
-    shop.expect(&format!("{sheet} --stock-is on-hand"), 0, "1 updated");
+    shop.expect(&format!("{import_sheet} --stock-is on-hand"), 0, "1 updated");
     assert_eq!(state(), json!([9950, 3, "scheduled"]));
     shop.expect(&format!("{import} --stock-is total"), 0, "1 updated");
     assert_eq!(state(), json!([12900, 20, "scheduled"]));
 
-    let shown = shop.file(shop.json("product show trail-runner.42").to_string());
+    let shown = shop.write_file(shop.json("product show trail-runner.42").to_string());
     shop.expect(&format!("product import {shown}"), 0, "1 unchanged");
-    let longest = shop.file(format!("sku,description\nTENT/2P,{}\n", "語".repeat(20_000)));
+    let longest = shop.write_file(format!("sku,description\nTENT/2P,{}\n", "語".repeat(20_000)));
     shop.expect(&format!("product import {longest}"), 0, "1 updated");
 }
 
@@ -52,11 +53,12 @@ async fn an_import_validates_first_and_can_be_repeated() {
 async fn proxy(shop: &Shop, fault: fn(&str, u32) -> Option<StatusCode>) -> String {
     let node = shop.cluster.nodes[0].http;
     let client = http_client_builder().build().expect("a client");
-    let attempts = Arc::new(Mutex::new(HashMap::new()));
+    let send_counts = Arc::new(Mutex::new(HashMap::new()));
     let forward = move |request: Parts, body: Bytes| async move {
         let key = (request.method.clone(), request.uri.clone());
-        let attempt = *attempts.lock().expect("not poisoned").entry(key).and_modify(|n| *n += 1).or_insert(1);
-        let fault = fault(request.uri.path(), attempt).filter(|_| request.method != "GET");
+        let send_count =
+            *send_counts.lock().expect("not poisoned").entry(key).and_modify(|n| *n += 1).or_insert(1);
+        let fault = fault(request.uri.path(), send_count).filter(|_| request.method != "GET");
         if let Some(status) = fault.filter(|status| *status != StatusCode::GATEWAY_TIMEOUT) {
             return (status, Bytes::new());
         }
@@ -74,7 +76,7 @@ async fn proxy(shop: &Shop, fault: fn(&str, u32) -> Option<StatusCode>) -> Strin
 #[tokio::test(flavor = "multi_thread")]
 async fn rate_limits_and_lost_responses_are_retried() {
     let mut shop = Shop::start(1).await;
-    shop.urls = proxy(&shop, |_, attempt| match attempt {
+    shop.urls = proxy(&shop, |_, send_count| match send_count {
         1 => Some(StatusCode::TOO_MANY_REQUESTS),
         2 => Some(StatusCode::GATEWAY_TIMEOUT),
         _ => None,
@@ -82,7 +84,7 @@ async fn rate_limits_and_lost_responses_are_retried() {
     .await;
     shop.expect(&format!("{IMPORT} --payment none --skip-invalid"), 0, "7 created");
     shop.expect(
-        &format!("product import {} --stock-is total", shop.file("sku,price,stock\nTENT/2P,999,8\n")),
+        &format!("product import {} --stock-is total", shop.write_file("sku,price,stock\nTENT/2P,999,8\n")),
         0,
         "1 updated",
     );
@@ -93,8 +95,8 @@ async fn rate_limits_and_lost_responses_are_retried() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_run_finishes_an_interrupted_import() {
     let mut shop = Shop::start(1).await;
-    shop.urls = proxy(&shop, |path, attempt| {
-        (path.ends_with(".42") && attempt == 1).then_some(StatusCode::INTERNAL_SERVER_ERROR)
+    shop.urls = proxy(&shop, |path, send_count| {
+        (path.ends_with(".42") && send_count == 1).then_some(StatusCode::INTERNAL_SERVER_ERROR)
     })
     .await;
     let import = format!("{IMPORT} --payment none --skip-invalid --opens-at 2130-01-01T00:00Z");

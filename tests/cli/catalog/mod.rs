@@ -37,11 +37,11 @@ impl Shop {
 
     /// Runs a command, and asserts its exit status and that stdout or stderr contains `expected`.
     #[track_caller]
-    fn expect(&self, line: &str, status: i32, words: &str) -> CliOutput {
+    fn expect(&self, line: &str, status: i32, expected: &str) -> CliOutput {
         let run = self.run(line);
         let output = format!("{}{}", run.stdout, run.stderr);
         assert!(
-            run.status == status && output.contains(words),
+            run.status == status && output.contains(expected),
             "`{line}` exited with {}:\n{output}",
             run.status
         );
@@ -54,7 +54,7 @@ impl Shop {
     }
 
     /// Writes a file and returns its quoted path.
-    fn file(&self, content: impl AsRef<[u8]>) -> String {
+    fn write_file(&self, content: impl AsRef<[u8]>) -> String {
         let path = self.cluster.file("input");
         std::fs::write(&path, content).expect("written");
         format!("'{}'", path.display())

@@ -9,34 +9,37 @@ fn with_jwt(settings: &str) -> String {
 #[test]
 fn jwt_settings_are_validated() {
     let dir = tempfile::tempdir().expect("create temp dir");
-    let key = |name: &str, content: &str| {
+    let keys_setting = |name: &str, content: &str| {
         let path = dir.path().join(name);
         std::fs::write(&path, content).expect("write file");
         format!("keys = \"{}\"", path_str(&path))
     };
     let secret = "c2VjcmV0LXNlY3JldC1zZWNyZXQtc2VjcmV0LXNlY3JldA";
     let jwks = format!("{{\"keys\": [{{\"kty\": \"oct\", \"k\": \"{secret}\"}}]}}");
-    let short = jwks.replace(secret, "c2VjcmV0");
+    let short_key_jwks = jwks.replace(secret, "c2VjcmV0");
     let cases: &[(String, &[&str])] = &[
         (with_jwt(""), &["cluster.toml:4", "`auth.jwt.keys` or `auth.jwt.secrets`"]),
         (
             with_jwt("keys = \"none.json\""),
             &["cluster.toml:6", "`auth.jwt.keys`", "none.json: cannot be read"],
         ),
-        (with_jwt(&key("empty", "")), &["cluster.toml:6", "neither a JWKS", "-----BEGIN PUBLIC KEY-----"]),
-        (with_jwt(&key("short", &short)), &["cluster.toml:6", "key number 1 is malformed"]),
+        (
+            with_jwt(&keys_setting("empty", "")),
+            &["cluster.toml:6", "neither a JWKS", "-----BEGIN PUBLIC KEY-----"],
+        ),
+        (with_jwt(&keys_setting("short", &short_key_jwks)), &["cluster.toml:6", "key number 1 is malformed"]),
         (
             with_jwt("secrets = [\"four\"]"),
             &["cluster.toml:6", "4 bytes", "at least 32", "openssl rand -hex 32"],
         ),
         (with_jwt("issuers = [\"\"]\nsecrets = [\"four\"]"), &["cluster.toml:7", "4 bytes"]),
         (
-            with_jwt(&format!("issuers = \"id.example\"\n{}", key("good", &jwks))),
+            with_jwt(&format!("issuers = \"id.example\"\n{}", keys_setting("good", &jwks))),
             &["cluster.toml:6", "`auth.jwt.issuers` cannot be \"id.example\"", "a list"],
         ),
         (with_jwt("leeway = \"1h\"\nsecrets = []"), &["cluster.toml:4", "`auth.jwt.keys`"]),
         (
-            with_jwt(&format!("leeway = \"1h\"\n{}", key("good", &jwks))),
+            with_jwt(&format!("leeway = \"1h\"\n{}", keys_setting("good", &jwks))),
             &["cluster.toml:6", "\"0s\" to \"5m\""],
         ),
         (with_jwt("key = \"a\""), &["nearest is `auth.jwt.keys`"]),
@@ -44,7 +47,7 @@ fn jwt_settings_are_validated() {
     assert_rejected(cases, &["c2VjcmV0", "four"]);
     let valid = with_jwt(&format!(
         "{}\nsecrets = [\"{secret}\"]\nissuers = [\"https://id.example/\"]",
-        key("good", &jwks)
+        keys_setting("good", &jwks)
     ));
     let run = check(&valid, &[]);
     assert_eq!(run.status, 0, "{}", run.stderr);

@@ -92,9 +92,9 @@ fn with_account(settings: &str) -> String {
 }
 
 /// Returns `VALID` with the first occurrence of `pattern` replaced.
-fn replaced(pattern: &str, other: &str) -> String {
+fn replaced(pattern: &str, replacement: &str) -> String {
     assert!(VALID.contains(pattern), "{pattern}");
-    VALID.replacen(pattern, other, 1)
+    VALID.replacen(pattern, replacement, 1)
 }
 
 /// Returns `VALID` with a section that starts on line 3.
@@ -149,9 +149,9 @@ fn errors_report_line_and_expected_value() {
         ),
         (
             with_account(&format!(
-                "{one}[[payment.account]]\n{other}",
+                "{one}[[payment.account]]\n{replacement}",
                 one = VALID_ACCOUNT.replace("sk-secret", secret),
-                other = VALID_ACCOUNT.replace("sk-secret", secret).replace("\"eu\"", "\"us\"")
+                replacement = VALID_ACCOUNT.replace("sk-secret", secret).replace("\"eu\"", "\"us\"")
             )),
             &["payment accounts eu and us have the same secret_key", "leave one of them out"],
         ),

@@ -110,13 +110,13 @@ impl Api {
     }
 
     /// Retries a request across the nodes until the response is definite or time runs out.
-    pub async fn send_with_retry(&self, first: u64, request: &ApiRequest) -> RetryResult {
-        self.client.send_with_retry(first, request, RETRY_TIMEOUT).await
+    pub async fn send_with_retry(&self, first_node: u64, request: &ApiRequest) -> RetryResult {
+        self.client.send_with_retry(first_node, request, RETRY_TIMEOUT).await
     }
 
     /// Like [`Api::send_with_retry`], but returns the definite response and panics if there is none.
-    pub async fn call(&self, first: u64, request: &ApiRequest) -> ApiResponse {
-        let RetryResult { response, failures, .. } = self.send_with_retry(first, request).await;
+    pub async fn call(&self, first_node: u64, request: &ApiRequest) -> ApiResponse {
+        let RetryResult { response, failures, .. } = self.send_with_retry(first_node, request).await;
         response.unwrap_or_else(|| panic!("no definite response to {request:?}: {failures:?}"))
     }
 

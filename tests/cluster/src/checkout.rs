@@ -83,7 +83,7 @@ pub struct Customer {
     pub product: String,
     pub buyer: String,
     /// Whether the customer reserves and pays in one request instead of two.
-    pub single_request: bool,
+    pub is_single_request: bool,
     pub cards: Vec<Card>,
 }
 
@@ -91,12 +91,12 @@ impl Customer {
     /// Creates a customer that reserves and pays in separate requests.
     pub fn new(product: &str, number: usize, cards: &[Card]) -> Customer {
         let (product, buyer) = (product.to_owned(), format!("customer-{number}"));
-        Customer { product, buyer, single_request: false, cards: cards.to_vec() }
+        Customer { product, buyer, is_single_request: false, cards: cards.to_vec() }
     }
 
     /// Makes the customer reserve and pay in one request.
     pub fn single_request(self) -> Customer {
-        Customer { single_request: true, ..self }
+        Customer { is_single_request: true, ..self }
     }
 
     fn key(&self) -> String {
@@ -104,8 +104,8 @@ impl Customer {
     }
 
     /// Builds the customer's reservation or purchase request.
-    pub fn attempt(&self) -> ApiRequest {
-        let (route, mut body) = match self.cards.first().filter(|_| self.single_request) {
+    pub fn reservation_request(&self) -> ApiRequest {
+        let (route, mut body) = match self.cards.first().filter(|_| self.is_single_request) {
             Some(card) => ("purchases", card.to_json()),
             None => ("reservations", json!({})),
         };
@@ -180,8 +180,10 @@ impl Checkout {
     /// Runs one customer. `number` selects the customer's random stream.
     pub async fn run(&self, customer: &Customer, number: u64) -> AttemptRecord {
         let mut rng = TestRng::new(self.seed, number);
-        let result =
-            self.api.send_with_retry(rng.pick(&self.api.client.members()), &customer.attempt()).await;
+        let result = self
+            .api
+            .send_with_retry(rng.pick(&self.api.client.members()), &customer.reservation_request())
+            .await;
         let attempt = ReserveAttempt::new(&customer.product, &customer.buyer, customer.key());
         let mut record = AttemptRecord::new(attempt, &result);
         if let Some(reservation) = record.reservation().map(str::to_owned) {
@@ -193,7 +195,7 @@ impl Checkout {
     /// Tries the customer's cards in order until one is not declined.
     async fn pay(&self, customer: &Customer, reservation: &str, rng: &mut TestRng) -> HoldState {
         for (number, &card) in customer.cards.iter().enumerate() {
-            if number > 0 || !customer.single_request {
+            if number > 0 || !customer.is_single_request {
                 let request = customer.payment_request(reservation, number, card);
                 let result = self.api.send_with_retry(rng.pick(&self.api.client.members()), &request).await;
                 let status = result.response.as_ref().map(|response| response.status);
@@ -270,7 +272,7 @@ impl Checkout {
 
 /// Returns whether a reservation's `expires_at` has passed.
 fn is_past_expiry(reservation: &Value) -> bool {
-    timestamp(reservation, "expires_at").is_some_and(|end| SystemTime::now() > end)
+    timestamp(reservation, "expires_at").is_some_and(|expires_at| SystemTime::now() > expires_at)
 }
 
 /// The product of every [`CardSale`].
@@ -286,14 +288,18 @@ pub struct CardSale {
 
 impl CardSale {
     /// Starts a sale of `stock` units, with a fault script for the provider simulator.
-    pub async fn start(stock: u64, faults: &str) -> CardSale {
-        CardSale::start_with(Settings::with_provider(), stock, |_| faults.to_owned()).await
+    pub async fn start(stock: u64, fault_script: &str) -> CardSale {
+        CardSale::start_with(Settings::with_provider(), stock, |_| fault_script.to_owned()).await
     }
 
     /// Starts a sale with custom settings and a fault script derived from the test's seed.
-    pub async fn start_with(settings: Settings, stock: u64, faults: impl FnOnce(u64) -> String) -> CardSale {
+    pub async fn start_with(
+        settings: Settings,
+        stock: u64,
+        fault_script: impl FnOnce(u64) -> String,
+    ) -> CardSale {
         let mut cluster = Cluster::prepare(settings);
-        let provider = ProviderSimulator::start(&cluster, &faults(cluster.seed)).await;
+        let provider = ProviderSimulator::start(&cluster, &fault_script(cluster.seed)).await;
         cluster.start_all().await;
         cluster.api.put_product(&Product::new(PRODUCT, stock).with_provider_payment()).await;
         let sampler = StockSampler::start(&cluster.api, stock, || PRODUCT.to_owned());

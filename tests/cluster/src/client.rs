@@ -37,7 +37,7 @@ pub struct ApiRequest {
 pub struct ApiResponse {
     pub node: u64,
     pub status: u16,
-    pub replayed: bool,
+    pub is_replay: bool,
     pub body: Value,
 }
 
@@ -173,10 +173,10 @@ impl ClusterClient {
     pub async fn send(&self, node: u64, request: &ApiRequest) -> Result<ApiResponse, RequestFailure> {
         let response = self.build_request(node, request).send().await.map_err(to_failure)?;
         let status = response.status().as_u16();
-        let replayed = response.headers().get("idempotent-replayed").is_some_and(|value| value == "true");
+        let is_replay = response.headers().get("idempotent-replayed").is_some_and(|value| value == "true");
         let body = response.bytes().await.map_err(to_failure)?;
         let body = serde_json::from_slice(&body).unwrap_or(Value::Null);
-        Ok(ApiResponse { node, status, replayed, body })
+        Ok(ApiResponse { node, status, is_replay, body })
     }
 
     /// Sends a request once and returns the raw body, or `None` unless the status is 2xx.
@@ -187,7 +187,12 @@ impl ClusterClient {
 
     /// Sends a request to each node in turn, starting at `first_node`, until the response is definite or
     /// `timeout` has passed.
-    pub async fn send_with_retry(&self, first: u64, request: &ApiRequest, timeout: Duration) -> RetryResult {
+    pub async fn send_with_retry(
+        &self,
+        first_node: u64,
+        request: &ApiRequest,
+        timeout: Duration,
+    ) -> RetryResult {
         let started_at = Instant::now();
         let mut result = RetryResult {
             response: None,
@@ -198,8 +203,8 @@ impl ClusterClient {
             first_unavailable_at: None,
             failures: Vec::new(),
         };
-        let start = self.nodes.iter().position(|(id, _)| *id == first).unwrap_or(0);
-        for (node, _) in self.nodes.iter().cycle().skip(start) {
+        let start_index = self.nodes.iter().position(|(id, _)| *id == first_node).unwrap_or(0);
+        for (node, _) in self.nodes.iter().cycle().skip(start_index) {
             result.sends += 1;
             match self.send(*node, request).await {
                 Ok(response) if response.is_definite() => {

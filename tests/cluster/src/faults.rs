@@ -94,7 +94,7 @@ impl Cluster {
     /// Starts a node that is expected to exit on its own, and waits for the exit.
     pub async fn start_expecting_exit(&mut self, node: u64) -> CliOutput {
         self.timeline.record(format!("start {node}, expecting it to exit"));
-        let config = self.config();
+        let config = self.config_path();
         self.node(node).run_until_exit(&config).await
     }
 

@@ -14,7 +14,7 @@ pub struct Intent {
     /// Reservation id from the intent's metadata.
     pub reservation: String,
     pub status: IntentStatus,
-    pub created: SystemTime,
+    pub created_at: SystemTime,
     /// Number of charges, including failed ones. `refunds` also includes failures.
     pub charges: usize,
     pub refunds: usize,
@@ -22,7 +22,7 @@ pub struct Intent {
     /// Total of the refunds that succeeded and have not failed since.
     pub refunded: i64,
     /// Total of the pending refunds.
-    pub refunding: i64,
+    pub pending_refunds: i64,
     /// Times at which pending or succeeded refunds are scheduled to change status.
     pub refund_transitions: Vec<SystemTime>,
 }
@@ -41,12 +41,12 @@ impl Intent {
             number: intent.order,
             reservation: intent.metadata.get("reservation").cloned().unwrap_or_default(),
             status: intent.status,
-            created: SystemTime::UNIX_EPOCH + Duration::from_secs(intent.created.unsigned_abs()),
+            created_at: SystemTime::UNIX_EPOCH + Duration::from_secs(intent.created.unsigned_abs()),
             charges: intent.charges.len(),
             refunds: intent.refunds.len(),
             captured: intent.captured,
             refunded: intent.refunded,
-            refunding: pending.map(|refund| refund.amount).sum(),
+            pending_refunds: pending.map(|refund| refund.amount).sum(),
             refund_transitions: intent
                 .refunds
                 .iter()
@@ -66,7 +66,7 @@ impl Intent {
     }
 
     /// Returns the captured amount minus refunds.
-    pub fn net(&self) -> i64 {
+    pub fn net_captured(&self) -> i64 {
         self.captured - self.refunded
     }
 
@@ -89,12 +89,12 @@ pub(crate) fn test_intent(reservation: &str, status: IntentStatus, captured: i64
         number: 1,
         reservation: reservation.to_owned(),
         status,
-        created: SystemTime::UNIX_EPOCH,
+        created_at: SystemTime::UNIX_EPOCH,
         charges: 1,
         refunds: usize::from(refunded > 0),
         captured,
         refunded,
-        refunding: 0,
+        pending_refunds: 0,
         refund_transitions: Vec::new(),
     }
 }

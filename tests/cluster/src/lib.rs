@@ -1,6 +1,5 @@
 //! Test harness for clusters of real processes: process control, fault injection, load generation and
 //! invariant checks.
-#![allow(missing_docs, reason = "field names of test types are self-explanatory")]
 
 mod api;
 mod checkout;

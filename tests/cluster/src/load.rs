@@ -72,7 +72,7 @@ struct Shared {
     on_sale: Mutex<String>,
     /// Number of restocks so far. Locked while the next product is created.
     restocks: tokio::sync::Mutex<u64>,
-    stopping: AtomicBool,
+    is_stopping: AtomicBool,
     skip_pauses: AtomicBool,
     next_buyer: AtomicU64,
     granted: AtomicU64,
@@ -92,7 +92,7 @@ impl BuyerLoad {
             on_sale: Mutex::new(product.id.clone()),
             first_product: product,
             restocks: tokio::sync::Mutex::default(),
-            stopping: AtomicBool::new(false),
+            is_stopping: AtomicBool::new(false),
             skip_pauses: AtomicBool::new(false),
             next_buyer: AtomicU64::new(0),
             granted: AtomicU64::new(0),
@@ -115,8 +115,8 @@ impl BuyerLoad {
     }
 
     /// Waits until `units` more have been granted.
-    pub async fn wait_for_grants(&self, more: u64) {
-        self.wait_for_total_grants(self.shared.granted.load(Relaxed) + more).await;
+    pub async fn wait_for_grants(&self, units: u64) {
+        self.wait_for_total_grants(self.shared.granted.load(Relaxed) + units).await;
     }
 
     /// Waits until `units` have been granted in total.
@@ -143,7 +143,7 @@ impl BuyerLoad {
     /// Stops starting buyers, waits for the active ones to finish, and returns the records of all reservation
     /// requests.
     pub async fn stop(self) -> Vec<AttemptRecord> {
-        self.shared.stopping.store(true, Relaxed);
+        self.shared.is_stopping.store(true, Relaxed);
         for buyer in self.buyers {
             buyer.await.expect("buyer task does not panic");
         }
@@ -169,7 +169,7 @@ impl Shared {
     }
 
     async fn run_buyers(self: Arc<Shared>) {
-        while !self.stopping.load(Relaxed) {
+        while !self.is_stopping.load(Relaxed) {
             let number = self.next_buyer.fetch_add(1, Relaxed);
             let product = self.on_sale();
             // Buyer ids are limited to 64 characters.
@@ -202,9 +202,9 @@ impl Shared {
     }
 
     /// Puts a new product on sale, unless another buyer has already replaced `sold_out_product`.
-    async fn restock(&self, sold_out: &str) {
+    async fn restock(&self, sold_out_product: &str) {
         let mut restocks = self.restocks.lock().await;
-        if self.on_sale() != sold_out {
+        if self.on_sale() != sold_out_product {
             return;
         }
         *restocks += 1;

@@ -79,7 +79,7 @@ impl Cluster {
     /// Starts a stopped node.
     pub fn start_node(&mut self, node: u64) {
         self.timeline.record(format!("start {node}"));
-        let config = self.config();
+        let config = self.config_path();
         self.node(node).start(&config);
     }
 
@@ -108,12 +108,12 @@ impl Cluster {
         let ports = Ports::find_free(slot.index);
         std::fs::write(directory.path().join("cluster.toml"), settings.to_toml(ports))
             .expect("file is written");
-        let ids = (1..=settings.nodes).chain(settings.spares.iter().copied());
+        let ids = (1..=settings.nodes).chain(settings.spare_nodes.iter().copied());
         let nodes = ids.map(|id| Node::new(id, ports.http(id), directory.path(), settings.extra_log_filter));
         let nodes: Vec<Node> = nodes.collect();
         let mut addresses: Vec<(u64, SocketAddr)> = nodes.iter().map(|node| (node.id, node.http)).collect();
         let mut tls_proxies = Vec::new();
-        if settings.tls {
+        if settings.has_tls {
             run_certs(&directory.path().join("cluster.toml"), &[]);
             for (_, address) in &mut addresses {
                 let proxy = TlsProxy::start(*address, directory.path().join(TLS_DIRECTORY).join("ca.crt"));
@@ -138,7 +138,7 @@ impl Cluster {
     }
 
     /// Returns the path of the configuration file.
-    pub fn config(&self) -> PathBuf {
+    pub fn config_path(&self) -> PathBuf {
         self.file("cluster.toml")
     }
 
@@ -150,7 +150,7 @@ impl Cluster {
     /// Rewrites the configuration with `settings` and new ports. Running nodes are unaffected.
     pub fn reconfigure_on_new_ports(&mut self, settings: &Settings) {
         self.ports = Ports::find_free(self.slot.index);
-        std::fs::write(self.config(), settings.to_toml(self.ports)).expect("file is written");
+        std::fs::write(self.config_path(), settings.to_toml(self.ports)).expect("file is written");
     }
 
     /// Writes a separate configuration in which `new` replaces `old`, and returns its path.
@@ -205,9 +205,9 @@ impl Cluster {
         let reload_counts =
             || self.nodes.iter().map(|node| node.log_count(RELOADED_MESSAGE)).collect::<Vec<_>>();
         let before = reload_counts();
-        run_certs(&self.config(), args);
+        run_certs(&self.config_path(), args);
         let all_reloaded =
-            || std::future::ready(reload_counts().iter().zip(&before).all(|(now, before)| now > before));
+            || std::future::ready(reload_counts().iter().zip(&before).all(|(count, before)| count > before));
         until("every node has reloaded its certificates", RELOAD_TIMEOUT, all_reloaded).await;
         self.timeline.record(format!("certificates: {args:?}"));
     }
@@ -215,13 +215,13 @@ impl Cluster {
     /// Returns a command that runs in the cluster's directory, with only the variables that point the CLI at
     /// `nodes`.
     pub fn command(&self, program: impl AsRef<Path>, nodes: &[u64]) -> Command {
-        let scheme = if self.settings.tls { "https" } else { "http" };
+        let scheme = if self.settings.has_tls { "https" } else { "http" };
         let urls: Vec<_> =
             nodes.iter().map(|&node| format!("{scheme}://{}", self.ports.http(node))).collect();
         let mut command = Command::new(program.as_ref());
         command.current_dir(self.directory.path()).env_clear();
         command.env("FLASHSALE_URL", urls.join(",")).env("FLASHSALE_TOKEN", ADMIN_TOKEN);
-        command.envs(self.settings.tls.then(|| ("FLASHSALE_CA", self.certificate_path("ca.crt"))));
+        command.envs(self.settings.has_tls.then(|| ("FLASHSALE_CA", self.certificate_path("ca.crt"))));
         command
     }
 

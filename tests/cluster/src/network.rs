@@ -100,8 +100,8 @@ impl ProxyNetwork {
                 let rng = TestRng::new(seed, 100 * from + to);
                 let shaper =
                     TrafficShaper { state: state.subscribe(), rng, fault_counts: Arc::clone(&fault_counts) };
-                let run = run(listener, ports.peer(to), shaper);
-                links.push(LinkProxy { from, to, address, state, task: tokio::spawn(run) });
+                let accept_loop = accept_connections(listener, ports.peer(to), shaper);
+                links.push(LinkProxy { from, to, address, state, task: tokio::spawn(accept_loop) });
             }
         }
         ProxyNetwork { links, fault_counts }
@@ -182,7 +182,7 @@ impl TrafficShaper {
 }
 
 /// Proxies every accepted connection to `to`. Aborting this task also closes them.
-async fn run(listener: TcpListener, to: SocketAddr, mut shaper: TrafficShaper) {
+async fn accept_connections(listener: TcpListener, to: SocketAddr, mut shaper: TrafficShaper) {
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
@@ -220,9 +220,9 @@ async fn relay(
     let mut write_shaper = shaper.clone();
     let read = async {
         let mut buffer = vec![0; CHUNK_BYTES];
-        while let Ok(bytes) = from.read(&mut buffer).await {
-            let Some(deliver_at) = shaper.delivery_time().filter(|_| bytes > 0) else { return };
-            if sender.send((deliver_at, buffer[..bytes].to_vec())).await.is_err() {
+        while let Ok(bytes_read) = from.read(&mut buffer).await {
+            let Some(deliver_at) = shaper.delivery_time().filter(|_| bytes_read > 0) else { return };
+            if sender.send((deliver_at, buffer[..bytes_read].to_vec())).await.is_err() {
                 return;
             }
         }

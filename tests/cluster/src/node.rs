@@ -28,7 +28,7 @@ const MILLIS_PER_TICK: u64 = 10;
 pub struct Node {
     pub id: u64,
     pub http: SocketAddr,
-    pub log: PathBuf,
+    pub log_path: PathBuf,
     /// Log filter directives added to the defaults.
     extra_log_filter: Option<&'static str>,
     /// Wrapper command and its arguments, or empty to run the binary directly.
@@ -44,7 +44,7 @@ impl Node {
         Node {
             id,
             http,
-            log: directory.join(format!("node-{id}.log")),
+            log_path: directory.join(format!("node-{id}.log")),
             extra_log_filter,
             launcher: Vec::new(),
             environment: Vec::new(),
@@ -55,7 +55,7 @@ impl Node {
     /// Starts the process.
     pub fn start(&mut self, config: &Path) {
         assert!(self.child.is_none(), "node {} is already running", self.id);
-        let log = OpenOptions::new().create(true).append(true).open(&self.log).expect("a log file");
+        let log = OpenOptions::new().create(true).append(true).open(&self.log_path).expect("a log file");
         let mut command = serve_command(&self.launcher, config, self.id, self.extra_log_filter);
         command.envs(self.environment.iter().cloned());
         let mut child = command.stderr(log).spawn().expect("binary starts");
@@ -148,13 +148,13 @@ impl Node {
     /// Starts the node and waits for it to exit on its own. Its stderr is returned instead of being appended
     /// to its log.
     pub async fn run_until_exit(&mut self, config: &Path) -> CliOutput {
-        let log = self.log.with_extension("failed-start.log");
+        let log_path = self.log_path.with_extension("failed-start.log");
         let (launcher, environment) = (self.launcher.clone(), self.environment.clone());
-        let mut temporary = Node { log, launcher, environment, child: None, ..*self };
+        let mut temporary = Node { log_path, launcher, environment, child: None, ..*self };
         temporary.start(config);
         let status = exit_code(temporary.wait_for_exit().await);
-        let stderr = std::fs::read_to_string(&temporary.log).expect("log file is readable");
-        std::fs::remove_file(&temporary.log).expect("log file still exists");
+        let stderr = std::fs::read_to_string(&temporary.log_path).expect("log file is readable");
+        std::fs::remove_file(&temporary.log_path).expect("log file still exists");
         CliOutput { status, stdout: String::new(), stderr }
     }
 
@@ -170,19 +170,19 @@ impl Node {
 
     /// Returns the last `lines` lines of the log.
     pub fn log_tail(&self, lines: usize) -> String {
-        let text = std::fs::read_to_string(&self.log).unwrap_or_default();
-        let all: Vec<&str> = text.lines().collect();
-        all[all.len().saturating_sub(lines)..].join("\n")
+        let text = std::fs::read_to_string(&self.log_path).unwrap_or_default();
+        let all_lines: Vec<&str> = text.lines().collect();
+        all_lines[all_lines.len().saturating_sub(lines)..].join("\n")
     }
 
     /// Returns the size of the log in bytes.
     pub fn log_bytes(&self) -> u64 {
-        std::fs::metadata(&self.log).map_or(0, |log| log.len())
+        std::fs::metadata(&self.log_path).map_or(0, |log| log.len())
     }
 
     /// Returns how many times `needle` occurs in the log.
     pub fn log_count(&self, needle: &str) -> usize {
-        std::fs::read_to_string(&self.log).unwrap_or_default().matches(needle).count()
+        std::fs::read_to_string(&self.log_path).unwrap_or_default().matches(needle).count()
     }
 
     /// Waits until the log contains `needle`.

@@ -13,11 +13,11 @@ pub struct Order {
     pub id: String,
     pub reservation: String,
     /// Id of the payment intent.
-    pub payment: String,
+    pub payment_id: String,
     pub amount: i64,
     pub refunded: i64,
     pub status: String,
-    pub capture: String,
+    pub capture_status: String,
     pub created_at: SystemTime,
 }
 
@@ -29,11 +29,11 @@ impl Order {
         Order {
             id: text("id"),
             reservation: text("reservation_id"),
-            payment: text("payment_id"),
+            payment_id: text("payment_id"),
             amount: amount("amount"),
             refunded: amount("refunded_amount"),
             status: text("status"),
-            capture: text("capture"),
+            capture_status: text("capture"),
             created_at: timestamp(order, "created_at").unwrap_or(SystemTime::UNIX_EPOCH),
         }
     }

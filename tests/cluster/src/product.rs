@@ -18,13 +18,13 @@ pub struct Product {
     pub stock: u64,
     pub hold_seconds: u64,
     pub max_per_buyer: u32,
-    pub payment: &'static str,
+    pub payment_mode: &'static str,
 }
 
 impl Product {
     /// Creates a product whose holds outlast the test.
     pub fn new(id: impl Into<String>, stock: u64) -> Product {
-        Product { id: id.into(), stock, hold_seconds: 3_600, max_per_buyer: 1, payment: "external" }
+        Product { id: id.into(), stock, hold_seconds: 3_600, max_per_buyer: 1, payment_mode: "external" }
     }
 
     /// Creates a product whose id starts with `name` and hashes to `shard`.
@@ -43,14 +43,14 @@ impl Product {
 
     /// Makes the product payable through the payment provider.
     pub fn with_provider_payment(self) -> Product {
-        Product { payment: "provider", ..self }
+        Product { payment_mode: "provider", ..self }
     }
 
     /// Returns the body of the `PUT` request.
     pub fn to_json(&self) -> Value {
         json!({
             "name": self.id, "price": {"amount": PRICE, "currency": "usd"}, "stock": self.stock,
-            "hold_seconds": self.hold_seconds, "max_per_buyer": self.max_per_buyer, "payment": self.payment,
+            "hold_seconds": self.hold_seconds, "max_per_buyer": self.max_per_buyer, "payment": self.payment_mode,
         })
     }
 }

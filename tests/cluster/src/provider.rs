@@ -25,7 +25,7 @@ const PRINTED_INTENTS_MAX: usize = 12;
 /// intents.
 pub struct ProviderSimulator {
     simulator: RunningSimulator,
-    secrets: BTreeMap<String, String>,
+    webhook_secrets: BTreeMap<String, String>,
 }
 
 impl ProviderSimulator {
@@ -38,19 +38,22 @@ impl ProviderSimulator {
             accounts: (1..=ACCOUNTS).map(Account::numbered).collect(),
             faults,
             // Retry quickly, so that a restarted node soon receives the webhooks it missed.
-            webhooks: WebhookOptions { first_retry: Duration::from_secs(1), ..WebhookOptions::default() },
+            webhooks: WebhookOptions {
+                first_retry_delay: Duration::from_secs(1),
+                ..WebhookOptions::default()
+            },
             ..Options::new(cluster.file("bank"))
         };
         let simulator = Simulator::start(options).await.expect("simulator port is free");
-        let (members, mut secrets) = (cluster.api.client.members(), BTreeMap::new());
+        let (members, mut webhook_secrets) = (cluster.api.client.members(), BTreeMap::new());
         for (number, account) in (1..).zip(simulator.accounts()) {
             let node = members[usize::from(number - 1) % members.len()];
             let url = format!("http://{}{PROVIDER_WEBHOOK_PATH}", cluster.ports.http(node));
             let secret = simulator.subscribe(account, url).expect("account belongs to the simulator");
             std::fs::write(cluster.file(&secret_file(number)), &secret).expect("file is written");
-            secrets.insert(account.id.clone(), secret);
+            webhook_secrets.insert(account.id.clone(), secret);
         }
-        ProviderSimulator { simulator, secrets }
+        ProviderSimulator { simulator, webhook_secrets }
     }
 
     /// Returns the intents of all accounts.
@@ -59,8 +62,8 @@ impl ProviderSimulator {
     }
 
     /// Returns the webhook signing secret of an account.
-    pub fn secret(&self, account: &str) -> &str {
-        &self.secrets[account]
+    pub fn webhook_secret(&self, account: &str) -> &str {
+        &self.webhook_secrets[account]
     }
 
     /// Returns the violations found by the simulator's own audit.
@@ -76,7 +79,7 @@ impl ProviderSimulator {
     /// Waits until no authorization is uncaptured and no refund is pending.
     pub async fn wait_until_settled(&self) {
         until("no uncaptured authorizations or pending refunds remain", SETTLE_TIMEOUT, || {
-            let is_pending = |intent: &Intent| intent.is_uncaptured() || intent.refunding > 0;
+            let is_pending = |intent: &Intent| intent.is_uncaptured() || intent.pending_refunds > 0;
             ready(!self.ledger().iter().any(is_pending))
         })
         .await;

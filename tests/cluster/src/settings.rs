@@ -33,14 +33,14 @@ pub struct Settings {
     /// Interval for rechecking succeeded refunds. Defaults to daily.
     pub refund_recheck: Option<&'static str>,
     /// URL that receives webhook events.
-    pub webhook: Option<String>,
+    pub webhook_url: Option<String>,
     /// URL of the outbound proxy. If set, the provider's host is `provider.invalid`, because loopback calls
     /// bypass the proxy.
-    pub proxy: Option<String>,
+    pub proxy_url: Option<String>,
     /// Ids of nodes that may join later.
-    pub spares: &'static [u64],
+    pub spare_nodes: &'static [u64],
     /// Whether client and peer connections use TLS.
-    pub tls: bool,
+    pub has_tls: bool,
     pub share: MachineShare,
 }
 
@@ -59,10 +59,10 @@ impl Default for Settings {
             limits: "",
             has_provider: false,
             refund_recheck: None,
-            webhook: None,
-            proxy: None,
-            spares: &[],
-            tls: false,
+            webhook_url: None,
+            proxy_url: None,
+            spare_nodes: &[],
+            has_tls: false,
             share: MachineShare::Half,
         }
     }
@@ -105,11 +105,14 @@ impl Settings {
         let Settings { name, segment_bytes, snapshot_log_bytes, limits, has_provider, .. } = self;
         let payment = if *has_provider { payment_section(self, ports) } else { String::new() };
         let tls = format!("\n[tls]\ndirectory = \"{TLS_DIRECTORY}\"\n");
-        let tls = if self.tls { &tls } else { "" };
-        let webhook = self.webhook.as_deref().map(webhook_section).unwrap_or_default();
-        let proxy =
-            self.proxy.as_ref().map(|url| format!("\n[outbound]\nproxy = \"{url}\"\n")).unwrap_or_default();
-        let insecure = self.proxy.is_some();
+        let tls = if self.has_tls { &tls } else { "" };
+        let webhook = self.webhook_url.as_deref().map(webhook_section).unwrap_or_default();
+        let proxy = self
+            .proxy_url
+            .as_ref()
+            .map(|url| format!("\n[outbound]\nproxy = \"{url}\"\n"))
+            .unwrap_or_default();
+        let insecure = self.proxy_url.is_some();
         let nodes: String = nodes.iter().map(|&node| node_section(ports, node)).collect();
         format!(
             "[cluster]\nname = \"{name}\"\ninsecure = {insecure}\n\n\
@@ -130,16 +133,16 @@ pub const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 
 /// Returns the `[payment]` configuration section that points the nodes at the simulator.
 fn payment_section(settings: &Settings, ports: Ports) -> String {
-    let host = if settings.proxy.is_some() { "provider.invalid" } else { "127.0.0.1" };
+    let host = if settings.proxy_url.is_some() { "provider.invalid" } else { "127.0.0.1" };
     let mut text = format!("\n[payment]\nbase_url = \"http://{host}:{}\"\n", ports.provider().port());
     text.extend(settings.refund_recheck.map(|interval| format!("refund_recheck = \"{interval}\"\n")));
     for number in 1..=ACCOUNTS {
         let account = Account::numbered(number);
-        let (secret, public, file) = (account.secret_key, account.publishable_key, secret_file(number));
+        let (secret, publishable, file) = (account.secret_key, account.publishable_key, secret_file(number));
         write!(
             text,
             "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
-             publishable_key = \"{public}\"\nwebhook_secrets = [\"file:{file}\"]\n"
+             publishable_key = \"{publishable}\"\nwebhook_secrets = [\"file:{file}\"]\n"
         )
         .expect("writing to a String cannot fail");
     }
@@ -179,8 +182,8 @@ impl Ports {
     /// node can bind its ports again.
     pub(crate) fn find_free(slot: u16) -> Ports {
         let base = PORT_MIN + PORTS_PER_SLOT * u64::from(slot);
-        let first = || base + RandomState::new().hash_one(0) % (PORTS_PER_SLOT - PORTS);
-        let mut candidates = (0..1_000).map(|_| Ports(first().try_into().expect("below 30000")));
+        let random_first_port = || base + RandomState::new().hash_one(0) % (PORTS_PER_SLOT - PORTS);
+        let mut candidates = (0..1_000).map(|_| Ports(random_first_port().try_into().expect("below 30000")));
         let all_free =
             |ports: &Ports| (0..PORTS).all(|offset| TcpListener::bind(ports.address(offset)).is_ok());
         candidates.find(all_free).expect("there are free ports")

@@ -15,7 +15,7 @@ const SMALL_WRITE_BYTES: usize = 4 << 10;
 /// dropped, so its contents survive node restarts.
 #[derive(Debug)]
 pub struct SmallDisk {
-    holder: Child,
+    namespace_holder: Child,
     directory: PathBuf,
 }
 
@@ -26,9 +26,10 @@ impl SmallDisk {
         let script = "mount -t tmpfs -o \"size=$1\" tmpfs \"$2\" && echo mounted && exec cat";
         let mut command = Command::new("unshare");
         command.args(["-Urm", "sh", "-c", script, "sh", size]).arg(directory);
-        let mut holder = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("unshare runs");
+        let mut namespace_holder =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("unshare runs");
         let mut line = String::new();
-        BufReader::new(holder.stdout.take().expect("piped"))
+        BufReader::new(namespace_holder.stdout.take().expect("piped"))
             .read_line(&mut line)
             .expect("stdout is readable");
         assert_eq!(
@@ -36,20 +37,20 @@ impl SmallDisk {
             "mounted",
             "this test needs user namespaces (`unshare -Urm`), to mount a tmpfs"
         );
-        SmallDisk { holder, directory: directory.to_owned() }
+        SmallDisk { namespace_holder, directory: directory.to_owned() }
     }
 
     /// Returns the wrapper command that runs a process in the disk's namespaces.
     pub fn launcher(&self) -> Vec<String> {
-        let holder = self.holder.id().to_string();
-        [NSENTER, "--preserve-credentials", "-U", "-m", "-t", &holder, "--"].map(str::to_owned).to_vec()
+        let pid = self.namespace_holder.id().to_string();
+        [NSENTER, "--preserve-credentials", "-U", "-m", "-t", &pid, "--"].map(str::to_owned).to_vec()
     }
 
     /// Fills all remaining space with a filler file.
     pub fn fill(&self) {
-        let mut filler = File::create(self.filler()).expect("filler file is created");
-        for step in [LARGE_WRITE_BYTES, SMALL_WRITE_BYTES] {
-            let zeros = vec![0; step];
+        let mut filler = File::create(self.filler_path()).expect("filler file is created");
+        for write_bytes in [LARGE_WRITE_BYTES, SMALL_WRITE_BYTES] {
+            let zeros = vec![0; write_bytes];
             let error = std::iter::repeat_with(|| filler.write_all(&zeros)).find_map(Result::err);
             assert_eq!(error.map(|error| error.kind()), Some(ErrorKind::StorageFull));
         }
@@ -57,11 +58,11 @@ impl SmallDisk {
 
     /// Removes the filler file.
     pub fn free(&self) {
-        std::fs::remove_file(self.filler()).expect("file exists");
+        std::fs::remove_file(self.filler_path()).expect("file exists");
     }
 
-    fn filler(&self) -> PathBuf {
-        let root = PathBuf::from(format!("/proc/{}/root", self.holder.id()));
+    fn filler_path(&self) -> PathBuf {
+        let root = PathBuf::from(format!("/proc/{}/root", self.namespace_holder.id()));
         root.join(self.directory.strip_prefix("/").expect("an absolute path")).join("filler")
     }
 }
@@ -69,7 +70,7 @@ impl SmallDisk {
 impl Drop for SmallDisk {
     fn drop(&mut self) {
         // The holder may already have exited, so errors are ignored.
-        let _killed = self.holder.kill();
-        let _status = self.holder.wait();
+        let _killed = self.namespace_holder.kill();
+        let _status = self.namespace_holder.wait();
     }
 }

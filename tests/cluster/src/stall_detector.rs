@@ -27,7 +27,7 @@ pub(crate) struct StallDetector {
 
 #[derive(Debug)]
 struct Ticker {
-    stopped: AtomicBool,
+    is_stopped: AtomicBool,
     // Time of the last tick, and the start and end of each earlier stall.
     history: Mutex<(Instant, Vec<(Instant, Instant)>)>,
 }
@@ -37,7 +37,7 @@ impl StallDetector {
     pub(crate) fn start() -> StallDetector {
         let file = tempfile::tempfile_in(scratch_dir()).expect("a file");
         let history = Mutex::new((Instant::now(), Vec::new()));
-        let ticker = Arc::new(Ticker { stopped: AtomicBool::new(false), history });
+        let ticker = Arc::new(Ticker { is_stopped: AtomicBool::new(false), history });
         let thread = std::thread::spawn({
             let ticker = Arc::clone(&ticker);
             move || ticker.run(file)
@@ -56,7 +56,7 @@ impl StallDetector {
 
 impl Drop for StallDetector {
     fn drop(&mut self) {
-        self.ticker.stopped.store(true, Relaxed);
+        self.ticker.is_stopped.store(true, Relaxed);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
@@ -65,7 +65,7 @@ impl Drop for StallDetector {
 
 impl Ticker {
     fn run(&self, mut file: File) {
-        while !self.stopped.load(Relaxed) {
+        while !self.is_stopped.load(Relaxed) {
             std::thread::sleep(TICK_INTERVAL);
             let written =
                 file.rewind().and_then(|()| file.write_all(&[0; 4096])).and_then(|()| file.sync_data());
@@ -94,7 +94,7 @@ mod tests {
         let at = |ms: u64| start + Duration::from_millis(ms);
         let stalls = vec![(at(100), at(1_100)), (at(5_000), at(6_000))];
         let history = Mutex::new((at(7_000), stalls));
-        let ticker = Arc::new(Ticker { stopped: AtomicBool::new(false), history });
+        let ticker = Arc::new(Ticker { is_stopped: AtomicBool::new(false), history });
         let detector = StallDetector { ticker, thread: None };
         let stalled = |from: u64, to: u64| detector.stalled_between(at(from), at(to)).as_millis();
         assert_eq!(stalled(1_100, 5_000), 0);

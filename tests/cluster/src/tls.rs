@@ -39,7 +39,7 @@ impl TlsProxy {
         let address = listener.local_addr().expect("listener is bound");
         listener.set_nonblocking(true).expect("socket supports non-blocking mode");
         let listener = TcpListener::from_std(listener).expect("a runtime");
-        TlsProxy { address, task: tokio::spawn(run(listener, node, ca)) }
+        TlsProxy { address, task: tokio::spawn(accept_connections(listener, node, ca)) }
     }
 }
 
@@ -49,7 +49,7 @@ impl Drop for TlsProxy {
     }
 }
 
-async fn run(listener: TcpListener, node: SocketAddr, ca: PathBuf) {
+async fn accept_connections(listener: TcpListener, node: SocketAddr, ca: PathBuf) {
     let mut connections = JoinSet::new();
     loop {
         let (client, _) = listener.accept().await.expect("accept succeeds");
@@ -64,8 +64,8 @@ async fn forward(mut client: TcpStream, node: SocketAddr, ca: &Path) -> io::Resu
     client.set_nodelay(true)?;
     let upstream = TcpStream::connect(node).await?;
     upstream.set_nodelay(true)?;
-    let config = tls_connector(ca, None, &[b"http/1.1"]);
-    let mut upstream = config.connect(node.ip().into(), upstream).await?;
+    let connector = tls_connector(ca, None, &[b"http/1.1"]);
+    let mut upstream = connector.connect(node.ip().into(), upstream).await?;
     copy_bidirectional(&mut client, &mut upstream).await.map(drop)
 }
 
@@ -73,8 +73,8 @@ async fn forward(mut client: TcpStream, node: SocketAddr, ca: &Path) -> io::Resu
 /// is an optional client certificate and key.
 pub fn tls_connector(ca: &Path, identity: Option<[&Path; 2]>, protocols: &[&[u8]]) -> TlsConnector {
     let certificates = |path: &Path| {
-        let read = CertificateDer::pem_file_iter(path).expect("file exists");
-        read.map(|certificate| certificate.expect("a certificate")).collect::<Vec<_>>()
+        let parsed = CertificateDer::pem_file_iter(path).expect("file exists");
+        parsed.map(|certificate| certificate.expect("a certificate")).collect::<Vec<_>>()
     };
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates(ca));

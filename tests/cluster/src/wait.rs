@@ -9,8 +9,8 @@ use tokio::task::JoinHandle;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Sleeps for `duration`. Use this only when the elapsed time is part of the scenario.
-pub async fn let_time_pass(time: Duration) {
-    tokio::time::sleep(time).await;
+pub async fn let_time_pass(duration: Duration) {
+    tokio::time::sleep(duration).await;
 }
 
 /// Polls until `poll` returns a value. Panics with `description` after `timeout`.
@@ -78,7 +78,7 @@ pub fn until<F: Future<Output = bool>>(
 /// A task that loops until its handle is stopped or dropped.
 #[derive(Debug)]
 pub struct BackgroundTask<T> {
-    running: watch::Sender<()>,
+    stop_on_drop: watch::Sender<()>,
     task: JoinHandle<T>,
 }
 
@@ -90,13 +90,13 @@ impl<T: Send + 'static> BackgroundTask<T> {
     pub fn spawn<F: Future<Output = T> + Send + 'static>(
         run: impl FnOnce(StopSignal) -> F,
     ) -> BackgroundTask<T> {
-        let (running, receiver) = watch::channel(());
-        BackgroundTask { running, task: tokio::spawn(run(StopSignal(receiver))) }
+        let (stop_on_drop, receiver) = watch::channel(());
+        BackgroundTask { stop_on_drop, task: tokio::spawn(run(StopSignal(receiver))) }
     }
 
     /// Stops the task and returns its result.
     pub async fn stop(self) -> T {
-        drop(self.running);
+        drop(self.stop_on_drop);
         self.task.await.expect("background task does not panic")
     }
 }

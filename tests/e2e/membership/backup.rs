@@ -39,7 +39,7 @@ async fn check_backup_errors(cluster: &Cluster) {
 
 #[tokio::test]
 async fn backup_under_load_restores_all_acknowledged_writes() {
-    let mut cluster = Cluster::start(Settings { spares: &[4, 5, 6], ..Settings::small() }).await;
+    let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5, 6], ..Settings::small() }).await;
     // Leaves every shard with a snapshot that is too old for the real backup to reuse.
     cluster.cli(&[2, 1, 3], "backup --out early").await.assert_success();
     let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
@@ -48,11 +48,11 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
 
     let load = BuyerLoad::start(&cluster, Product::new("boot", 10_000), LoadProfile::default()).await;
     load.wait_for_grants(20).await;
-    let out = cluster.file("backup");
+    let backup_dir = cluster.file("backup");
     cluster.cli(&[2, 1, 3], "backup --out backup").await.assert_success();
     load.wait_for_grants(20).await;
     load.stop().await;
-    assert_private(&out);
+    assert_private(&backup_dir);
     assert_private(&cluster.data_dir(1));
     check_backup_errors(&cluster).await;
 
@@ -87,15 +87,15 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
     let later_records = load.stop().await;
     check_state(&cluster, &later_records).await;
 
-    check_corrupt_backup(&cluster, &out).await;
+    check_corrupt_backup(&cluster, &backup_dir).await;
 }
 
 /// Checks that restoring a corrupt or incomplete backup fails and creates nothing.
-async fn check_corrupt_backup(cluster: &Cluster, out: &Path) {
+async fn check_corrupt_backup(cluster: &Cluster, backup_dir: &Path) {
     cluster.other_cluster_config("damaged", &[1, 2, 3], false);
     let assert_refused =
         async |expected: &[&str]| restore(cluster, "damaged.toml").await.assert_one_line_error(1, expected);
-    let file = out.join("shard-00001.snapshot");
+    let file = backup_dir.join("shard-00001.snapshot");
     let original = std::fs::read(&file).expect("read snapshot");
     let middle = original.len() / 2;
     let mut bytes = original.clone();
@@ -103,10 +103,10 @@ async fn check_corrupt_backup(cluster: &Cluster, out: &Path) {
     std::fs::write(&file, &bytes).expect("write file");
     assert_refused(&["backup/shard-00001.snapshot", "is corrupt at byte"]).await;
     // An intact snapshot file, but from another shard.
-    std::fs::copy(out.join("shard-00000.snapshot"), &file).expect("copy file");
+    std::fs::copy(backup_dir.join("shard-00000.snapshot"), &file).expect("copy file");
     assert_refused(&["of another shard"]).await;
     std::fs::write(&file, &original).expect("write file");
-    let manifest = out.join("manifest.json");
+    let manifest = backup_dir.join("manifest.json");
     let text = std::fs::read_to_string(&manifest).expect("read manifest");
     std::fs::write(&manifest, text.replacen("\"log_index\": ", "\"log_index\": 1", 1)).expect("write file");
     assert_refused(&["manifest.json", "checksum mismatch"]).await;

@@ -15,8 +15,8 @@ use tokio::task::JoinHandle;
 
 const PRODUCT: &str = "shoe";
 const STOCK: u64 = 60;
-const OLD: [u64; 3] = [1, 2, 3];
-pub(crate) const NEW: [u64; 3] = [4, 5, 6];
+const OLD_NODES: [u64; 3] = [1, 2, 3];
+pub(crate) const NEW_NODES: [u64; 3] = [4, 5, 6];
 
 /// Payments are identified by their sequence numbers at the provider:
 ///
@@ -29,7 +29,7 @@ pub(crate) const COMPLETED: RangeInclusive<u64> = 1..=4;
 pub(crate) const IN_FLIGHT: RangeInclusive<u64> = 5..=16;
 pub(crate) const PAID_AFTER_BACKUP: u64 = 17;
 pub(crate) const LOST_PAID: RangeInclusive<u64> = 18..=19;
-pub(crate) const LOST_HELD: RangeInclusive<u64> = 20..=21;
+pub(crate) const LOST_AUTHORIZED: RangeInclusive<u64> = 20..=21;
 /// Number of [`IN_FLIGHT`] payments that the old cluster completes after the backup: every second one.
 const COMPLETED_AFTER_BACKUP: usize = 6;
 
@@ -55,7 +55,7 @@ fn fault_script() -> String {
     let in_flight = IN_FLIGHT.zip(steps.into_iter().cycle());
     let in_flight = in_flight
         .map(|(order, step)| delay_fault(order, step, if order % 2 == 0 { SHORT_DELAY } else { LONG_DELAY }));
-    in_flight.chain(LOST_HELD.map(|order| delay_fault(order, steps[1], FOREVER))).collect()
+    in_flight.chain(LOST_AUTHORIZED.map(|order| delay_fault(order, steps[1], FOREVER))).collect()
 }
 
 /// The state of the test after all nodes are lost.
@@ -65,18 +65,18 @@ pub(crate) struct ClusterLoss {
     /// The buyers that paid before the backup, followed by the one that paid its hold after it.
     pub(crate) records: Vec<AttemptRecord>,
     /// The buyers whose payments were in flight during the backup. They keep retrying.
-    pub(crate) paying: JoinHandle<Vec<AttemptRecord>>,
+    pub(crate) in_flight_buyers: JoinHandle<Vec<AttemptRecord>>,
     /// The hold that `payer` paid after the backup.
     pub(crate) hold: String,
     pub(crate) payer: Customer,
     /// An order that was partially refunded after the backup.
-    pub(crate) refunded: Order,
+    pub(crate) refunded_order: Order,
 }
 
 impl ClusterLoss {
     /// Runs the scenario up to the loss of all nodes.
     pub(crate) async fn run() -> ClusterLoss {
-        let mut cluster = Cluster::prepare(Settings { spares: &NEW, ..Settings::with_provider() });
+        let mut cluster = Cluster::prepare(Settings { spare_nodes: &NEW_NODES, ..Settings::with_provider() });
         let provider = ProviderSimulator::start(&cluster, &fault_script()).await;
         cluster.start_all().await;
         cluster.api.put_product(&Product::new(PRODUCT, STOCK).with_provider_payment()).await;
@@ -87,19 +87,19 @@ impl ClusterLoss {
         let hold =
             records.last().and_then(AttemptRecord::reservation).expect("reservation is granted").to_owned();
         wait_for_captures(&cluster, &provider, COMPLETED.count()).await;
-        let paying = spawn_payments(&checkout, IN_FLIGHT);
+        let in_flight_buyers = spawn_payments(&checkout, IN_FLIGHT);
         back_up(&cluster, &provider).await;
-        let refunded = pay_more(&cluster, &provider, &checkout, &payer, &hold).await;
+        let refunded_order = run_after_backup(&cluster, &provider, &checkout, &payer, &hold).await;
         kill_cluster(&mut cluster, &provider, &checkout).await;
-        ClusterLoss { cluster, provider, records, paying, hold, payer, refunded }
+        ClusterLoss { cluster, provider, records, in_flight_buyers, hold, payer, refunded_order }
     }
 
     /// Restores the backup onto new nodes whose clocks are `ahead_ms` ahead.
     pub(crate) async fn restore(&mut self, ahead_ms: i64) {
         let cluster = &mut self.cluster;
-        let config = cluster.other_cluster_config("restored", &NEW, true);
-        cluster.cli(&NEW, "restore --from backup --config restored.toml").await.assert_success();
-        for (old, new) in OLD.into_iter().zip(NEW) {
+        let config = cluster.other_cluster_config("restored", &NEW_NODES, true);
+        cluster.cli(&NEW_NODES, "restore --from backup --config restored.toml").await.assert_success();
+        for (old, new) in OLD_NODES.into_iter().zip(NEW_NODES) {
             cluster.api.client.replace_member(old, new);
             cluster.install_clock(new).set(ahead_ms);
             cluster.start_node_with(new, &config);
@@ -110,7 +110,7 @@ impl ClusterLoss {
     /// Waits until no payment tasks are pending. A shard that has no leader at that moment reports none, so
     /// this can return early.
     pub(crate) async fn wait_until_idle(&self) {
-        self.cluster.api.wait_for_payment_tasks(&NEW, 0, PAYMENT_TIMEOUT).await;
+        self.cluster.api.wait_for_payment_tasks(&NEW_NODES, 0, PAYMENT_TIMEOUT).await;
     }
 
     /// Asserts that `flashsale reconcile` reports exactly the payments with these `numbers`, each with the
@@ -120,9 +120,9 @@ impl ClusterLoss {
         let intents = ledger.iter().filter(|intent| numbers.contains(&intent.number));
         let kind = |intent: &Intent| if intent.is_uncaptured() { "held_charge" } else { "extra_charge" };
         let expected = intents.map(|intent| (kind(intent).to_owned(), intent.id.clone()));
-        let refund = ("wrong_refund".to_owned(), self.refunded.payment.clone());
+        let refund = ("wrong_refund".to_owned(), self.refunded_order.payment_id.clone());
         let expected: BTreeSet<_> = expected.chain([refund]).collect();
-        let run = self.cluster.cli(&NEW, "reconcile --json --config restored.toml").await;
+        let run = self.cluster.cli(&NEW_NODES, "reconcile --json --config restored.toml").await;
         let report = run.json();
         let listed = report["differences"].as_array().into_iter().flatten();
         let text =
@@ -139,25 +139,28 @@ impl ClusterLoss {
         let mut listed =
             until_some("the node lists all orders as captured", PAYMENT_TIMEOUT, || async move {
                 let orders = list_orders(api, node, PRODUCT).await?;
-                let is_captured = orders.iter().all(|order| order.capture == "captured");
+                let is_captured = orders.iter().all(|order| order.capture_status == "captured");
                 (is_captured && orders.len() == count).then_some(orders)
             })
             .await;
-        listed.retain(|order| order.id != self.refunded.id);
+        listed.retain(|order| order.id != self.refunded_order.id);
         listed
     }
 }
 
 /// Takes the backup while all [`IN_FLIGHT`] payments are in progress.
 async fn back_up(cluster: &Cluster, provider: &ProviderSimulator) {
-    let held = |intent: &Intent| intent.is_uncaptured();
+    let is_authorized = |intent: &Intent| intent.is_uncaptured();
     until("all payments are in flight and 8 are authorized", PAYMENT_TIMEOUT, || {
         let ledger = provider.ledger();
-        ready(IN_FLIGHT.end() == &(ledger.len() as u64) && ledger.into_iter().filter(held).count() == 8)
+        ready(
+            IN_FLIGHT.end() == &(ledger.len() as u64)
+                && ledger.into_iter().filter(is_authorized).count() == 8,
+        )
     })
     .await;
-    cluster.api.wait_for_payment_tasks(&OLD, IN_FLIGHT.count() as u64, PAYMENT_TIMEOUT).await;
-    cluster.cli(&OLD, "backup --out backup").await.assert_success();
+    cluster.api.wait_for_payment_tasks(&OLD_NODES, IN_FLIGHT.count() as u64, PAYMENT_TIMEOUT).await;
+    cluster.cli(&OLD_NODES, "backup --out backup").await.assert_success();
 }
 
 /// Completes the payments with these numbers, one at a time.
@@ -186,16 +189,17 @@ fn customer(number: u64) -> Customer {
 /// Waits until `count` payments are captured, according to both the provider and the old cluster.
 async fn wait_for_captures(cluster: &Cluster, provider: &ProviderSimulator, count: usize) {
     until("the payments are captured", PAYMENT_TIMEOUT, || async {
-        let captured_count = provider.ledger().iter().filter(|intent| intent.net() > 0).count();
-        let listed = list_orders(&cluster.api, OLD[0], PRODUCT).await.unwrap_or_default();
-        captured_count == count && listed.iter().filter(|order| order.capture == "captured").count() == count
+        let captured_count = provider.ledger().iter().filter(|intent| intent.net_captured() > 0).count();
+        let listed = list_orders(&cluster.api, OLD_NODES[0], PRODUCT).await.unwrap_or_default();
+        captured_count == count
+            && listed.iter().filter(|order| order.capture_status == "captured").count() == count
     })
     .await;
 }
 
 /// Runs the activity after the backup: an existing hold is paid, new buyers pay, half of the in-flight
 /// payments complete, and one order is partially refunded. Returns that order.
-async fn pay_more(
+async fn run_after_backup(
     cluster: &Cluster,
     provider: &ProviderSimulator,
     checkout: &Checkout,
@@ -207,30 +211,38 @@ async fn pay_more(
     pay_in_sequence(checkout, LOST_PAID).await;
     wait_for_captures(cluster, provider, COMPLETED.count() + 1 + LOST_PAID.count() + COMPLETED_AFTER_BACKUP)
         .await;
-    let first = provider
+    let first_intent = provider
         .ledger()
         .into_iter()
         .find(|intent| intent.number == *COMPLETED.start())
         .expect("first intent exists");
-    let all = list_orders(&cluster.api, OLD[0], PRODUCT).await.expect("list orders");
-    let order = all.into_iter().find(|order| order.payment == first.id).expect("first payment has an order");
+    let orders = list_orders(&cluster.api, OLD_NODES[0], PRODUCT).await.expect("list orders");
+    let order = orders
+        .into_iter()
+        .find(|order| order.payment_id == first_intent.id)
+        .expect("first payment has an order");
     let refund =
         cluster.api.call(1, &cluster::refund(&order.id, "refund", json!({ "amount": REFUND_AMOUNT }))).await;
     assert_eq!(refund.status, 202, "{refund:?}");
-    let is_refunded =
-        || provider.ledger().iter().any(|intent| intent.id == first.id && intent.refunded == REFUND_AMOUNT);
+    let is_refunded = || {
+        provider
+            .ledger()
+            .iter()
+            .any(|intent| intent.id == first_intent.id && intent.refunded == REFUND_AMOUNT)
+    };
     until("the refund succeeds", PAYMENT_TIMEOUT, || ready(is_refunded())).await;
     order
 }
 
 /// Pays a hold and returns the reservation once the payment has finished.
 pub(crate) async fn pay(cluster: &Cluster, payer: &Customer, hold: &str) -> Value {
-    let first = cluster.api.client.members()[0];
-    let started = cluster.api.call(first, &cluster::pay(hold, &payer.buyer, "pays", Card::GOOD.method)).await;
+    let first_node = cluster.api.client.members()[0];
+    let started =
+        cluster.api.call(first_node, &cluster::pay(hold, &payer.buyer, "pays", Card::GOOD.method)).await;
     assert_eq!(started.status, 202, "{started:?}");
     let poll_request = ApiRequest::get(format!("/v1/reservations/{hold}")).buyer(&payer.buyer);
     until_some("the payment finishes", PAYMENT_TIMEOUT, || async {
-        let reservation = cluster.api.send_with_retry(first, &poll_request).await.response?.body;
+        let reservation = cluster.api.send_with_retry(first_node, &poll_request).await.response?.body;
         (reservation["status"] != "paying").then_some(reservation)
     })
     .await
@@ -238,15 +250,19 @@ pub(crate) async fn pay(cluster: &Cluster, payer: &Customer, hold: &str) -> Valu
 
 /// Kills all nodes just after the provider has authorized the [`LOST_AUTHORIZED`] payments.
 async fn kill_cluster(cluster: &mut Cluster, provider: &ProviderSimulator, checkout: &Checkout) {
-    let interrupted = spawn_payments(checkout, LOST_HELD);
+    let interrupted = spawn_payments(checkout, LOST_AUTHORIZED);
     until("the last payments are authorized", PAYMENT_TIMEOUT, || {
-        let held = |intent: &Intent| LOST_HELD.contains(&intent.number) && intent.is_uncaptured();
-        ready(provider.ledger().iter().filter(|intent| held(intent)).count() == LOST_HELD.count())
+        let is_authorized =
+            |intent: &Intent| LOST_AUTHORIZED.contains(&intent.number) && intent.is_uncaptured();
+        ready(
+            provider.ledger().iter().filter(|intent| is_authorized(intent)).count()
+                == LOST_AUTHORIZED.count(),
+        )
     })
     .await;
-    let pending = (IN_FLIGHT.count() - COMPLETED_AFTER_BACKUP + LOST_HELD.count()) as u64;
-    cluster.api.wait_for_payment_tasks(&OLD, pending, PAYMENT_TIMEOUT).await;
-    cluster.kill(&OLD);
+    let pending = (IN_FLIGHT.count() - COMPLETED_AFTER_BACKUP + LOST_AUTHORIZED.count()) as u64;
+    cluster.api.wait_for_payment_tasks(&OLD_NODES, pending, PAYMENT_TIMEOUT).await;
+    cluster.kill(&OLD_NODES);
     interrupted.abort();
     let interrupted = interrupted.await;
     assert!(interrupted.is_err_and(|error| error.is_cancelled()), "the last payments must not have finished");

@@ -12,7 +12,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[tokio::test]
 async fn concurrent_replacements_both_complete() {
-    let mut cluster = Cluster::start(Settings { spares: &[4, 5, 6], ..Settings::small() }).await;
+    let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5, 6], ..Settings::small() }).await;
     let profile = LoadProfile { pause: Duration::from_millis(80), ..LoadProfile::default() };
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
     load.wait_for_grants(20).await;

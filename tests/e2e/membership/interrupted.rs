@@ -33,10 +33,10 @@ enum KillStage {
 
 #[tokio::test]
 async fn interrupted_replacement_resumes() {
-    let mut cluster = Cluster::start(Settings { spares: &[4, 5, 6], ..Settings::small() }).await;
+    let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5, 6], ..Settings::small() }).await;
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     load.wait_for_grants(40).await;
-    let mut configs = BTreeMap::from(NODES.map(|node| (node, cluster.config())));
+    let mut configs = BTreeMap::from(NODES.map(|node| (node, cluster.config_path())));
     let replacements = [
         (2, 4, Victim::Coordinator, KillStage::Learner),
         (3, 5, Victim::NewNode, KillStage::Voter),
@@ -73,7 +73,7 @@ async fn interrupt(
     (victim, stage): (Victim, KillStage),
 ) {
     let remaining: Vec<u64> = cluster.api.client.members().into_iter().filter(|&node| node != old).collect();
-    let (coordinator, other) = (remaining[0], remaining[1]);
+    let (coordinator, observer) = (remaining[0], remaining[1]);
     let running = cluster.spawn_cli(&[coordinator], &replace_args(cluster, old, new));
     let has_reached_stage = |roles: Vec<Option<String>>| {
         roles.into_iter().flatten().any(|role| match stage {
@@ -82,7 +82,7 @@ async fn interrupt(
         })
     };
     until("the new node reaches the stage", TIMEOUT, async || {
-        has_reached_stage(roles(cluster, other, new).await)
+        has_reached_stage(roles(cluster, observer, new).await)
     })
     .await;
     cluster.timeline.record(format!("killing {victim:?} at stage {stage:?}"));

@@ -35,20 +35,20 @@ async fn lost_new_node_and_lost_old_node_are_replaced() {
     run_scenario(OldNode::Lost).await;
 }
 
-async fn run_scenario(old: OldNode) {
-    let mut cluster = Cluster::start(Settings { spares: &[LOST, NEW], ..Settings::small() }).await;
+async fn run_scenario(old_node: OldNode) {
+    let mut cluster = Cluster::start(Settings { spare_nodes: &[LOST, NEW], ..Settings::small() }).await;
     let profile = LoadProfile { pause: Duration::from_millis(80), ..LoadProfile::default() };
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
     load.wait_for_grants(20).await;
-    let with_lost = start_replacement(&mut cluster, OLD, LOST).await;
+    let lost_config = start_replacement(&mut cluster, OLD, LOST).await;
     replace_partially(&cluster).await;
     destroy_node(&mut cluster, LOST);
-    if old == OldNode::Lost {
+    if old_node == OldNode::Lost {
         destroy_node(&mut cluster, OLD);
     }
     load.wait_for_grants(20).await;
 
-    let with_new = start_replacement(&mut cluster, OLD, NEW).await;
+    let new_config = start_replacement(&mut cluster, OLD, NEW).await;
     let premature = try_replace(&cluster, &[1, 2], OLD, NEW).await;
     premature.assert_one_line_error(1, &["node 4 is still replacing node 3", "`--old 4 --new 5`"]);
     // The old node is listed first. If it is running, it rejects the request and the CLI tries the next node.
@@ -60,7 +60,7 @@ async fn run_scenario(old: OldNode) {
     for removed in [OLD, LOST] {
         assert_eq!(roles(&cluster, 1, removed).await, [None, None, None]);
     }
-    if old == OldNode::Running {
+    if old_node == OldNode::Running {
         let status = cluster.node(OLD).wait_for_exit().await;
         assert_eq!(status.code(), Some(1), "the old node should exit after its removal: {status}");
     }
@@ -71,11 +71,11 @@ async fn run_scenario(old: OldNode) {
     load.wait_for_grants(20).await;
     cluster.kill(&[2]);
     load.wait_for_grants(20).await;
-    cluster.start_node_with(2, &with_new);
+    cluster.start_node_with(2, &new_config);
     cluster.wait_until_ready().await;
     load.stop_and_check(&cluster).await;
-    if old == OldNode::Lost {
-        let removed = [(OLD, cluster.config()), (LOST, with_lost)];
+    if old_node == OldNode::Lost {
+        let removed = [(OLD, cluster.config_path()), (LOST, lost_config)];
         assert_cannot_rejoin(&mut cluster, &removed).await;
     }
 }

@@ -10,7 +10,7 @@ use crate::membership::operator::{assert_voters, replace, roles, start_until_up,
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn settings() -> Settings {
-    Settings { spares: &[4, 5, 6], share: MachineShare::Quarter, ..Settings::small() }
+    Settings { spare_nodes: &[4, 5, 6], share: MachineShare::Quarter, ..Settings::small() }
 }
 
 /// Asserts that a replacement fails with a one-line error that contains all of `expected`.
@@ -28,10 +28,11 @@ async fn unsafe_replacements_are_refused() {
 
     let config = cluster.config_replacing(2, 4);
     let text = std::fs::read_to_string(&config).expect("read config file");
-    let other_cluster = cluster.file("foreign.toml");
-    let other = text.replace("name = \"test\"", "name = \"another\"").replace("\"nodes\"", "\"others\"");
-    std::fs::write(&other_cluster, other).expect("write file");
-    start_until_up(&mut cluster, 4, &other_cluster).await;
+    let other_config_path = cluster.file("foreign.toml");
+    let other_config =
+        text.replace("name = \"test\"", "name = \"another\"").replace("\"nodes\"", "\"others\"");
+    std::fs::write(&other_config_path, other_config).expect("write file");
+    start_until_up(&mut cluster, 4, &other_config_path).await;
     assert_refused(&cluster, 2, 4, &["node 4 cannot join", "cluster \"another\""]).await;
     cluster.kill(&[4]);
 
@@ -81,7 +82,7 @@ async fn node_with_different_history_is_refused() {
 /// Two empty nodes form a quorum of their configuration, but the third node in it, which is down, has data.
 #[tokio::test]
 async fn empty_nodes_do_not_bootstrap_while_third_restarts() {
-    let mut cluster = Cluster::start(Settings { spares: &[4, 5], ..Settings::light() }).await;
+    let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5], ..Settings::light() }).await;
     let config = cluster.other_cluster_config("test", &[1, 4, 5], false);
     cluster.kill(&[1]);
     let empty_nodes = [4, 5];

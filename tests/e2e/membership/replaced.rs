@@ -10,7 +10,7 @@ const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn settings() -> Settings {
-    Settings { spares: &[4], ..Settings::small() }
+    Settings { spare_nodes: &[4], ..Settings::small() }
 }
 
 #[tokio::test]

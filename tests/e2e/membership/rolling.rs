@@ -23,8 +23,8 @@ async fn run_client(api: Api, product: String, number: u64, stop: StopSignal) ->
     while !stop.is_set() {
         let buyer = format!("client-{number}-{}", results.len());
         let attempt = ReserveAttempt::new(&product, &buyer, format!("of-{buyer}"));
-        let first = NODES[usize::try_from(number).expect("value is in range") % NODES.len()];
-        results.push(api.client.send_with_retry(first, &attempt.request(), RETRY_TIMEOUT).await);
+        let first_node = NODES[usize::try_from(number).expect("value is in range") % NODES.len()];
+        results.push(api.client.send_with_retry(first_node, &attempt.request(), RETRY_TIMEOUT).await);
         // Paces the load; this does not wait for any condition.
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -58,12 +58,14 @@ async fn retries_succeed_quickly_during_rolling_restart() {
     let retried: Vec<&RetryResult> =
         results.iter().filter(|result| result.first_unavailable_at.is_some()).collect();
     let retry_latency = |result: &RetryResult| {
-        result.first_unavailable_at.map_or(Duration::ZERO, |since| result.finished_at - since)
+        result
+            .first_unavailable_at
+            .map_or(Duration::ZERO, |unavailable_at| result.finished_at - unavailable_at)
     };
-    let longest = retried.iter().map(|result| retry_latency(result)).max();
-    let slowest = results.iter().map(|result| result.finished_at - result.started_at).max();
+    let retry_latency_max = retried.iter().map(|result| retry_latency(result)).max();
+    let latency_max = results.iter().map(|result| result.finished_at - result.started_at).max();
     eprintln!(
-        "{} requests, {} retried for at most {longest:?}; slowest {slowest:?}",
+        "{} requests, {} retried for at most {retry_latency_max:?}; slowest {latency_max:?}",
         results.len(),
         retried.len()
     );

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::membership::operator::{replace, start_replacement, try_replace};
 
-const CHECK: &str = "cluster status --check";
+const STATUS_CHECK: &str = "cluster status --check";
 
 async fn sell(cluster: &Cluster, product: &str) -> Vec<AttemptRecord> {
     let load = BuyerLoad::start(cluster, Product::new(product, 1_000), LoadProfile::default()).await;
@@ -15,7 +15,7 @@ async fn sell(cluster: &Cluster, product: &str) -> Vec<AttemptRecord> {
 }
 
 fn configure(cluster: &Cluster, nodes: &[u64]) {
-    std::fs::write(cluster.config(), Settings::default().to_toml_with_nodes(cluster.ports, nodes))
+    std::fs::write(cluster.config_path(), Settings::default().to_toml_with_nodes(cluster.ports, nodes))
         .expect("write file");
 }
 
@@ -23,25 +23,25 @@ fn configure(cluster: &Cluster, nodes: &[u64]) {
 async fn single_node_leads_and_warns_about_failover() {
     let mut cluster = Cluster::start(Settings { nodes: 1, ..Settings::light() }).await;
     assert_eq!(cluster.node(1).log_count("no failover"), 1);
-    let run = cluster.cli(&[1], CHECK).await;
+    let run = cluster.cli(&[1], STATUS_CHECK).await;
     assert!(run.status == 0 && run.stdout.contains("no failover"), "{run:?}");
     // The alert for a shard without a leader reads this metric.
     assert_eq!(cluster.api.metric(1, "flashsale_raft_is_leader", "shard=\"0\"").await, Some(1));
     try_replace(&cluster, &[1], 1, 2).await.assert_fails(1, "flashsale backup");
     assert!(cluster.stop(1).await.success());
-    assert_eq!(cluster.cli(&[1], CHECK).await.status, 1);
+    assert_eq!(cluster.cli(&[1], STATUS_CHECK).await.status, 1);
 }
 
 #[tokio::test]
 async fn check_fails_as_soon_as_the_quorum_is_lost() {
     let mut cluster = Cluster::start_with_proxies(Settings::light()).await;
     cluster.set_node_links(1, LinkState::Disconnected);
-    let run = cluster.cli(&[1, 2, 3], CHECK).await;
+    let run = cluster.cli(&[1, 2, 3], STATUS_CHECK).await;
     assert_eq!(run.status, 0, "the quorum decides, not the isolated node: {run:?}");
     cluster.pause(2);
-    cluster.cli(&[3], CHECK).await.assert_fails(1, "no quorum for shard 0, shard 1");
+    cluster.cli(&[3], STATUS_CHECK).await.assert_fails(1, "no quorum for shard 0, shard 1");
     cluster.kill(&[2]);
-    let run = cluster.cli(&[1, 2, 3], &format!("{CHECK} --json")).await;
+    let run = cluster.cli(&[1, 2, 3], &format!("{STATUS_CHECK} --json")).await;
     let status = run.json();
     assert_eq!((run.status, status["shards"][0].get("leader")), (1, Some(&Value::Null)));
     cluster.cli(&[3], "cluster status").await.assert_success();
@@ -49,7 +49,7 @@ async fn check_fails_as_soon_as_the_quorum_is_lost() {
 
 #[tokio::test]
 async fn a_changed_node_count_is_refused_and_loses_nothing() {
-    let mut cluster = Cluster::start(Settings { spares: &[4], ..Settings::default() }).await;
+    let mut cluster = Cluster::start(Settings { spare_nodes: &[4], ..Settings::default() }).await;
     let records = sell(&cluster, "shoe").await;
     cluster.kill(&[1]);
     for nodes in [&[1][..], &[1, 2, 3, 4, 5]] {
@@ -74,7 +74,7 @@ async fn a_changed_node_count_is_refused_and_loses_nothing() {
 
 #[tokio::test]
 async fn a_backup_restores_into_any_size() {
-    let mut cluster = Cluster::start(Settings { spares: &[4, 5, 6, 7], ..Settings::small() }).await;
+    let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5, 6, 7], ..Settings::small() }).await;
     let mut records = sell(&cluster, "three").await;
     for (name, size) in [("one", 1), ("seven", 7), ("five", 5)] {
         cluster.cli(&[1], &format!("backup --out backup-{name}")).await.assert_success();
@@ -94,7 +94,8 @@ async fn a_backup_restores_into_any_size() {
 
 #[tokio::test]
 async fn two_lost_nodes_of_five_are_replaced() {
-    let mut cluster = Cluster::start(Settings { nodes: 5, spares: &[6, 7], ..Settings::default() }).await;
+    let mut cluster =
+        Cluster::start(Settings { nodes: 5, spare_nodes: &[6, 7], ..Settings::default() }).await;
     let records = sell(&cluster, "shoe").await;
     cluster.kill(&[1, 2]);
     for (old, new) in [(1, 6), (2, 7)] {

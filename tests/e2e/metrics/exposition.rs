@@ -53,8 +53,8 @@ fn parse_sample(metric: &mut Metric, name: &str, line: &str) {
     let Some(rest) = line.strip_prefix(name) else { return };
     let (labels, value) = rest.rsplit_once(' ').expect("sample has a value");
     let labels: BTreeMap<String, String> =
-        match labels.strip_prefix('{').and_then(|all| all.strip_suffix("\"}")) {
-            Some(all) => all.split("\",").map(parse_label).collect(),
+        match labels.strip_prefix('{').and_then(|pairs| pairs.strip_suffix("\"}")) {
+            Some(pairs) => pairs.split("\",").map(parse_label).collect(),
             None => {
                 assert!(labels.is_empty(), "{line}");
                 BTreeMap::new()
@@ -75,7 +75,9 @@ impl Metric {
     /// Returns the sum over all series that have these labels.
     pub(crate) fn sum(&self, labels: &[(&str, &str)]) -> f64 {
         let has_labels = |sample: &&Sample| {
-            labels.iter().all(|(label, value)| sample.labels.get(*label).is_some_and(|found| found == value))
+            labels
+                .iter()
+                .all(|(label, value)| sample.labels.get(*label).is_some_and(|actual| actual == value))
         };
         self.samples.iter().filter(has_labels).map(|sample| sample.value).sum()
     }

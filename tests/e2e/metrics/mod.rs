@@ -16,8 +16,8 @@ use crate::metrics::exposition::Metric;
 const PRODUCT: &str = "shoe";
 const STOCK: u64 = 20;
 /// Numbers of buyers that pay and that only reserve.
-const PAYING: usize = 6;
-const IDLE: usize = 3;
+const PAYING_BUYERS: usize = 6;
+const HOLDING_BUYERS: usize = 3;
 /// A webhook URL with no listener.
 const UNREACHABLE_URL: &str = "http://127.0.0.1:9/";
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -39,16 +39,19 @@ async fn sell(cluster: &Cluster) {
     cluster.api.put_product(&Product::new(PRODUCT, STOCK).with_provider_payment()).await;
     let cards: &[Card] = &[Card::INSUFFICIENT_FUNDS, Card::GOOD];
     let customers =
-        (0..PAYING).map(|number| Customer::new(PRODUCT, number, &cards[usize::from(number > 0)..]));
+        (0..PAYING_BUYERS).map(|number| Customer::new(PRODUCT, number, &cards[usize::from(number > 0)..]));
     let records = Checkout::new(cluster).run_all(customers.collect(), 2).await;
-    assert_eq!(records.len(), PAYING);
-    for number in 0..IDLE {
-        let buyer = Customer::new(PRODUCT, PAYING + number, &[]);
-        let held = cluster.api.call(1, &buyer.attempt()).await;
+    assert_eq!(records.len(), PAYING_BUYERS);
+    for number in 0..HOLDING_BUYERS {
+        let buyer = Customer::new(PRODUCT, PAYING_BUYERS + number, &[]);
+        let held = cluster.api.call(1, &buyer.reservation_request()).await;
         assert_eq!(held.status, 201, "{held:?}");
     }
     let captured = until_some("an order is captured", TIMEOUT, async || {
-        list_orders(&cluster.api, 1, PRODUCT).await?.into_iter().find(|order| order.capture == "captured")
+        list_orders(&cluster.api, 1, PRODUCT)
+            .await?
+            .into_iter()
+            .find(|order| order.capture_status == "captured")
     })
     .await;
     let refund = cluster::refund(&captured.id, "refund", json!({ "amount": 1, "restock": false }));
@@ -59,8 +62,8 @@ async fn sell(cluster: &Cluster) {
 #[tokio::test]
 async fn metrics_are_documented_and_correct() {
     let mut cluster = Cluster::prepare(Settings {
-        tls: true,
-        webhook: Some(UNREACHABLE_URL.to_owned()),
+        has_tls: true,
+        webhook_url: Some(UNREACHABLE_URL.to_owned()),
         ..Settings::with_provider()
     });
     let _provider = ProviderSimulator::start(&cluster, "").await;
@@ -97,7 +100,7 @@ fn assert_matches_reference(metrics: &Metrics) {
 /// Checks the metrics whose values the sale determines.
 fn assert_values(metrics: &Metrics) {
     let sum = |name: &str, labels: &[(&str, &str)]| metrics[name].sum(labels);
-    let (paid, held) = (PAYING as f64, IDLE as f64);
+    let (paid, held) = (PAYING_BUYERS as f64, HOLDING_BUYERS as f64);
     let product = ("product", PRODUCT);
     assert_eq!(sum("flashsale_attempts_total", &[("outcome", "granted")]), paid + held);
     let units = |state| sum("flashsale_stock_units", &[product, ("state", state)]);

@@ -54,9 +54,9 @@ impl Buyer {
 
     /// Reserves one unit, starts a card payment and returns the reservation's path.
     pub(crate) async fn buy(&self, product: &str, card: &str) -> String {
-        let attempt = json!({ "quantity": 1 });
+        let body = json!({ "quantity": 1 });
         let (held, _) =
-            self.send(Method::POST, &format!("/v1/products/{product}/reservations"), Some(attempt)).await;
+            self.send(Method::POST, &format!("/v1/products/{product}/reservations"), Some(body)).await;
         let path = format!("/v1/reservations/{}", held["id"].as_str().expect("valid id"));
         self.send(Method::POST, &format!("{path}/payment"), Some(json!({ "payment_method": card }))).await;
         path

@@ -20,20 +20,21 @@ async fn logs_have_request_ids_and_no_secrets() {
 
     let operator =
         Buyer::new(&cluster, 1, "alice").with_header("Authorization", &format!("Bearer {ADMIN_TOKEN}"));
-    let paid = operator.with_header("X-Request-Id", "cart-77").buy("shoe", Card::GOOD.method).await;
+    let paid_path = operator.with_header("X-Request-Id", "cart-77").buy("shoe", Card::GOOD.method).await;
     let alice = Buyer::new(&cluster, 2, "alice");
-    alice.wait_for(&paid, |reservation| reservation["status"] == "paid").await;
+    alice.wait_for(&paid_path, |reservation| reservation["status"] == "paid").await;
     let bob = Buyer::new(&cluster, 3, "bob");
     let path = bob.buy("shoe", Card::AUTH_ABANDONED.method).await;
     let challenged =
         bob.wait_for(&path, |reservation| reservation["payment"]["next_action"].is_object()).await;
     let (_, request_id) = bob.send(Method::GET, "/v1/payment-config", None).await;
 
-    let logs: Vec<String> =
-        NODES.map(|node| std::fs::read_to_string(&cluster.node(node).log).expect("read log file")).into();
-    let all = logs.concat();
+    let logs: Vec<String> = NODES
+        .map(|node| std::fs::read_to_string(&cluster.node(node).log_path).expect("read log file"))
+        .into();
+    let all_logs = logs.concat();
     assert!(logs[0].lines().any(|line| line.contains("path=\"/v1/products/shoe/reservations\"")
-        && line.contains(&format!("made=\"{paid}\""))
+        && line.contains(&format!("made=\"{paid_path}\""))
         && line.ends_with(" request_id=cart-77")));
     assert!(logs[2].lines().any(
         |line| line.contains("request answered") && line.ends_with(&format!(" request_id={request_id}"))
@@ -46,11 +47,11 @@ async fn logs_have_request_ids_and_no_secrets() {
         vec![ADMIN_TOKEN.to_owned(), client_secret.expect("action has a client secret").to_owned()];
     for number in 1..=4 {
         let account = Account::numbered(number);
-        secrets.extend([provider.secret(&account.id).to_owned(), account.secret_key]);
+        secrets.extend([provider.webhook_secret(&account.id).to_owned(), account.secret_key]);
     }
     secrets.extend([Card::GOOD, Card::AUTH_ABANDONED].map(|card| card.method.to_owned()));
     for secret in secrets {
-        let line = all.lines().find(|line| line.contains(&secret));
+        let line = all_logs.lines().find(|line| line.contains(&secret));
         assert_eq!(line, None, "{secret} is in a log");
     }
 }

@@ -81,13 +81,13 @@ fn expected_status(record: &AttemptRecord) -> &'static str {
 async fn check_intents(provider: &ProviderSimulator, records: &[AttemptRecord]) {
     for record in records {
         let (cards, final_status) = scenario_of(record);
-        let last = match *final_status {
+        let last_status = match *final_status {
             "paid" => IntentStatus::Succeeded,
             "paying" => IntentStatus::RequiresAction,
             _ => IntentStatus::Canceled,
         };
         let mut expected = vec![IntentStatus::Canceled; cards.len() - 1];
-        expected.push(last);
+        expected.push(last_status);
         let reservation = record.reservation().expect("reservation is granted");
         let description = format!("the intents of {reservation} are {expected:?}");
         until(&description, CANCEL_TIMEOUT, || {

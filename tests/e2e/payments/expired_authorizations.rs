@@ -39,7 +39,7 @@ async fn expired_authorization_cancels_order() {
     assert_no_violations(&Vec::from_iter(unpaid));
     provider.wait_until_settled().await;
     let ledger = provider.ledger();
-    let captured = ledger.iter().filter(|intent| intent.net() > 0).count();
+    let captured = ledger.iter().filter(|intent| intent.net_captured() > 0).count();
     assert_eq!(
         (ledger.len(), captured),
         (BUYERS, BUYERS / 2),

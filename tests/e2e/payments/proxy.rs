@@ -30,12 +30,13 @@ async fn proxied_hosts(shop_host: &str) -> Vec<String> {
         let request = client.request(method, uri.to_string().replacen(host, "127.0.0.1", 1));
         axum::http::Response::from(request.headers(headers).body(body).send().await.expect("a response"))
     };
-    let proxy = serve(Router::new().fallback(forward)).await;
+    let proxy_port = serve(Router::new().fallback(forward)).await;
     let (delivered, has_delivered) = watch::channel(false);
-    let shop = serve(Router::new().fallback(async move || delivered.send_modify(|flag| *flag = true))).await;
+    let shop_port =
+        serve(Router::new().fallback(async move || delivered.send_modify(|flag| *flag = true))).await;
     let settings = Settings {
-        proxy: Some(format!("http://shop:password@127.0.0.1:{proxy}")),
-        webhook: Some(format!("http://{shop_host}:{shop}/events")),
+        proxy_url: Some(format!("http://shop:password@127.0.0.1:{proxy_port}")),
+        webhook_url: Some(format!("http://{shop_host}:{shop_port}/events")),
         ..Settings::with_provider()
     };
     let sale = CardSale::start_with(settings, 1, |_| String::new()).await;

@@ -127,7 +127,7 @@ async fn pending_refund_is_not_a_difference() {
     let [order] = &wait_for_captures(&cluster, 1).await[..] else { panic!("expected one order") };
     refund(&client, order, json!({ "amount": 300 })).await;
     until("the refund is pending", TIMEOUT, || {
-        std::future::ready(provider.ledger().iter().any(|intent| intent.refunding == 300))
+        std::future::ready(provider.ledger().iter().any(|intent| intent.pending_refunds == 300))
     })
     .await;
     let in_flight = reconcile(&cluster, "").await;
@@ -138,7 +138,7 @@ async fn pending_refund_is_not_a_difference() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn setup_errors_have_distinct_exit_statuses() {
     let CardSale { cluster, provider: _provider, .. } = CardSale::start(1, "").await;
-    let text = std::fs::read_to_string(cluster.config()).expect("read config file");
+    let text = std::fs::read_to_string(cluster.config_path()).expect("read config file");
     let other_key = text.replace("sk_test_flashsale_0002", "sk_test_of_another_shop");
     std::fs::write(cluster.file("other-key.toml"), other_key).expect("write file");
     let refused = cluster.cli(&NODES, "reconcile --config other-key.toml --json").await;
@@ -162,9 +162,9 @@ async fn tamper_at_provider(
     ledger: &[Intent],
 ) -> [Value; 3] {
     let provider_api = ProviderApi::new(cluster);
-    let intent = ledger.iter().find(|intent| intent.id == order.payment).expect("order has an intent");
+    let intent = ledger.iter().find(|intent| intent.id == order.payment_id).expect("order has an intent");
     let key = intent.secret_key();
-    let refund = format!("payment_intent={}&amount=200", order.payment);
+    let refund = format!("payment_intent={}&amount=200", order.payment_id);
     provider_api.post(&key, "/v1/refunds", &refund).await.assert_ok();
     let card = "currency=usd&confirm=true&payment_method=pm_card_visa&payment_method_types[0]=card";
     let ours = format!("{card}&metadata[reservation]={cancelled}");
@@ -184,7 +184,7 @@ async fn tamper_at_provider(
             "reservation_id": cancelled, "order_id": null, "amount": 700,
         }),
         json!({
-            "kind": "wrong_refund", "order_id": order.id, "payment_id": order.payment,
+            "kind": "wrong_refund", "order_id": order.id, "payment_id": order.payment_id,
             "expected": 300, "refunded": 500,
         }),
     ]
@@ -194,7 +194,7 @@ async fn tamper_at_provider(
 async fn wait_for_captures(cluster: &Cluster, count: usize) -> Vec<Order> {
     until_some("all orders are captured", TIMEOUT, || async {
         let orders = list_orders(&cluster.api, 1, PRODUCT).await?;
-        let is_done = orders.len() == count && orders.iter().all(|order| order.capture == "captured");
+        let is_done = orders.len() == count && orders.iter().all(|order| order.capture_status == "captured");
         is_done.then_some(orders)
     })
     .await

@@ -31,7 +31,7 @@ async fn refund_status_follows_provider() {
     let customer = |number| Customer::new(PRODUCT, number, &[Card::GOOD]).single_request();
     let mut records = checkout.run_all((0..5).map(customer).collect(), 1).await;
     records.sort_by(|a, b| a.buyer.cmp(&b.buyer));
-    let [full, parts, fails, slow, kept] = [0, 1, 2, 3, 4].map(|number| order_of(&records[number]));
+    let [full, parts, fails, slow, unrefunded] = [0, 1, 2, 3, 4].map(|number| order_of(&records[number]));
     provider.wait_until_settled().await;
 
     let refunds = RefundClient { cluster: &cluster };
@@ -51,7 +51,7 @@ async fn refund_status_follows_provider() {
         (&parts, "refunded", PRICE),
         (&fails, "confirmed", 0),
         (&slow, "refunded", PRICE),
-        (&kept, "confirmed", 0),
+        (&unrefunded, "confirmed", 0),
     ];
     for (order, status, refunded) in expected {
         refunds.wait_for_order(order, status, refunded).await;
@@ -93,7 +93,7 @@ fn order_of(record: &AttemptRecord) -> String {
 
 /// Checks that the ledger, orders and stock agree on every node. Three units were restocked, and two of them
 /// refunded. The bank returned the third refund, which must be an open alarm.
-async fn check_consistency(cluster: &Cluster, ledger: &[Intent], returned: &str) {
+async fn check_consistency(cluster: &Cluster, ledger: &[Intent], returned_order_id: &str) {
     let mut violations = charged_once::violations(ledger);
     for node in NODES {
         until("a node's lists and stock are up to date", TIMEOUT, || async move {
@@ -106,13 +106,16 @@ async fn check_consistency(cluster: &Cluster, ledger: &[Intent], returned: &str)
         })
         .await;
         let audit = cluster.api.audit(node).await.expect("node responds");
-        let open = audit["payments"]["open_alarms"].as_array().expect("JSON array");
+        let open_alarms = audit["payments"]["open_alarms"].as_array().expect("JSON array");
         let listed = list_orders(&cluster.api, node, PRODUCT).await.expect("list orders");
-        let returned_order = listed.iter().find(|order| order.id == returned).expect("order is listed");
-        let [alarm] = &open[..] else { panic!("expected one open alarm on node {node}: {open:?}") };
+        let returned_order =
+            listed.iter().find(|order| order.id == returned_order_id).expect("order is listed");
+        let [alarm] = &open_alarms[..] else {
+            panic!("expected one open alarm on node {node}: {open_alarms:?}")
+        };
         assert_eq!(
             (&alarm["alarm"], &alarm["payment_id"]),
-            (&json!("refund_returned"), &json!(returned_order.payment))
+            (&json!("refund_returned"), &json!(returned_order.payment_id))
         );
         violations.extend(clean_audit::violations(node, &audit));
     }
@@ -135,7 +138,7 @@ impl RefundClient<'_> {
         assert_eq!((first.status, first.text("status")), (202, "pending"), "{first:?}");
         let replay = self.post(key, order, body).await;
         assert_eq!(
-            (replay.text("id"), replay.replayed),
+            (replay.text("id"), replay.is_replay),
             (first.text("id"), true),
             "the same key should replay the refund: {replay:?}"
         );

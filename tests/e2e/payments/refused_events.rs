@@ -61,7 +61,7 @@ async fn unknown_and_invalid_events_change_nothing() {
 
 /// Returns the webhook signing secret of the first account, whose events go to node 1.
 fn secret(provider: &ProviderSimulator) -> &str {
-    provider.secret(&simulator::Account::numbered(1).id)
+    provider.webhook_secret(&simulator::Account::numbered(1).id)
 }
 
 async fn send(cluster: &Cluster, signature: &str, event: String) -> (u16, String) {

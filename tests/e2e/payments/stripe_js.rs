@@ -49,10 +49,10 @@ async fn handle_next_action(cluster: &Cluster, browser: &ProviderApi, secret: &s
     let key = config.text("publishable_key");
     let (intent, _) = secret.split_once("_secret_").expect("client secret starts with the intent id");
     let path = format!("/v1/payment_intents/{intent}?client_secret={secret}");
-    let found = browser.get(key, &path).await.assert_ok();
-    assert_eq!(found.str_at("/status"), "requires_action");
+    let retrieved = browser.get(key, &path).await.assert_ok();
+    assert_eq!(retrieved.str_at("/status"), "requires_action");
     browser
-        .post(key, found.str_at("/next_action/use_stripe_sdk/stripe_js"), "outcome=succeed")
+        .post(key, retrieved.str_at("/next_action/use_stripe_sdk/stripe_js"), "outcome=succeed")
         .await
         .assert_ok();
 }

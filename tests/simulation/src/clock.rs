@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 /// Wall-clock time at the start of the simulation, in Unix milliseconds (2026-01-01).
-pub(crate) const EPOCH: u64 = 1_767_225_600_000;
+pub(crate) const EPOCH_MS: u64 = 1_767_225_600_000;
 
 /// The virtual clock. Clones share the same time.
 #[derive(Clone, Debug, Default)]

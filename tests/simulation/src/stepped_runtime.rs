@@ -48,8 +48,8 @@ impl SteppedRuntime {
     /// Drops all tasks without running them further.
     pub(crate) fn shutdown(self) {
         let SteppedRuntime { local, runtime, .. } = self;
-        let in_runtime = runtime.enter();
+        let runtime_guard = runtime.enter();
         drop(local);
-        drop(in_runtime);
+        drop(runtime_guard);
     }
 }

@@ -27,9 +27,9 @@ impl Watchdog {
             let mut previous = None;
             loop {
                 thread::sleep(CHECK_INTERVAL);
-                let now = heartbeats.load(Ordering::Relaxed);
-                if previous.replace(now) == Some(now) {
-                    eprintln!("simulation stalled at {now} ms: a task never yields");
+                let now_ms = heartbeats.load(Ordering::Relaxed);
+                if previous.replace(now_ms) == Some(now_ms) {
+                    eprintln!("simulation stalled at {now_ms} ms: a task never yields");
                     std::process::exit(3);
                 }
             }

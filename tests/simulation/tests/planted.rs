@@ -66,7 +66,7 @@ fn detects_proposals_timed_by_wall_clock() {
 }
 
 #[test]
-fn detects_late_duplicate_after_refusal() {
+fn detects_delayed_duplicate_after_refusal() {
     assert_detected(3, "late-twin", 400, &["idempotency"]);
 }
 

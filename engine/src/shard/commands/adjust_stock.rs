@@ -22,7 +22,7 @@ pub(super) fn change(ctx: &mut ApplyContext<'_>, command: &ChangeStock) -> Handl
     let slot = product_edit::find(ctx, &command.product)?;
     let product = ctx.shard.products.at(slot);
     let (before, is_locked) = (product.stock, product.archived || product.frozen);
-    let delta = delta(command.change, &before)?;
+    let delta = resolve_delta(command.change, &before)?;
     ctx.check_key_unused()?;
     product_edit::check_revision(ctx, slot, command.if_revision)?;
     if command.expected_sold.is_some_and(|sold| sold != before.sold) {
@@ -54,7 +54,7 @@ pub(super) fn change(ctx: &mut ApplyContext<'_>, command: &ChangeStock) -> Handl
 }
 
 /// Returns the number of units to add. Refuses a resulting total above [`STOCK_MAX`].
-fn delta(change: StockChange, stock: &Stock) -> Result<i64, Refusal> {
+fn resolve_delta(change: StockChange, stock: &Stock) -> Result<i64, Refusal> {
     let (delta, field) = match change {
         StockChange::Delta(delta) => (Some(delta), Field::Delta),
         StockChange::Total(total) => (total.checked_signed_diff(stock.total), Field::Total),

@@ -40,8 +40,8 @@ pub(in crate::shard) fn find_product(
         return Err(Refusal::Invalid(Field::Quantity));
     }
     let slot = shard.products.find(secret, &command.product).ok_or(Refusal::NotFound)?;
-    let payment = shard.products.at(slot).description.payment;
-    if command.purchase && !attempt.has_payment_params && payment == PaymentMode::Provider {
+    let payment_mode = shard.products.at(slot).terms.payment;
+    if command.order_immediately && !attempt.has_payment_params && payment_mode == PaymentMode::Provider {
         return Err(Refusal::Invalid(Field::PaymentMethod));
     }
     Ok(slot)
@@ -55,29 +55,29 @@ pub(in crate::shard) fn admit(
     buyer: BuyerLookup,
 ) -> Result<Availability, Refusal> {
     let command = attempt.reserve;
-    check_window(shard, product)?;
+    check_sale_open(shard, product)?;
     let allowance = allowance(shard, command, product, buyer)?;
     let group_allowance = group_allowance(shard, command, product, buyer)?;
     let stock = shard.products.at(product).stock;
     if stock.available < u64::from(command.quantity) {
         return Err(Refusal::SoldOut { available: stock.available, may_return: stock.held > 0 });
     }
-    check_state(shard, attempt, product)?;
+    check_conflicts(shard, attempt, product)?;
     let group = group_allowance.map(|_| shard.usage_key(product).group);
     let claim = Claim::new(command.quantity, product, group, buyer.hash);
     Ok(Availability { available: stock.available, allowance, group_allowance, claim })
 }
 
-fn check_window(shard: &Shard, product: Slot) -> Result<(), Refusal> {
+fn check_sale_open(shard: &Shard, product: Slot) -> Result<(), Refusal> {
     let product = shard.products.at(product);
-    let description = &product.description;
-    if shard.now < description.opens_at {
-        return Err(Refusal::SaleNotStarted { opens_at: description.opens_at });
+    let terms = &product.terms;
+    if shard.now < terms.opens_at {
+        return Err(Refusal::SaleNotStarted { opens_at: terms.opens_at });
     }
     if product.paused || product.frozen {
         return Err(Refusal::SalePaused);
     }
-    if product.archived || description.closes_at.is_some_and(|closes_at| shard.now >= closes_at) {
+    if product.archived || terms.closes_at.is_some_and(|closes_at| shard.now >= closes_at) {
         return Err(Refusal::SaleEnded);
     }
     Ok(())
@@ -85,7 +85,7 @@ fn check_window(shard: &Shard, product: Slot) -> Result<(), Refusal> {
 
 /// Returns the buyer's remaining quota for the product, or refuses if the request exceeds it.
 fn allowance(shard: &Shard, command: &Reserve, product: Slot, buyer: BuyerLookup) -> Result<u64, Refusal> {
-    let limit = shard.products.at(product).description.max_per_buyer;
+    let limit = shard.products.at(product).terms.max_per_buyer;
     let usage_key = shard.usage_key(product);
     let units = buyer.slot.map_or(0, |buyer| shard.buyers.units(buyer, usage_key));
     let allowance = u64::from(limit.saturating_sub(units));
@@ -103,7 +103,7 @@ fn group_allowance(
     product: Slot,
     buyer: BuyerLookup,
 ) -> Result<Option<u64>, Refusal> {
-    let Some(limit) = shard.products.at(product).description.max_per_buyer_in_group else { return Ok(None) };
+    let Some(limit) = shard.products.at(product).terms.max_per_buyer_in_group else { return Ok(None) };
     let group = shard.usage_key(product).group;
     let units = buyer.slot.map_or(0, |buyer| shard.buyers.units_of_group(buyer, group));
     let allowance = u64::from(limit).saturating_sub(units);
@@ -120,15 +120,15 @@ fn reservation_ids(shard: &Shard, live: impl Iterator<Item = Slot>) -> Vec<Reser
 
 /// Checks that the payment mode supports a purchase, and that the new ids are unused. A purchase needs a
 /// product without payment, or a payment method and a product that is paid through the provider.
-fn check_state(shard: &Shard, attempt: &Attempt<'_>, product: Slot) -> Result<(), Refusal> {
+fn check_conflicts(shard: &Shard, attempt: &Attempt<'_>, product: Slot) -> Result<(), Refusal> {
     let command = attempt.reserve;
     let product = shard.products.at(product);
-    let becomes_order = match product.description.payment {
+    let becomes_order = match product.terms.payment {
         PaymentMode::None => true,
         PaymentMode::Provider => attempt.has_payment_params,
         PaymentMode::External => false,
     };
-    if (command.purchase || attempt.has_payment_params) && !becomes_order {
+    if (command.order_immediately || attempt.has_payment_params) && !becomes_order {
         return Err(product.payment_mode_mismatch(shard.now));
     }
     if let Some(slot) = shard.reservations.find(command.reservation) {

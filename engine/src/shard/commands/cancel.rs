@@ -17,9 +17,9 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Cancel) -> HandlerResult
     ctx.check_status(slot, &[ReservationStatus::Held])?;
     let freed = ctx.check_hold(slot).and_then(|()| ctx.free_units(slot));
     #[cfg(feature = "injected-bugs")]
-    if crate::injected_bugs::is_active(crate::injected_bugs::Bug::UnitsTwice) {
+    if crate::injected_bugs::is_active(crate::injected_bugs::Bug::DoubleRelease) {
         // No invariant check catches this if other units of the product are held.
-        let _again = ctx.free_units(slot);
+        let _freed_again = ctx.free_units(slot);
     }
     ctx.or_freeze(product, freed)?;
     ctx.finish(slot, ReservationStatus::Cancelled);

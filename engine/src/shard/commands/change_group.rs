@@ -19,20 +19,20 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerR
             summary.skipped += 1;
             continue;
         }
-        let mut description = product.description.clone();
-        description.opens_at = opens_at.unwrap_or(description.opens_at);
-        description.closes_at = closes_at.unwrap_or(description.closes_at);
-        if description.closes_at.is_some_and(|closes_at| closes_at <= description.opens_at) {
+        let mut terms = product.terms.clone();
+        terms.opens_at = opens_at.unwrap_or(terms.opens_at);
+        terms.closes_at = closes_at.unwrap_or(terms.closes_at);
+        if terms.closes_at.is_some_and(|closes_at| closes_at <= terms.opens_at) {
             return Err(Refusal::Invalid(Field::ClosesAt));
         }
-        edits.push((slot, description));
+        edits.push((slot, terms));
     }
     if summary.products == 0 {
         return Err(Refusal::NotFound);
     }
     ctx.check_key_unused()?;
-    for (slot, description) in edits {
-        summary.changed += u32::from(product_edit::edit(ctx, slot, &description, None, paused));
+    for (slot, terms) in edits {
+        summary.changed += u32::from(product_edit::edit(ctx, slot, &terms, None, paused));
     }
     Ok((Done::Group(summary), CommandTarget::Admin))
 }

@@ -14,7 +14,7 @@ pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> 
     }
     ctx.check_key_unused()?;
     if is_new {
-        let sequence = ctx.shard.sequence;
+        let sequence = ctx.shard.event_sequence;
         ctx.shard.set_cursor(consumer, sequence);
     }
     DONE_INTERNAL
@@ -23,7 +23,7 @@ pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> 
 /// Advances a consumer's cursor. It never moves back, so acknowledged events are not redelivered.
 pub(super) fn acknowledge(ctx: &mut ApplyContext<'_>, command: &Acknowledge) -> HandlerResult {
     ctx.check_operator_key_limit()?;
-    if command.sequence > ctx.shard.sequence {
+    if command.sequence > ctx.shard.event_sequence {
         return Err(Refusal::Invalid(Field::Sequence));
     }
     let cursor = ctx.shard.consumer_cursor(&command.consumer).ok_or(Refusal::NotFound)?;

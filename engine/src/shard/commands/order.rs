@@ -24,7 +24,7 @@ pub(super) fn check_external_payment(shard: &Shard, slot: Slot) -> Result<(), Re
         return Err(Refusal::Conflict(ConflictState::Reservation(reservation.status)));
     }
     let is_held = reservation.status == ReservationStatus::Held;
-    if is_held && product.description.payment == PaymentMode::Provider {
+    if is_held && product.terms.payment == PaymentMode::Provider {
         return Err(product.payment_mode_mismatch(shard.now));
     }
     Ok(())

@@ -17,9 +17,9 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     ctx.check_buyer_key_limit(Some(reservation.buyer))?;
     ctx.check_key_unused()?;
     ctx.check_status(slot, &[ReservationStatus::Held])?;
-    let record = ctx.shard.products.at(product);
-    if record.description.payment != PaymentMode::Provider {
-        return Err(record.payment_mode_mismatch(ctx.now()));
+    let product_record = ctx.shard.products.at(product);
+    if product_record.terms.payment != PaymentMode::Provider {
+        return Err(product_record.payment_mode_mismatch(ctx.now()));
     }
     if ctx.shard.sagas.find(command.reservation).map_or(0, Saga::last_attempt) >= PAYMENT_ATTEMPTS_MAX {
         return Err(Refusal::Conflict(ConflictState::PaymentAttemptsExhausted));

@@ -2,7 +2,7 @@
 
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::state::Slot;
-use crate::types::{ConflictState, Description, Details, Done, ProductId, Refusal};
+use crate::types::{ConflictState, Details, Done, ProductId, Refusal, SaleTerms};
 
 pub(super) fn find(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<Slot, Refusal> {
     let secret = ctx.shard.secret.as_ref().ok_or(Refusal::NotReady)?;
@@ -28,14 +28,14 @@ pub(super) fn check_revision(
 pub(super) fn edit(
     ctx: &mut ApplyContext<'_>,
     slot: Slot,
-    description: &Description,
+    terms: &SaleTerms,
     details: Option<&Details>,
     paused: Option<bool>,
 ) -> bool {
     let product = ctx.shard.products.at(slot);
     let details = details.unwrap_or(&product.details).clone();
     let paused = paused.unwrap_or(product.paused);
-    let is_revised = product.description != *description || *product.details != details;
+    let is_revised = product.terms != *terms || *product.details != details;
     if !is_revised && product.paused == paused {
         return false;
     }
@@ -43,7 +43,7 @@ pub(super) fn edit(
     let product = ctx.shard.products.change(slot);
     product.paused = paused;
     if is_revised {
-        product.revise(description.clone(), details);
+        product.revise(terms.clone(), details);
     }
     ctx.shard.products.schedule(slot, ctx.now());
     ctx.emit_product(slot);

@@ -8,7 +8,7 @@ use crate::types::command::ProviderEvent;
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> HandlerResult {
     ctx.check_operator_key_limit()?;
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
-    let event = hashing::of_text(&secret, &command.event);
+    let event_hash = hashing::of_text(&secret, &command.event);
     if let Some(refund) = command.refund {
         let slot = ctx.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
         let refund = ctx.shard.refunds.at(slot);
@@ -17,25 +17,25 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> Handle
             return Err(Refusal::NotFound);
         }
         ctx.check_key_unused()?;
-        record_for_refund(ctx, slot, event);
+        record_for_refund(ctx, slot, event_hash);
     } else {
         let slot = ctx.shard.find_reservation(command.reservation, None)?;
         ctx.shard.sagas.find(command.reservation).ok_or(Refusal::NotFound)?;
         ctx.check_key_unused()?;
-        record_for_payment(ctx, slot, event, command);
+        record_for_payment(ctx, slot, event_hash, command);
     }
     DONE_INTERNAL
 }
 
 /// Attributes the event to the payment attempt with the same intent. An event without an intent, or with one
 /// that is not recorded yet, goes to the last attempt.
-fn record_for_payment(ctx: &mut ApplyContext<'_>, slot: Slot, event: u64, command: &ProviderEvent) {
+fn record_for_payment(ctx: &mut ApplyContext<'_>, slot: Slot, event_hash: u64, command: &ProviderEvent) {
     ctx.shard.change_saga(slot, |saga| {
         let matching = saga
             .enumerate()
             .find(|(_, payment)| command.intent.is_some() && payment.intent == command.intent);
         let attempt = matching.map_or(saga.last_attempt(), |(attempt, _)| attempt);
-        if saga.seen_events.insert(event)
+        if saga.seen_events.insert(event_hash)
             && let Some(payment) = saga.get_mut(attempt)
         {
             payment.event_counter.increment();
@@ -43,10 +43,10 @@ fn record_for_payment(ctx: &mut ApplyContext<'_>, slot: Slot, event: u64, comman
     });
 }
 
-fn record_for_refund(ctx: &mut ApplyContext<'_>, slot: Slot, event: u64) {
+fn record_for_refund(ctx: &mut ApplyContext<'_>, slot: Slot, event_hash: u64) {
     ctx.shard.change_refund(slot, |refund| {
         if let Some(provider_refund) = &mut refund.provider
-            && provider_refund.seen_events.insert(event)
+            && provider_refund.seen_events.insert(event_hash)
         {
             provider_refund.event_counter.increment();
         }

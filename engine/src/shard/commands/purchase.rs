@@ -9,7 +9,7 @@ use crate::types::command::{Attempt, Purchase};
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Purchase) -> HandlerResult {
     let attempt = Attempt { reserve: &command.reserve, has_payment_params: true };
     let (product, buyer) = reserve::admit(ctx, &attempt)?;
-    if ctx.shard.products.at(product).description.payment == PaymentMode::None {
+    if ctx.shard.products.at(product).terms.payment == PaymentMode::None {
         return reserve::order_immediately(ctx, &command.reserve, product, buyer);
     }
     let slot = reserve::insert_reservation(ctx, &command.reserve, product, buyer, Pool::Held)?;

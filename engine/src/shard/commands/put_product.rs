@@ -6,7 +6,7 @@ use crate::state::Slot;
 use crate::state::product::Product;
 use crate::types::command::{PutLane, PutProduct, SaveProduct};
 use crate::types::limits::{AMOUNT_MAX, HOLD_MAX, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX};
-use crate::types::{Description, Details, Field, LogDuration, Refusal};
+use crate::types::{Details, Field, LogDuration, Refusal, SaleTerms};
 
 const HOLD_MIN: LogDuration = LogDuration::from_secs(1);
 
@@ -33,7 +33,7 @@ pub(super) fn run_lane(ctx: &mut ApplyContext<'_>, command: &PutLane) -> Handler
 
 fn put(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>) -> HandlerResult {
     ctx.check_operator_key_limit()?;
-    validate(&command.description, options.lane)?;
+    validate(&command.terms, options.lane)?;
     match product_edit::find(ctx, &command.product) {
         Err(_) => create(ctx, command, options),
         Ok(slot) => update(ctx, command, options, slot),
@@ -50,10 +50,10 @@ fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>
     }
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
     let now = ctx.now();
-    let (id, description) = (command.product.clone(), command.description.clone());
+    let (id, terms) = (command.product.clone(), command.terms.clone());
     let product = match options.lane {
-        Some(lane) => Product::of_lane(id, description, lane, now),
-        None => Product::new(id, description, now),
+        Some(lane) => Product::of_lane(id, terms, lane, now),
+        None => Product::new(id, terms, now),
     };
     let details = options.details.cloned().unwrap_or_default();
     let product = Product { paused: options.paused == Some(true), ..product.with_details(details) };
@@ -71,7 +71,7 @@ fn update(
 ) -> HandlerResult {
     ctx.check_key_unused()?;
     let product = ctx.shard.products.at(slot);
-    let (old, new) = (&product.description, &command.description);
+    let (old, new) = (&product.terms, &command.terms);
     product_edit::check_revision(ctx, slot, command.if_revision)?;
     let lanes_differ = product.lane.as_ref().map(|lane| lane.index) != options.lane || old.lanes != new.lanes;
     if product.archived || product.frozen || old.stock != new.stock || lanes_differ {
@@ -82,8 +82,8 @@ fn update(
 }
 
 /// Validates the sale terms, in the order of [`Field`].
-fn validate(description: &Description, lane: Option<u16>) -> Result<(), Refusal> {
-    let Description {
+fn validate(terms: &SaleTerms, lane: Option<u16>) -> Result<(), Refusal> {
+    let SaleTerms {
         price,
         stock,
         max_per_buyer,
@@ -93,7 +93,7 @@ fn validate(description: &Description, lane: Option<u16>) -> Result<(), Refusal>
         closes_at,
         lanes,
         ..
-    } = description;
+    } = terms;
     let checks = [
         (*stock > STOCK_MAX, Field::Stock),
         (price.amount > AMOUNT_MAX, Field::Price),

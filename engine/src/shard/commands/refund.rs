@@ -28,8 +28,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult
         return Ok((Done::RefundStarted(command.id), CommandTarget::Refund(refund)));
     }
     if command.restock {
-        let returned = ctx.return_units(slot);
-        ctx.or_freeze(product, returned)?;
+        let restocked = ctx.restock_units(slot);
+        ctx.or_freeze(product, restocked)?;
     }
     let refund = record_external_refund(ctx, command, slot, amount);
     Ok((Done::Refunded(command.id), CommandTarget::Refund(refund)))
@@ -38,8 +38,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult
 /// Returns whether the order is cancelled, or its whole amount is refunded or being refunded. A free order
 /// can be refunded once.
 fn has_nothing_left(order: &Order) -> bool {
-    let is_over = matches!(order.status, OrderStatus::Refunded | OrderStatus::Cancelled);
-    is_over || (order.amount > 0 && order.refundable() == 0)
+    let is_final = matches!(order.status, OrderStatus::Refunded | OrderStatus::Cancelled);
+    is_final || (order.amount > 0 && order.refundable() == 0)
 }
 
 /// Validates and returns the refund amount. An order with nothing left skips validation, because the caller
@@ -50,8 +50,8 @@ fn check_amount(order: &Order, command: &Refund) -> Result<u64, Refusal> {
     if has_nothing_left(order) {
         return Ok(0);
     }
-    let was_free = order.amount == 0;
-    if amount > refundable || (amount == 0 && !was_free) {
+    let is_free = order.amount == 0;
+    if amount > refundable || (amount == 0 && !is_free) {
         return Err(Refusal::Invalid(Field::Amount { expected: refundable }));
     }
     if command.restock && (amount != refundable || order.restocked) {

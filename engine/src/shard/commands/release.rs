@@ -10,12 +10,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Release) -> HandlerResul
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let reservation = ctx.shard.reservations.at(slot);
     let product = reservation.product;
-    let in_time = ctx.now() < reservation.expires_at();
+    let is_hold_valid = ctx.now() < reservation.expires_at();
     ctx.check_key_unused()?;
     ctx.check_status(slot, &[ReservationStatus::Paying])?;
     order::check_external_payment(ctx.shard, slot)?;
     ctx.or_freeze(product, ctx.check_hold(slot))?;
-    if in_time {
+    if is_hold_valid {
         ctx.set_live_status(slot, ReservationStatus::Held);
         return Ok((Done::Released(command.reservation), CommandTarget::Reservation(slot)));
     }

@@ -39,7 +39,7 @@ fn report_refund(ctx: &mut ApplyContext<'_>, command: &TaskReport, refund: Refun
 
 fn refund_id(result: &ProviderResult) -> Option<RefundId> {
     match result {
-        ProviderResult::RefundMade(refund, _)
+        ProviderResult::RefundCreated(refund, _)
         | ProviderResult::RefundSucceeded(refund)
         | ProviderResult::RefundUnchanged(refund)
         | ProviderResult::RefundFailed(refund, _) => Some(*refund),

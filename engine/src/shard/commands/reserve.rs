@@ -13,7 +13,7 @@ use crate::types::{Done, PaymentMode, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResult {
     let (product, buyer) = admit(ctx, &Attempt::from(command))?;
-    if ctx.shard.products.at(product).description.payment == PaymentMode::None {
+    if ctx.shard.products.at(product).terms.payment == PaymentMode::None {
         return order_immediately(ctx, command, product, buyer);
     }
     let slot = insert_reservation(ctx, command, product, buyer, Pool::Held)?;
@@ -54,15 +54,15 @@ pub(super) fn insert_reservation(
     buyer: BuyerLookup,
     pool: Pool,
 ) -> Result<Slot, Refusal> {
-    let taken = ctx.shard.products.move_units(product, Pool::Available, pool, command.quantity);
-    ctx.or_freeze(product, taken)?;
+    let moved = ctx.shard.products.move_units(product, Pool::Available, pool, command.quantity);
+    ctx.or_freeze(product, moved)?;
     let shard = &mut *ctx.shard;
     let buyer = buyer.slot.unwrap_or_else(|| shard.buyers.add(buyer.hash, &command.buyer));
-    let description = &shard.products.at(product).description;
-    let price = description.price;
+    let terms = &shard.products.at(product).terms;
+    let price = terms.price;
     let reservation = Reservation {
         id: command.reservation,
-        sequence_or_expiry: shard.sequence + 1,
+        sequence_or_expiry: shard.event_sequence + 1,
         created_at: shard.now,
         // The price and quantity limits keep this below 2^53. Saturate in case those limits change.
         amount: price.amount.saturating_mul(u64::from(command.quantity)),
@@ -71,7 +71,7 @@ pub(super) fn insert_reservation(
         buyer,
         quantity: command.quantity,
         order: NO_SLOT,
-        hold: u32::try_from(description.hold.0).unwrap_or(u32::MAX),
+        hold_ms: u32::try_from(terms.hold.0).unwrap_or(u32::MAX),
         currency: price.currency,
         status: ReservationStatus::Held,
     };

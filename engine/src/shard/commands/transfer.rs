@@ -11,33 +11,33 @@ use crate::types::{ConflictState, Field, Refusal, Stock};
 
 /// Removes the units from the source lane. From now on they count as available at the destination.
 pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> HandlerResult {
-    let (slot, to) = find(ctx, transfer, transfer.from, transfer.to)?;
-    if transfer.number <= to.sent {
-        return if conflicts_with_pending(transfer, &to) { mismatch(to.sent) } else { DONE_INTERNAL };
+    let (slot, to) = find_neighbour(ctx, transfer, transfer.from, transfer.to)?;
+    if transfer.number <= to.last_sent {
+        return if conflicts_with_pending(transfer, &to) { mismatch(to.last_sent) } else { DONE_INTERNAL };
     }
     ctx.check_not_frozen(slot)?;
     let stock = ctx.shard.products.at(slot).stock;
     if stock.available < transfer.units {
         return Err(Refusal::SoldOut { available: stock.available, may_return: stock.held > 0 });
     }
-    if to.in_transit > 0 || transfer.number - to.sent > 1 {
-        return mismatch(to.sent);
+    if to.in_transit > 0 || transfer.number - to.last_sent > 1 {
+        return mismatch(to.last_sent);
     }
     let (available, total) = (stock.available - transfer.units, stock.total.saturating_sub(transfer.units));
-    change(ctx, slot, Stock { available, total, ..stock }, transfer.to, |to| {
-        (to.sent, to.in_transit) = (transfer.number, transfer.units);
+    update_lane(ctx, slot, Stock { available, total, ..stock }, transfer.to, |to| {
+        (to.last_sent, to.in_transit) = (transfer.number, transfer.units);
     })
 }
 
 /// Adds the units to the destination lane.
 pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> HandlerResult {
-    let (slot, from) = find(ctx, transfer, transfer.to, transfer.from)?;
-    if transfer.number <= from.received {
+    let (slot, from) = find_neighbour(ctx, transfer, transfer.to, transfer.from)?;
+    if transfer.number <= from.last_received {
         return DONE_INTERNAL;
     }
     ctx.check_not_frozen(slot)?;
-    if transfer.number - from.received > 1 {
-        return mismatch(from.received);
+    if transfer.number - from.last_received > 1 {
+        return mismatch(from.last_received);
     }
     let stock = ctx.shard.products.at(slot).stock;
     // The stock limit applies per lane, and a product's initial stock is within it. So this only fails for a
@@ -46,20 +46,20 @@ pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> Handle
         return Err(Refusal::Invalid(Field::Delta));
     }
     let [available, total] = [stock.available, stock.total].map(|units| units.saturating_add(transfer.units));
-    change(ctx, slot, Stock { available, total, ..stock }, transfer.from, |from| {
-        from.received = transfer.number;
+    update_lane(ctx, slot, Stock { available, total, ..stock }, transfer.from, |from| {
+        from.last_received = transfer.number;
     })
 }
 
 /// Clears the source lane's in-transit units after they have arrived.
 pub(super) fn settle(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> HandlerResult {
-    let (slot, to) = find(ctx, transfer, transfer.from, transfer.to)?;
-    if transfer.number > to.sent || conflicts_with_pending(transfer, &to) {
-        return mismatch(to.sent);
+    let (slot, to) = find_neighbour(ctx, transfer, transfer.from, transfer.to)?;
+    if transfer.number > to.last_sent || conflicts_with_pending(transfer, &to) {
+        return mismatch(to.last_sent);
     }
-    if transfer.number == to.sent && to.in_transit > 0 {
+    if transfer.number == to.last_sent && to.in_transit > 0 {
         let stock = ctx.shard.products.at(slot).stock;
-        return change(ctx, slot, stock, transfer.to, |to| to.in_transit = 0);
+        return update_lane(ctx, slot, stock, transfer.to, |to| to.in_transit = 0);
     }
     DONE_INTERNAL
 }
@@ -68,11 +68,11 @@ pub(super) fn settle(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> Handler
 /// rebalancer chose another amount. Continuing with the wrong amount would create or lose units. Settled
 /// transfers need no check: they cannot be received again.
 fn conflicts_with_pending(transfer: &Transfer, to: &Neighbour) -> bool {
-    transfer.number == to.sent && to.in_transit > 0 && transfer.units != to.in_transit
+    transfer.number == to.last_sent && to.in_transit > 0 && transfer.units != to.in_transit
 }
 
 /// Validates a transfer. Returns the product's slot and lane `local`'s transfer state with `peer`.
-fn find(
+fn find_neighbour(
     ctx: &ApplyContext<'_>,
     transfer: &Transfer,
     local: u16,
@@ -91,7 +91,7 @@ fn find(
 }
 
 /// Writes the new stock and updates the transfer state for lane `peer`.
-fn change(
+fn update_lane(
     ctx: &mut ApplyContext<'_>,
     slot: Slot,
     stock: Stock,

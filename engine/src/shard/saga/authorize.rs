@@ -21,10 +21,10 @@ impl ApplyContext<'_> {
         match payment.stage {
             Stage::Created | Stage::Processing | Stage::RequiresAction(_) => {
                 self.change_payment_attempt(slot, attempt, |payment| payment.capture_before = capture_before);
-                self.commit(slot, attempt, Stage::Authorized);
+                self.place_order(slot, attempt, Stage::Authorized);
             }
             Stage::Authorized | Stage::Cancelling | Stage::Unsettled => {}
-            Stage::Declined | Stage::Dead if has_intent => {
+            Stage::Declined | Stage::Closed if has_intent => {
                 self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(Stage::Unsettled));
             }
             _ => return Err(InvalidTransition),
@@ -33,15 +33,15 @@ impl ApplyContext<'_> {
     }
 
     /// Sells the units and creates the order. If that is impossible, starts undoing the payment.
-    pub(super) fn commit(&mut self, slot: Slot, attempt: u8, stage: Stage) {
+    pub(super) fn place_order(&mut self, slot: Slot, attempt: u8, stage: Stage) {
         let Some((id, charge)) = self.new_charge(slot, attempt, &stage) else { return };
         let is_captured = stage == Stage::Captured;
         if !self.try_sell_units(slot, attempt, id) {
-            let undo = if is_captured { Stage::Compensating } else { Stage::Cancelling };
+            let cleanup_stage = if is_captured { Stage::Compensating } else { Stage::Cancelling };
             let now = self.now();
             return self.change_payment_attempt(slot, attempt, |payment| {
-                payment.since = if is_captured { now } else { payment.since };
-                payment.fail(undo, PaymentError::Cancelled);
+                payment.step_started_at = if is_captured { now } else { payment.step_started_at };
+                payment.fail(cleanup_stage, PaymentError::Cancelled);
             });
         }
         self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(stage));
@@ -63,6 +63,9 @@ impl ApplyContext<'_> {
         let capture =
             if *stage == Stage::Captured { CaptureStatus::Captured } else { CaptureStatus::Pending };
         let (account, intent) = (payment.account.clone(), payment.intent.clone()?);
-        Some((payment.order, Charge { account, intent, attempt, capture, refunding: 0, restock: false }))
+        Some((
+            payment.order,
+            Charge { account, intent, attempt, capture, refunding: 0, wants_restock: false },
+        ))
     }
 }

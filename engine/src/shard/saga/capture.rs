@@ -18,17 +18,17 @@ impl ApplyContext<'_> {
         let has_intent = payment.intent.is_some();
         match payment.stage {
             Stage::Created | Stage::Processing | Stage::RequiresAction(_) => {
-                self.commit(slot, attempt, Stage::Captured)
+                self.place_order(slot, attempt, Stage::Captured)
             }
             Stage::Authorized => {
                 self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(Stage::Captured));
                 self.set_capture_status(slot, CaptureStatus::Captured);
             }
             Stage::Captured | Stage::Compensating => {}
-            Stage::Cancelling | Stage::Declined | Stage::Unsettled | Stage::Dead if has_intent => {
+            Stage::Cancelling | Stage::Declined | Stage::Unsettled | Stage::Closed if has_intent => {
                 let now = self.now();
                 self.change_payment_attempt(slot, attempt, |payment| {
-                    payment.since = now;
+                    payment.step_started_at = now;
                     payment.set_stage(Stage::Compensating);
                 });
             }
@@ -59,8 +59,8 @@ impl ApplyContext<'_> {
         let reservation = self.shard.reservations.at(slot);
         let (id, order, product) = (reservation.id, reservation.order, reservation.product);
         if order != NO_SLOT {
-            let returned = self.return_units(order);
-            let is_restocked = self.or_freeze(product, returned).is_ok();
+            let restocked = self.restock_units(order);
+            let is_restocked = self.or_freeze(product, restocked).is_ok();
             let mut refunds = self.shard.pending_tasks.refunds(id).collect::<Vec<_>>();
             // Sort by id: slots differ on a replica that was loaded from a snapshot.
             refunds.sort_unstable_by_key(|&refund| self.shard.refunds.at(refund).id);

@@ -7,7 +7,7 @@ use crate::state::saga::Stage;
 use crate::types::{LogDuration, ProviderRefundId};
 
 impl ApplyContext<'_> {
-    pub(super) fn on_compensation_made(
+    pub(super) fn on_compensation_created(
         &mut self,
         slot: Slot,
         attempt: u8,
@@ -33,13 +33,13 @@ impl ApplyContext<'_> {
                 let now = self.now();
                 self.change_payment_attempt(slot, attempt, |payment| {
                     // The recheck period starts now, however long the refund took.
-                    payment.since = now;
-                    payment.set_stage(Stage::Dead);
+                    payment.step_started_at = now;
+                    payment.set_stage(Stage::Closed);
                 });
-                self.leave_payment(slot, attempt);
+                self.revert_to_held_or_expire(slot, attempt);
                 Ok(())
             }
-            Stage::Dead if payment.compensation.is_some() => Ok(()),
+            Stage::Closed if payment.compensation.is_some() => Ok(()),
             _ => Err(InvalidTransition),
         }
     }
@@ -49,13 +49,14 @@ impl ApplyContext<'_> {
     /// provider has a refund that did not fail.
     pub(super) fn on_compensation_failed(&mut self, slot: Slot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
-        let was_returned = payment.stage == Stage::Dead && payment.compensation.is_some();
+        let was_returned = payment.stage == Stage::Closed && payment.compensation.is_some();
         if payment.stage != Stage::Compensating && !was_returned {
             return Err(InvalidTransition);
         }
         let now = self.now();
         self.change_payment_attempt(slot, attempt, |payment| {
-            (payment.compensation, payment.since) = (None, now.max(payment.since.after(LogDuration(1))));
+            (payment.compensation, payment.step_started_at) =
+                (None, now.max(payment.step_started_at.after(LogDuration(1))));
             payment.set_stage(Stage::Compensating);
         });
         Ok(())

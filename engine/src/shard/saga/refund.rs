@@ -23,7 +23,7 @@ impl ApplyContext<'_> {
             return Err(InvalidTransition);
         }
         match &report.result {
-            ProviderResult::RefundMade(_, id) => self.on_refund_made(slot, id)?,
+            ProviderResult::RefundCreated(_, id) => self.on_refund_created(slot, id)?,
             ProviderResult::RefundSucceeded(_) => self.on_refund_succeeded(slot)?,
             ProviderResult::RefundFailed(_, code) => self.on_refund_failed(slot, code)?,
             ProviderResult::RefundUnchanged(_) => {}
@@ -33,7 +33,7 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    fn on_refund_made(&mut self, slot: Slot, id: &ProviderRefundId) -> TransitionResult {
+    fn on_refund_created(&mut self, slot: Slot, id: &ProviderRefundId) -> TransitionResult {
         let provider_refund = self.shard.refunds.at(slot).provider.as_ref().ok_or(InvalidTransition)?;
         match &provider_refund.id {
             Some(recorded) if recorded == id => Ok(()),
@@ -76,7 +76,7 @@ impl ApplyContext<'_> {
     /// Sets or reverses a refund's final status and updates the order. The caller emits the order event.
     pub(super) fn finish_refund(&mut self, slot: Slot, status: RefundStatus, error: Option<&DeclineCode>) {
         let refund = self.shard.refunds.at(slot);
-        let (order, amount, before) = (refund.order, refund.amount, refund.status());
+        let (order, amount, old_status) = (refund.order, refund.amount, refund.status());
         let has_succeeded = status == RefundStatus::Succeeded;
         let wants_restock = refund.restock && has_succeeded;
         self.change_provider_refund(slot, |refund| {
@@ -84,11 +84,11 @@ impl ApplyContext<'_> {
             refund.error = error.cloned();
         });
         self.shard.change_order(order, |order| {
-            if let (RefundStatus::Pending, Some(charge)) = (before, &mut order.charge) {
+            if let (RefundStatus::Pending, Some(charge)) = (old_status, &mut order.charge) {
                 charge.refunding = charge.refunding.saturating_sub(amount);
             }
-            order.charge.iter_mut().for_each(|charge| charge.restock |= wants_restock);
-            match (before, status) {
+            order.charge.iter_mut().for_each(|charge| charge.wants_restock |= wants_restock);
+            match (old_status, status) {
                 (_, RefundStatus::Succeeded) => order.set_refunded(order.refunded.saturating_add(amount)),
                 (RefundStatus::Succeeded, _) => order.set_refunded(order.refunded.saturating_sub(amount)),
                 _ => {}
@@ -106,7 +106,7 @@ impl ApplyContext<'_> {
 
     fn should_restock(&self, order: Slot) -> bool {
         let order = self.shard.orders.at(order);
-        order.refunded >= order.amount && order.charge.as_ref().is_some_and(|charge| charge.restock)
+        order.refunded >= order.amount && order.charge.as_ref().is_some_and(|charge| charge.wants_restock)
     }
 
     /// Restocks a refunded order. If the stock is inconsistent, freezes the product and leaves the units
@@ -116,8 +116,8 @@ impl ApplyContext<'_> {
             return;
         }
         let product = self.shard.orders.at(order).product;
-        let returned = self.return_units(order);
-        if self.or_freeze(product, returned).is_ok() {
+        let restocked = self.restock_units(order);
+        if self.or_freeze(product, restocked).is_ok() {
             self.shard.change_order(order, |order| order.restocked = true);
         }
     }

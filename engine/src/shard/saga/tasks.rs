@@ -71,10 +71,10 @@ impl Shard {
                 let (intent, provider_refund) = (payment.intent.clone()?, payment.compensation.clone());
                 (TaskStep::Compensate { intent, provider_refund }, LogTime::NEVER)
             }
-            Stage::Dead if payment.needs_poll() => {
+            Stage::Closed if payment.needs_poll() => {
                 (TaskStep::Poll { intent: payment.intent.clone()? }, LogTime::NEVER)
             }
-            Stage::Dead => {
+            Stage::Closed => {
                 let due = payment.open_until().filter(|until| self.now < *until)?;
                 (TaskStep::Recheck { provider_refund: payment.compensation.clone()?, refund: None }, due)
             }
@@ -87,7 +87,7 @@ impl Shard {
             product: self.products.at(reservation.product).id.clone(),
             buyer: self.buyers.id(reservation.buyer).clone(),
             price: reservation.price(),
-            since: payment.since,
+            step_started_at: payment.step_started_at,
             due,
             pending_event: payment.event_counter.pending(),
             step,
@@ -117,7 +117,7 @@ impl Shard {
             product: self.products.at(order.product).id.clone(),
             buyer: self.buyers.id(order.buyer).clone(),
             price: order.price(),
-            since: refund.created_at,
+            step_started_at: refund.created_at,
             due,
             pending_event: provider.event_counter.pending(),
             step,

@@ -11,7 +11,7 @@ impl ApplyContext<'_> {
     /// if no provider payment is in progress, in which case the caller expires the hold.
     pub(in crate::shard) fn on_timeout(
         &mut self,
-        at: LogTime,
+        due_at: LogTime,
         slot: Slot,
         hold_check: Result<(), InvariantViolation>,
     ) -> bool {
@@ -23,7 +23,7 @@ impl ApplyContext<'_> {
         else {
             return false;
         };
-        if at >= release_by {
+        if due_at >= release_by {
             self.change_and_rearm(slot, attempt, |payment| time_out(payment, Stage::Unsettled));
             self.expire(slot, hold_check);
             return true;
@@ -32,9 +32,10 @@ impl ApplyContext<'_> {
         if let Err(InvariantViolation) = hold_check {
             self.freeze(self.shard.reservations.at(slot).product);
         }
-        let is_dead = self.payment_attempt(slot, attempt).is_ok_and(|payment| payment.stage == Stage::Dead);
-        if is_dead {
-            self.leave_payment(slot, attempt)
+        let is_closed =
+            self.payment_attempt(slot, attempt).is_ok_and(|payment| payment.stage == Stage::Closed);
+        if is_closed {
+            self.revert_to_held_or_expire(slot, attempt)
         } else {
             self.emit_reservation(slot)
         }
@@ -53,11 +54,11 @@ impl ApplyContext<'_> {
 
 /// Moves an active or cancelling attempt to `cleanup_stage`, or an active one without an intent to `Closed`.
 /// A compensation continues unchanged.
-fn time_out(payment: &mut PaymentAttempt, undo: Stage) {
+fn time_out(payment: &mut PaymentAttempt, cleanup_stage: Stage) {
     if payment.is_active() {
-        let stage = if payment.intent.is_some() { undo } else { Stage::Dead };
+        let stage = if payment.intent.is_some() { cleanup_stage } else { Stage::Closed };
         payment.fail(stage, PaymentError::TimedOut);
     } else if payment.stage == Stage::Cancelling {
-        payment.set_stage(undo);
+        payment.set_stage(cleanup_stage);
     }
 }

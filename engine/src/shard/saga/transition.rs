@@ -12,14 +12,14 @@ impl ApplyContext<'_> {
     /// Applies a report to an existing attempt, and emits a reservation event if its view changed.
     pub(in crate::shard) fn apply_report(&mut self, slot: Slot, report: &TaskReport) -> TransitionResult {
         let attempt = report.attempt;
-        let (before, events_before) = (self.shard.reservation_view(slot), self.reservation_events);
+        let (before, events_before) = (self.shard.reservation_view(slot), self.reservation_event_count);
         self.transition(slot, attempt, &report.result)?;
         if self.payment_attempt(slot, attempt)?.event_counter.pending().is_some() {
             self.change_payment_attempt(slot, attempt, |payment| {
                 payment.event_counter.mark_polled(report.last_seen_event)
             });
         }
-        if self.reservation_events == events_before && self.shard.reservation_view(slot) != before {
+        if self.reservation_event_count == events_before && self.shard.reservation_view(slot) != before {
             self.emit_reservation(slot);
         }
         Ok(())
@@ -41,11 +41,13 @@ impl ApplyContext<'_> {
             ProviderResult::Cancelled => self.on_cancelled(slot, attempt),
             ProviderResult::Captured => self.on_captured(slot, attempt),
             ProviderResult::CaptureFailed(code) => self.on_capture_failed(slot, attempt, code),
-            ProviderResult::CompensationMade(refund) => self.on_compensation_made(slot, attempt, refund),
+            ProviderResult::CompensationCreated(refund) => {
+                self.on_compensation_created(slot, attempt, refund)
+            }
             ProviderResult::Compensated => self.on_compensated(slot, attempt),
             ProviderResult::CompensationFailed(_) => self.on_compensation_failed(slot, attempt),
             ProviderResult::Unchanged => Ok(()),
-            ProviderResult::RefundMade(..)
+            ProviderResult::RefundCreated(..)
             | ProviderResult::RefundSucceeded(_)
             | ProviderResult::RefundFailed(..)
             | ProviderResult::RefundUnchanged(_) => Err(InvalidTransition),
@@ -58,7 +60,7 @@ impl ApplyContext<'_> {
         }
         let now = self.now();
         self.change_payment_attempt(slot, attempt, |payment| {
-            (payment.started_at, payment.since) = (Some(now), now);
+            (payment.started_at, payment.step_started_at) = (Some(now), now);
             payment.set_stage(Stage::Started);
         });
         Ok(())
@@ -93,17 +95,17 @@ impl ApplyContext<'_> {
         match self.stage(slot, attempt)? {
             Stage::Created | Stage::Processing | Stage::RequiresAction(_) | Stage::Cancelling => {
                 self.change_payment_attempt(slot, attempt, |payment| {
-                    payment.fail(Stage::Dead, PaymentError::Cancelled)
+                    payment.fail(Stage::Closed, PaymentError::Cancelled)
                 });
-                self.leave_payment(slot, attempt);
+                self.revert_to_held_or_expire(slot, attempt);
             }
             Stage::Declined | Stage::Unsettled => {
-                self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(Stage::Dead));
+                self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(Stage::Closed));
             }
             Stage::Authorized => {
-                self.fail_capture(slot, attempt, &super::capture::cancelled_code(), Stage::Dead);
+                self.fail_capture(slot, attempt, &super::capture::cancelled_code(), Stage::Closed);
             }
-            Stage::Dead if self.payment_attempt(slot, attempt)?.intent.is_some() => {}
+            Stage::Closed if self.payment_attempt(slot, attempt)?.intent.is_some() => {}
             _ => return Err(InvalidTransition),
         }
         Ok(())
@@ -154,17 +156,17 @@ impl ApplyContext<'_> {
         if !payment.is_active() || (payment.stage == Stage::Queued && !allow_queued) {
             return Err(InvalidTransition);
         }
-        let stage = if payment.intent.is_some() { Stage::Declined } else { Stage::Dead };
+        let stage = if payment.intent.is_some() { Stage::Declined } else { Stage::Closed };
         self.change_payment_attempt(slot, attempt, |payment| {
             payment.fail(stage, PaymentError::Declined(code.clone()))
         });
-        self.leave_payment(slot, attempt);
+        self.revert_to_held_or_expire(slot, attempt);
         Ok(())
     }
 
     /// Moves a reservation that is waiting for this attempt back to `Held` with its original deadline, or
     /// expires it if that deadline has passed.
-    pub(super) fn leave_payment(&mut self, slot: Slot, attempt: u8) {
+    pub(super) fn revert_to_held_or_expire(&mut self, slot: Slot, attempt: u8) {
         if !self.is_waiting_for(slot, attempt) {
             return;
         }

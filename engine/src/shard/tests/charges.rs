@@ -55,11 +55,11 @@ fn detects_authorization_without_order() {
 
 #[test]
 fn detects_second_captured_payment() {
-    let twice = |shard: &mut Shard| {
+    let duplicate_attempt = |shard: &mut Shard| {
         let duplicate = |saga: &mut crate::state::saga::Saga| saga.attempts.push(saga.attempts[0].clone());
         shard.sagas.change(reservation(4), duplicate).expect("the saga exists");
     };
-    assert_mismatches(twice, 4, &[MismatchKind::MissingOrder]);
+    assert_mismatches(duplicate_attempt, 4, &[MismatchKind::MissingOrder]);
 }
 
 #[test]
@@ -79,11 +79,11 @@ fn detects_pending_capture_without_saga() {
 
 #[test]
 fn detects_cancelled_but_captured_order() {
-    let cancelled = |order: &mut Order| {
+    let cancel_order = |order: &mut Order| {
         order.status = OrderStatus::Cancelled;
         order.amount += 1;
     };
-    assert_mismatches(|shard| change(shard, 4, cancelled), 4, &[MismatchKind::CancelledButCaptured]);
+    assert_mismatches(|shard| change(shard, 4, cancel_order), 4, &[MismatchKind::CancelledButCaptured]);
     let mut shard = provider_shard();
     change(&mut shard, 4, |order| order.status = OrderStatus::Cancelled);
     assert!(audit(&shard).is_consistent(), "the full amount is being refunded");
@@ -91,13 +91,13 @@ fn detects_cancelled_but_captured_order() {
 
 #[test]
 fn detects_active_order_with_failed_capture() {
-    let failed = |shard: &mut Shard| {
+    let fail_capture = |shard: &mut Shard| {
         set_stage(shard, 3, Stage::Unsettled);
         change(shard, 3, |order| {
             order.charge.as_mut().expect("the order has a charge").capture = CaptureStatus::Failed
         });
     };
-    assert_mismatches(failed, 3, &[MismatchKind::ActiveButCaptureFailed]);
+    assert_mismatches(fail_capture, 3, &[MismatchKind::ActiveButCaptureFailed]);
 }
 
 #[test]
@@ -115,8 +115,8 @@ fn detects_refund_sum_mismatch() {
     let clear_pending =
         |order: &mut Order| order.charge.as_mut().expect("the order has a charge").refunding = 0;
     assert_mismatches(|shard| change(shard, 4, clear_pending), 4, &[MismatchKind::RefundSum]);
-    let early = [MismatchKind::RefundedBeforeCapture, MismatchKind::RefundSum];
-    assert_mismatches(|shard| change(shard, 3, |order| order.refunded = 1), 3, &early);
+    let expected = [MismatchKind::RefundedBeforeCapture, MismatchKind::RefundSum];
+    assert_mismatches(|shard| change(shard, 3, |order| order.refunded = 1), 3, &expected);
 }
 
 #[test]

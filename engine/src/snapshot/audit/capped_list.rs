@@ -48,9 +48,9 @@ mod tests {
 
     #[test]
     fn keeps_smallest_items_and_counts_all() {
-        let collect = |all: &mut dyn Iterator<Item = u32>| {
+        let collect = |items: &mut dyn Iterator<Item = u32>| {
             let mut list = CappedList::default();
-            all.for_each(|item| list.add(item));
+            items.for_each(|item| list.add(item));
             list
         };
         let descending = collect(&mut (0..250).rev());

@@ -151,7 +151,9 @@ fn capture_matches_saga(charge: &Charge, saga: Option<&Saga>) -> bool {
     match charge.capture {
         CaptureStatus::Pending => matches!(stage, Some(Stage::Authorized)),
         CaptureStatus::Captured => matches!(stage, Some(Stage::Captured)),
-        CaptureStatus::Failed => matches!(stage, Some(Stage::Unsettled | Stage::Compensating | Stage::Dead)),
+        CaptureStatus::Failed => {
+            matches!(stage, Some(Stage::Unsettled | Stage::Compensating | Stage::Closed))
+        }
         CaptureStatus::External => false,
     }
 }

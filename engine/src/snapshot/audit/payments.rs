@@ -67,25 +67,25 @@ impl PaymentStats {
 impl StateSnapshot {
     /// Returns each product's statistics, indexed by slot. Product slots have no gaps.
     pub(super) fn recount_payments(&self) -> Vec<PaymentStats> {
-        let mut all = self.products.iter().map(|_| PaymentStats::default()).collect::<Vec<_>>();
+        let mut by_product = self.products.iter().map(|_| PaymentStats::default()).collect::<Vec<_>>();
         for (reservation, saga) in self.reservations_with_saga() {
-            let payments = &mut all[reservation.product as usize];
+            let payments = &mut by_product[reservation.product as usize];
             payments.paying += u64::from(reservation.status == ReservationStatus::Paying);
             payments.alarms = payments.alarms.saturating_add(saga.alarms());
         }
         for order in self.orders.iter() {
             if let Some(charge) = &order.charge {
-                let payments = &mut all[order.product as usize];
+                let payments = &mut by_product[order.product as usize];
                 payments.count_order(order, charge);
                 payments.alarms.refund_returned += u64::from(order.has_returned_refund());
             }
         }
         for refund in self.refunds.iter() {
             if let Some(provider_refund) = &refund.provider {
-                all[self.orders.at(refund.order).product as usize].count_refund(provider_refund);
+                by_product[self.orders.at(refund.order).product as usize].count_refund(provider_refund);
             }
         }
-        all
+        by_product
     }
 }
 
@@ -117,10 +117,10 @@ impl PaymentTotals {
     }
 
     /// Adds these totals to `sums`, which has one entry per currency, sorted by currency.
-    fn add_to(&self, all: &mut Vec<PaymentTotals>) {
-        match all.binary_search_by_key(&self.currency, |totals| totals.currency) {
-            Ok(index) => all[index].add(self),
-            Err(index) => all.insert(index, self.clone()),
+    fn add_to(&self, sums: &mut Vec<PaymentTotals>) {
+        match sums.binary_search_by_key(&self.currency, |totals| totals.currency) {
+            Ok(index) => sums[index].add(self),
+            Err(index) => sums.insert(index, self.clone()),
         }
     }
 

@@ -30,14 +30,14 @@ impl PreviousViews {
         let timeout = shop.next_timeout().map(|(at, _)| at);
         let deadline = timeout.into_iter().chain(shop.window_times()).min();
         check_eq("next deadline", &deadline, &shard.next_deadline())?;
-        self.products(shop, shard)?;
-        self.reservations(shop, shard, events)?;
-        self.orders(shop, shard, events)?;
-        self.refunds(shop, shard, events)
+        self.compare_products(shop, shard)?;
+        self.compare_reservations(shop, shard, events)?;
+        self.compare_orders(shop, shard, events)?;
+        self.compare_refunds(shop, shard, events)
     }
 
     /// Compares the products and checks that every change increases the stock version.
-    fn products(&mut self, shop: &Shop, shard: &Shard) -> CheckResult {
+    fn compare_products(&mut self, shop: &Shop, shard: &Shard) -> CheckResult {
         let views = shard.products().map(|view| (view.id.clone(), view)).collect::<BTreeMap<_, _>>();
         check_eq("product ids", &shop.products.keys().collect(), &views.keys().collect::<Vec<_>>())?;
         for (id, view) in &views {
@@ -56,7 +56,7 @@ impl PreviousViews {
         Ok(())
     }
 
-    fn reservations(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
+    fn compare_reservations(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
         let views = shop.reservations.keys().map(|&id| (id, shop.reservation_view(id)));
         let views = views.collect::<BTreeMap<_, _>>();
         for (&id, view) in &views {
@@ -78,7 +78,7 @@ impl PreviousViews {
         Ok(())
     }
 
-    fn orders(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
+    fn compare_orders(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
         for &id in shop.orders.keys() {
             let view = shop.order_view(id);
             let response = shard.query(&Query::Order(id, Some(view.buyer.clone())));
@@ -98,7 +98,7 @@ impl PreviousViews {
         Ok(())
     }
 
-    fn refunds(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
+    fn compare_refunds(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
         for &id in shop.refunds.keys() {
             let view = shop.refund_view(id);
             let response = shard.query(&Query::Refund(id));
@@ -125,11 +125,11 @@ pub(crate) fn normalize_outcome(actual: &Outcome, expected: &Outcome) -> Outcome
         Outcome::Refused(Refusal::LimitReached { limit, in_group, live }) => {
             let mut live = live.clone();
             live.sort_unstable();
-            if let Outcome::Refused(Refusal::LimitReached { live: all, .. }) = expected
+            if let Outcome::Refused(Refusal::LimitReached { live: expected_live, .. }) = expected
                 && live.len() == LIVE_LISTED_MAX
-                && live.iter().all(|id| all.contains(id))
+                && live.iter().all(|id| expected_live.contains(id))
             {
-                live.clone_from(all);
+                live.clone_from(expected_live);
             }
             Outcome::Refused(Refusal::LimitReached { limit: *limit, in_group: *in_group, live })
         }

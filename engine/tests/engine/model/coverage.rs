@@ -14,7 +14,7 @@ pub(crate) struct Coverage {
     pub(crate) commands: u64,
     pub(crate) counts: BTreeMap<String, u64>,
     /// The payment stage and provider result of the report being applied, as a coverage label.
-    cell: Option<String>,
+    transition_label: Option<String>,
 }
 
 impl Coverage {
@@ -24,7 +24,7 @@ impl Coverage {
         if shop.next_timeout().is_some_and(|(at, _)| at.0 == shop.now.0 + 1) {
             self.count("one millisecond before a timeout".into());
         }
-        self.cell = match &request.command {
+        self.transition_label = match &request.command {
             Command::Report(report) if !variant_name(&report.result).starts_with("Refund") => {
                 let payment = shop.payment_attempt(report.reservation, report.attempt);
                 payment
@@ -37,9 +37,9 @@ impl Coverage {
     pub(crate) fn record_outcome(&mut self, command: &Command, outcome: &Outcome) {
         let command = variant_name(command);
         if matches!(outcome, Outcome::Done(_) | Outcome::Refused(Refusal::Conflict(_)))
-            && let Some(cell) = self.cell.take()
+            && let Some(label) = self.transition_label.take()
         {
-            self.count(cell);
+            self.count(label);
         }
         self.count(match outcome {
             Outcome::Done(done) => format!("{command} done {}", done_label(done)),

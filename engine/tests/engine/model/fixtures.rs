@@ -36,8 +36,8 @@ pub(crate) fn other_buyer(buyer: &BuyerId) -> BuyerId {
     others.last().expect("there are several buyers")
 }
 
-pub(crate) fn metadata(keys: u8) -> Metadata {
-    Metadata::new((0..keys).map(|key| (format!("key-{key}"), "value".to_owned())).collect())
+pub(crate) fn metadata(key_count: u8) -> Metadata {
+    Metadata::new((0..key_count).map(|key| (format!("key-{key}"), "value".to_owned())).collect())
         .expect("valid metadata")
 }
 
@@ -50,6 +50,6 @@ pub(crate) fn details(number: u8) -> Details {
 }
 
 /// Extracts the number from an id's random bits.
-pub(crate) fn number(random: u64) -> u64 {
+pub(crate) fn id_number(random: u64) -> u64 {
     random & 0x3fff_ffff_ffff_ffff
 }

@@ -39,15 +39,15 @@ use crate::fixtures::env_number;
 
 /// The default number of sequences per run, and their average length.
 const CASES: u64 = 1_300;
-const MOVES: usize = 200;
+const MOVES_PER_CASE: usize = 200;
 /// The minimum number of random commands in a full run.
 const COMMANDS_MIN: u64 = 200_000;
 
 #[test]
 fn engine_matches_reference_model() {
-    let first = env_number("MODEL_SEED");
-    let cases = env_number("MODEL_CASES").unwrap_or(if first.is_some() { 1 } else { CASES });
-    let seeds = first.unwrap_or(0)..first.unwrap_or(0) + cases;
+    let first_seed = env_number("MODEL_SEED");
+    let cases = env_number("MODEL_CASES").unwrap_or(if first_seed.is_some() { 1 } else { CASES });
+    let seeds = first_seed.unwrap_or(0)..first_seed.unwrap_or(0) + cases;
     log(&format!("model: seeds {} to {}", seeds.start, seeds.end - 1));
     let coverage = run_seeds(seeds);
     log(&format!("model: {} commands", coverage.commands));
@@ -55,7 +55,7 @@ fn engine_matches_reference_model() {
     if cases >= CASES {
         assert!(coverage.commands >= COMMANDS_MIN, "only {} commands were run", coverage.commands);
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
-    } else if first.is_none() {
+    } else if first_seed.is_none() {
         log(&format!("model: this short run reached these situations too rarely: {missed:?}"));
     }
 }
@@ -102,7 +102,8 @@ fn cases() -> impl Strategy<Value = Case> {
         5 => Just(Setup::NearKeyLimit),
         5 => Just(Setup::LargeGroup),
     ];
-    let moves = prop_oneof![moves::moves(MOVES, Pace::Fast), moves::moves(MOVES, Pace::Slow)];
+    let moves =
+        prop_oneof![moves::moves(MOVES_PER_CASE, Pace::Fast), moves::moves(MOVES_PER_CASE, Pace::Slow)];
     (setup, moves).prop_map(|(setup, moves)| Case { setup, moves })
 }
 

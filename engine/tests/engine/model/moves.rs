@@ -32,13 +32,13 @@ pub(crate) enum Wait {
     None,
     Millis(u64),
     /// Advances to the n-th deadline of this kind, plus an offset in milliseconds.
-    Until(Due, u8, i64),
+    Until(DeadlineKind, u8, i64),
     /// Gives the batch a timestamp this many milliseconds in the past.
     Back(u64),
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Due {
+pub(crate) enum DeadlineKind {
     /// A hold or payment times out.
     Timeout,
     /// A sale opens or closes.
@@ -67,10 +67,10 @@ pub(crate) enum Pick {
 
 /// The id of a new object.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Id {
+pub(crate) enum IdChoice {
     Fresh,
     /// A previously issued id, indexed from the newest.
-    Known(u8),
+    Reused(u8),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -85,13 +85,13 @@ pub(crate) enum Action {
     InitShard,
     Activate(u16),
     /// Changes a product. If the flag is set, the put requires the current revision (true) or a wrong one.
-    Put(u8, Change, Option<bool>),
+    Put(u8, TermsChange, Option<bool>),
     Pause(u8),
     Resume(u8),
     Archive(u8),
     Adjust(u8, i64),
     /// Like `Put`, plus the number of the details fixture (0 is none) and a pause flag.
-    Save(u8, Change, Option<bool>, u8, Option<bool>),
+    Save(u8, TermsChange, Option<bool>, u8, Option<bool>),
     /// The flag says whether the command requires the current revision or a wrong one.
     Status(u8, StatusChange, bool),
     /// Changes a product's group: the pause flag, and the opening and closing times in milliseconds from now.
@@ -102,9 +102,9 @@ pub(crate) enum Action {
     Cancel(Pick, Caller),
     Checkout(Pick, Caller),
     Release(Pick, Caller),
-    Confirm(Pick, Caller, Id, u8, PaidAmount),
-    Pay(Pick, Caller, Id, u8),
-    Refund(Pick, Id, Amount, bool),
+    Confirm(Pick, Caller, IdChoice, u8, PaidAmount),
+    Pay(Pick, Caller, IdChoice, u8),
+    Refund(Pick, IdChoice, Amount, bool),
     /// Reports on a payment attempt, by default the last. An index wraps around, except that 7 selects a
     /// nonexistent attempt. The `u64` is the last provider event seen.
     Report(Pick, Option<u8>, u64, ResultChoice),
@@ -121,18 +121,18 @@ pub(crate) struct ReserveSpec {
     pub(crate) product: u8,
     pub(crate) buyer: u8,
     pub(crate) quantity: u32,
-    pub(crate) id: Id,
-    pub(crate) order: Id,
-    pub(crate) purchase: bool,
+    pub(crate) id: IdChoice,
+    pub(crate) order: IdChoice,
+    pub(crate) order_immediately: bool,
     pub(crate) card: Option<u8>,
-    pub(crate) reference: bool,
+    pub(crate) has_reference: bool,
     /// The number of metadata entries.
     pub(crate) metadata: u8,
 }
 
 /// A change to a product's sale terms.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Change {
+pub(crate) enum TermsChange {
     Nothing,
     Price(u64),
     Stock(u64),
@@ -217,15 +217,16 @@ fn wait(pace: Pace) -> impl Strategy<Value = Wait> {
     let minutes = select(vec![1, 2, 10, 15, 25]).prop_map(|minutes| Wait::Millis(minutes * 60_000));
     let days = select(vec![86_399_999, 86_400_000, 86_400_001, 20 * 86_400_000, 31 * 86_400_000]);
     let nth = || prop_oneof![2 => Just(0), 1 => 0..4_u8];
-    let until =
-        move |due: Due| (nth(), offset()).prop_map(move |(nth, offset_ms)| Wait::Until(due, nth, offset_ms));
+    let until = move |kind: DeadlineKind| {
+        (nth(), offset()).prop_map(move |(nth, offset_ms)| Wait::Until(kind, nth, offset_ms))
+    };
     prop_oneof![
         1_200 * no_wait_weight => Just(Wait::None),
         200 => (1..2_000_u64).prop_map(Wait::Millis),
-        70 => until(Due::Timeout),
-        30 => until(Due::Window),
-        8 => until(Due::KeyExpiry),
-        5 => until(Due::Purge),
+        70 => until(DeadlineKind::Timeout),
+        30 => until(DeadlineKind::Window),
+        8 => until(DeadlineKind::KeyExpiry),
+        5 => until(DeadlineKind::Purge),
         10 => minutes,
         3 => days.prop_map(Wait::Millis),
         20 => (1..10_000_u64).prop_map(Wait::Back),
@@ -233,7 +234,7 @@ fn wait(pace: Pace) -> impl Strategy<Value = Wait> {
 }
 
 fn action(pace: Pace) -> impl Strategy<Value = Action> {
-    let reports = match pace {
+    let report_weight = match pace {
         Pace::Fast => 60,
         Pace::Slow => 160,
     };
@@ -265,7 +266,7 @@ fn action(pace: Pace) -> impl Strategy<Value = Action> {
     prop_oneof![
         30 => reserve_spec().prop_map(Action::Reserve),
         53 => hold_actions,
-        reports => saga,
+        report_weight => saga,
         9 => admin_action(),
         5 => catalog_edit(),
         16 => (past_request, any::<bool>()).prop_map(|(past, keeps_ids)| Action::Resend(past, keeps_ids)),
@@ -328,9 +329,21 @@ fn reserve_spec() -> impl Strategy<Value = ReserveSpec> {
         prop::bool::weighted(0.2),
         metadata,
     )
-        .prop_map(|(product, buyer, quantity, id, order, (purchase, card), reference, metadata)| {
-            ReserveSpec { product, buyer, quantity, id, order, purchase, card, reference, metadata }
-        })
+        .prop_map(
+            |(product, buyer, quantity, id, order, (order_immediately, card), has_reference, metadata)| {
+                ReserveSpec {
+                    product,
+                    buyer,
+                    quantity,
+                    id,
+                    order,
+                    order_immediately,
+                    card,
+                    has_reference,
+                    metadata,
+                }
+            },
+        )
 }
 
 /// Picks a product, usually one with provider payment and rarely one that does not exist.
@@ -343,19 +356,19 @@ fn product_to_reserve() -> impl Strategy<Value = u8> {
     prop_oneof![3 => product(), 2 => fixtures::LARGE_GROUP]
 }
 
-fn change() -> impl Strategy<Value = Change> {
+fn change() -> impl Strategy<Value = TermsChange> {
     let soon = || prop_oneof![-5_000..20_000_i64, 20_000..200_000_i64, Just(0), Just(1)];
     prop_oneof![
-        2 => Just(Change::Nothing),
-        2 => select(vec![0, 100, 250, 5_000_000_000, 5_000_000_001]).prop_map(Change::Price),
-        1 => select(vec![7, 1_000_000_000, u64::MAX]).prop_map(Change::Stock),
-        5 => prop_oneof![0..7_u32, Just(40)].prop_map(Change::Limit),
-        5 => option::weighted(0.6, prop_oneof![0..9_u32, Just(40)]).prop_map(Change::GroupLimit),
-        4 => select(vec![999, 1_000, 10_000, 60_000, 600_000, 86_400_000, 86_400_001]).prop_map(Change::Hold),
-        5 => soon().prop_map(Change::Opens),
-        7 => option::weighted(0.4, soon()).prop_map(Change::Closes),
-        4 => (0..3_u8).prop_map(Change::Mode),
-        1 => select(vec![0, 1, 2]).prop_map(Change::Lanes),
+        2 => Just(TermsChange::Nothing),
+        2 => select(vec![0, 100, 250, 5_000_000_000, 5_000_000_001]).prop_map(TermsChange::Price),
+        1 => select(vec![7, 1_000_000_000, u64::MAX]).prop_map(TermsChange::Stock),
+        5 => prop_oneof![0..7_u32, Just(40)].prop_map(TermsChange::Limit),
+        5 => option::weighted(0.6, prop_oneof![0..9_u32, Just(40)]).prop_map(TermsChange::GroupLimit),
+        4 => select(vec![999, 1_000, 10_000, 60_000, 600_000, 86_400_000, 86_400_001]).prop_map(TermsChange::Hold),
+        5 => soon().prop_map(TermsChange::Opens),
+        7 => option::weighted(0.4, soon()).prop_map(TermsChange::Closes),
+        4 => (0..3_u8).prop_map(TermsChange::Mode),
+        1 => select(vec![0, 1, 2]).prop_map(TermsChange::Lanes),
     ]
 }
 
@@ -364,13 +377,13 @@ fn pick() -> impl Strategy<Value = Pick> {
     prop_oneof![30 => nth().prop_map(Pick::Live), 20 => nth().prop_map(Pick::Any), 1 => Just(Pick::Unknown)]
 }
 
-fn id() -> impl Strategy<Value = Id> {
-    prop_oneof![12 => Just(Id::Fresh), 1 => (0..6_u8).prop_map(Id::Known)]
+fn id() -> impl Strategy<Value = IdChoice> {
+    prop_oneof![12 => Just(IdChoice::Fresh), 1 => (0..6_u8).prop_map(IdChoice::Reused)]
 }
 
 /// Picks a payment's order id. Reuses ids more often than `id`, so that two payments compete for one order.
-fn payment_order_id() -> impl Strategy<Value = Id> {
-    prop_oneof![5 => Just(Id::Fresh), 2 => (0..4_u8).prop_map(Id::Known)]
+fn payment_order_id() -> impl Strategy<Value = IdChoice> {
+    prop_oneof![5 => Just(IdChoice::Fresh), 2 => (0..4_u8).prop_map(IdChoice::Reused)]
 }
 
 fn caller() -> impl Strategy<Value = Caller> {

@@ -4,7 +4,7 @@ use engine::command::ProviderEvent;
 use engine::saga::{ProviderResult, TaskReport};
 use engine::{Command, RefundId, ReservationId};
 
-use super::fixtures::number;
+use super::fixtures::id_number;
 use super::moves::{Pick, ResultChoice, pick_from, pick_reservation};
 use super::reference::{OrderPayment, PaymentAttempt, Reservation, Shop, Stage, Transition};
 use crate::fixtures::{refund_id, reservation_id, text};
@@ -16,9 +16,9 @@ pub(crate) fn report(
     choice: ResultChoice,
     shop: &Shop,
 ) -> Command {
-    let is_open = |payment: &PaymentAttempt| !matches!(payment.stage, Stage::Dead | Stage::Captured);
-    let has_open = |record: &Reservation| record.attempts.iter().any(is_open);
-    let reservation = pick_reservation(pick, shop, has_open, |record| !record.attempts.is_empty());
+    let is_open = |payment: &PaymentAttempt| !matches!(payment.stage, Stage::Closed | Stage::Captured);
+    let has_open_attempt = |record: &Reservation| record.attempts.iter().any(is_open);
+    let reservation = pick_reservation(pick, shop, has_open_attempt, |record| !record.attempts.is_empty());
     let last = shop.reservations.get(&reservation).map_or(1, |record| record.attempts.len());
     let last = u8::try_from(last).expect("at most three payment attempts");
     let attempt = match attempt {
@@ -26,13 +26,13 @@ pub(crate) fn report(
         Some(7) => last + 1,
         Some(nth) => 1 + nth % last,
     };
-    let all = candidate_results(reservation, attempt);
+    let candidates = candidate_results(reservation, attempt);
     let payment = shop.payment_attempt(reservation, attempt).map(|(_, payment)| payment);
     let result = match choice {
-        ResultChoice::Any(nth) => all[usize::from(nth) % all.len()].clone(),
+        ResultChoice::Any(nth) => candidates[usize::from(nth) % candidates.len()].clone(),
         ResultChoice::Advancing(nth) => {
             let advancing =
-                all.iter().filter(|result| payment.is_some_and(|payment| advances(payment, result)));
+                candidates.iter().filter(|result| payment.is_some_and(|payment| advances(payment, result)));
             let advancing = advancing.collect::<Vec<_>>();
             advancing
                 .get(usize::from(nth) % advancing.len().max(1))
@@ -53,7 +53,7 @@ fn advances(payment: &PaymentAttempt, result: &ProviderResult) -> bool {
 /// Returns the candidate results, ordered so that the first one that advances a payment attempt leads towards
 /// success.
 fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderResult> {
-    let intent = format!("pi-{}-{attempt}", number(reservation.random()));
+    let intent = format!("pi-{}-{attempt}", id_number(reservation.random()));
     vec![
         ProviderResult::Started,
         ProviderResult::Created(text(&intent)),
@@ -61,13 +61,13 @@ fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderRes
         ProviderResult::ActionRequired(text("{}")),
         ProviderResult::Processing,
         ProviderResult::Captured,
-        ProviderResult::CompensationMade(text("re-1")),
+        ProviderResult::CompensationCreated(text("re-1")),
         ProviderResult::Compensated,
         ProviderResult::Declined(text("no_money")),
         ProviderResult::Cancelled,
         ProviderResult::CaptureFailed(text("expired")),
         ProviderResult::CompensationFailed(text("returned")),
-        ProviderResult::CompensationMade(text("re-2")),
+        ProviderResult::CompensationCreated(text("re-2")),
         ProviderResult::Rejected(text("bad_card")),
         ProviderResult::Created(text("pi-other")),
         ProviderResult::Unchanged,
@@ -77,11 +77,11 @@ fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderRes
 /// Builds a report on a refund. Unless `is_matching`, it names the following payment attempt instead of the
 /// right one.
 pub(crate) fn report_refund(pick: Pick, choice: u8, is_matching: bool, shop: &Shop) -> Command {
-    let (refund, reservation, attempt) = refund(pick, shop);
+    let (refund, reservation, attempt) = pick_refund(pick, shop);
     let results = [
         ProviderResult::RefundSucceeded(refund),
-        ProviderResult::RefundMade(refund, text("re-1")),
-        ProviderResult::RefundMade(refund, text("re-2")),
+        ProviderResult::RefundCreated(refund, text("re-1")),
+        ProviderResult::RefundCreated(refund, text("re-2")),
         ProviderResult::RefundFailed(refund, text("returned")),
         ProviderResult::RefundUnchanged(refund),
         ProviderResult::RefundSucceeded(refund),
@@ -94,30 +94,31 @@ pub(crate) fn report_refund(pick: Pick, choice: u8, is_matching: bool, shop: &Sh
 pub(crate) fn provider_event(pick: Pick, event: u8, intent: Option<bool>, shop: &Shop) -> Command {
     let has_attempts = |record: &Reservation| !record.attempts.is_empty();
     let reservation = pick_reservation(pick, shop, has_attempts, has_attempts);
-    let first = shop.payment_attempt(reservation, 1).and_then(|(_, payment)| payment.intent.clone());
-    let intent = intent.map(|is_matching| if is_matching { first } else { None }.unwrap_or(text("pi-other")));
+    let first_intent = shop.payment_attempt(reservation, 1).and_then(|(_, payment)| payment.intent.clone());
+    let intent =
+        intent.map(|is_matching| if is_matching { first_intent } else { None }.unwrap_or(text("pi-other")));
     let event = text(&format!("evt-{event}"));
     Command::ProviderEvent(ProviderEvent { event, reservation, intent, refund: None })
 }
 
 pub(crate) fn refund_event(pick: Pick, event: u8, is_matching: bool, shop: &Shop) -> Command {
-    let (refund, reservation, _) = refund(pick, shop);
+    let (refund, reservation, _) = pick_refund(pick, shop);
     let reservation = if is_matching { reservation } else { reservation_id(0) };
     let event = text(&format!("evt-{event}"));
     Command::ProviderEvent(ProviderEvent { event, reservation, intent: None, refund: Some(refund) })
 }
 
 /// Picks a refund, usually a provider refund, and returns it with its reservation and payment attempt.
-fn refund(pick: Pick, shop: &Shop) -> (RefundId, ReservationId, u8) {
-    let paid = |id: &RefundId| &shop.orders[&shop.refunds[id].order].payment;
-    let is_provider_refund = |id: &RefundId| matches!(paid(id), OrderPayment::Provider { .. });
+fn pick_refund(pick: Pick, shop: &Shop) -> (RefundId, ReservationId, u8) {
+    let order_payment = |id: &RefundId| &shop.orders[&shop.refunds[id].order].payment;
+    let is_provider_refund = |id: &RefundId| matches!(order_payment(id), OrderPayment::Provider { .. });
     let wants_any = matches!(pick, Pick::Any(nth) if nth % 8 == 0);
     let refunds =
         shop.refunds.keys().copied().filter(|id| wants_any || is_provider_refund(id)).collect::<Vec<_>>();
     let Some(id) = pick_from(&refunds, pick) else {
         return (refund_id(0), reservation_id(0), 1);
     };
-    let attempt = match paid(&id) {
+    let attempt = match order_payment(&id) {
         OrderPayment::Provider { attempt, .. } => *attempt,
         _ => 1,
     };

@@ -54,11 +54,11 @@ impl Replicas {
 
     /// Checks that the first replica survives a snapshot round trip. If `keep_loaded` is set, continues with
     /// the loaded copy.
-    pub(crate) fn reload(&mut self, replace: bool) -> CheckResult {
+    pub(crate) fn reload(&mut self, keep_loaded: bool) -> CheckResult {
         let loaded = load(SHARD, self.first.snapshot().chunks());
         let loaded = loaded.map_err(|error| format!("failed to load a snapshot: {error}"))?;
         check_eq("hash before and after a reload", &self.first.hash(), &loaded.hash())?;
-        if replace {
+        if keep_loaded {
             check_eq("recomputed and incremental hash", &loaded.recomputed_hash(), &loaded.hash())?;
             let (before, after) = (self.first.tasks(None), loaded.tasks(None));
             let (before, after) = (before.collect::<Vec<_>>(), after.collect::<Vec<_>>());

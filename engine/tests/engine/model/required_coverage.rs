@@ -122,9 +122,9 @@ const OUTCOMES: &[(&str, &str)] = &[
 
 /// The transition table in `engine/src/shard/saga/mod.rs`: every provider result in every stage.
 const STAGES: &str = "Queued, Started, Created, Processing, RequiresAction, Authorized, Captured, Cancelling, Declined, \
-    Unsettled, Compensating, Dead";
+    Unsettled, Compensating, Closed";
 const PROVIDER_RESULTS: &str = "Started, Created, Rejected, ActionRequired, Processing, Authorized, Declined, Cancelled, Captured, \
-     CaptureFailed, CompensationMade, Compensated, CompensationFailed, Unchanged";
+     CaptureFailed, CompensationCreated, Compensated, CompensationFailed, Unchanged";
 
 /// Timer-driven transitions and rare edge cases.
 const EDGE_CASES: &[&str] = &[
@@ -142,7 +142,7 @@ const EDGE_CASES: &[&str] = &[
     "result not recorded at the key limit",
     "timeout fires exactly on time",
     "timeout: Held, Compensating, final",
-    "timeout: Held, Dead, final",
+    "timeout: Held, Closed, final",
     "timeout: Held, Declined, final",
     "timeout: Held, Unsettled, final",
     "timeout: Held, no attempt, final",
@@ -164,13 +164,13 @@ impl Coverage {
         let outcomes = OUTCOMES.iter().flat_map(|(command, outcomes)| {
             split_list(outcomes).map(move |outcome| format!("{command} {outcome}"))
         });
-        let cells = split_list(STAGES).flat_map(|stage| {
+        let transitions = split_list(STAGES).flat_map(|stage| {
             split_list(PROVIDER_RESULTS).map(move |result| format!("{stage} and {result}"))
         });
         let edge_cases = EDGE_CASES.iter().map(|&label| label.to_owned());
-        let all = outcomes.chain(cells).chain(edge_cases);
+        let required = outcomes.chain(transitions).chain(edge_cases);
         let is_missed = |label: &String| self.counts.get(label).is_none_or(|&count| count < HITS_MIN);
-        all.filter(is_missed).collect()
+        required.filter(is_missed).collect()
     }
 }
 

@@ -7,25 +7,25 @@ use engine::command::{
 use engine::saga::PaymentParams;
 use engine::view::ReservationStatus;
 use engine::{
-    BuyerId, Command, Description, Extension, IdempotencyScope, LogDuration, LogTime, OrderId, PaymentMode,
-    RefundId, ReservationId,
+    BuyerId, Command, Extension, IdempotencyScope, LogDuration, LogTime, OrderId, PaymentMode, RefundId,
+    ReservationId, SaleTerms,
 };
 
 use super::moves::{
-    Action, Amount, Caller, Change, Id, Key, PaidAmount, PastRequest, Pick, ReserveSpec, nth_newest,
-    pick_from, pick_reservation,
+    Action, Amount, Caller, IdChoice, Key, PaidAmount, PastRequest, Pick, ReserveSpec, TermsChange,
+    nth_newest, pick_from, pick_reservation,
 };
 use super::reference::{Request, Reservation, Shop};
 use super::{fixtures, provider};
-use crate::fixtures::{adjustment_id, cancel, order_id, refund_id, reservation_id, terms, text, usd};
+use crate::fixtures::{adjustment_id, cancel, order_id, refund_id, reservation_id, sale_terms, text, usd};
 
 /// The requests sent and the ids issued so far.
 #[derive(Default)]
 pub(crate) struct Resolver {
     pub(crate) history: Vec<Request>,
-    reservations: u64,
+    reservation_count: u64,
     orders: Vec<OrderId>,
-    refunds: u64,
+    refund_count: u64,
 }
 
 impl Resolver {
@@ -53,11 +53,11 @@ impl Resolver {
                 })
             }
             Action::Group(product, paused, opens, closes) => {
-                let at = |millis: i64| LogTime(shop.now.0.saturating_add_signed(millis));
+                let from_now = |millis: i64| LogTime(shop.now.0.saturating_add_signed(millis));
                 let change = GroupChange {
                     paused: *paused,
-                    opens_at: opens.map(at),
-                    closes_at: closes.map(|closes| closes.map(at)),
+                    opens_at: opens.map(from_now),
+                    closes_at: closes.map(|closes| closes.map(from_now)),
                 };
                 Command::ChangeGroup(ChangeGroup { group: text(fixtures::product(*product).group()), change })
             }
@@ -136,15 +136,17 @@ impl Resolver {
         now: LogTime,
         shop: &Shop,
     ) -> Option<Request> {
-        let old = match past {
-            PastRequest::Sent(nth) => nth_newest(self.history.len(), nth).map(|at| &self.history[at])?,
+        let original = match past {
+            PastRequest::Sent(nth) => {
+                nth_newest(self.history.len(), nth).map(|index| &self.history[index])?
+            }
             PastRequest::Recorded(nth) => {
                 let record =
                     shop.idempotency_records.get(usize::from(nth) % shop.idempotency_records.len().max(1))?;
                 self.history.iter().rev().find(|request| request.key.as_ref() == Some(&record.scope))?
             }
         };
-        let mut request = Request { now, not_after: LogTime::NEVER, ..old.clone() };
+        let mut request = Request { now, not_after: LogTime::NEVER, ..original.clone() };
         if !keeps_ids {
             self.assign_new_ids(&mut request.command);
         }
@@ -154,16 +156,17 @@ impl Resolver {
     fn assign_new_ids(&mut self, command: &mut Command) {
         match command {
             Command::Reserve(reserve) => {
-                (reserve.reservation, reserve.order) = (self.reservation(Id::Fresh), self.order(Id::Fresh));
+                (reserve.reservation, reserve.order) =
+                    (self.reservation(IdChoice::Fresh), self.order(IdChoice::Fresh));
             }
             Command::Purchase(purchase) => {
-                let ids = (self.reservation(Id::Fresh), self.order(Id::Fresh));
+                let ids = (self.reservation(IdChoice::Fresh), self.order(IdChoice::Fresh));
                 (purchase.reserve.reservation, purchase.reserve.order) = ids;
                 purchase.params.account = text("us");
             }
-            Command::Confirm(confirm) => confirm.order = self.order(Id::Fresh),
-            Command::Pay(pay) => (pay.order, pay.params.account) = (self.order(Id::Fresh), text("us")),
-            Command::Refund(refund) => refund.id = self.refund_id(Id::Fresh),
+            Command::Confirm(confirm) => confirm.order = self.order(IdChoice::Fresh),
+            Command::Pay(pay) => (pay.order, pay.params.account) = (self.order(IdChoice::Fresh), text("us")),
+            Command::Refund(refund) => refund.id = self.refund_id(IdChoice::Fresh),
             _ => {}
         }
     }
@@ -179,18 +182,18 @@ impl Resolver {
             buyer: fixtures::buyer(spec.buyer),
             quantity: spec.quantity,
             metadata: Extension(fixtures::metadata(spec.metadata)),
-            reference: spec.reference.then(|| text("cart-7")),
-            purchase: spec.purchase,
+            reference: spec.has_reference.then(|| text("cart-7")),
+            order_immediately: spec.order_immediately,
         };
-        let mode = shop.products.get(&reserve.product).map(|product| product.description.payment);
-        let skips_card = mode == Some(PaymentMode::External) && !spec.reference;
+        let mode = shop.products.get(&reserve.product).map(|product| product.terms.payment);
+        let skips_card = mode == Some(PaymentMode::External) && !spec.has_reference;
         match spec.card.filter(|_| !skips_card) {
             None => Command::Reserve(reserve),
             Some(card) => Command::Purchase(Box::new(Purchase { reserve, params: payment_params(card) })),
         }
     }
 
-    fn refund(&mut self, pick: Pick, id: Id, amount: Amount, restock: bool, shop: &Shop) -> Command {
+    fn refund(&mut self, pick: Pick, id: IdChoice, amount: Amount, restock: bool, shop: &Shop) -> Command {
         let orders = shop.orders.keys().copied().collect::<Vec<_>>();
         let order = pick_from(&orders, pick).unwrap_or(order_id(0));
         let amount = match amount {
@@ -202,21 +205,21 @@ impl Resolver {
         Command::Refund(engine::command::Refund { id, order, amount, restock })
     }
 
-    fn reservation(&mut self, id: Id) -> ReservationId {
-        if let Id::Known(nth) = id
-            && let Some(before) = self.reservations.checked_sub(1 + u64::from(nth))
+    fn reservation(&mut self, id: IdChoice) -> ReservationId {
+        if let IdChoice::Reused(nth) = id
+            && let Some(offset) = self.reservation_count.checked_sub(1 + u64::from(nth))
         {
-            return reservation_id(fixtures::FIRST_MOVE_ID + before);
+            return reservation_id(fixtures::FIRST_MOVE_ID + offset);
         }
-        self.reservations += 1;
-        reservation_id(fixtures::FIRST_MOVE_ID + self.reservations - 1)
+        self.reservation_count += 1;
+        reservation_id(fixtures::FIRST_MOVE_ID + self.reservation_count - 1)
     }
 
-    fn order(&mut self, id: Id) -> OrderId {
-        if let Id::Known(nth) = id
-            && let Some(at) = nth_newest(self.orders.len(), nth)
+    fn order(&mut self, id: IdChoice) -> OrderId {
+        if let IdChoice::Reused(nth) = id
+            && let Some(index) = nth_newest(self.orders.len(), nth)
         {
-            return self.orders[at];
+            return self.orders[index];
         }
         let order = order_id(fixtures::FIRST_MOVE_ID + self.orders.len() as u64);
         self.orders.push(order);
@@ -224,27 +227,27 @@ impl Resolver {
     }
 
     /// Returns the order id for a payment, which is sometimes the one that another active payment uses.
-    fn payment_order_id(&mut self, id: Id, shop: &Shop) -> OrderId {
+    fn payment_order_id(&mut self, id: IdChoice, shop: &Shop) -> OrderId {
         let attempts = shop.reservations.values().flat_map(|record| &record.attempts);
         let orders = attempts
             .filter(|payment| payment.stage.is_active())
             .map(|payment| payment.order)
             .collect::<Vec<_>>();
         match id {
-            Id::Known(nth) if nth % 2 == 0 => pick_from(&orders, Pick::Any(nth)),
+            IdChoice::Reused(nth) if nth % 2 == 0 => pick_from(&orders, Pick::Any(nth)),
             _ => None,
         }
         .unwrap_or_else(|| self.order(id))
     }
 
-    fn refund_id(&mut self, id: Id) -> RefundId {
-        if let Id::Known(nth) = id
-            && let Some(number) = self.refunds.checked_sub(u64::from(nth)).filter(|&number| number > 0)
+    fn refund_id(&mut self, id: IdChoice) -> RefundId {
+        if let IdChoice::Reused(nth) = id
+            && let Some(number) = self.refund_count.checked_sub(u64::from(nth)).filter(|&number| number > 0)
         {
             return refund_id(number);
         }
-        self.refunds += 1;
-        refund_id(self.refunds)
+        self.refund_count += 1;
+        refund_id(self.refund_count)
     }
 }
 
@@ -273,28 +276,27 @@ fn pick_target(
     (id, buyer)
 }
 
-fn put(product: u8, change: Change, revision: Option<bool>, shop: &Shop) -> PutProduct {
+fn put(product: u8, change: TermsChange, revision: Option<bool>, shop: &Shop) -> PutProduct {
     let product = fixtures::product(product);
     let existing = shop.products.get(&product);
-    let mut description =
-        existing.map_or_else(|| initial_description(&product), |existing| existing.description.clone());
+    let mut terms = existing.map_or_else(|| initial_terms(&product), |existing| existing.terms.clone());
     let from_now = |millis: i64| LogTime(shop.now.0.saturating_add_signed(millis));
     match change {
-        Change::Nothing => {}
-        Change::Price(amount) => description.price = usd(amount),
-        Change::Stock(stock) => description.stock = stock,
-        Change::Limit(limit) => description.max_per_buyer = limit,
-        Change::GroupLimit(limit) => description.max_per_buyer_in_group = limit,
-        Change::Hold(hold) => description.hold = LogDuration(hold),
-        Change::Opens(millis) => description.opens_at = from_now(millis),
-        Change::Closes(millis) => description.closes_at = millis.map(from_now),
-        Change::Mode(0) => description.payment = PaymentMode::External,
-        Change::Mode(1) => description.payment = PaymentMode::None,
-        Change::Mode(_) => description.payment = PaymentMode::Provider,
-        Change::Lanes(lanes) => description.lanes = lanes,
+        TermsChange::Nothing => {}
+        TermsChange::Price(amount) => terms.price = usd(amount),
+        TermsChange::Stock(stock) => terms.stock = stock,
+        TermsChange::Limit(limit) => terms.max_per_buyer = limit,
+        TermsChange::GroupLimit(limit) => terms.max_per_buyer_in_group = limit,
+        TermsChange::Hold(hold) => terms.hold = LogDuration(hold),
+        TermsChange::Opens(millis) => terms.opens_at = from_now(millis),
+        TermsChange::Closes(millis) => terms.closes_at = millis.map(from_now),
+        TermsChange::Mode(0) => terms.payment = PaymentMode::External,
+        TermsChange::Mode(1) => terms.payment = PaymentMode::None,
+        TermsChange::Mode(_) => terms.payment = PaymentMode::Provider,
+        TermsChange::Lanes(lanes) => terms.lanes = lanes,
     }
     let if_revision = revision.map(|is_current| revision_of(&product, is_current, shop));
-    PutProduct { product, description, if_revision }
+    PutProduct { product, terms, if_revision }
 }
 
 /// Returns the product's revision if `is_current`, otherwise a wrong one.
@@ -302,8 +304,8 @@ fn revision_of(product: &str, is_current: bool, shop: &Shop) -> u64 {
     shop.products.get(product).map_or(0, |existing| existing.revision) + u64::from(!is_current)
 }
 
-pub(crate) fn initial_description(product: &str) -> Description {
-    Description {
+pub(crate) fn initial_terms(product: &str) -> SaleTerms {
+    SaleTerms {
         max_per_buyer_in_group: product.starts_with("shoe").then_some(6),
         hold: LogDuration(if product == "card" { 600_000 } else { 60_000 }),
         payment: match product {
@@ -311,7 +313,7 @@ pub(crate) fn initial_description(product: &str) -> Description {
             "card" | "shoe.44" => PaymentMode::Provider,
             _ => PaymentMode::External,
         },
-        ..terms(8, 5)
+        ..sale_terms(8, 5)
     }
 }
 

@@ -8,10 +8,10 @@ use engine::{Command, Done, IdempotencyScope, LogDuration, LogTime, Outcome};
 
 use super::compare::{self, PreviousViews};
 use super::coverage::Coverage;
-use super::moves::{Action, Due, Move, Wait};
+use super::moves::{Action, DeadlineKind, Move, Wait};
 use super::reference::{Request, Shop};
 use super::replicas::{CheckResult, Replicas, check_eq};
-use super::resolve::{Resolver, initial_description, scope};
+use super::resolve::{Resolver, initial_terms, scope};
 use super::{fixtures, trace};
 use crate::fixtures::{Applied, INIT, START, one_unit, put_product};
 
@@ -83,11 +83,11 @@ impl<'a> Runner<'a> {
         let extra = fixtures::LARGE_GROUP.filter(|_| has_large_group);
         for number in fixtures::ON_SALE.into_iter().chain(extra) {
             let product = fixtures::product(number);
-            let mut description = initial_description(&product);
+            let mut terms = initial_terms(&product);
             if has_large_group {
-                (description.max_per_buyer_in_group, description.hold) = (Some(14), LogDuration(600_000));
+                (terms.max_per_buyer_in_group, terms.hold) = (Some(14), LogDuration(600_000));
             }
-            self.send(setup_request(put_product(&product, description), 1), false)?;
+            self.send(setup_request(put_product(&product, terms), 1), false)?;
         }
         match setup {
             Setup::NearKeyLimit => self.use_up_keys(),
@@ -142,23 +142,27 @@ impl<'a> Runner<'a> {
             Wait::None => LogTime(now),
             Wait::Millis(millis) => LogTime(now + millis),
             Wait::Back(millis) => LogTime(now - millis),
-            Wait::Until(due, nth, offset_ms) => {
-                let mut deadlines = self.deadlines(due).collect::<Vec<_>>();
+            Wait::Until(kind, nth, offset_ms) => {
+                let mut deadlines = self.deadlines(kind).collect::<Vec<_>>();
                 deadlines.sort_unstable();
                 deadlines.dedup();
-                let at = deadlines.get(usize::from(nth)).or(deadlines.last());
-                at.map_or(LogTime(now), |at| LogTime(at.0.saturating_add_signed(offset_ms)))
+                let deadline = deadlines.get(usize::from(nth)).or(deadlines.last());
+                deadline.map_or(LogTime(now), |deadline| LogTime(deadline.0.saturating_add_signed(offset_ms)))
             }
         }
     }
 
-    fn deadlines(&self, due: Due) -> Box<dyn Iterator<Item = LogTime> + '_> {
+    fn deadlines(&self, kind: DeadlineKind) -> Box<dyn Iterator<Item = LogTime> + '_> {
         let shop = &self.shop;
-        match due {
-            Due::Timeout => Box::new(shop.reservations.values().filter_map(|record| record.deadline())),
-            Due::Window => Box::new(shop.window_times()),
-            Due::KeyExpiry => Box::new(shop.idempotency_records.iter().map(|record| record.expires_at())),
-            Due::Purge => {
+        match kind {
+            DeadlineKind::Timeout => {
+                Box::new(shop.reservations.values().filter_map(|record| record.deadline()))
+            }
+            DeadlineKind::Window => Box::new(shop.window_times()),
+            DeadlineKind::KeyExpiry => {
+                Box::new(shop.idempotency_records.iter().map(|record| record.expires_at()))
+            }
+            DeadlineKind::Purge => {
                 let finished = shop.reservations.values().filter(|record| !record.status.is_live());
                 Box::new(finished.map(|record| record.retained_until))
             }
@@ -175,7 +179,7 @@ impl<'a> Runner<'a> {
         let key = step.key.and_then(|key| scope(&command, key));
         let deadline = |millis: i64| LogTime(self.shop.now.0.saturating_add_signed(millis));
         let not_after = step.deadline_ms.map_or(LogTime::NEVER, deadline);
-        Request { now, rules: step.rules.unwrap_or(self.shop.rules()), command, key, not_after }
+        Request { now, rules: step.rules.unwrap_or(self.shop.active_rules()), command, key, not_after }
     }
 
     /// Sends a request to the model and the engine, and compares all observable state.
@@ -238,7 +242,7 @@ pub(crate) fn shrink(mut case: Case) -> Case {
         let mut has_shrunk = false;
         let mut start = 0;
         while start < case.moves.len() {
-            let shorter = without(&case, start, size);
+            let shorter = without_moves(&case, start, size);
             if fails(&shorter) {
                 (case, has_shrunk) = (shorter, true);
             } else {
@@ -250,7 +254,7 @@ pub(crate) fn shrink(mut case: Case) -> Case {
     case
 }
 
-fn without(case: &Case, start: usize, size: usize) -> Case {
+fn without_moves(case: &Case, start: usize, size: usize) -> Case {
     let mut shorter = case.clone();
     shorter.moves.drain(start..case.moves.len().min(start + size));
     shorter

@@ -2,10 +2,10 @@
 
 use engine::saga::TaskReport;
 use engine::{
-    BuyerId, Command, Description, Done, LogTime, OrderId, Outcome, RefundId, Refusal, ReservationId,
+    BuyerId, Command, Done, LogTime, OrderId, Outcome, RefundId, Refusal, ReservationId, SaleTerms,
 };
 
-use super::fixtures::number;
+use super::fixtures::id_number;
 use super::reference::Request;
 use crate::fixtures::START;
 
@@ -58,7 +58,7 @@ fn done_summary(done: &Done) -> String {
 }
 
 /// Formats sale terms, omitting the opening time, closing time and lane count if they are the defaults.
-fn description(terms: &Description) -> String {
+fn format_terms(terms: &SaleTerms) -> String {
     let mut text = format!("{} for {}, by {:?}", terms.stock, terms.price, terms.payment);
     text.push_str(&format!(
         ", limit {} {:?}, hold {} ms",
@@ -89,15 +89,15 @@ fn command(command: &Command) -> String {
         Command::PutProduct(put) => {
             let precondition =
                 put.if_revision.map_or(String::new(), |revision| format!(" if revision {revision}"));
-            format!("put {}{precondition}: {}", put.product, description(&put.description))
+            format!("put {}{precondition}: {}", put.product, format_terms(&put.terms))
         }
         Command::PauseProduct(id) => format!("pause {id}"),
         Command::ResumeProduct(id) => format!("resume {id}"),
         Command::ArchiveProduct(id) => format!("archive {id}"),
         Command::AdjustStock(adjust) => format!("adjust {} by {}", adjust.product, adjust.delta),
-        Command::Reserve(reserve) => attempt(reserve),
+        Command::Reserve(reserve) => format_reserve(reserve),
         Command::Purchase(purchase) => {
-            format!("{} with {}", attempt(&purchase.reserve), purchase.params.method)
+            format!("{} with {}", format_reserve(&purchase.reserve), purchase.params.method)
         }
         Command::Cancel(cancel) => {
             format!("cancel {}{}", reservation_name(cancel.reservation), caller_suffix(&cancel.buyer))
@@ -144,8 +144,8 @@ fn command(command: &Command) -> String {
     }
 }
 
-fn attempt(reserve: &engine::command::Reserve) -> String {
-    let purchase = if reserve.purchase { " purchase" } else { "" };
+fn format_reserve(reserve: &engine::command::Reserve) -> String {
+    let purchase = if reserve.order_immediately { " purchase" } else { "" };
     let (id, order) = (reservation_name(reserve.reservation), order_name(reserve.order));
     let (quantity, product, buyer) = (reserve.quantity, &reserve.product, &reserve.buyer);
     format!("reserve {quantity} x {product} for {buyer} as {id} order {order}{purchase}")
@@ -156,13 +156,13 @@ fn caller_suffix(buyer: &Option<BuyerId>) -> String {
 }
 
 fn reservation_name(id: ReservationId) -> String {
-    format!("r{}", number(id.random()))
+    format!("r{}", id_number(id.random()))
 }
 
 fn order_name(id: OrderId) -> String {
-    format!("o{}", number(id.random()))
+    format!("o{}", id_number(id.random()))
 }
 
 fn refund_name(id: RefundId) -> String {
-    format!("f{}", number(id.random()))
+    format!("f{}", id_number(id.random()))
 }

@@ -6,20 +6,20 @@ use engine::command::{
 };
 use engine::saga::{PaymentParams, ProviderResult, TaskReport};
 use engine::{
-    BuyerId, Command, Description, LogDuration, LogTime, Money, OrderId, PaymentMode, ProductId,
-    ReservationId, limits,
+    BuyerId, Command, LogDuration, LogTime, Money, OrderId, PaymentMode, ProductId, ReservationId, SaleTerms,
+    limits,
 };
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use crate::fixtures::{START, adjustment_id, order_id, refund_id, reservation_id, terms, text};
+use crate::fixtures::{START, adjustment_id, order_id, refund_id, reservation_id, sale_terms, text};
 
 /// A batch time and its commands.
 #[derive(Clone, Debug)]
 pub(crate) struct TestBatch {
     pub(crate) now: LogTime,
-    pub(crate) commands: Vec<Request>,
+    pub(crate) requests: Vec<Request>,
     /// Whether one replica is reloaded from its snapshot before the batch.
     pub(crate) reload: bool,
 }
@@ -46,13 +46,13 @@ pub(crate) fn batches(max_len: usize) -> impl Strategy<Value = Vec<TestBatch>> {
         let mut now = START.0;
         batches
             .into_iter()
-            .map(|(step, commands, reload)| {
+            .map(|(step, requests, reload)| {
                 now = now.saturating_add_signed(step);
-                let commands = commands.into_iter().map(|(command, key, timeout)| {
+                let requests = requests.into_iter().map(|(command, key, timeout)| {
                     let not_after = timeout.map_or(LogTime::NEVER, |timeout| LogTime(now + timeout - 1));
                     Request { command, key, not_after }
                 });
-                TestBatch { now: LogTime(now), commands: commands.collect(), reload }
+                TestBatch { now: LogTime(now), requests: requests.collect(), reload }
             })
             .collect()
     })
@@ -89,7 +89,7 @@ fn reserve() -> impl Strategy<Value = Reserve> {
     let reference = option::weighted(0.2, Just(text("cart-7")));
     let id = prop_oneof![0..12_u64, 0..60_u64];
     (id, 0..60_u64, product(), 0..4_usize, quantity, reference, prop::bool::weighted(0.1)).prop_map(
-        |(reservation, order, product, buyer, quantity, reference, purchase)| Reserve {
+        |(reservation, order, product, buyer, quantity, reference, order_immediately)| Reserve {
             reservation: reservation_id(reservation),
             order: order_id(order),
             product,
@@ -97,7 +97,7 @@ fn reserve() -> impl Strategy<Value = Reserve> {
             quantity,
             metadata: Default::default(),
             reference,
-            purchase,
+            order_immediately,
         },
     )
 }
@@ -133,11 +133,11 @@ fn report() -> impl Strategy<Value = Command> {
         2 => Just(ProviderResult::Cancelled),
         6 => Just(ProviderResult::Captured),
         1 => Just(ProviderResult::CaptureFailed(code())),
-        1 => Just(ProviderResult::CompensationMade(provider_refund())),
+        1 => Just(ProviderResult::CompensationCreated(provider_refund())),
         1 => Just(ProviderResult::Compensated),
         1 => Just(ProviderResult::CompensationFailed(code())),
         2 => refund.prop_flat_map(move |refund| select(vec![
-            ProviderResult::RefundMade(refund, provider_refund()),
+            ProviderResult::RefundCreated(refund, provider_refund()),
             ProviderResult::RefundSucceeded(refund),
             ProviderResult::RefundFailed(refund, code()),
             ProviderResult::RefundUnchanged(refund),
@@ -201,9 +201,9 @@ fn put() -> impl Strategy<Value = Command> {
     let limits = (0..8_u32, option::weighted(0.5, 0..8_u32));
     let rest = (select(vec![0, 999, 10_000, 86_400_001]), 0..12_u8, option::weighted(0.1, 0..4_u64));
     (product(), window, limits, rest).prop_map(
-        |(product, (opens, closes), (limit, group), (hold, variant, if_revision))| {
-            let description = Description {
-                max_per_buyer_in_group: group,
+        |(product, (opens, closes), (limit, group_limit), (hold, variant, if_revision))| {
+            let terms = SaleTerms {
+                max_per_buyer_in_group: group_limit,
                 hold: LogDuration(if hold == 0 { 10_000 } else { hold }),
                 opens_at: LogTime(opens.map_or(0, |opens| START.0 + opens)),
                 closes_at: closes.map(|closes| LogTime(START.0 + closes * 20)),
@@ -213,9 +213,9 @@ fn put() -> impl Strategy<Value = Command> {
                     _ => PaymentMode::External,
                 },
                 lanes: if variant == 1 { 2 } else { 1 },
-                ..terms(if variant == 0 { u64::MAX } else { 12 }, limit)
+                ..sale_terms(if variant == 0 { u64::MAX } else { 12 }, limit)
             };
-            Command::PutProduct(Box::new(PutProduct { product, description, if_revision }))
+            Command::PutProduct(Box::new(PutProduct { product, terms, if_revision }))
         },
     )
 }

@@ -15,7 +15,7 @@ pub(crate) struct ListOracle {
     orders: BTreeSet<OrderId>,
     products: BTreeSet<ProductId>,
     buyers: BTreeSet<BuyerId>,
-    checks: usize,
+    check_count: usize,
 }
 
 impl ListOracle {
@@ -39,8 +39,8 @@ impl ListOracle {
             Some(index) => index.update(shard.snapshot()),
             None => self.index = Some(ShardLists::new(shard.snapshot())),
         }
-        self.checks += 1;
-        let choice = self.checks;
+        self.check_count += 1;
+        let choice = self.check_count;
         let product = self.products.iter().cycle().nth(choice).filter(|_| choice.is_multiple_of(2)).cloned();
         let buyer = self.buyers.iter().cycle().nth(choice).filter(|_| choice.is_multiple_of(3)).cloned();
         self.check_reservations(shard, product.clone(), buyer.clone())?;
@@ -55,7 +55,7 @@ impl ListOracle {
     ) -> Result<(), TestCaseError> {
         use ReservationStatus::{Cancelled, Expired, Held, Paid, Paying};
         let status = [None, Some(Held), Some(Paying), Some(Paid), Some(Expired), Some(Cancelled)];
-        let filter = Filter { product, buyer, status: status[self.checks % 6], ..Filter::default() };
+        let filter = Filter { product, buyer, status: status[self.check_count % 6], ..Filter::default() };
         let mut expected: Vec<ReservationView> = Vec::new();
         for &id in &self.reservations {
             if let Ok(ShardResponse::Reservation(view)) = shard.query(&Query::Reservation(id, None)) {
@@ -87,7 +87,7 @@ impl ListOracle {
     ) -> Result<(), TestCaseError> {
         use OrderStatus::{Cancelled, Confirmed, PartiallyRefunded, Refunded};
         let status = [None, Some(Confirmed), Some(PartiallyRefunded), Some(Refunded), Some(Cancelled)];
-        let filter = Filter { product, buyer, status: status[self.checks % 5], ..Filter::default() };
+        let filter = Filter { product, buyer, status: status[self.check_count % 5], ..Filter::default() };
         let mut expected: Vec<OrderView> = Vec::new();
         for &id in &self.orders {
             if let Ok(ShardResponse::Order(view)) = shard.query(&Query::Order(id, None)) {

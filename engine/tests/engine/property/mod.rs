@@ -72,8 +72,8 @@ proptest! {
     fn admission_predicts_apply(batches in batches(80)) {
         let mut replica = Replica::new();
         for batch in &batches {
-            replica.apply(&TestBatch { commands: Vec::new(), ..batch.clone() });
-            for request in &batch.commands {
+            replica.apply(&TestBatch { requests: Vec::new(), ..batch.clone() });
+            for request in &batch.requests {
                 let expected = replica.predict(request);
                 let applied = replica.send(batch.now, std::slice::from_ref(request));
                 if let Some(expected) = expected {
@@ -92,7 +92,7 @@ proptest! {
         let mut replica = Replica::new();
         let mut responses = ResponseOracle::default();
         for batch in &batches {
-            for request in &batch.commands {
+            for request in &batch.requests {
                 let applied = replica.send(batch.now, std::slice::from_ref(request));
                 responses.check(&replica.shard, request, &applied.outcomes[0])?;
             }

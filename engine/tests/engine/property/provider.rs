@@ -42,22 +42,22 @@ impl FakeProvider {
                         let existing = self.refunds.iter().find(|(_, (refunded_intent, _, failed))| {
                             refunded_intent == intent && *failed != Some(true)
                         });
-                        let key =
-                            existing.map_or(format!("{intent}/{}", task.since.0), |(key, _)| key.clone());
-                        ProviderResult::CompensationMade(self.create_refund(key, intent, amount))
+                        let key = existing
+                            .map_or(format!("{intent}/{}", task.step_started_at.0), |(key, _)| key.clone());
+                        ProviderResult::CompensationCreated(self.create_refund(key, intent, amount))
                     }
-                    Some(provider_refund) if self.fails(provider_refund, roll) => {
+                    Some(provider_refund) if self.refund_fails(provider_refund, roll) => {
                         ProviderResult::CompensationFailed(text("random_failure"))
                     }
                     Some(_) => ProviderResult::Compensated,
                 }
             }
             TaskStep::Refund { refund, intent, amount, provider_refund } => match provider_refund {
-                None => ProviderResult::RefundMade(
+                None => ProviderResult::RefundCreated(
                     *refund,
                     self.create_refund(refund.to_string(), intent, *amount),
                 ),
-                Some(provider_refund) if self.fails(provider_refund, roll) => {
+                Some(provider_refund) if self.refund_fails(provider_refund, roll) => {
                     ProviderResult::RefundFailed(*refund, text("random_failure"))
                 }
                 Some(_) => ProviderResult::RefundSucceeded(*refund),
@@ -76,7 +76,7 @@ impl FakeProvider {
     }
 
     /// Returns an intent's captured amount minus its refunds that have not failed.
-    pub(crate) fn net(&self, intent: &IntentId) -> u64 {
+    pub(crate) fn net_captured(&self, intent: &IntentId) -> u64 {
         let Some(&(IntentStatus::Captured, amount)) = self.intents.get(intent) else { return 0 };
         let refunds = self
             .refunds
@@ -94,16 +94,16 @@ impl FakeProvider {
     }
 
     fn confirm(&mut self, id: &IntentId, roll: u8) -> ProviderResult {
-        let intent = self.intent(id);
-        if *intent != IntentStatus::Open {
+        let status = self.status_mut(id);
+        if *status != IntentStatus::Open {
             return self.poll(id, 3);
         }
         match roll % 6 {
-            0 | 1 => *intent = IntentStatus::Authorized,
+            0 | 1 => *status = IntentStatus::Authorized,
             2 => return ProviderResult::Declined(text("random_failure")),
-            3 => *intent = IntentStatus::Processing,
+            3 => *status = IntentStatus::Processing,
             4 => {
-                *intent = IntentStatus::Processing;
+                *status = IntentStatus::Processing;
                 return ProviderResult::ActionRequired(text("{}"));
             }
             _ => return ProviderResult::Rejected(text("random_failure")),
@@ -112,28 +112,28 @@ impl FakeProvider {
     }
 
     fn poll(&mut self, id: &IntentId, roll: u8) -> ProviderResult {
-        let intent = self.intent(id);
-        match (*intent, roll % 6) {
-            (IntentStatus::Processing, 0 | 1) => *intent = IntentStatus::Authorized,
+        let status = self.status_mut(id);
+        match (*status, roll % 6) {
+            (IntentStatus::Processing, 0 | 1) => *status = IntentStatus::Authorized,
             (IntentStatus::Processing, 2) => {
-                *intent = IntentStatus::Open;
+                *status = IntentStatus::Open;
                 return ProviderResult::Declined(text("random_failure"));
             }
-            (IntentStatus::Processing, 4) => *intent = IntentStatus::Cancelled,
+            (IntentStatus::Processing, 4) => *status = IntentStatus::Cancelled,
             _ => {}
         }
         self.current_result(id)
     }
 
     fn capture(&mut self, id: &IntentId, roll: u8) -> ProviderResult {
-        let intent = self.intent(id);
-        match (*intent, roll % 6) {
-            (IntentStatus::Authorized, 2) => *intent = IntentStatus::Cancelled,
+        let status = self.status_mut(id);
+        match (*status, roll % 6) {
+            (IntentStatus::Authorized, 2) => *status = IntentStatus::Cancelled,
             (IntentStatus::Authorized, 3) => return ProviderResult::CaptureFailed(text("spurious")),
-            (IntentStatus::Authorized, _) => *intent = IntentStatus::Captured,
+            (IntentStatus::Authorized, _) => *status = IntentStatus::Captured,
             _ => {}
         }
-        match *intent {
+        match *status {
             IntentStatus::Cancelled => ProviderResult::CaptureFailed(text("expired")),
             _ => self.current_result(id),
         }
@@ -141,8 +141,8 @@ impl FakeProvider {
 
     /// Cancels the intent, unless `roll` simulates that an operator captured it just before.
     fn cancel(&mut self, id: &IntentId, roll: u8) -> ProviderResult {
-        let intent = self.intent(id);
-        *intent = match *intent {
+        let status = self.status_mut(id);
+        *status = match *status {
             IntentStatus::Captured => IntentStatus::Captured,
             IntentStatus::Authorized if roll % 6 == 5 => IntentStatus::Captured,
             _ => IntentStatus::Cancelled,
@@ -153,13 +153,13 @@ impl FakeProvider {
     fn create_refund(&mut self, key: String, intent: &IntentId, amount: u64) -> ProviderRefundId {
         let id = text(&format!("re-{key}"));
         if !self.refunds.contains_key(&key) {
-            assert!(amount <= self.net(intent), "refund exceeds the remaining amount of {intent}");
+            assert!(amount <= self.net_captured(intent), "refund exceeds the remaining amount of {intent}");
             self.refunds.insert(key, (intent.clone(), amount, None));
         }
         id
     }
 
-    fn fails(&mut self, provider_refund: &ProviderRefundId, roll: u8) -> bool {
+    fn refund_fails(&mut self, provider_refund: &ProviderRefundId, roll: u8) -> bool {
         let key = provider_refund.strip_prefix("re-").expect("the id was issued by this provider");
         let refund = self.refunds.get_mut(key).expect("the refund exists");
         *refund.2.get_or_insert(roll % 6 == 2)
@@ -176,7 +176,7 @@ impl FakeProvider {
     }
 
     fn current_result(&mut self, id: &IntentId) -> ProviderResult {
-        match self.intent(id) {
+        match self.status_mut(id) {
             IntentStatus::Open => ProviderResult::Unchanged,
             IntentStatus::Processing => ProviderResult::Processing,
             IntentStatus::Authorized => ProviderResult::Authorized { capture_before: None },
@@ -185,7 +185,7 @@ impl FakeProvider {
         }
     }
 
-    fn intent(&mut self, id: &IntentId) -> &mut IntentStatus {
+    fn status_mut(&mut self, id: &IntentId) -> &mut IntentStatus {
         &mut self.intents.get_mut(id).expect("the intent exists").0
     }
 }

@@ -1,14 +1,14 @@
 //! A shard wrapper that applies generated batches and checks invariants.
 
 use engine::{
-    Batch, Command, Description, INITIAL_RULES, LogDuration, LogTime, Outcome, PaymentMode, Proposal,
-    Refusal, Shard, ShardId,
+    Batch, Command, INITIAL_RULES, LogDuration, LogTime, Outcome, PaymentMode, Proposal, Refusal, SaleTerms,
+    Shard, ShardId,
 };
 use proptest::prelude::*;
 
 use super::batches::{Request, TestBatch};
 use super::stats::StatsOracle;
-use crate::fixtures::{self, Applied, INIT, apply, put_product, reloaded, terms};
+use crate::fixtures::{self, Applied, INIT, apply, put_product, reloaded, sale_terms};
 
 pub(crate) struct Replica {
     pub(crate) shard: Shard,
@@ -25,12 +25,12 @@ impl Replica {
     }
 
     pub(crate) fn apply(&mut self, batch: &TestBatch) -> Applied {
-        self.send(batch.now, &batch.commands)
+        self.send(batch.now, &batch.requests)
     }
 
     pub(crate) fn apply_without_events(&mut self, batch: &TestBatch) -> Vec<Outcome> {
         let mut outcomes = Vec::new();
-        let proposals = batch.commands.iter().map(proposal).collect();
+        let proposals = batch.requests.iter().map(proposal).collect();
         self.shard
             .apply_without_events(&Batch { now: batch.now, rules: INITIAL_RULES, proposals }, &mut outcomes);
         outcomes
@@ -38,7 +38,7 @@ impl Replica {
 
     pub(crate) fn apply_one_by_one(&mut self, batch: &TestBatch) -> Applied {
         let mut applied = self.send(batch.now, &[]);
-        for request in &batch.commands {
+        for request in &batch.requests {
             let single = self.send(batch.now, std::slice::from_ref(request));
             applied.outcomes.extend(single.outcomes);
             applied.events.extend(single.events);
@@ -97,5 +97,5 @@ fn put(product: &str) -> Command {
         "card" => PaymentMode::Provider,
         _ => PaymentMode::External,
     };
-    put_product(product, Description { hold: LogDuration(10_000), payment, ..terms(12, 5) })
+    put_product(product, SaleTerms { hold: LogDuration(10_000), payment, ..sale_terms(12, 5) })
 }

@@ -10,7 +10,7 @@ use super::batches::Request;
 /// The request, execution time and response for each key.
 #[derive(Default)]
 pub(crate) struct ResponseOracle {
-    first: BTreeMap<u8, (String, u64, ShardResponse)>,
+    first_responses: BTreeMap<u8, (String, u64, ShardResponse)>,
 }
 
 impl ResponseOracle {
@@ -25,19 +25,19 @@ impl ResponseOracle {
             return Ok(());
         };
         let now = shard.now().0;
-        self.first.retain(|_, (_, at, _)| *at + limits::RETENTION.0 > now);
+        self.first_responses.retain(|_, (_, executed_at, _)| *executed_at + limits::RETENTION.0 > now);
         let canonical = canonical_request(request);
-        let first = self.first.get(&key);
-        let is_retry = first.map(|(first, _, _)| *first == canonical);
+        let recorded = self.first_responses.get(&key);
+        let is_retry = recorded.map(|(first, _, _)| *first == canonical);
         match outcome {
             Outcome::Done(done) => {
                 let response = shard.response(done);
                 prop_assert!(response != ShardResponse::Empty || matches!(done, Done::Internal));
-                prop_assert!(self.first.insert(key, (canonical, now, response)).is_none());
+                prop_assert!(self.first_responses.insert(key, (canonical, now, response)).is_none());
             }
             Outcome::Replayed(done) => {
-                let first = first.map(|(canonical, _, response)| (canonical.clone(), response.clone()));
-                prop_assert_eq!(first, Some((canonical, shard.response(done))));
+                let recorded = recorded.map(|(canonical, _, response)| (canonical.clone(), response.clone()));
+                prop_assert_eq!(recorded, Some((canonical, shard.response(done))));
             }
             Outcome::Refused(Refusal::KeyReused) => prop_assert_eq!(is_retry, Some(false)),
             Outcome::Refused(_) => prop_assert!(is_retry != Some(true), "a recorded request was refused"),

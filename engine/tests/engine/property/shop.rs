@@ -159,7 +159,7 @@ impl Shop {
     pub(crate) fn check_balances(&self) -> Result<(), TestCaseError> {
         let mut intents = self.provider.intents.iter();
         let open_intent = intents
-            .find(|(_, (intent, _))| matches!(intent, IntentStatus::Authorized | IntentStatus::Processing));
+            .find(|(_, (status, _))| matches!(status, IntentStatus::Authorized | IntentStatus::Processing));
         prop_assert_eq!(open_intent, None);
         prop_assert_eq!(
             Alarms { capture_failed: 0, refund_returned: 0, ..self.shard.alarms() },
@@ -176,7 +176,7 @@ impl Shop {
         }
         for (id, net) in expected {
             let id = id.parse().expect("well formed");
-            prop_assert_eq!(self.provider.net(&id), net, "{}", id);
+            prop_assert_eq!(self.provider.net_captured(&id), net, "{}", id);
         }
         Ok(())
     }
@@ -210,7 +210,7 @@ impl Shop {
 fn reserve(number: u64, order_number: u64) -> Reserve {
     let quantity = 1 + u32::from(number % 2 == 1);
     let reserve = one_unit(number, "card", &format!("buyer-{}", number % 5));
-    Reserve { order: order_id(order_number), quantity, purchase: true, ..reserve }
+    Reserve { order: order_id(order_number), quantity, order_immediately: true, ..reserve }
 }
 
 fn payment_params() -> PaymentParams {

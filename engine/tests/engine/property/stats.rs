@@ -7,14 +7,14 @@ use engine::view::{OrderStatus, ReservationStatus};
 use engine::{ProductId, SalesStats, Shard};
 use proptest::prelude::*;
 
-const RESERVATIONS: [ReservationStatus; 5] = [
+const RESERVATION_STATUSES: [ReservationStatus; 5] = [
     ReservationStatus::Held,
     ReservationStatus::Paying,
     ReservationStatus::Paid,
     ReservationStatus::Expired,
     ReservationStatus::Cancelled,
 ];
-const ORDERS: [OrderStatus; 4] =
+const ORDER_STATUSES: [OrderStatus; 4] =
     [OrderStatus::Confirmed, OrderStatus::PartiallyRefunded, OrderStatus::Refunded, OrderStatus::Cancelled];
 
 /// The latest statistics that the shard reported for each product.
@@ -26,28 +26,31 @@ impl StatsOracle {
     pub(crate) fn check(&mut self, shard: &mut Shard) -> Result<(), TestCaseError> {
         self.0.extend(shard.take_changed_stats());
         prop_assert!(shard.take_changed_stats().is_empty());
-        let listed = ShardLists::new(shard.snapshot());
-        let reservations = lists::reservations([&listed], &Filter::default(), None, usize::MAX).items;
-        let orders = lists::orders([&listed], &Filter::default(), None, usize::MAX).items;
+        let index = ShardLists::new(shard.snapshot());
+        let reservations = lists::reservations([&index], &Filter::default(), None, usize::MAX).items;
+        let orders = lists::orders([&index], &Filter::default(), None, usize::MAX).items;
         for product in shard.products().map(|view| view.id) {
             let stats = self.0.get(&product).cloned().unwrap_or_default();
-            for status in RESERVATIONS {
+            for status in RESERVATION_STATUSES {
                 let is_match =
                     |view: &&engine::view::ReservationView| view.product == product && view.status == status;
                 let count = reservations.iter().filter(is_match).count() as u64;
                 prop_assert_eq!(stats.reservations(status), count, "{} {:?}", product, status);
             }
             let orders: Vec<_> = orders.iter().filter(|view| view.product == product).collect();
-            for status in ORDERS {
+            for status in ORDER_STATUSES {
                 let count = orders.iter().filter(|view| view.status == status).count() as u64;
                 prop_assert_eq!(stats.orders(status), count, "{} {:?}", product, status);
             }
             let active = orders.iter().filter(|view| view.status != OrderStatus::Cancelled);
-            let paid = active.fold((0, 0), |(ordered, refunded), view| {
+            let expected_revenue = active.fold((0, 0), |(ordered, refunded), view| {
                 (ordered + view.price.amount, refunded + view.refunded)
             });
             let revenue = stats.revenues().iter().map(|revenue| (revenue.ordered, revenue.refunded));
-            prop_assert_eq!(revenue.fold((0, 0), |sum, item| (sum.0 + item.0, sum.1 + item.1)), paid);
+            prop_assert_eq!(
+                revenue.fold((0, 0), |sum, item| (sum.0 + item.0, sum.1 + item.1)),
+                expected_revenue
+            );
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 /// The state reconstructed from events.
 #[derive(Default)]
 pub(crate) struct StockOracle {
-    sequence: u64,
+    last_sequence: u64,
     reservations: BTreeMap<ReservationId, ReservationView>,
     /// The product of each order and its units, which are 0 once restocked.
     orders: BTreeMap<OrderId, (ProductId, u64)>,
@@ -22,10 +22,10 @@ impl StockOracle {
             // The first five events created the initial products.
             assert_eq!(
                 event.sequence,
-                self.sequence.max(5) + 1,
+                self.last_sequence.max(5) + 1,
                 "event sequence numbers should have no gaps"
             );
-            self.sequence = event.sequence;
+            self.last_sequence = event.sequence;
             match &event.payload {
                 EventPayload::Product(_) => {}
                 EventPayload::Adjustment(view) => {
@@ -59,7 +59,7 @@ impl StockOracle {
             let sold = self.orders.values().filter(|(product, _)| *product == view.id);
             let sold = sold.map(|&(_, units)| units).sum::<u64>();
             let adjusted = self.adjusted.get(&view.id).copied().unwrap_or(0);
-            let total = view.description.stock.checked_add_signed(adjusted);
+            let total = view.terms.stock.checked_add_signed(adjusted);
             prop_assert_eq!(Some(view.stock.total), total);
             prop_assert_eq!((view.stock.held, view.stock.sold), (held, sold));
             prop_assert_eq!(view.stock.available + held + sold, view.stock.total);

@@ -14,7 +14,7 @@ const SLOTS: usize = 1 << 16;
 /// no cleanup. An evicted token is verified again.
 pub(super) struct TokenCache {
     slots: Box<[Slot]>,
-    key: [u8; 16],
+    hash_key: [u8; 16],
 }
 
 type Slot = Mutex<Option<(TokenDigest, VerifiedClaims)>>;
@@ -25,19 +25,20 @@ pub(super) struct TokenDigest(u64, u64);
 
 impl TokenCache {
     pub(super) fn new() -> TokenCache {
-        let key = generate::<[u8; 16]>(&SystemRandom::new()).expect("the system RNG is available").expose();
-        TokenCache { slots: (0..SLOTS).map(|_| Mutex::default()).collect(), key }
+        let hash_key =
+            generate::<[u8; 16]>(&SystemRandom::new()).expect("the system RNG is available").expose();
+        TokenCache { slots: (0..SLOTS).map(|_| Mutex::default()).collect(), hash_key }
     }
 
     /// Hashes a token, at about one nanosecond per byte.
     pub(super) fn digest(&self, token: &[u8]) -> TokenDigest {
-        let digest = SipHasher24::new_with_key(&self.key).hash(token);
+        let digest = SipHasher24::new_with_key(&self.hash_key).hash(token);
         TokenDigest(digest.h1, digest.h2)
     }
 
     pub(super) fn get(&self, digest: TokenDigest) -> Option<VerifiedClaims> {
         let slot = self.slot(digest).lock().unwrap_or_else(PoisonError::into_inner);
-        slot.as_ref().filter(|(other, _)| *other == digest).map(|(_, claims)| claims.clone())
+        slot.as_ref().filter(|(stored, _)| *stored == digest).map(|(_, claims)| claims.clone())
     }
 
     pub(super) fn insert(&self, digest: TokenDigest, claims: VerifiedClaims) {

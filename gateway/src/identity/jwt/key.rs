@@ -35,7 +35,7 @@ pub enum KeyError {
     UnknownFormat,
     /// The input has no usable key.
     #[error("no signature key for HS256, RS256, ES256 or EdDSA found")]
-    None,
+    NoUsableKey,
     /// A limit on the number of keys is exceeded.
     #[error("more than {max} {kind}")]
     TooMany {
@@ -57,10 +57,10 @@ pub(super) struct VerificationKey {
 impl VerificationKey {
     /// Creates an HS256 key from a secret shared with the issuer.
     pub(super) fn secret(secret: &[u8]) -> Result<VerificationKey, KeyError> {
-        let short = || KeyError::SecretTooShort(secret.len());
-        let decoding = DecodingKey::from_secret(secret).map_err(|_| short())?;
+        let too_short = || KeyError::SecretTooShort(secret.len());
+        let decoding = DecodingKey::from_secret(secret).map_err(|_| too_short())?;
         if secret.len() < SECRET_BYTES_MIN {
-            return Err(short());
+            return Err(too_short());
         }
         Ok(VerificationKey { id: None, algorithm: Algorithm::HS256, decoding })
     }
@@ -92,8 +92,8 @@ impl VerificationKey {
             (Algorithm::EdDSA, SecretOrDer(key)) if key.len() == ED25519_KEY_BYTES => Some(self),
             (Algorithm::RS256, RsaModulusExponent { n, e }) => {
                 let (n, e) = (strip_leading_zeros(n), strip_leading_zeros(e));
-                let fits = RSA_MODULUS_BYTES.contains(&n.len()) && !e.is_empty();
-                let decoding = fits.then(|| DecodingKey::from_rsa_raw_components(n, e))?;
+                let is_valid = RSA_MODULUS_BYTES.contains(&n.len()) && !e.is_empty();
+                let decoding = is_valid.then(|| DecodingKey::from_rsa_raw_components(n, e))?;
                 Some(VerificationKey { decoding, ..self })
             }
             _ => None,

@@ -35,7 +35,7 @@ impl KeySet {
         let is_json = text.trim_ascii_start().first() == Some(&b'{');
         let keys = if is_json { parse_jwks(text)? } else { parse_pem(text)? };
         if keys.is_empty() {
-            return Err(KeyError::None);
+            return Err(KeyError::NoUsableKey);
         }
         let keys = KeySet(keys);
         keys.check_limits()?;
@@ -82,8 +82,8 @@ impl KeySet {
             self.0.iter().filter(|key| key.id.is_none() && key.algorithm == algorithm).count()
                 > UNNAMED_KEYS_MAX
         };
-        let all = [Algorithm::HS256, Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
-        if all.into_iter().any(has_too_many_unnamed) {
+        let algorithms = [Algorithm::HS256, Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
+        if algorithms.into_iter().any(has_too_many_unnamed) {
             return Err(KeyError::TooMany {
                 max: UNNAMED_KEYS_MAX,
                 kind: "keys of one algorithm without a `kid`",

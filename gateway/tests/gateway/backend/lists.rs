@@ -40,7 +40,7 @@ impl Lists for FakeBackend {
 
 impl FakeBackend {
     fn list_state(&self) -> Result<MutexGuard<'_, State>, ListsUnavailable> {
-        let state = Some(self.state()).filter(|state| !state.lists_fail);
+        let state = Some(self.state()).filter(|state| !state.should_fail_lists);
         state.ok_or_else(|| ListsUnavailable { reason: "injected list failure".to_owned() })
     }
 }

@@ -13,7 +13,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use engine::command::{ActivateRules, InitShard};
 use engine::view::{OrderView, ReservationView};
 use engine::{
-    Batch, Command, EventPayload, LogTime, OrderId, Outcome, Proposal, RULES, ReservationId, Shard, ShardId,
+    Batch, Command, EventPayload, LogTime, MAX_RULES, OrderId, Outcome, Proposal, ReservationId, Shard,
+    ShardId,
 };
 pub(crate) use fault::{Fault, Gate};
 use gateway::{Backend, Config, Gateway};
@@ -45,9 +46,9 @@ struct State {
     now_ms: u64,
     faults: VecDeque<Fault>,
     /// Reservations that changed since the gateway last polled for changes.
-    changed: Vec<ReservationId>,
+    changed_reservations: Vec<ReservationId>,
     not_ready_reason: Option<String>,
-    lists_fail: bool,
+    should_fail_lists: bool,
     queue_delay: Duration,
     provider: FakeProvider,
 }
@@ -67,7 +68,7 @@ impl FakeBackend {
             let init = [
                 Command::InitShard(InitShard { secret: SECRET }),
                 subscribe,
-                Command::ActivateRules(ActivateRules { version: RULES }),
+                Command::ActivateRules(ActivateRules { version: MAX_RULES }),
             ];
             backend.apply(ShardId(shard), init.into_iter().map(Proposal::new).collect());
         }
@@ -110,7 +111,7 @@ impl FakeBackend {
 
     /// Makes all later list reads fail.
     pub(crate) fn fail_lists(&self) {
-        self.state().lists_fail = true;
+        self.state().should_fail_lists = true;
     }
 
     /// Sets the queue delay that every shard reports.
@@ -127,11 +128,11 @@ impl FakeBackend {
         let mut state = self.state();
         let now = LogTime(state.now_ms);
         let shard = &mut state.shards[usize::from(shard.0)];
-        shard.apply(&Batch { now, rules: shard.rules(), proposals }, &mut outcomes, &mut events);
+        shard.apply(&Batch { now, rules: shard.active_rules(), proposals }, &mut outcomes, &mut events);
         for event in events {
             match event.payload {
                 EventPayload::Reservation(view) => {
-                    state.changed.push(view.id);
+                    state.changed_reservations.push(view.id);
                     state.reservations.insert(view.id, *view);
                 }
                 EventPayload::Order(view) => drop(state.orders.insert(view.id, *view)),

@@ -19,7 +19,7 @@ use super::{FakeBackend, Fault};
 pub(crate) static LARGE_SNAPSHOT: LazyLock<Bytes> = LazyLock::new(|| vec![0; 128 << 20].into());
 
 impl Operations for FakeBackend {
-    async fn cluster(&self) -> ClusterStatus {
+    async fn cluster_status(&self) -> ClusterStatus {
         if let Some(Fault::Hang) = self.next_fault() {
             std::future::pending::<()>().await;
         }
@@ -37,7 +37,7 @@ impl Operations for FakeBackend {
         }
     }
 
-    async fn replace(&self, replacement: Replacement) -> Result<ReplacementStatus, ReplacementError> {
+    async fn replace_node(&self, replacement: Replacement) -> Result<ReplacementStatus, ReplacementError> {
         let Replacement { old, new, .. } = replacement;
         if old == new {
             return Err(ReplacementError::Refused(format!("node {new} cannot replace itself")));
@@ -54,12 +54,16 @@ impl Operations for FakeBackend {
         match shard {
             0 => {
                 let chunks = [Bytes::from_static(b"a snap"), Bytes::from_static(b"shot")].map(Ok);
-                Ok(ShardSnapshot { index: 7, bytes: 10, content: futures_util::stream::iter(chunks).boxed() })
+                Ok(ShardSnapshot {
+                    index: 7,
+                    size_bytes: 10,
+                    content: futures_util::stream::iter(chunks).boxed(),
+                })
             }
             1 => Err(SnapshotExportError::Unavailable),
             9 => {
                 let content = futures_util::stream::iter([Ok(LARGE_SNAPSHOT.clone())]).boxed();
-                Ok(ShardSnapshot { index: 7, bytes: LARGE_SNAPSHOT.len() as u64, content })
+                Ok(ShardSnapshot { index: 7, size_bytes: LARGE_SNAPSHOT.len() as u64, content })
             }
             _ => Err(SnapshotExportError::ShardNotFound),
         }
@@ -84,7 +88,7 @@ impl Operations for FakeBackend {
         }
     }
 
-    fn ready(&self) -> Result<(), String> {
+    fn check_ready(&self) -> Result<(), String> {
         self.state().not_ready_reason.clone().map_or(Ok(()), Err)
     }
 }

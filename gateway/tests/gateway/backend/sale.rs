@@ -70,8 +70,8 @@ impl Sale for FakeBackend {
 
     async fn next_changes(&self) -> StateChanges {
         self.change_notify.notified().await;
-        let reservations = std::mem::take(&mut self.state().changed);
-        StateChanges::Known { products: true, reservations }
+        let reservations = std::mem::take(&mut self.state().changed_reservations);
+        StateChanges::Known { products_changed: true, reservations }
     }
 
     async fn events(

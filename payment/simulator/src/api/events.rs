@@ -25,7 +25,7 @@ pub(super) fn list(_: String, mut fields: Fields) -> Result<Operation, ApiError>
         return Err(ApiError::exclusive("type", "types").param("type"));
     }
     let types = single.map(|single| vec![single]).or(multiple);
-    let delivered = fields.boolean("delivery_success")?;
+    let delivery_success = fields.boolean("delivery_success")?;
     fields.finish()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let matches = |event: &Event| {
@@ -33,7 +33,7 @@ pub(super) fn list(_: String, mut fields: Fields) -> Result<Operation, ApiError>
             types
                 .as_ref()
                 .is_none_or(|types| types.iter().any(|pattern| matches_event_type(pattern, &event.kind)))
-                && delivered.is_none_or(|wanted| wanted == is_delivered)
+                && delivery_success.is_none_or(|wanted| wanted == is_delivered)
         };
         page.list(&txn.store.events, "/v1/events", "event", matches, |event| txn.renderer().event(event))
     }))

@@ -75,7 +75,7 @@ impl PageParams {
         let older_than = cursor_index(&self.starting_after, "starting_after")?;
         let newer_than = cursor_index(&self.ending_before, "ending_before")?;
         let matches = |row: &&T| self.created.contains(&row.created()) && predicate(row);
-        let (mut found, backwards): (Vec<&T>, bool) = match (older_than, newer_than) {
+        let (mut items, is_reversed): (Vec<&T>, bool) = match (older_than, newer_than) {
             (_, Some(index)) => {
                 let newer = rows.get(index + 1..).unwrap_or_default();
                 (newer.iter().filter(matches).take(self.limit + 1).collect(), true)
@@ -85,12 +85,12 @@ impl PageParams {
                 (older.iter().rev().filter(matches).take(self.limit + 1).collect(), false)
             }
         };
-        let has_more = found.len() > self.limit;
-        found.truncate(self.limit);
-        if backwards {
-            found.reverse();
+        let has_more = items.len() > self.limit;
+        items.truncate(self.limit);
+        if is_reversed {
+            items.reverse();
         }
-        let data: Vec<Value> = found.into_iter().map(render).collect();
+        let data: Vec<Value> = items.into_iter().map(render).collect();
         Ok(json!({ "object": "list", "data": data, "has_more": has_more, "url": url }))
     }
 }

@@ -10,7 +10,7 @@ use crate::object::{ApiError, ErrorType};
 pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
     fields.one_of("type", &["card"])?.ok_or_else(|| fields.missing_error("type"))?;
     let mut card = fields.object("card")?.ok_or_else(|| fields.missing_error("card"))?;
-    let number = card.required("number")?;
+    let number = card.required_text("number")?;
     let test_card = TestCard::by_number(&number).ok_or_else(|| {
         let message = "Your card number is incorrect. The simulator accepts only Stripe's test cards.";
         card_error("number", "incorrect_number", message)

@@ -51,7 +51,7 @@ pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiErro
             reason,
             failure_reason: None,
             metadata: metadata.applied_to(&Metadata::new())?,
-            fate: transition,
+            transition,
         };
         charge.amount_refunded += amount;
         charge.refunds.push(id);
@@ -107,10 +107,11 @@ fn refund_amount(charge: &Charge, requested: Option<i64>) -> Result<i64, ApiErro
 /// Returns the initial status of a refund and its scheduled status change, if any. A fault takes precedence
 /// over the test card's behavior.
 fn refund_outcome(txn: &Transaction<'_>, charge: &Charge) -> (RefundStatus, Option<ScheduledTransition>) {
-    let transition_after =
-        |ms: i64, status| Some(ScheduledTransition { at: txn.context.now.saturating_add(ms), status });
-    if let Some(OutcomeOverride::Refund { initial, eventual, delay_ms: ms }) = txn.context.outcome_override {
-        return (initial, transition_after(ms, eventual));
+    let transition_after = |delay_ms: i64, status| {
+        Some(ScheduledTransition { at: txn.context.now.saturating_add(delay_ms), status })
+    };
+    if let Some(OutcomeOverride::Refund { initial, eventual, delay_ms }) = txn.context.outcome_override {
+        return (initial, transition_after(delay_ms, eventual));
     }
     match txn.store.card(&charge.payment_method).map(|card| card.behavior) {
         Some(CardBehavior::RefundsFail) => {

@@ -61,11 +61,11 @@ const ROUTES: &[Route] = &[
 
 /// Returns the route of a request and the id in its path, which is empty if the route has none.
 pub(crate) fn find<'p>(method: &Method, path: &'p str) -> Result<(&'static Route, &'p str), ApiError> {
-    let found = ROUTES.iter().find_map(|route| {
-        let (expected, pattern) = route.name.split_once(' ')?;
-        (expected == method.as_str()).then(|| match_path(pattern, path))?.map(|id| (route, id))
+    let matched = ROUTES.iter().find_map(|route| {
+        let (route_method, pattern) = route.name.split_once(' ')?;
+        (route_method == method.as_str()).then(|| match_path(pattern, path))?.map(|id| (route, id))
     });
-    found.ok_or_else(|| {
+    matched.ok_or_else(|| {
         ApiError::new(
             404,
             ErrorType::InvalidRequest,
@@ -97,21 +97,21 @@ mod tests {
 
     #[test]
     fn matches_routes_by_method_and_path() {
-        let name = |method: Method, path: &str| {
+        let match_route = |method: Method, path: &str| {
             find(&method, path).map(|(route, id)| (route.name, id.to_owned())).ok()
         };
         assert_eq!(
-            name(Method::POST, "/v1/payment_intents/pi_1/confirm"),
+            match_route(Method::POST, "/v1/payment_intents/pi_1/confirm"),
             Some(("POST /v1/payment_intents/{id}/confirm", "pi_1".to_owned()))
         );
-        assert_eq!(name(Method::GET, "/v1/refunds"), Some(("GET /v1/refunds", String::new())));
+        assert_eq!(match_route(Method::GET, "/v1/refunds"), Some(("GET /v1/refunds", String::new())));
         for (method, path) in [
             (Method::PUT, "/v1/refunds"),
             (Method::GET, "/v1/refunds/"),
             (Method::GET, "/v1/customers"),
             (Method::GET, "/v1/refunds/re_1/more"),
         ] {
-            assert_eq!(name(method, path), None, "{path}");
+            assert_eq!(match_route(method, path), None, "{path}");
         }
     }
 }

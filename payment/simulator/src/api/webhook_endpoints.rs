@@ -101,8 +101,8 @@ pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiErro
     fields.list("expand", 20)?;
     fields.finish()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
-        let live = txn.store.endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).count();
-        if live >= ENDPOINTS_MAX {
+        let endpoint_count = txn.store.endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).count();
+        if endpoint_count >= ENDPOINTS_MAX {
             return Err(ApiError::invalid(format!(
                 "You have reached the maximum of {ENDPOINTS_MAX} test webhook endpoints."
             )));

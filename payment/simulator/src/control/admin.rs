@@ -16,7 +16,7 @@ const ADVANCE_SECONDS_MAX: i64 = 366 * 24 * 60 * 60;
 const OVERLAP_SECONDS_MAX: i64 = 24 * 60 * 60;
 
 /// Returns how often each rule of the fault script has fired.
-pub(super) fn faults(provider: &Provider, fields: Fields) -> Result<Value, ApiError> {
+pub(super) fn fault_counts(provider: &Provider, fields: Fields) -> Result<Value, ApiError> {
     fields.finish()?;
     Ok(json!({ "struck": provider.lock().faults.fire_counts() }))
 }
@@ -57,14 +57,15 @@ pub(super) fn roll_secret(
     id: &str,
     mut fields: Fields,
 ) -> Result<Value, ApiError> {
-    let seconds = fields.integer_min("seconds", 0)?.unwrap_or(0).min(OVERLAP_SECONDS_MAX);
+    let overlap_secs = fields.integer_min("seconds", 0)?.unwrap_or(0).min(OVERLAP_SECONDS_MAX);
     fields.finish()?;
     let now = provider.clock.now_ms();
     let context = provider.internal_context(now);
     provider.transact(&mut provider.lock(), account, &context, |txn| {
         let mut endpoint = find_endpoint(txn, id)?;
         let old = std::mem::replace(&mut endpoint.secret, SigningSecret::generate());
-        endpoint.retiring = Some(RetiringSecret { secret: old, until: now.saturating_add(seconds * 1_000) });
+        endpoint.retiring =
+            Some(RetiringSecret { secret: old, until: now.saturating_add(overlap_secs * 1_000) });
         txn.put_endpoint(endpoint.clone());
         Ok(render::endpoint(&endpoint, true))
     })

@@ -12,8 +12,8 @@ use crate::provider::Provider;
 
 /// Renders the page on `GET`. Completes the authentication on `POST` with `outcome=succeed` or
 /// `outcome=fail`.
-pub(super) async fn handle(provider: &Provider, request: &IncomingRequest, rest: &str) -> Reply {
-    let response = match (respond(provider, request, rest), provider.ledger.last_appended()) {
+pub(super) async fn handle(provider: &Provider, request: &IncomingRequest, subpath: &str) -> Reply {
+    let response = match (respond(provider, request, subpath), provider.ledger.last_appended()) {
         (Err(error), _) => ApiResponse::error(&error),
         (Ok(_), entry_number) if provider.ledger.wait_durable(entry_number).await.is_err() => {
             return Reply::Reset;
@@ -23,11 +23,11 @@ pub(super) async fn handle(provider: &Provider, request: &IncomingRequest, rest:
     Reply::Respond(response)
 }
 
-fn respond(provider: &Provider, request: &IncomingRequest, rest: &str) -> Result<ApiResponse, ApiError> {
-    let (account, id) = rest.split_once('/').ok_or_else(not_found_error)?;
+fn respond(provider: &Provider, request: &IncomingRequest, subpath: &str) -> Result<ApiResponse, ApiError> {
+    let (account, id) = subpath.split_once('/').ok_or_else(not_found_error)?;
     let account =
         provider.accounts.iter().position(|known| known.id == account).ok_or_else(not_found_error)?;
-    let token = Fields::new(Form::decode(request.query.as_bytes())?.root).required("token")?;
+    let token = Fields::new(Form::decode(request.query.as_bytes())?.root).required_text("token")?;
     let outcome = match request.method {
         Method::GET => None,
         Method::POST => {
@@ -59,7 +59,7 @@ fn respond(provider: &Provider, request: &IncomingRequest, rest: &str) -> Result
             .ok_or_else(not_found_error)?;
         let return_url = intent.action.as_ref().and_then(|action| action.return_url.clone());
         Ok(match outcome {
-            None => ApiResponse::text(200, "text/html; charset=utf-8", challenge(&intent)),
+            None => ApiResponse::text(200, "text/html; charset=utf-8", challenge_page(&intent)),
             Some(succeeded) => {
                 completion_response(&complete_authentication(txn, intent, succeeded), return_url)
             }
@@ -76,7 +76,7 @@ fn awaits_authentication(intent: &Intent, token: &str) -> bool {
 /// Redirects to the return URL or, without one, renders a completion page.
 fn completion_response(intent: &Intent, return_url: Option<String>) -> ApiResponse {
     let Some(url) = return_url else {
-        return ApiResponse::text(200, "text/html; charset=utf-8", done(intent));
+        return ApiResponse::text(200, "text/html; charset=utf-8", completion_page(intent));
     };
     let query = form_urlencoded::Serializer::new(String::new())
         .append_pair("payment_intent", &intent.id)
@@ -94,7 +94,7 @@ fn not_found_error() -> ApiError {
     }
 }
 
-fn challenge(intent: &Intent) -> String {
+fn challenge_page(intent: &Intent) -> String {
     // No escaping is needed: the simulator generates both the amount text and the id.
     let amount = format_amount(intent.amount, &intent.currency);
     let id = &intent.id;
@@ -105,7 +105,7 @@ fn challenge(intent: &Intent) -> String {
     ))
 }
 
-fn done(intent: &Intent) -> String {
+fn completion_page(intent: &Intent) -> String {
     html(&format!(
         "<h1>Done</h1><p>The payment status is <code>{}</code>. You can close this window.</p>",
         intent.status.as_str()

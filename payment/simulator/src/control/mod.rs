@@ -16,14 +16,14 @@ use crate::provider::Provider;
 
 /// Handles a control request. Returns `None` if the path is not a control route.
 pub(crate) async fn handle(provider: &Provider, request: &IncomingRequest) -> Option<Reply> {
-    if let Some(rest) = request.path.strip_prefix("/redirect/authenticate/") {
-        return Some(authentication::handle(provider, request, rest).await);
+    if let Some(subpath) = request.path.strip_prefix("/redirect/authenticate/") {
+        return Some(authentication::handle(provider, request, subpath).await);
     }
-    let rest = request.path.strip_prefix("/_simulator/")?;
-    if rest == "health" && request.method == Method::GET {
+    let subpath = request.path.strip_prefix("/_simulator/")?;
+    if subpath == "health" && request.method == Method::GET {
         return Some(Reply::Respond(ApiResponse::json(200, &json!({ "ok": true }))));
     }
-    Some(match dispatch(provider, request, rest) {
+    Some(match dispatch(provider, request, subpath) {
         // Respond only once everything that the response reflects is durable.
         Ok(_) if provider.ledger.wait_durable(provider.ledger.last_appended()).await.is_err() => Reply::Reset,
         Ok(value) => Reply::Respond(ApiResponse::json(200, &value)),
@@ -31,21 +31,22 @@ pub(crate) async fn handle(provider: &Provider, request: &IncomingRequest) -> Op
     })
 }
 
-fn dispatch(provider: &Provider, request: &IncomingRequest, rest: &str) -> Result<Value, ApiError> {
+fn dispatch(provider: &Provider, request: &IncomingRequest, subpath: &str) -> Result<Value, ApiError> {
     let caller = authenticate(&provider.accounts, &request.headers)?;
     if caller.key_kind != ApiKeyKind::Secret {
         let message = "This endpoint requires a secret API key.".to_owned();
         return Err(ApiError { message, ..ApiError::secret_key_required() });
     }
-    let body = if request.method == Method::POST { &request.body[..] } else { request.query.as_bytes() };
-    let fields = Fields::new(Form::decode(body)?.root);
-    let segments: Vec<&str> = rest.split('/').collect();
+    let encoded_params =
+        if request.method == Method::POST { &request.body[..] } else { request.query.as_bytes() };
+    let fields = Fields::new(Form::decode(encoded_params)?.root);
+    let segments: Vec<&str> = subpath.split('/').collect();
     let account = caller.account;
     match (request.method.as_str(), segments.as_slice()) {
         ("GET", ["audit"]) => audit::summary(provider, account, fields),
         ("GET", ["audit", "intents"]) => audit::intents(provider, account, fields),
         ("GET", ["audit", "keys"]) => audit::keys(provider, account, fields),
-        ("GET", ["faults"]) => admin::faults(provider, fields),
+        ("GET", ["faults"]) => admin::fault_counts(provider, fields),
         ("GET", ["clock"]) => admin::clock(provider, fields),
         ("POST", ["clock", "advance"]) => admin::advance(provider, fields),
         ("POST", ["webhook_endpoints", id, "roll"]) => admin::roll_secret(provider, account, id, fields),

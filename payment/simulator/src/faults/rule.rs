@@ -93,13 +93,13 @@ impl FaultRule {
     fn try_fire(&mut self, seed: u64, rule_number: u64, order: Option<u64>) -> bool {
         self.matched += 1;
         let conditions = &self.conditions;
-        let skip = conditions.nth.is_some_and(|nth| nth != self.matched)
+        let should_skip = conditions.nth.is_some_and(|nth| nth != self.matched)
             || conditions.every.is_some_and(|every| !self.matched.is_multiple_of(every))
             || conditions.times.is_some_and(|times| self.fired >= times)
             || conditions
                 .probability
                 .is_some_and(|probability| sample(seed, rule_number, self.matched) >= probability);
-        if skip {
+        if should_skip {
             return false;
         }
         if let (Some(times), Some(order)) = (conditions.times_per_order, order) {

@@ -77,14 +77,15 @@ impl FaultScript {
     ///
     /// Fails on an unknown key, an invalid value, or an option that the fault kind does not accept.
     pub fn parse(text: &str) -> Result<FaultScript, ScriptError> {
-        let file: RawScript = toml::from_str(text).map_err(|error| ScriptError::Syntax(error.to_string()))?;
-        if file.fault.len() > RULES_MAX {
-            return Err(ScriptError::TooManyRules { count: file.fault.len(), max: RULES_MAX });
+        let script: RawScript =
+            toml::from_str(text).map_err(|error| ScriptError::Syntax(error.to_string()))?;
+        if script.fault.len() > RULES_MAX {
+            return Err(ScriptError::TooManyRules { count: script.fault.len(), max: RULES_MAX });
         }
         let rules = (1..)
-            .zip(file.fault)
+            .zip(script.fault)
             .map(|(number, table)| table.into_rule().map_err(|reason| ScriptError::Rule { number, reason }));
-        Ok(FaultScript { seed: file.seed, rules: rules.collect::<Result<_, _>>()? })
+        Ok(FaultScript { seed: script.seed, rules: rules.collect::<Result<_, _>>()? })
     }
 
     /// Converts the script to an injector. `default_seed` applies if the script has no seed.
@@ -175,7 +176,7 @@ impl RawRule {
 
     /// Rejects options that the fault kind did not consume.
     fn reject_unused(&self) -> Result<(), String> {
-        let remaining = [
+        let unconsumed = [
             ("milliseconds", self.milliseconds.is_some()),
             ("seconds", self.seconds.is_some()),
             ("decline_code", self.decline_code.is_some()),
@@ -184,7 +185,7 @@ impl RawRule {
             ("copies", self.copies.is_some()),
             ("code", self.code.is_some()),
         ];
-        match remaining.into_iter().find(|(_, given)| *given) {
+        match unconsumed.into_iter().find(|(_, given)| *given) {
             Some((name, _)) => Err(format!("kind {:?} does not accept `{name}`", self.kind)),
             None => Ok(()),
         }
@@ -273,15 +274,15 @@ fn step_for(outcome: &OutcomeOverride) -> ApiStep {
 
 fn parse_step(step_name: &str, fault: &RequestFault) -> Result<ApiStep, String> {
     let found = ApiStep::ALL.iter().find(|(name, _)| *name == step_name).map(|(_, step)| *step);
-    let Some(found) = found else {
+    let Some(step) = found else {
         let names: Vec<&str> = ApiStep::ALL.iter().map(|(name, _)| *name).collect();
         return Err(format!("`step` must be one of {}", names.join(", ")));
     };
     match fault {
-        RequestFault::Override(outcome) if step_for(outcome) != found => {
+        RequestFault::Override(outcome) if step_for(outcome) != step => {
             Err(format!("this kind does not apply to step {step_name:?}"))
         }
-        _ => Ok(found),
+        _ => Ok(step),
     }
 }
 

@@ -41,7 +41,7 @@ impl Form {
             if name.len() > NAME_MAX {
                 return Err(ApiError::invalid(format!("A parameter's name has more than {NAME_MAX} bytes.")));
             }
-            let path = segments(&name)?;
+            let path = split_name(&name)?;
             insert(&mut root, &path, value.to_string(), &name)?;
             pairs.push((name.into_owned(), value.into_owned()));
         }
@@ -49,7 +49,7 @@ impl Form {
     }
 }
 
-fn segments(name: &str) -> Result<Vec<&str>, ApiError> {
+fn split_name(name: &str) -> Result<Vec<&str>, ApiError> {
     let malformed = || ApiError::invalid(format!("Invalid parameter name: {name}")).param(name);
     let (head, mut rest) = match name.find('[') {
         Some(at) => name.split_at(at),

@@ -71,7 +71,7 @@ impl Fields {
     }
 
     /// Reads a required, non-empty string.
-    pub(crate) fn required(&mut self, name: &str) -> Result<String, ApiError> {
+    pub(crate) fn required_text(&mut self, name: &str) -> Result<String, ApiError> {
         self.text(name)?.ok_or_else(|| self.missing_error(name))
     }
 

@@ -21,8 +21,8 @@ pub(super) fn encode(number: u64, payload: &[u8], out: &mut Vec<u8>) {
 
 /// Returns the payload if `bytes` starts with a valid frame that has this number.
 pub(super) fn decode(bytes: &[u8], number: u64) -> Option<&[u8]> {
-    let (found, payload) = parse_frame(bytes)?;
-    (found == number).then_some(payload)
+    let (actual_number, payload) = parse_frame(bytes)?;
+    (actual_number == number).then_some(payload)
 }
 
 /// Returns whether `bytes` contains, at any offset, a valid frame numbered higher than `number`.
@@ -37,17 +37,17 @@ fn parse_frame(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let (magic, header) = header.split_at_checked(4)?;
     let (length, header) = header.split_first_chunk::<4>()?;
     let (number, header) = header.split_first_chunk::<8>()?;
-    let (sum, _) = header.split_first_chunk::<4>()?;
+    let (crc, _) = header.split_first_chunk::<4>()?;
     let (length, number) = (u32::from_le_bytes(*length), u64::from_le_bytes(*number));
     let size = usize::try_from(length).ok().filter(|size| *size <= PAYLOAD_MAX)?;
     let payload = rest.get(..size)?;
-    let is_valid = magic == FRAME_MAGIC && u32::from_le_bytes(*sum) == checksum(length, number, payload);
+    let is_valid = magic == FRAME_MAGIC && u32::from_le_bytes(*crc) == checksum(length, number, payload);
     is_valid.then_some((number, payload))
 }
 
 fn checksum(length: u32, number: u64, payload: &[u8]) -> u32 {
-    let sum = crc32c::crc32c(&length.to_le_bytes());
-    crc32c::crc32c_append(crc32c::crc32c_append(sum, &number.to_le_bytes()), payload)
+    let crc = crc32c::crc32c(&length.to_le_bytes());
+    crc32c::crc32c_append(crc32c::crc32c_append(crc, &number.to_le_bytes()), payload)
 }
 
 /// Parses the entries in a payload.

@@ -125,9 +125,9 @@ impl Writer {
                 self.next_frame += 1;
                 // Sync each frame before writing the next. Replay relies on this: a corrupt frame followed by
                 // a valid one must have been acknowledged.
-                let written = self.file.write_all(&frame).and_then(|()| self.file.sync_data());
+                let write_result = self.file.write_all(&frame).and_then(|()| self.file.sync_data());
                 frame.clear();
-                if let Err(error) = written {
+                if let Err(error) = write_result {
                     tracing::error!(path = %self.path.display(), %error, "ledger write failed; no further changes can be stored");
                     let _ = self.durable_tx.send(None);
                     return;
@@ -140,9 +140,9 @@ impl Writer {
     /// Blocks until entries are queued and takes them. Returns `None` once the queue is closed and empty.
     fn next_batch(&self) -> Option<(Vec<u8>, u64)> {
         let pending = self.queue.lock();
-        let waiting =
+        let wait_result =
             self.queue.ready.wait_while(pending, |pending| pending.lines.is_empty() && !pending.closed);
-        let mut pending = waiting.unwrap_or_else(PoisonError::into_inner);
+        let mut pending = wait_result.unwrap_or_else(PoisonError::into_inner);
         let lines = std::mem::take(&mut pending.lines);
         (!lines.is_empty()).then_some((lines, pending.appended))
     }

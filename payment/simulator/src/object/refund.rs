@@ -48,5 +48,6 @@ pub(crate) struct Refund {
     pub(crate) reason: Option<String>,
     pub(crate) failure_reason: Option<String>,
     pub(crate) metadata: Metadata,
-    pub(crate) fate: Option<ScheduledTransition>,
+    #[serde(rename = "fate")]
+    pub(crate) transition: Option<ScheduledTransition>,
 }

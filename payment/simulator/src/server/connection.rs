@@ -55,8 +55,8 @@ pub(crate) async fn serve(listener: TcpListener, provider: Arc<Provider>) {
         }
     }
     drop(listener);
-    let finished = async { while connections.join_next().await.is_some() {} };
-    if tokio::time::timeout(DRAIN_TIMEOUT, finished).await.is_err() {
+    let drain = async { while connections.join_next().await.is_some() {} };
+    if tokio::time::timeout(DRAIN_TIMEOUT, drain).await.is_err() {
         tracing::warn!("drain timeout elapsed; closing the remaining connections");
         connections.shutdown().await;
     }
@@ -93,9 +93,9 @@ async fn serve_connection(mut stream: TcpStream, provider: Arc<Provider>) {
 struct ResetRequested;
 
 async fn serve_requests(stream: &mut TcpStream, provider: &Arc<Provider>) -> hyper::Result<()> {
-    let used = AtomicBool::new(false);
+    let has_request = AtomicBool::new(false);
     let service = service_fn(|request: Request<Incoming>| {
-        used.store(true, Ordering::Relaxed);
+        has_request.store(true, Ordering::Relaxed);
         let provider = Arc::clone(provider);
         async move {
             match respond(provider, request).await {
@@ -118,7 +118,7 @@ async fn serve_requests(stream: &mut TcpStream, provider: &Arc<Provider>) -> hyp
             // Clients open connections in advance. Do not wait for one that has sent no request.
             match tokio::time::timeout(FIRST_REQUEST_GRACE, connection.as_mut()).await {
                 Ok(result) => result,
-                Err(_) if used.load(Ordering::Relaxed) => connection.await,
+                Err(_) if has_request.load(Ordering::Relaxed) => connection.await,
                 Err(_) => Ok(()),
             }
         }

@@ -67,7 +67,7 @@ async fn execute_with_fault(
         }
         _ => {}
     }
-    let replayed = admitted.replay.is_some();
+    let is_replay = admitted.replay.is_some();
     let (record, entry_number) = execute(provider, admitted, meta);
     // After a write failure it is unknown whether the change is on disk, so give the client no definite
     // result.
@@ -85,7 +85,7 @@ async fn execute_with_fault(
         }
         _ => {}
     }
-    meta.reply_from_record(&record, replayed)
+    meta.reply_from_record(&record, is_replay)
 }
 
 /// Sleeps for `duration`. Returns `false` if the provider stops first.

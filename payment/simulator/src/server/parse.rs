@@ -35,7 +35,7 @@ pub(super) fn parse_request(
         ApiKeyKind::Secret => route.parse,
         ApiKeyKind::Publishable => route.parse_publishable.ok_or_else(ApiError::secret_key_required)?,
     };
-    provider.lock().limits.admit(caller.account, route.name, Instant::now())?;
+    provider.lock().rate_limiter.admit(caller.account, route.name, Instant::now())?;
     let idempotency_key = read_idempotency_key(request)?;
     let form = decode_form(request)?;
     let operation = parse(id.to_owned(), Fields::with_version(version, form.root))?;

@@ -49,14 +49,18 @@ impl AccountStore {
         match change {
             Change::Intent(intent) => self.intents.put(*intent),
             Change::Charge(charge) => {
-                if let Some(before) = charge.capture_before.filter(|_| !charge.captured && !charge.expired) {
-                    self.timers
-                        .insert((before.saturating_mul(1_000), Timer::HoldExpiry(charge.intent.clone())));
+                if let Some(capture_before) =
+                    charge.capture_before.filter(|_| !charge.captured && !charge.expired)
+                {
+                    self.timers.insert((
+                        capture_before.saturating_mul(1_000),
+                        Timer::HoldExpiry(charge.intent.clone()),
+                    ));
                 }
                 self.charges.put(*charge);
             }
             Change::Refund(refund) => {
-                if let Some(transition) = refund.fate {
+                if let Some(transition) = refund.transition {
                     self.timers.insert((transition.at, Timer::RefundTransition(refund.id.clone())));
                 }
                 self.refunds.put(*refund);

@@ -45,7 +45,8 @@ pub(crate) struct PendingDelivery {
     /// Number of failed attempts.
     pub(crate) failures: u32,
     /// Due time of the first attempt, in milliseconds.
-    pub(crate) since: i64,
+    #[serde(rename = "since")]
+    pub(crate) first_attempt_at: i64,
     /// Due time of the next attempt, in milliseconds.
     pub(crate) due: i64,
 }

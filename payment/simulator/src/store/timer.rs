@@ -5,10 +5,12 @@ use super::transaction::Transaction;
 use crate::object::{EventObject, IntentStatus, RefundStatus};
 
 /// Fires a timer. A stale one, whose object is no longer due at `due_at`, has no effect.
-pub(crate) fn fire_timer(txn: &mut Transaction<'_>, at: i64, timer: &Timer) {
+pub(crate) fn fire_timer(txn: &mut Transaction<'_>, due_at: i64, timer: &Timer) {
     match timer {
-        Timer::HoldExpiry(intent) if txn.store.hold_expiry(intent) == Some(at) => expire_hold(txn, intent),
-        Timer::RefundTransition(refund) => transition_refund(txn, at, refund),
+        Timer::HoldExpiry(intent) if txn.store.hold_expiry(intent) == Some(due_at) => {
+            expire_hold(txn, intent)
+        }
+        Timer::RefundTransition(refund) => transition_refund(txn, due_at, refund),
         Timer::HoldExpiry(_) => {}
     }
 }
@@ -29,13 +31,13 @@ fn expire_hold(txn: &mut Transaction<'_>, id: &str) {
 }
 
 /// Moves a pending refund to succeeded or failed, or a succeeded refund to failed.
-fn transition_refund(txn: &mut Transaction<'_>, at: i64, id: &str) {
+fn transition_refund(txn: &mut Transaction<'_>, due_at: i64, id: &str) {
     let Some(mut refund) = txn.store.refunds.get(id).cloned() else { return };
-    let Some(transition) = refund.fate.filter(|transition| transition.at == at) else { return };
-    refund.fate = None;
+    let Some(transition) = refund.transition.filter(|transition| transition.at == due_at) else { return };
+    refund.transition = None;
     refund.status = transition.status;
-    let failed = transition.status == RefundStatus::Failed;
-    if failed {
+    let has_failed = transition.status == RefundStatus::Failed;
+    if has_failed {
         refund.failure_reason = Some("expired_or_canceled_card".to_owned());
         if let Some(mut charge) = txn.store.charges.get(&refund.charge).cloned() {
             charge.amount_refunded -= refund.amount;
@@ -46,7 +48,7 @@ fn transition_refund(txn: &mut Transaction<'_>, at: i64, id: &str) {
     let snapshot = || EventObject::Refund(Box::new(refund.clone()));
     txn.emit("charge.refund.updated", snapshot());
     txn.emit("refund.updated", snapshot());
-    if failed {
+    if has_failed {
         txn.emit("refund.failed", snapshot());
     }
 }

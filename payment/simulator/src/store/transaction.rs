@@ -130,7 +130,7 @@ impl<'a> Transaction<'a> {
     }
 
     fn schedule_delivery(&mut self, kind: &str, event: &str, endpoint: &str, order: u64) {
-        let (copies, delay) = match self.faults.webhook_fault(&self.store.id, kind, order) {
+        let (copies, delay_ms) = match self.faults.webhook_fault(&self.store.id, kind, order) {
             None => (1, 0),
             Some(WebhookFault::Drop) => (0, 0),
             Some(WebhookFault::Duplicate { copies }) => (copies, 0),
@@ -142,13 +142,13 @@ impl<'a> Transaction<'a> {
                 return;
             }
             self.counters.serial += 1;
-            let due = self.context.now.saturating_add(delay);
+            let due = self.context.now.saturating_add(delay_ms);
             self.put(Change::Delivery(PendingDelivery {
                 serial: self.counters.serial,
                 event: event.to_owned(),
                 endpoint: endpoint.to_owned(),
                 failures: 0,
-                since: due,
+                first_attempt_at: due,
                 due,
             }));
         }

@@ -32,7 +32,7 @@ pub(crate) async fn run(provider: Arc<Provider>, client: reqwest::Client) {
             () = provider.stop.cancelled() => return,
             () = provider.wakeup.notified() => {}
             () = provider.clock.sleep_until(wake_at) => {}
-            Some(done) = in_flight.join_next() => match done {
+            Some(result) = in_flight.join_next() => match result {
                 Ok((acknowledged, request)) => record_attempt(&provider, request, acknowledged),
                 Err(error) => tracing::error!(%error, "webhook delivery task failed"),
             },
@@ -67,8 +67,8 @@ fn collect_due(provider: &Provider, capacity: usize) -> (Vec<WebhookRequest>, Op
 fn pop_due_delivery(state: &mut ProviderState, account: usize, now: i64) -> Option<PendingDelivery> {
     let store = state.stores.get_mut(account)?;
     while store.delivery_queue.first().is_some_and(|(at, _)| *at <= now) {
-        let (at, serial) = store.delivery_queue.pop_first()?;
-        if let Some(delivery) = store.deliveries.get(&serial).filter(|delivery| delivery.due == at) {
+        let (due_at, serial) = store.delivery_queue.pop_first()?;
+        if let Some(delivery) = store.deliveries.get(&serial).filter(|delivery| delivery.due == due_at) {
             return Some(delivery.clone());
         }
     }
@@ -86,11 +86,11 @@ fn record_attempt(provider: &Provider, request: WebhookRequest, acknowledged: bo
     let now = provider.clock.now_ms();
     let mut state = provider.lock();
     delivery.failures += 1;
-    let retry_at =
-        next_attempt(&provider.webhooks, delivery.since, delivery.failures, now).filter(|_| !acknowledged);
+    let retry_at = next_attempt_at(&provider.webhooks, delivery.first_attempt_at, delivery.failures, now)
+        .filter(|_| !acknowledged);
     match retry_at {
-        Some(at) => {
-            delivery.due = at;
+        Some(retry_at) => {
+            delivery.due = retry_at;
             let context = provider.internal_context(now);
             provider.transact(&mut state, account, &context, |txn| txn.put(Change::Delivery(delivery)));
         }
@@ -105,10 +105,10 @@ fn remove_delivery(provider: &Provider, state: &mut ProviderState, account: usiz
 
 /// Returns the time of the next attempt in milliseconds, or `None` to give up. The delay doubles after each
 /// failure.
-fn next_attempt(options: &WebhookOptions, first_attempt_at: i64, failures: u32, now: i64) -> Option<i64> {
-    let delay = options.first_retry.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
-    let at = now.saturating_add(millis(delay));
-    (at - first_attempt_at <= millis(options.give_up_after)).then_some(at)
+fn next_attempt_at(options: &WebhookOptions, first_attempt_at: i64, failures: u32, now: i64) -> Option<i64> {
+    let delay = options.first_retry_delay.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
+    let retry_at = now.saturating_add(millis(delay));
+    (retry_at - first_attempt_at <= millis(options.give_up_after)).then_some(retry_at)
 }
 
 #[cfg(test)]
@@ -118,9 +118,9 @@ mod tests {
     #[test]
     fn delay_doubles_for_up_to_three_days() {
         let (mut now, mut failures) = (0, 1);
-        while let Some(at) = next_attempt(&WebhookOptions::default(), 0, failures, now) {
-            assert_eq!(at - now, 10_000 << (failures - 1));
-            (now, failures) = (at, failures + 1);
+        while let Some(retry_at) = next_attempt_at(&WebhookOptions::default(), 0, failures, now) {
+            assert_eq!(retry_at - now, 10_000 << (failures - 1));
+            (now, failures) = (retry_at, failures + 1);
         }
         let hours = now / 3_600_000;
         assert!((36..=72).contains(&hours) && failures > 10, "{hours} h, {failures}");

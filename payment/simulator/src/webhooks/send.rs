@@ -118,12 +118,12 @@ impl WebhookRequest {
 
 /// Returns the `Stripe-Signature` header: one HMAC-SHA256 of `timestamp` (Unix seconds) and `body` per
 /// secret.
-fn signature_header(secrets: &[&SigningSecret], seconds: i64, body: &str) -> String {
-    let mut header = format!("t={seconds}");
+fn signature_header(secrets: &[&SigningSecret], timestamp: i64, body: &str) -> String {
+    let mut header = format!("t={timestamp}");
     for secret in secrets {
         let mut mac =
             Hmac::<Sha256>::new_from_slice(secret.0.as_bytes()).expect("HMAC accepts keys of any length");
-        mac.update(format!("{seconds}.").as_bytes());
+        mac.update(format!("{timestamp}.").as_bytes());
         mac.update(body.as_bytes());
         header.push_str(",v1=");
         for byte in mac.finalize().into_bytes() {

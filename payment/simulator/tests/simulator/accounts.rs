@@ -21,10 +21,10 @@ async fn platform_acts_for_connected_account() {
     let path = format!("/v1/payment_intents/{}", created.str_at("/id"));
     fixture.client_with_key("sk_test_flashsale_0003").get_ok(&path).await;
     fixture.client().get(&path).await.assert_status(404);
-    let other = fixture
+    let unrelated_account = fixture
         .client_with_key("sk_test_flashsale_0002")
         .with_header("stripe-account", "acct_1flashsale0003");
-    other.get(&path).await.assert_error(403, "account_invalid");
+    unrelated_account.get(&path).await.assert_error(403, "account_invalid");
 }
 
 #[tokio::test]
@@ -47,6 +47,6 @@ async fn tokenized_card_is_scoped_to_its_account() {
         .await
         .assert_error(400, "resource_missing");
     browser.get("/v1/payment_intents").await.assert_error(403, "secret_key_required");
-    let unknown = [&[("card[number]", "4111111111111111")][..], &card[..1], &card[2..]].concat();
-    browser.post("/v1/payment_methods", &unknown).await.assert_error(402, "incorrect_number");
+    let unknown_card = [&[("card[number]", "4111111111111111")][..], &card[..1], &card[2..]].concat();
+    browser.post("/v1/payment_methods", &unknown_card).await.assert_error(402, "incorrect_number");
 }

@@ -30,8 +30,8 @@ async fn audit_reports_intents_refunds_and_keys() {
     assert_eq!(summary.body["totals"], serde_json::to_value(&account.totals).expect("serialize totals"));
     let page = client.get_ok("/_simulator/audit/intents?limit=2").await;
     assert_eq!((page.str_at("/data/0/id"), page.int_at("/next")), (id.as_str(), 2));
-    let rest = client.get_ok("/_simulator/audit/intents?from=2").await;
-    assert!(rest.body["next"].is_null() && rest.str_at("/data/0/status") == "requires_capture");
+    let last_page = client.get_ok("/_simulator/audit/intents?from=2").await;
+    assert!(last_page.body["next"].is_null() && last_page.str_at("/data/0/status") == "requires_capture");
     let keys = client.get_ok("/_simulator/audit/keys").await;
     assert_eq!(keys.str_at("/data/0/key"), "refund-1");
     fixture.client_with_key("").get("/_simulator/audit").await.assert_status(401);
@@ -47,6 +47,6 @@ async fn clock_advances_over_http() {
     let after = client.post_ok("/_simulator/clock/advance", &[("seconds", "90")]).await;
     assert_eq!(after.int_at("/now_ms"), before + 90_000);
     client.post("/_simulator/clock/advance", &[("seconds", "0")]).await.assert_status(400);
-    let real = Fixture::with_options(|options| options.clock = simulator::ClockMode::Real).await;
-    real.client().post("/_simulator/clock/advance", &[("seconds", "90")]).await.assert_status(400);
+    let real_clock = Fixture::with_options(|options| options.clock = simulator::ClockMode::Real).await;
+    real_clock.client().post("/_simulator/clock/advance", &[("seconds", "90")]).await.assert_status(400);
 }

@@ -57,12 +57,12 @@ async fn publishable_key_retrieves_intent_by_client_secret() {
     browser.get(&path).await.assert_error(403, "secret_key_required");
     let guessed = format!("{path}?client_secret={}_secret_0", waiting.str_at("/id"));
     browser.get(&guessed).await.assert_error(400, "payment_intent_client_secret_mismatch");
-    let found = browser.get_ok(&format!("{path}?client_secret={secret}")).await;
-    assert_eq!(found.body["next_action"], waiting.body["next_action"]);
+    let retrieved = browser.get_ok(&format!("{path}?client_secret={secret}")).await;
+    assert_eq!(retrieved.body["next_action"], waiting.body["next_action"]);
     assert!(
-        found.body.get("metadata").is_none() && found.body.get("latest_charge").is_none(),
+        retrieved.body.get("metadata").is_none() && retrieved.body.get("latest_charge").is_none(),
         "{}",
-        found.text
+        retrieved.text
     );
     let other_account = fixture.client_with_key("pk_test_flashsale_0002");
     other_account.get(&format!("{path}?client_secret={secret}")).await.assert_error(404, "resource_missing");

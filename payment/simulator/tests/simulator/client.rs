@@ -19,8 +19,8 @@ impl TestResponse {
     /// Returns the string at a JSON pointer in the body.
     #[track_caller]
     pub(crate) fn str_at(&self, pointer: &str) -> &str {
-        let found = self.body.pointer(pointer).and_then(Value::as_str);
-        found.unwrap_or_else(|| panic!("no string at {pointer} in {:#}", self.body))
+        let value = self.body.pointer(pointer).and_then(Value::as_str);
+        value.unwrap_or_else(|| panic!("no string at {pointer} in {:#}", self.body))
     }
 
     #[track_caller]
@@ -31,8 +31,8 @@ impl TestResponse {
     /// Returns the integer at a JSON pointer in the body.
     #[track_caller]
     pub(crate) fn int_at(&self, pointer: &str) -> i64 {
-        let found = self.body.pointer(pointer).and_then(Value::as_i64);
-        found.unwrap_or_else(|| panic!("no integer at {pointer} in {:#}", self.body))
+        let value = self.body.pointer(pointer).and_then(Value::as_i64);
+        value.unwrap_or_else(|| panic!("no integer at {pointer} in {:#}", self.body))
     }
 
     #[track_caller]
@@ -72,9 +72,9 @@ impl TestClient {
 
     /// Returns a copy that sends an additional header.
     pub(crate) fn with_header(&self, name: &str, value: &str) -> TestClient {
-        let mut other = self.clone();
-        other.extra_headers.push((name.to_owned(), value.to_owned()));
-        other
+        let mut client = self.clone();
+        client.extra_headers.push((name.to_owned(), value.to_owned()));
+        client
     }
 
     pub(crate) fn with_idempotency_key(&self, key: &str) -> TestClient {

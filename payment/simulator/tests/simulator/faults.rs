@@ -89,9 +89,9 @@ async fn faults_set_retry_headers() {
     ";
     let fixture = Fixture::with_faults(script).await;
     let client = fixture.client();
-    let lock = client.get("/v1/events").await.assert_error(429, "lock_timeout");
-    assert_eq!(lock.header("stripe-should-retry"), Some("true"));
-    assert_eq!(lock.header("stripe-rate-limited-reason"), None);
+    let lock_timeout = client.get("/v1/events").await.assert_error(429, "lock_timeout");
+    assert_eq!(lock_timeout.header("stripe-should-retry"), Some("true"));
+    assert_eq!(lock_timeout.header("stripe-rate-limited-reason"), None);
     let limited = client.get("/v1/events").await.assert_error(429, "rate_limit");
     assert_eq!(limited.header("stripe-rate-limited-reason"), Some("endpoint-concurrency"));
     let error = client.get("/v1/events").await.assert_status(500);

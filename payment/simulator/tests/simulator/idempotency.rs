@@ -26,14 +26,14 @@ async fn key_reuse_with_different_request_fails() {
     let fixture = Fixture::new().await;
     let client = fixture.client().with_idempotency_key("order-1");
     let first = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
-    let other = [INTENT_PARAMS, &[("description", "more")]].concat();
-    let refused = client.post("/v1/payment_intents", &other).await.assert_status(400);
+    let other_params = [INTENT_PARAMS, &[("description", "more")]].concat();
+    let refused = client.post("/v1/payment_intents", &other_params).await.assert_status(400);
     assert_eq!(refused.str_at("/error/type"), "idempotency_error");
     let path = format!("/v1/payment_intents/{}/cancel", first.str_at("/id"));
     assert_eq!(client.post(&path, &[]).await.assert_status(400).str_at("/error/type"), "idempotency_error");
     let other_account = fixture.client_with_key("sk_test_flashsale_0002").with_idempotency_key("order-1");
-    let own = other_account.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
-    assert_ne!(own.str_at("/id"), first.str_at("/id"), "keys are scoped to an account");
+    let created = other_account.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
+    assert_ne!(created.str_at("/id"), first.str_at("/id"), "keys are scoped to an account");
 }
 
 #[tokio::test]

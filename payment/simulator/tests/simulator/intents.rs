@@ -16,8 +16,8 @@ async fn create_confirm_and_partial_capture() {
     let held = client.post_ok(&format!("{path}/confirm"), &confirm).await;
     assert_eq!((held.str_at("/status"), held.int_at("/amount_capturable")), ("requires_capture", 2000));
     assert_eq!(held.body.pointer("/latest_charge/captured"), Some(&false.into()));
-    let before = held.int_at("/latest_charge/payment_method_details/card/capture_before");
-    assert_eq!(before, START_MS / 1_000 + 7 * 24 * 60 * 60);
+    let capture_before = held.int_at("/latest_charge/payment_method_details/card/capture_before");
+    assert_eq!(capture_before, START_MS / 1_000 + 7 * 24 * 60 * 60);
     client
         .post(&format!("{path}/capture"), &[("amount_to_capture", "2001")])
         .await
@@ -88,8 +88,8 @@ async fn decline_reports_code_and_allows_retry() {
         assert_eq!(intent.str_at("/last_payment_error/decline_code"), decline_code);
         assert_eq!(intent.str_at("/latest_charge/status"), "failed");
         assert!(intent.body["payment_method"].is_null());
-        let other = [("payment_method", "pm_card_visa")];
-        let paid = client.post_ok(&format!("/v1/payment_intents/{id}/confirm"), &other).await;
+        let valid_card = [("payment_method", "pm_card_visa")];
+        let paid = client.post_ok(&format!("/v1/payment_intents/{id}/confirm"), &valid_card).await;
         assert_eq!(paid.str_at("/status"), "requires_capture");
         assert!(paid.body["last_payment_error"].is_null());
     }
@@ -172,9 +172,9 @@ async fn unknown_objects_and_routes_are_not_found() {
     assert_not_found(&client, "/v1/events/evt_none", "id").await;
     assert_not_found(&client, "/v1/payment_methods/pm_none", "payment_method").await;
     authorize(&client, "pm_none").await.assert_error(400, "resource_missing");
-    let other = fixture.client_with_key("sk_test_flashsale_0002");
+    let other_account = fixture.client_with_key("sk_test_flashsale_0002");
     let id = authorize_and_capture(&client, "pm_card_visa").await;
-    assert_not_found(&other, &format!("/v1/payment_intents/{id}"), "intent").await;
+    assert_not_found(&other_account, &format!("/v1/payment_intents/{id}"), "intent").await;
     client.get("/v1/customers").await.assert_status(404);
     client.get("/v2/core/events").await.assert_status(404);
 }

@@ -62,8 +62,8 @@ async fn lists_expand_and_filter() {
     let events = client.get_ok("/v1/events?type=payment_intent.succeeded").await;
     assert_eq!(events.body["data"].as_array().map(Vec::len), Some(2));
     assert_eq!(events.str_at("/data/1/data/object/id"), id);
-    let one = client.get_ok(&format!("/v1/events/{}", events.str_at("/data/1/id"))).await;
-    assert_eq!(one.body, events.body["data"][1]);
+    let event = client.get_ok(&format!("/v1/events/{}", events.str_at("/data/1/id"))).await;
+    assert_eq!(event.body, events.body["data"][1]);
     let type_filter = "types[]=charge.captured&types[]=payment_intent.created";
     let events = client.get_ok(&format!("/v1/events?{type_filter}")).await;
     assert_eq!(events.body["data"].as_array().map(Vec::len), Some(4));

@@ -71,9 +71,9 @@ async fn rejects_non_form_and_oversized_bodies() {
         .expect("POST request failed");
     assert!(json.assert_status(400).str_at("/error/message").contains("content type"));
     let large = format!("description={}", "x".repeat(100_000));
-    let form = "application/x-www-form-urlencoded";
+    let content_type = "application/x-www-form-urlencoded";
     client
-        .post_body("/v1/payment_intents", form, large)
+        .post_body("/v1/payment_intents", content_type, large)
         .await
         .expect("POST request failed")
         .assert_status(413);
@@ -98,8 +98,8 @@ async fn empty_metadata_unsets_all_keys() {
         format!("/v1/webhook_endpoints/{}", endpoint.str_at("/id")),
     ] {
         client.post_ok(&path, &[("metadata[a]", "1"), ("metadata[b]", "2")]).await;
-        let kept = client.post_ok(&path, &[]).await;
-        assert_eq!(kept.body["metadata"], json!({ "a": "1", "b": "2" }), "{path}");
+        let unchanged = client.post_ok(&path, &[]).await;
+        assert_eq!(unchanged.body["metadata"], json!({ "a": "1", "b": "2" }), "{path}");
         client.post_ok(&path, &[("metadata", "")]).await;
         assert_eq!(client.get_ok(&path).await.body["metadata"], json!({}), "{path}");
     }

@@ -17,7 +17,7 @@ const CONCURRENCY: usize = 80;
 /// Shorter than a stall, so that the client disconnects while the simulator is still handling its request.
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(60);
 /// Far longer than any likely sequence of faults.
-const RETRY_LIMIT: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 const SCRIPT: &str = r#"
     seed = 7
@@ -82,7 +82,7 @@ async fn retry_until_done(client: &TestClient, key: &str, path: &str, form: &[(&
             Ok(Err(_)) => failures.push("reset".to_owned()),
             Err(_) => failures.push("timeout".to_owned()),
         }
-        assert!(started_at.elapsed() < RETRY_LIMIT, "no definite response for {key}: {failures:?}");
+        assert!(started_at.elapsed() < RETRY_TIMEOUT, "no definite response for {key}: {failures:?}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

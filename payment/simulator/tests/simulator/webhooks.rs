@@ -17,9 +17,9 @@ async fn subscribe(client: &TestClient, url: &str, events: &str) -> TestResponse
 fn is_signed_with(delivery: &ReceivedWebhook, secret: &str) -> bool {
     let (time, signatures) = delivery.signature.split_once(',').expect("timestamp and signatures");
     let time = time.strip_prefix("t=").expect("t= prefix");
-    let sent: u64 = time.parse().expect("numeric timestamp");
+    let signed_at: u64 = time.parse().expect("numeric timestamp");
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("system time is after 1970").as_secs();
-    assert!(now.abs_diff(sent) < 300, "signature timestamp is outside the tolerance");
+    assert!(now.abs_diff(signed_at) < 300, "signature timestamp is outside the tolerance");
     let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("valid HMAC key");
     mac.update(format!("{time}.{}", delivery.body).as_bytes());
     let expected: String = mac.finalize().into_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
@@ -154,15 +154,17 @@ async fn rolled_secret_signs_during_overlap() {
     let path = format!("/_simulator/webhook_endpoints/{}/roll", endpoint.str_at("/id"));
     let rolled = client.post_ok(&path, &[("seconds", "3600")]).await;
     client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
-    let both = receiver.next().await;
+    let during_overlap = receiver.next().await;
     assert!(
-        is_signed_with(&both, endpoint.str_at("/secret")) && is_signed_with(&both, rolled.str_at("/secret"))
+        is_signed_with(&during_overlap, endpoint.str_at("/secret"))
+            && is_signed_with(&during_overlap, rolled.str_at("/secret"))
     );
     fixture.advance(3600);
     client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
-    let one = receiver.next().await;
+    let after_overlap = receiver.next().await;
     assert!(
-        !is_signed_with(&one, endpoint.str_at("/secret")) && is_signed_with(&one, rolled.str_at("/secret"))
+        !is_signed_with(&after_overlap, endpoint.str_at("/secret"))
+            && is_signed_with(&after_overlap, rolled.str_at("/secret"))
     );
 }
 

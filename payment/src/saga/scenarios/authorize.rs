@@ -42,7 +42,7 @@ fn abandoned_payment_cancels_start_request() {
     };
     assert_eq!((&*account, deadline), ("eu", DEADLINE));
     harness.set_tasks(Vec::new());
-    assert!(matches!(harness.next_action(), Some(Action::Cancel(dropped)) if dropped == op_id));
+    assert!(matches!(harness.next_action(), Some(Action::Cancel(cancelled)) if cancelled == op_id));
     harness.core.on_start_permit(harness.now, op_id, true);
     assert!(harness.is_idle());
 }
@@ -68,11 +68,11 @@ fn create_outcomes_map_to_results() {
 #[test]
 fn confirm_and_poll_statuses_map_to_results() {
     let action = json!({"type": "use_stripe_sdk"});
-    let held = json!({"latest_charge": {"id": "ch_1", "payment_method_details": {"card": {"capture_before": 1_764_000_000}}}});
-    let table = [
+    let with_charge = json!({"latest_charge": {"id": "ch_1", "payment_method_details": {"card": {"capture_before": 1_764_000_000}}}});
+    let cases = [
         (
             "requires_capture",
-            held,
+            with_charge,
             ProviderResult::Authorized { capture_before: Some(LogTime(1_764_000_000_000)) },
         ),
         (
@@ -100,7 +100,7 @@ fn confirm_and_poll_statuses_map_to_results() {
         ),
         ("requires_payment_method", json!({}), ProviderResult::Declined(code("payment_failed"))),
     ];
-    for (status, extra, expected) in table {
+    for (status, extra, expected) in cases {
         for (step, endpoint) in [(confirm(), Endpoint::ConfirmIntent), (poll(), Endpoint::GetIntent)] {
             let mut harness = CoreHarness::with_step(step);
             harness.respond(endpoint, intent_with(status, extra.clone()));
@@ -223,9 +223,9 @@ fn invalid_api_key_raises_alarm_and_retries() {
 
 #[test]
 fn mismatched_intent_is_not_reported() {
-    for foreign in [json!({"id": "pi_2"}), json!({"amount": 1}), json!({"currency": "eur"})] {
+    for mismatch in [json!({"id": "pi_2"}), json!({"amount": 1}), json!({"currency": "eur"})] {
         let mut harness = CoreHarness::with_step(poll());
-        harness.respond(Endpoint::GetIntent, intent_with("requires_capture", foreign));
+        harness.respond(Endpoint::GetIntent, intent_with("requires_capture", mismatch));
         assert!(harness.is_idle() && matches!(harness.alarms[..], [AlarmCause::ObjectMismatch(_)]));
     }
 }

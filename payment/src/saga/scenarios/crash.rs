@@ -48,17 +48,17 @@ impl Scenario {
 
     /// Removes all leaders except the current one.
     fn crash_deposed_leaders(&mut self) {
-        let last = self.leaders.pop().expect("there is a leader");
-        self.leaders = vec![last];
+        let current = self.leaders.pop().expect("there is a leader");
+        self.leaders = vec![current];
     }
 
     /// Runs one action of the leader at index `leader`, or advances time if it has none.
-    fn step(&mut self, leader: usize, fault: Fault, deliver: bool) {
+    fn step(&mut self, leader: usize, fault: Fault, deliver_result: bool) {
         let (core, actions) = &mut self.leaders[leader];
         actions.extend(core.take_actions());
         if actions.is_empty() {
-            if let Some(wake) = core.wake_at(SHARD) {
-                self.now = self.now.max(wake);
+            if let Some(wake_at) = core.wake_at(SHARD) {
+                self.now = self.now.max(wake_at);
                 core.on_timer(self.now, SHARD);
             }
             return;
@@ -72,16 +72,16 @@ impl Scenario {
                     call.endpoint,
                     call.key()
                 ));
-                if deliver {
+                if deliver_result {
                     core.on_call_outcome(self.now, op_id, outcome);
                 }
             }
             Action::Report(op_id, report) => {
-                let lost = matches!(fault, Fault::RequestLost | Fault::FailedBefore);
-                let status = if lost { ReportStatus::Stale } else { self.model.apply(&report) };
+                let is_lost = matches!(fault, Fault::RequestLost | Fault::FailedBefore);
+                let status = if is_lost { ReportStatus::Stale } else { self.model.apply(&report) };
                 self.trace.push(format!("{leader}: {:?}: {fault:?}, {status:?}", report.result));
                 let result = if fault == Fault::None { Ok(status) } else { Err(ReportError::Unknown) };
-                if deliver {
+                if deliver_result {
                     core.on_report_result(self.now, op_id, result);
                 }
                 self.sync_tasks();
@@ -119,8 +119,10 @@ impl Scenario {
         for leader in 0..self.leaders.len() {
             (0..10).for_each(|_| self.step(leader, Fault::None, true));
         }
-        let kept = usize::from(!self.model.abandoned);
-        let is_correct = self.is_finished() && (self.provider.kept(), self.provider.held()) == (kept, 0);
+        let expected_charges = usize::from(!self.model.is_abandoned);
+        let is_correct = self.is_finished()
+            && (self.provider.unrefunded_charges(), self.provider.uncaptured_intents())
+                == (expected_charges, 0);
         assert!(is_correct, "seed {seed}: {:?}, {:?}\n{}", self.model, self.provider, self.trace.join("\n"));
     }
 }
@@ -128,13 +130,13 @@ impl Scenario {
 #[test]
 fn next_leader_recovers_from_crash_at_any_step() {
     for crash_at in 0..12 {
-        for deliver in [false, true] {
+        for deliver_result in [false, true] {
             for deposed_survives in [false, true] {
                 let mut scenario = Scenario::new(ReservationModel::new());
                 for _ in 0..crash_at {
                     scenario.step(0, Fault::None, true);
                 }
-                scenario.step(0, Fault::None, deliver);
+                scenario.step(0, Fault::None, deliver_result);
                 scenario.elect();
                 if !deposed_survives {
                     scenario.crash_deposed_leaders();
@@ -190,8 +192,10 @@ fn recovers_from_random_faults() {
 fn unwanted_capture_is_refunded_once_despite_failures() {
     for seed in 0..200 {
         let mut rng = Jitter::new(seed);
-        let model =
-            ReservationModel { step: Some(TaskStep::Cancel { intent: intent_id("pi_0") }), abandoned: true };
+        let model = ReservationModel {
+            step: Some(TaskStep::Cancel { intent: intent_id("pi_0") }),
+            is_abandoned: true,
+        };
         let mut scenario = Scenario::new(model);
         scenario.provider.intents.push("succeeded");
         scenario.provider.failing_refunds = 2;

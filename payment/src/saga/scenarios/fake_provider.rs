@@ -47,8 +47,8 @@ impl FakeProvider {
 
     fn handle_idempotent(&mut self, key: String, call: &Call, fault: Fault) -> CallOutcome {
         let request = format!("{} {}", call.target(), call.body());
-        if let Some((first, outcome)) = self.stored_responses.get(&key) {
-            assert_eq!(*first, request, "the key {key} was reused with a different body");
+        if let Some((first_request, outcome)) = self.stored_responses.get(&key) {
+            assert_eq!(*first_request, request, "the key {key} was reused with a different body");
             return outcome.clone();
         }
         let failed = || CallOutcome::KeyExhausted { status: 500 };
@@ -81,7 +81,7 @@ impl FakeProvider {
             Endpoint::CancelIntent => {
                 self.transition(index, &["requires_confirmation", "requires_capture"], "canceled")
             }
-            Endpoint::CreateRefund => self.refund(call),
+            Endpoint::CreateRefund => self.create_refund(call),
             Endpoint::GetRefund => {
                 self.get_refund(segments[3].strip_prefix("re_").expect("an id").parse().expect("a number"))
             }
@@ -103,7 +103,7 @@ impl FakeProvider {
         intent_with(self.intents[index], json!({"id": format!("pi_{index}"), "amount_received": received}))
     }
 
-    fn refund(&mut self, call: &Call) -> CallOutcome {
+    fn create_refund(&mut self, call: &Call) -> CallOutcome {
         let body = call.body();
         let index =
             body.strip_prefix("payment_intent=pi_").and_then(|rest| rest.split('&').next()?.parse().ok());
@@ -135,7 +135,7 @@ impl FakeProvider {
         json!({"id": format!("re_{index}"), "status": self.refunds[index].1, "amount": PRICE})
     }
 
-    pub(super) fn kept(&self) -> usize {
+    pub(super) fn unrefunded_charges(&self) -> usize {
         let is_refunded = |index: usize| {
             self.refunds.iter().any(|(intent, status)| *intent == index && *status == "succeeded")
         };
@@ -144,7 +144,7 @@ impl FakeProvider {
             .count()
     }
 
-    pub(super) fn held(&self) -> usize {
+    pub(super) fn uncaptured_intents(&self) -> usize {
         self.intents.iter().filter(|status| **status == "requires_capture").count()
     }
 }

@@ -65,7 +65,7 @@ pub(super) fn task(step: TaskStep) -> Task {
         product: ProductId::new("iphone-17").expect("an id"),
         buyer: BuyerId::new("b-1").expect("an id"),
         price: Money { amount: PRICE, currency: "usd".parse().expect("a currency") },
-        since: START,
+        step_started_at: START,
         due: if has_deadline { DEADLINE } else { LogTime::NEVER },
         pending_event: None,
         step,
@@ -93,16 +93,19 @@ pub(super) fn cancel() -> TaskStep {
     TaskStep::Cancel { intent: intent_id("pi_1") }
 }
 
-pub(super) fn compensate(made: Option<&str>) -> TaskStep {
-    TaskStep::Compensate { intent: intent_id("pi_1"), provider_refund: made.map(provider_refund_id) }
+pub(super) fn compensate(provider_refund: Option<&str>) -> TaskStep {
+    TaskStep::Compensate {
+        intent: intent_id("pi_1"),
+        provider_refund: provider_refund.map(provider_refund_id),
+    }
 }
 
-pub(super) fn refund(made: Option<&str>) -> TaskStep {
+pub(super) fn refund(provider_refund: Option<&str>) -> TaskStep {
     TaskStep::Refund {
         refund: refund_id(),
         intent: intent_id("pi_1"),
         amount: 1_000,
-        provider_refund: made.map(provider_refund_id),
+        provider_refund: provider_refund.map(provider_refund_id),
     }
 }
 
@@ -154,8 +157,8 @@ pub(super) fn refund_page(list: &[Value], has_more: bool) -> CallOutcome {
     CallOutcome::Success(Object::Refunds(serde_json::from_value(page).expect("a page")))
 }
 
-pub(super) fn compensation_made(id: &str) -> ProviderResult {
-    ProviderResult::CompensationMade(provider_refund_id(id))
+pub(super) fn compensation_created(id: &str) -> ProviderResult {
+    ProviderResult::CompensationCreated(provider_refund_id(id))
 }
 
 pub(super) fn timed_out() -> CallOutcome {
@@ -167,6 +170,6 @@ pub(super) fn declined(text: &str) -> CallOutcome {
 }
 
 pub(super) fn refused(text: &str) -> CallOutcome {
-    let failure = ErrorCode { kind: "invalid_request_error".to_owned(), code: Some(text.to_owned()) };
-    CallOutcome::Refused(RefusedRequest { status: 400, error: failure, param: None })
+    let error = ErrorCode { kind: "invalid_request_error".to_owned(), code: Some(text.to_owned()) };
+    CallOutcome::Refused(RefusedRequest { status: 400, error, param: None })
 }

@@ -81,9 +81,9 @@ impl CoreHarness {
     }
 
     /// Expects a start permit request and grants or denies it.
-    pub(super) fn resolve_start(&mut self, granted: bool) {
+    pub(super) fn resolve_start(&mut self, is_granted: bool) {
         match self.next_action() {
-            Some(Action::AwaitStart(op_id, ..)) => self.core.on_start_permit(self.now, op_id, granted),
+            Some(Action::AwaitStart(op_id, ..)) => self.core.on_start_permit(self.now, op_id, is_granted),
             other => panic!("expected a start permit request, got {other:?}"),
         }
     }
@@ -141,9 +141,9 @@ impl CoreHarness {
     /// Advances the clock to the next timer and returns the elapsed time.
     pub(super) fn advance_to_timer(&mut self) -> LogDuration {
         assert!(self.next_action().is_none(), "no action is pending before the timer");
-        let at = self.core.wake_at(SHARD).expect("a timer is set");
-        let elapsed = at.since(self.now);
-        self.now = at;
+        let wake_at = self.core.wake_at(SHARD).expect("a timer is set");
+        let elapsed = wake_at.since(self.now);
+        self.now = wake_at;
         self.core.on_timer(self.now, SHARD);
         elapsed
     }

@@ -14,10 +14,10 @@ const PARTIAL_AMOUNT: u64 = 600;
 
 /// Runs a compensation whose tracked refund has succeeded. `list` holds all refunds of the intent, and
 /// `received` is the captured amount.
-fn after_partial_refund(list: &[Value], received: u64) -> CoreHarness {
+fn after_partial_refund(refunds: &[Value], received: u64) -> CoreHarness {
     let mut harness = CoreHarness::with_step(compensate(Some("re_1")));
     harness.respond(Endpoint::GetRefund, refund_with_amount("re_1", "succeeded", PARTIAL_AMOUNT));
-    harness.list_refunds(list);
+    harness.list_refunds(refunds);
     harness.respond(Endpoint::GetIntent, captured_intent(received));
     harness
 }
@@ -29,7 +29,7 @@ fn partial_capture_refunds_only_captured_amount() {
     harness.respond(Endpoint::CreateRefund, refund_with_amount("re_1", "succeeded", PARTIAL_AMOUNT));
     assert_eq!(
         harness.results(),
-        [compensation_made("re_1")],
+        [compensation_created("re_1")],
         "the refund may not cover the captured amount"
     );
     let mut harness =
@@ -46,7 +46,7 @@ fn dashboard_refund_is_not_repeated() {
     harness.advance_to_timer();
     harness.list_refunds(&[refund_value("re_1", "succeeded", PARTIAL_AMOUNT)]);
     harness.respond(Endpoint::GetIntent, captured_intent(PARTIAL_AMOUNT));
-    assert_eq!(harness.results(), [compensation_made("re_1"), ProviderResult::Compensated]);
+    assert_eq!(harness.results(), [compensation_created("re_1"), ProviderResult::Compensated]);
 }
 
 #[test]
@@ -55,37 +55,37 @@ fn already_refunded_error_is_verified_against_refund_list() {
     harness.list_refunds(&[]);
     harness.respond(Endpoint::CreateRefund, refused("charge_already_refunded"));
     harness.advance_to_timer();
-    let list = [
+    let refunds = [
         refund_value("re_2", "failed", PRICE - PARTIAL_AMOUNT),
         refund_value("re_1", "succeeded", PARTIAL_AMOUNT),
     ];
-    harness.list_refunds(&list);
+    harness.list_refunds(&refunds);
     harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
     assert!(harness.is_idle());
     harness.advance_to_timer();
     let call = harness
         .respond(Endpoint::CreateRefund, refund_with_amount("re_3", "pending", PRICE - PARTIAL_AMOUNT));
     assert!(call.key().is_some_and(|key| key.contains("compensate-2")), "{:?}", call.key());
-    assert_eq!(harness.results(), [compensation_made("re_3")]);
+    assert_eq!(harness.results(), [compensation_created("re_3")]);
 }
 
 #[test]
 fn compensation_waits_for_all_partial_refunds() {
-    let rest = |status| {
+    let refunds_with = |status| {
         [
             refund_value("re_2", status, PRICE - PARTIAL_AMOUNT),
             refund_value("re_1", "succeeded", PARTIAL_AMOUNT),
         ]
     };
-    let mut harness = after_partial_refund(&rest("pending"), PRICE);
+    let mut harness = after_partial_refund(&refunds_with("pending"), PRICE);
     assert!(harness.is_idle());
     harness.advance_to_timer();
     harness.respond(Endpoint::GetRefund, refund_with_amount("re_1", "succeeded", PARTIAL_AMOUNT));
-    harness.list_refunds(&rest("succeeded"));
+    harness.list_refunds(&refunds_with("succeeded"));
     harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
     assert_eq!(harness.results(), [ProviderResult::Compensated]);
 
-    let mut harness = after_partial_refund(&rest("failed"), PRICE);
+    let mut harness = after_partial_refund(&refunds_with("failed"), PRICE);
     assert_eq!(harness.results(), [ProviderResult::CompensationFailed(code("refund_incomplete"))]);
     assert_eq!(harness.alarms, [AlarmCause::RefundFailed("refund_incomplete".to_owned())]);
 }

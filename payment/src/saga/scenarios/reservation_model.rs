@@ -10,12 +10,12 @@ use crate::saga::ReportStatus;
 pub(super) struct ReservationModel {
     pub(super) step: Option<TaskStep>,
     /// Whether the payment was abandoned, so that no funds may be kept.
-    pub(super) abandoned: bool,
+    pub(super) is_abandoned: bool,
 }
 
 impl ReservationModel {
     pub(super) fn new() -> ReservationModel {
-        ReservationModel { step: Some(TaskStep::Start), abandoned: false }
+        ReservationModel { step: Some(TaskStep::Start), is_abandoned: false }
     }
 
     pub(super) fn task(&self) -> Option<Task> {
@@ -46,8 +46,8 @@ impl ReservationModel {
             }
             (
                 TaskStep::Compensate { intent, provider_refund: None },
-                ProviderResult::CompensationMade(made),
-            ) => Some(TaskStep::Compensate { intent, provider_refund: Some(made) }),
+                ProviderResult::CompensationCreated(refund_id),
+            ) => Some(TaskStep::Compensate { intent, provider_refund: Some(refund_id) }),
             (TaskStep::Compensate { provider_refund: Some(_), .. }, ProviderResult::Compensated) => None,
             (
                 TaskStep::Compensate { intent, provider_refund: Some(_) },
@@ -78,7 +78,7 @@ impl ReservationModel {
             }
         };
         self.step = next;
-        self.abandoned = true;
+        self.is_abandoned = true;
     }
 }
 

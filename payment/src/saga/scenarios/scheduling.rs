@@ -18,9 +18,9 @@ fn cancel_retries_indefinitely_with_capped_backoff() {
     let mut longest = LogDuration(0);
     for failures in 0..200_u32 {
         harness.respond(Endpoint::CancelIntent, timed_out());
-        let full = 500_u64.saturating_mul(1 << failures.min(20)).min(60_000);
+        let max_wait_ms = 500_u64.saturating_mul(1 << failures.min(20)).min(60_000);
         let waited = harness.advance_to_timer();
-        assert!((full / 2..=full).contains(&waited.0), "{waited:?} after {failures} failures");
+        assert!((max_wait_ms / 2..=max_wait_ms).contains(&waited.0), "{waited:?} after {failures} failures");
         longest = longest.max(waited);
         if harness.now >= LogTime(START.0 + 3_600_000) {
             break;
@@ -114,15 +114,15 @@ fn retried_report_does_not_settle_later_event() {
 
 #[test]
 fn event_between_pages_restarts_listing() {
-    let first = || refund_page(&[refund_value("re_1", "failed", PRICE)], true);
+    let first_page = || refund_page(&[refund_value("re_1", "failed", PRICE)], true);
     let mut harness = CoreHarness::with_step(compensate(None));
-    harness.respond(Endpoint::ListRefunds, first());
+    harness.respond(Endpoint::ListRefunds, first_page());
     let _second_page = harness.expect_call();
     harness.deliver_event(compensate(None), 1);
     harness.complete_call(refund_page(&[refund_value("re_2", "pending", PRICE)], false));
     harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
-    assert_eq!(harness.reports(), [(0, compensation_made("re_2"))]);
-    let restarted = harness.respond(Endpoint::ListRefunds, first());
+    assert_eq!(harness.reports(), [(0, compensation_created("re_2"))]);
+    let restarted = harness.respond(Endpoint::ListRefunds, first_page());
     assert!(
         !format!("{restarted:?}").contains("re_1"),
         "listing restarts from the first page: {restarted:?}"
@@ -179,10 +179,12 @@ fn new_task_cancels_previous_call() {
     let mut harness = CoreHarness::with_step(confirm());
     let _confirming = harness.expect_call();
     harness.set_tasks(vec![task(cancel())]);
-    let dropped = harness.next_action();
-    assert!(matches!(dropped, Some(Action::Cancel(_))), "{dropped:?}");
-    let first = harness.next_action();
-    let Some(Action::Call(op_id, call, _)) = first else { panic!("expected a call, got {first:?}") };
+    let first_action = harness.next_action();
+    assert!(matches!(first_action, Some(Action::Cancel(_))), "{first_action:?}");
+    let second_action = harness.next_action();
+    let Some(Action::Call(op_id, call, _)) = second_action else {
+        panic!("expected a call, got {second_action:?}")
+    };
     assert_eq!(call.endpoint, Endpoint::CancelIntent);
     harness.complete_call(intent("requires_capture"));
     assert!(harness.is_idle(), "the outcome of the superseded confirm is ignored");
@@ -192,10 +194,10 @@ fn new_task_cancels_previous_call() {
 
 #[test]
 fn leader_loss_drops_all_tasks() {
-    for reporting in [false, true] {
+    for is_reporting in [false, true] {
         let mut harness = CoreHarness::with_step(capture());
         let _call = harness.expect_call();
-        if reporting {
+        if is_reporting {
             harness.complete_call(intent("succeeded"));
             let (op_id, _) = harness.next_report().expect("a report");
             harness.core.on_leader_lost(SHARD);
@@ -229,8 +231,8 @@ fn finished_task_is_removed() {
 fn declined_attempt_is_cancelled_alongside_next() {
     let mut harness = CoreHarness::with_step(cancel());
     assert_eq!(harness.expect_call().endpoint, Endpoint::CancelIntent);
-    let second = Task { attempt: 2, ..task(create()) };
-    harness.set_tasks(vec![task(cancel()), second]);
+    let second_attempt = Task { attempt: 2, ..task(create()) };
+    harness.set_tasks(vec![task(cancel()), second_attempt]);
     assert_eq!((harness.expect_call().endpoint, harness.core.task_count()), (Endpoint::CreateIntent, 2));
     harness.set_tasks(vec![task(cancel())]);
     assert!(matches!(harness.next_action(), Some(Action::Cancel(_))), "only the second attempt is cancelled");

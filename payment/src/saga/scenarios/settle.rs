@@ -9,7 +9,7 @@ use super::harness::CoreHarness;
 use crate::client::Endpoint;
 use crate::saga::AlarmCause;
 
-const DAY: u64 = 24 * 3_600_000;
+const DAY_MS: u64 = 24 * 3_600_000;
 
 fn capture_failed(reason: &str) -> ProviderResult {
     ProviderResult::CaptureFailed(code(reason))
@@ -99,7 +99,7 @@ fn early_cancel_is_retried_until_cancelled() {
 #[test]
 fn missing_object_raises_alarm_without_report() {
     for step in [capture(), cancel()] {
-        let mut harness = CoreHarness::with_task(task(step), LogTime(START.0 + DAY));
+        let mut harness = CoreHarness::with_task(task(step), LogTime(START.0 + DAY_MS));
         harness.respond(Endpoint::GetIntent, refused("resource_missing"));
         assert!(harness.is_idle());
         assert_eq!(harness.alarms, [AlarmCause::Refused("resource_missing".to_owned())]);
@@ -114,19 +114,19 @@ fn missing_object_raises_alarm_without_report() {
 
 #[test]
 fn fetches_before_every_write_after_23_hours() {
-    let mut harness = CoreHarness::with_task(task(capture()), LogTime(START.0 + DAY));
+    let mut harness = CoreHarness::with_task(task(capture()), LogTime(START.0 + DAY_MS));
     harness.respond(Endpoint::GetIntent, intent("requires_capture"));
     harness.respond(Endpoint::CaptureIntent, timed_out());
     harness.advance_to_timer();
     harness.respond(Endpoint::GetIntent, intent("succeeded"));
     assert_eq!(harness.results(), [ProviderResult::Captured]);
 
-    let mut harness = CoreHarness::with_task(task(refund(None)), LogTime(START.0 + DAY));
+    let mut harness = CoreHarness::with_task(task(refund(None)), LogTime(START.0 + DAY_MS));
     harness.list_refunds(&[]);
     harness.respond(Endpoint::CreateRefund, timed_out());
     harness.advance_to_timer();
     harness.list_refunds(&[refund_value("re_1", "pending", 1_000)]);
-    assert_eq!(harness.results(), [ProviderResult::RefundMade(refund_id(), provider_refund_id("re_1"))]);
+    assert_eq!(harness.results(), [ProviderResult::RefundCreated(refund_id(), provider_refund_id("re_1"))]);
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn compensation_is_created_once_and_polled_until_final() {
     let call = harness.respond(Endpoint::CreateRefund, full_refund("re_1", "pending"));
     assert_eq!(call.key(), Some(format!("eu:{}:compensate:1", reservation()).as_str()));
     assert!(!call.body().contains("amount"), "the remaining amount is refunded: {}", call.body());
-    assert_eq!(harness.results(), [compensation_made("re_1")]);
+    assert_eq!(harness.results(), [compensation_created("re_1")]);
     for (status, expected) in [
         ("succeeded", ProviderResult::Compensated),
         ("failed", ProviderResult::CompensationFailed(code("expired_or_canceled_card"))),
@@ -159,23 +159,23 @@ fn failed_compensation_is_retried_with_new_key() {
     harness.advance_to_timer();
     let call = harness.respond(Endpoint::CreateRefund, full_refund("re_2", "succeeded"));
     assert_eq!(call.key(), Some(format!("eu:{}:compensate-1:1", reservation()).as_str()));
-    assert_eq!(harness.results(), [compensation_made("re_2"), ProviderResult::Compensated]);
+    assert_eq!(harness.results(), [compensation_created("re_2"), ProviderResult::Compensated]);
 }
 
 #[test]
 fn refunded_charge_is_not_refunded_again() {
-    for (list, expected) in [
+    for (refunds, expected) in [
         (
             vec![refund_value("re_1", "succeeded", PRICE)],
-            vec![compensation_made("re_1"), ProviderResult::Compensated],
+            vec![compensation_created("re_1"), ProviderResult::Compensated],
         ),
         (
             vec![refund_value("re_2", "succeeded", 900), refund_value("re_1", "pending", PRICE - 900)],
-            vec![compensation_made("re_1")],
+            vec![compensation_created("re_1")],
         ),
     ] {
         let mut harness = CoreHarness::with_step(compensate(None));
-        harness.list_refunds(&list);
+        harness.list_refunds(&refunds);
         harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
         assert_eq!(harness.results(), expected);
     }
@@ -185,22 +185,22 @@ fn refunded_charge_is_not_refunded_again() {
     harness.advance_to_timer();
     harness.list_refunds(&[refund_value("re_9", "succeeded", PRICE)]);
     harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
-    assert_eq!(harness.results(), [compensation_made("re_9"), ProviderResult::Compensated]);
+    assert_eq!(harness.results(), [compensation_created("re_9"), ProviderResult::Compensated]);
 }
 
 #[test]
 fn all_refund_pages_are_read() {
     let mut harness = CoreHarness::with_step(compensate(None));
     harness.respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_2", "failed", PRICE)], true));
-    let next = harness.list_refunds(&[refund_value("re_1", "succeeded", PRICE)]);
-    assert!(next.target().ends_with("&starting_after=re_2"), "{}", next.target());
+    let second_call = harness.list_refunds(&[refund_value("re_1", "succeeded", PRICE)]);
+    assert!(second_call.target().ends_with("&starting_after=re_2"), "{}", second_call.target());
     harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
-    assert_eq!(harness.results(), [compensation_made("re_1"), ProviderResult::Compensated]);
+    assert_eq!(harness.results(), [compensation_created("re_1"), ProviderResult::Compensated]);
 }
 
 #[test]
 fn refund_outcomes_map_to_results() {
-    let created = ProviderResult::RefundMade(refund_id(), provider_refund_id("re_1"));
+    let created = ProviderResult::RefundCreated(refund_id(), provider_refund_id("re_1"));
     for (outcome, expected) in [
         (full_refund("re_1", "pending"), vec![created.clone()]),
         (full_refund("re_1", "requires_action"), vec![created.clone()]),
@@ -233,7 +233,7 @@ fn refused_refund_fails_only_if_not_created() {
     let mut harness = CoreHarness::with_step(refund(None));
     harness.respond(Endpoint::CreateRefund, refused("charge_already_refunded"));
     harness.list_refunds(&[refund_value("re_1", "succeeded", 1_000)]);
-    let created = ProviderResult::RefundMade(refund_id(), provider_refund_id("re_1"));
+    let created = ProviderResult::RefundCreated(refund_id(), provider_refund_id("re_1"));
     assert_eq!(harness.results(), [created, ProviderResult::RefundSucceeded(refund_id())]);
 }
 

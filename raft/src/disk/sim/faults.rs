@@ -18,7 +18,7 @@ impl SimDisk {
         for inode in state.inodes.values_mut() {
             inode.crash(&mut rng);
         }
-        for change in std::mem::take(&mut state.unsynced_names) {
+        for change in std::mem::take(&mut state.unsynced_changes) {
             if rng.next_bool() {
                 change.apply(&mut state.durable_names);
             }
@@ -37,7 +37,7 @@ impl SimDisk {
         state.boot += 1;
         state.locks.clear();
         state.faults.power_on();
-        state.handles.clear();
+        state.handle_counts.clear();
         state.drop_orphans();
         drop(state);
         self.shared.syncs_resumed.notify_all();

@@ -74,13 +74,13 @@ impl Inode {
     /// garbled.
     pub(super) fn crash(&mut self, rng: &mut SplitMix64) {
         for write in std::mem::take(&mut self.unsynced) {
-            match rng.below(5) {
+            match rng.next_below(5) {
                 0 => {}
                 1 => copy_into(&mut self.durable, write.offset, &write.bytes),
                 2 => copy_into(
                     &mut self.durable,
                     write.offset,
-                    &write.bytes[..rng.below(write.bytes.len() + 1)],
+                    &write.bytes[..rng.next_below(write.bytes.len() + 1)],
                 ),
                 3 => self.keep_some_sectors(&write, rng),
                 _ => self.garble(&write, rng),
@@ -99,8 +99,8 @@ impl Inode {
 
     fn garble(&mut self, write: &Write, rng: &mut SplitMix64) {
         let mut bytes = write.bytes.clone();
-        let from = rng.below(bytes.len() + 1);
-        for byte in &mut bytes[from..] {
+        let garbled_from = rng.next_below(bytes.len() + 1);
+        for byte in &mut bytes[garbled_from..] {
             *byte = rng.next_u64().to_le_bytes()[0];
         }
         copy_into(&mut self.durable, write.offset, &bytes);
@@ -128,7 +128,7 @@ impl SplitMix64 {
     }
 
     /// Returns a number in `0..bound`. `bound` must not be zero.
-    fn below(&mut self, bound: usize) -> usize {
+    fn next_below(&mut self, bound: usize) -> usize {
         let bound = bound as u64;
         usize::try_from(self.next_u64() % bound).expect("result is less than a usize bound")
     }

@@ -53,7 +53,7 @@ impl SimDisk {
 
     /// Returns a handle for a newly started process. All operations on it fail after the next
     /// [`SimDisk::crash`] or [`SimDisk::kill`], even if the process's threads keep running.
-    pub fn process(&self) -> Arc<dyn Disk> {
+    pub fn process_handle(&self) -> Arc<dyn Disk> {
         let boot = Some(self.shared.state().boot);
         Arc::new(SimDisk { shared: Arc::clone(&self.shared), boot })
     }

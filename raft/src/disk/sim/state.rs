@@ -16,9 +16,9 @@ pub(super) struct State {
     /// Directory entries on the device.
     pub(super) durable_names: BTreeMap<PathBuf, InodeId>,
     /// Directory changes since the last sync of their directory, oldest first.
-    pub(super) unsynced_names: Vec<NameChange>,
+    pub(super) unsynced_changes: Vec<NameChange>,
     pub(super) inodes: BTreeMap<InodeId, Inode>,
-    pub(super) handles: BTreeMap<InodeId, u32>,
+    pub(super) handle_counts: BTreeMap<InodeId, u32>,
     next_inode: InodeId,
     pub(super) locks: BTreeSet<PathBuf>,
     pub(super) faults: Faults,
@@ -65,7 +65,7 @@ impl State {
         self.inodes.insert(id, Inode::default());
         self.add_handle(id);
         self.names.insert(path.to_owned(), id);
-        self.unsynced_names.push(NameChange { dir, removed: None, added: Some((path.to_owned(), id)) });
+        self.unsynced_changes.push(NameChange { dir, removed: None, added: Some((path.to_owned(), id)) });
         self.drop_orphans();
         Ok(id)
     }
@@ -75,16 +75,16 @@ impl State {
     }
 
     pub(super) fn add_handle(&mut self, id: InodeId) {
-        *self.handles.entry(id).or_default() += 1;
+        *self.handle_counts.entry(id).or_default() += 1;
     }
 
     pub(super) fn close(&mut self, id: InodeId, boot: u64) {
         if boot == self.boot
-            && let Some(handles) = self.handles.get_mut(&id)
+            && let Some(count) = self.handle_counts.get_mut(&id)
         {
-            *handles -= 1;
-            if *handles == 0 {
-                self.handles.remove(&id);
+            *count -= 1;
+            if *count == 0 {
+                self.handle_counts.remove(&id);
                 self.drop_orphans();
             }
         }
@@ -95,14 +95,14 @@ impl State {
         let id = self.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
         self.names.insert(to.to_owned(), id);
         let (removed, added) = (Some(from.to_owned()), Some((to.to_owned(), id)));
-        self.unsynced_names.push(NameChange { dir: dir_of(to), removed, added });
+        self.unsynced_changes.push(NameChange { dir: dir_of(to), removed, added });
         Ok(())
     }
 
     pub(super) fn remove(&mut self, path: &Path) -> io::Result<()> {
         self.faults.count_operation()?;
         self.names.remove(path).ok_or(io::ErrorKind::NotFound)?;
-        self.unsynced_names.push(NameChange {
+        self.unsynced_changes.push(NameChange {
             dir: dir_of(path),
             removed: Some(path.to_owned()),
             added: None,
@@ -121,7 +121,7 @@ impl State {
     pub(super) fn sync_dir(&mut self, dir: &Path) -> io::Result<()> {
         self.faults.count_operation()?;
         self.faults.count_sync()?;
-        for change in self.unsynced_names.extract_if(.., |change| change.dir == dir) {
+        for change in self.unsynced_changes.extract_if(.., |change| change.dir == dir) {
             change.apply(&mut self.durable_names);
         }
         self.drop_orphans();
@@ -143,8 +143,9 @@ impl State {
         self.inode(id, boot)?;
         self.faults.count_operation()?;
         let inode = self.inodes.get_mut(&id).expect("inode was looked up above");
-        let targeted = self.faults.failing_inode.take_if(|failing| *failing == id);
-        if let Err(error) = targeted.map_or_else(|| self.faults.count_sync(), |_| Err(device_error())) {
+        let injected_failure = self.faults.failing_inode.take_if(|failing| *failing == id);
+        if let Err(error) = injected_failure.map_or_else(|| self.faults.count_sync(), |_| Err(device_error()))
+        {
             inode.discard_unsynced();
             return Err(error);
         }
@@ -158,12 +159,12 @@ impl State {
         Ok(())
     }
 
-    fn check_capacity(&mut self, id: InodeId, len: usize) -> io::Result<()> {
+    fn check_capacity(&mut self, id: InodeId, write_end: usize) -> io::Result<()> {
         let other_lens =
-            self.inodes.iter().filter(|(other, _)| **other != id).map(|(_, inode)| inode.visible.len());
+            self.inodes.iter().filter(|(other_id, _)| **other_id != id).map(|(_, inode)| inode.visible.len());
         let current_len = self.inodes[&id].visible.len();
         match self.faults.capacity_bytes {
-            Some(capacity) if len > current_len && other_lens.sum::<usize>() + len > capacity => {
+            Some(capacity) if write_end > current_len && other_lens.sum::<usize>() + write_end > capacity => {
                 self.faults.refused_writes += 1;
                 Err(io::ErrorKind::StorageFull.into())
             }
@@ -173,11 +174,12 @@ impl State {
 
     /// Frees inodes that have no open handle and no visible, durable or unsynced directory entry.
     pub(super) fn drop_orphans(&mut self) {
-        let State { inodes, names, durable_names, unsynced_names, handles, .. } = self;
+        let State { inodes, names, durable_names, unsynced_changes, handle_counts, .. } = self;
         let mut reachable: BTreeSet<InodeId> =
             names.values().chain(durable_names.values()).copied().collect();
-        reachable.extend(unsynced_names.iter().filter_map(|change| change.added.as_ref()).map(|(_, id)| *id));
-        reachable.extend(handles.keys());
+        reachable
+            .extend(unsynced_changes.iter().filter_map(|change| change.added.as_ref()).map(|(_, id)| *id));
+        reachable.extend(handle_counts.keys());
         inodes.retain(|id, _| reachable.contains(id));
     }
 }

@@ -21,7 +21,7 @@ const QUEUE_MAX: usize = 128;
 /// An append request with its responder.
 #[derive(Debug)]
 pub(super) struct IncomingAppend {
-    pub(super) stream: u64,
+    pub(super) stream_id: u64,
     pub(super) append: AppendEntriesRequest<Types>,
     pub(super) responder: Responder,
 }
@@ -52,32 +52,32 @@ impl AppendQueue {
 }
 
 async fn serve<H: Handler>(handler: Arc<H>, shard: u16, mut queued: mpsc::Receiver<IncomingAppend>) {
-    let mut first = queued.recv().await;
+    let mut next_append = queued.recv().await;
     // Id of the replication stream that failed, if any. Its remaining appends are refused.
-    let mut failed_stream = None;
-    while let Some(incoming) = first {
-        if failed_stream == Some(incoming.stream) {
+    let mut failed_stream_id = None;
+    while let Some(incoming) = next_append {
+        if failed_stream_id == Some(incoming.stream_id) {
             incoming.responder.refuse(&Refusal::PipelineFailed).await;
-            first = queued.recv().await;
+            next_append = queued.recv().await;
             continue;
         }
         let Some(raft) = handler.raft(shard) else {
             incoming.responder.refuse(&Refusal::UnknownShard).await;
-            first = queued.recv().await;
+            next_append = queued.recv().await;
             continue;
         };
-        let stream_id = incoming.stream;
+        let stream_id = incoming.stream_id;
         let (input, appends) = mpsc::channel(QUEUE_MAX);
         let results = raft.stream_append(receiver_stream(appends));
         let mut pipeline = Pipeline { stream_id, input, in_flight: VecDeque::new() };
         pipeline.submit(incoming);
         match pipeline.run(pin!(results), &mut queued).await {
             PipelineExit::Failed => {
-                failed_stream = Some(stream_id);
-                first = queued.recv().await;
+                failed_stream_id = Some(stream_id);
+                next_append = queued.recv().await;
             }
-            PipelineExit::Superseded(next) => first = Some(next),
-            PipelineExit::Closed => first = None,
+            PipelineExit::Superseded(next) => next_append = Some(next),
+            PipelineExit::Closed => next_append = None,
         }
     }
 }
@@ -128,7 +128,7 @@ impl Pipeline {
                     }
                 }
                 next = queued.recv(), if self.in_flight.len() < QUEUE_MAX => match next {
-                    Some(next) if next.stream == self.stream_id => self.submit(next),
+                    Some(next) if next.stream_id == self.stream_id => self.submit(next),
                     Some(next) => {
                         self.drain(results).await;
                         return PipelineExit::Superseded(next);

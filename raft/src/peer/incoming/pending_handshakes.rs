@@ -29,8 +29,8 @@ impl PendingHandshakes {
     }
 
     /// Returns `None` if the source is at its limit.
-    pub(super) fn try_acquire(&self, from: IpAddr) -> Option<HandshakePermit> {
-        let source = source_of(from);
+    pub(super) fn try_acquire(&self, address: IpAddr) -> Option<HandshakePermit> {
+        let source = source_of(address);
         let mut counts = lock(&self.counts);
         let count = counts.entry(source).or_default();
         if *count >= self.per_source_max {
@@ -69,14 +69,14 @@ mod tests {
     #[test]
     fn limit_applies_per_source() {
         let pending = PendingHandshakes::new(2);
-        let from = |text: &str| pending.try_acquire(text.parse().expect("valid address"));
-        let first = from("10.0.0.1");
-        let second = from("::ffff:10.0.0.1");
-        assert!(first.is_some() && second.is_some() && from("10.0.0.1").is_none());
-        let others = [from("2001:db8::1"), from("2001:db8::2"), from("2001:db8:0:1::1")];
-        assert!(others.iter().all(Option::is_some) && from("2001:db8::3").is_none());
+        let acquire = |text: &str| pending.try_acquire(text.parse().expect("valid address"));
+        let first = acquire("10.0.0.1");
+        let second = acquire("::ffff:10.0.0.1");
+        assert!(first.is_some() && second.is_some() && acquire("10.0.0.1").is_none());
+        let others = [acquire("2001:db8::1"), acquire("2001:db8::2"), acquire("2001:db8:0:1::1")];
+        assert!(others.iter().all(Option::is_some) && acquire("2001:db8::3").is_none());
         drop(first);
-        assert!(from("10.0.0.1").is_some());
+        assert!(acquire("10.0.0.1").is_some());
         drop((second, others));
         assert!(lock(&pending.counts).is_empty());
     }

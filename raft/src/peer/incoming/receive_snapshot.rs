@@ -94,16 +94,16 @@ async fn receive<H: Handler>(
         Err(error) => return responder.refuse(&Refusal::failed(error)).await,
     };
     responder.respond(&()).await;
-    let mut received = 0;
+    let mut received_bytes = 0;
     while let Ok(Some((part, responder))) = timeout(limits.idle_timeout, parts.recv()).await {
         match part {
             TransferPart::End => return install(&raft, info, sink, responder, limits).await,
-            TransferPart::Chunk { offset, .. } if offset != received => {
-                let reason = format!("snapshot chunk has offset {offset}, expected {received}");
+            TransferPart::Chunk { offset, .. } if offset != received_bytes => {
+                let reason = format!("snapshot chunk has offset {offset}, expected {received_bytes}");
                 return responder.refuse(&Refusal::failed(reason)).await;
             }
             TransferPart::Chunk { bytes, .. } => {
-                received += bytes.len() as u64;
+                received_bytes += bytes.len() as u64;
                 sink = match sink.write(bytes).await {
                     Ok(sink) => sink,
                     Err(error) => return responder.refuse(&Refusal::failed(error)).await,

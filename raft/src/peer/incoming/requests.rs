@@ -33,7 +33,7 @@ pub(super) async fn handle_raft_request<M: RaftStateMachine<Types>>(
 ) {
     let handling = async {
         let body = match raft_request {
-            RaftRequest::Heartbeat(append) => codec::encode(&heartbeat(&raft, append).await?),
+            RaftRequest::Heartbeat(append) => codec::encode(&handle_heartbeat(&raft, append).await?),
             RaftRequest::Vote(request) => {
                 let response = raft.vote(request.into()).await.map_err(Refusal::failed)?;
                 codec::encode(&wire::VoteResponse::from(response))
@@ -52,7 +52,7 @@ pub(super) async fn handle_raft_request<M: RaftStateMachine<Types>>(
     responder.respond_or_refuse(timeout(time_left, handling).await.unwrap_or(Err(Refusal::Expired))).await;
 }
 
-async fn heartbeat<M: RaftStateMachine<Types>>(
+async fn handle_heartbeat<M: RaftStateMachine<Types>>(
     raft: &Raft<Types, M>,
     append: AppendEntriesRequest<Types>,
 ) -> Result<wire::AppendResponse, Refusal> {

@@ -26,7 +26,7 @@ pub(super) struct Responder {
     /// The request's share of the in-flight limit. Released before the response is sent, so that the caller's
     /// next request is not refused as busy.
     permit: Option<BudgetPermit>,
-    responded: bool,
+    has_responded: bool,
 }
 
 impl Responder {
@@ -36,7 +36,7 @@ impl Responder {
         request_id: u64,
         permit: Option<BudgetPermit>,
     ) -> Self {
-        Self { sink, priority, request_id, permit, responded: false }
+        Self { sink, priority, request_id, permit, has_responded: false }
     }
 
     pub(super) fn request_id(&self) -> u64 {
@@ -65,7 +65,7 @@ impl Responder {
     /// Responds without waiting. If the send queue is full, the response is dropped and the caller times out.
     pub(super) fn respond_now(mut self, body: Body) {
         let frame = self.finish(FrameKind::Response, body);
-        self.sink.send_queue.offer(self.priority, frame);
+        self.sink.send_queue.send_or_drop(self.priority, frame);
     }
 
     /// Refuses without waiting. If the send queue is full, the refusal is dropped and the caller times out.
@@ -83,12 +83,12 @@ impl Responder {
     fn offer_refusal(&mut self, refusal: &Refusal) {
         let frame = self.finish(FrameKind::Refusal, wire::encode(refusal));
         increment(&self.sink.counters.refused);
-        self.sink.send_queue.offer(Priority::Urgent, frame);
+        self.sink.send_queue.send_or_drop(Priority::Urgent, frame);
     }
 
     /// Marks the request as answered, releases its budget and returns the frame to send.
     fn finish(&mut self, kind: FrameKind, body: Body) -> OutgoingFrame {
-        self.responded = true;
+        self.has_responded = true;
         self.permit = None;
         OutgoingFrame::new(Header::bare(kind, self.request_id), body)
     }
@@ -96,7 +96,7 @@ impl Responder {
 
 impl Drop for Responder {
     fn drop(&mut self) {
-        if !self.responded {
+        if !self.has_responded {
             self.offer_refusal(&Refusal::Abandoned);
         }
     }

@@ -41,7 +41,7 @@ struct Acceptor<H> {
     options: Arc<Options>,
     counters: Arc<Counters>,
     stop: CancellationToken,
-    connections: Arc<Semaphore>,
+    connection_slots: Arc<Semaphore>,
     pending_handshakes: PendingHandshakes,
     tasks: TaskTracker,
     /// Rate limit for warnings that any remote host can trigger.
@@ -65,7 +65,7 @@ impl Server {
             handler,
             counters: counters.clone(),
             stop: stop.clone(),
-            connections: Arc::new(Semaphore::new(options.connections_max)),
+            connection_slots: Arc::new(Semaphore::new(options.connections_max)),
             pending_handshakes: PendingHandshakes::new(options.pending_handshakes_max),
             tasks: TaskTracker::new(),
             log_limiter: LogLimiter::new(Duration::from_secs(1)),
@@ -125,7 +125,7 @@ impl<H: Handler> Acceptor<H> {
     }
 
     fn accept(self: &Arc<Self>, stream: Stream, address: SocketAddr) {
-        let Ok(permit) = self.connections.clone().try_acquire_owned() else {
+        let Ok(permit) = self.connection_slots.clone().try_acquire_owned() else {
             increment(&self.counters.connect_failures);
             let limit = self.options.connections_max;
             return self.warn_limited(&format!(

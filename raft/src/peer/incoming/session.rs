@@ -176,7 +176,7 @@ impl<H: Handler> Session<H> {
         match kind {
             FrameKind::Ping => {
                 let pong = OutgoingFrame::new(Header::bare(FrameKind::Pong, header.request_id), Body::new());
-                self.response_sink.send_queue.offer(Priority::Urgent, pong);
+                self.response_sink.send_queue.send_or_drop(Priority::Urgent, pong);
                 Ok(())
             }
             FrameKind::Append => self.dispatch_append(header, body).map_err(malformed),
@@ -227,7 +227,7 @@ impl<H: Handler> Session<H> {
 
     fn dispatch_append(&mut self, header: Header, body: Bytes) -> Result<(), DecodeError> {
         let bytes = body.len();
-        let (stream, append) = wire::decode_append(body, self.from)?;
+        let (stream_id, append) = wire::decode_append(body, self.from)?;
         let Some(responder) = self.admit(header, &self.raft_budget, Priority::Urgent, bytes) else {
             return Ok(());
         };
@@ -242,7 +242,7 @@ impl<H: Handler> Session<H> {
             self.tasks.spawn(task);
         }
         if let Some(queue) = self.append_queues.get(&shard) {
-            queue.push(IncomingAppend { stream, append, responder });
+            queue.push(IncomingAppend { stream_id, append, responder });
         }
         Ok(())
     }
@@ -323,16 +323,16 @@ impl<H: Handler> Session<H> {
 
     fn continue_snapshot(&mut self, header: Header, body: Bytes) -> Result<(), DecodeError> {
         let bytes = body.len();
-        let (transfer, part) = if header.kind == FrameKind::SnapshotEnd {
+        let (transfer_id, part) = if header.kind == FrameKind::SnapshotEnd {
             (wire::decode(&body)?, TransferPart::End)
         } else {
-            let wire::SnapshotChunk { transfer_id: transfer, offset, bytes } = wire::decode_chunk(body)?;
-            (transfer, TransferPart::Chunk { offset, bytes })
+            let wire::SnapshotChunk { transfer_id, offset, bytes } = wire::decode_chunk(body)?;
+            (transfer_id, TransferPart::Chunk { offset, bytes })
         };
         let Some(responder) = self.admit(header, &self.raft_budget, Priority::Urgent, bytes) else {
             return Ok(());
         };
-        match self.snapshots.get(&transfer) {
+        match self.snapshots.get(&transfer_id) {
             Some(snapshot) => snapshot.push(part, responder),
             None => responder.refuse_now(&Refusal::failed("unknown snapshot transfer")),
         }

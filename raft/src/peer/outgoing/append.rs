@@ -43,13 +43,13 @@ impl SentAppend {
         options: &Options,
     ) -> Result<(Self, bool), Error> {
         let bytes_max = body_bytes_max(options.frame_bytes_max);
-        let fitting = wire::entries_that_fit(&append.entries, bytes_max);
-        let is_complete = fitting == append.entries.len();
-        if fitting == 0 && !is_complete {
-            let bytes = entry_bytes(&append.entries[0]);
+        let fitting_count = wire::entries_that_fit(&append.entries, bytes_max);
+        let is_complete = fitting_count == append.entries.len();
+        if fitting_count == 0 && !is_complete {
+            let bytes = payload_bytes(&append.entries[0]);
             return Err(Error::TooLarge { node: follower.node, bytes, bytes_max });
         }
-        append.entries.truncate(fitting);
+        append.entries.truncate(fitting_count);
         let leader = append.vote.leader_id;
         let acked_before = follower.match_index.get(leader);
         let (prev, last) = (append.prev_log_id, last_log_id(append));
@@ -63,7 +63,7 @@ impl SentAppend {
             decode_response::<wire::AppendResponse>(*node, body)?.into();
         let is_mismatch = match &response {
             Ok(matching) => *matching != self.last,
-            Err(StreamAppendError::Conflict(at)) => Some(*at) != self.prev,
+            Err(StreamAppendError::Conflict(conflict_id)) => Some(*conflict_id) != self.prev,
             Err(StreamAppendError::HigherVote(_)) => false,
         };
         if is_mismatch {
@@ -73,8 +73,8 @@ impl SentAppend {
         }
         match &response {
             Ok(Some(matching)) => match_index.record(self.leader, *matching),
-            Err(StreamAppendError::Conflict(at)) => {
-                match_index.check_conflict((*node, *shard), self.acked_before, *at)?
+            Err(StreamAppendError::Conflict(conflict_id)) => {
+                match_index.check_conflict((*node, *shard), self.acked_before, *conflict_id)?
             }
             _ => {}
         }
@@ -87,7 +87,7 @@ pub(super) fn last_log_id(append: &AppendEntriesRequest<Types>) -> Option<LogId>
     append.entries.last().map(|entry| entry.log_id).or(append.prev_log_id)
 }
 
-fn entry_bytes(entry: &crate::types::Entry) -> usize {
+fn payload_bytes(entry: &crate::types::Entry) -> usize {
     match &entry.payload {
         openraft::EntryPayload::Normal(payload) => payload.bytes.len(),
         _ => 0,

@@ -23,12 +23,12 @@ pub(super) const COALESCE_DELAY: Duration = Duration::from_millis(5);
 pub(super) fn can_defer_commit(
     append: &AppendEntriesRequest<Types>,
     sent_up_to: Option<LogId>,
-    in_flight_since: Option<Instant>,
+    last_sent_at: Option<Instant>,
 ) -> bool {
     let is_contiguous = sent_up_to.is_some() && append.prev_log_id == sent_up_to;
     append.entries.is_empty()
         && is_contiguous
-        && in_flight_since.is_none_or(|since| since.elapsed() < COALESCE_DELAY)
+        && last_sent_at.is_none_or(|sent_at| sent_at.elapsed() < COALESCE_DELAY)
 }
 
 /// Returns whether the entries after `append` can be delayed: commits are proceeding without `follower`, and
@@ -43,8 +43,8 @@ pub(super) fn can_delay_entries(append: &AppendEntriesRequest<Types>, follower: 
         return false;
     };
     let is_behind = acked < committed.index;
-    let has_caught_up = last_log_id(append) >= Some(committed);
-    !append.entries.is_empty() && is_behind && has_caught_up && follower.is_outside_quorum(leader.node_id)
+    let covers_committed = last_log_id(append) >= Some(committed);
+    !append.entries.is_empty() && is_behind && covers_committed && follower.is_outside_quorum(leader.node_id)
 }
 
 impl Follower {
@@ -67,14 +67,14 @@ mod tests {
 
     const LEADER: LeaderId = LeaderId { term: 1, node_id: 1 };
 
-    fn at(index: u64) -> LogId {
+    fn log_id(index: u64) -> LogId {
         LogId { leader_id: LEADER, index }
     }
 
     /// Returns follower `node` in a cluster of `nodes`, with match index `acked`.
     fn follower(node: NodeId, nodes: u64, acked: Option<u64>) -> Follower {
         let match_index = Arc::new(MatchIndex::default());
-        acked.into_iter().for_each(|acked| match_index.record(LEADER, at(acked)));
+        acked.into_iter().for_each(|acked| match_index.record(LEADER, log_id(acked)));
         let members = Members::from_config((1..=nodes).map(|node| (node, String::new())).collect());
         Follower { node, shard: 0, membership: SharedMembership::new(members), match_index }
     }
@@ -84,22 +84,22 @@ mod tests {
         // An append of entry 9 with commit index `committed`.
         let append = |committed: Option<u64>| AppendEntriesRequest {
             vote: Vote::new_committed(1, 1),
-            prev_log_id: Some(at(8)),
-            entries: vec![Entry { log_id: at(9), payload: openraft::EntryPayload::Blank }],
-            leader_commit: committed.map(at),
+            prev_log_id: Some(log_id(8)),
+            entries: vec![Entry { log_id: log_id(9), payload: openraft::EntryPayload::Blank }],
+            leader_commit: committed.map(log_id),
         };
-        let last = |acked| follower(3, 3, acked);
-        assert!(can_delay_entries(&append(Some(8)), &last(Some(7))));
-        assert!(!can_delay_entries(&append(Some(7)), &last(Some(7))), "the quorum may need it");
-        assert!(!can_delay_entries(&append(Some(8)), &last(None)), "it may be down");
-        assert!(!can_delay_entries(&append(Some(10)), &last(Some(7))), "it must catch up");
-        assert!(!can_delay_entries(&append(None), &last(Some(7))));
+        let third_node = |acked| follower(3, 3, acked);
+        assert!(can_delay_entries(&append(Some(8)), &third_node(Some(7))));
+        assert!(!can_delay_entries(&append(Some(7)), &third_node(Some(7))), "the quorum may need it");
+        assert!(!can_delay_entries(&append(Some(8)), &third_node(None)), "it may be down");
+        assert!(!can_delay_entries(&append(Some(10)), &third_node(Some(7))), "it must catch up");
+        assert!(!can_delay_entries(&append(None), &third_node(Some(7))));
         let commit_only = AppendEntriesRequest { entries: Vec::new(), ..append(Some(8)) };
-        assert!(!can_delay_entries(&commit_only, &last(Some(7))));
+        assert!(!can_delay_entries(&commit_only, &third_node(Some(7))));
         let delayed = |nodes| -> Vec<NodeId> {
-            let behind =
+            let is_delayed =
                 |&node: &NodeId| can_delay_entries(&append(Some(8)), &follower(node, nodes, Some(7)));
-            (2..=nodes).filter(behind).collect()
+            (2..=nodes).filter(is_delayed).collect()
         };
         assert_eq!([delayed(2), delayed(3), delayed(4), delayed(5)], [vec![], vec![3], vec![4], vec![4, 5]]);
         assert!(!can_delay_entries(&append(Some(8)), &follower(9, 3, Some(7))), "a learner must catch up");
@@ -107,24 +107,28 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_commit_only_appends_are_deferred() {
-        let at = |index| Some(at(index));
+        let log_id = |index| Some(log_id(index));
         let vote = Vote::new_committed(1, 1);
-        let commit_only =
-            AppendEntriesRequest { vote, prev_log_id: at(7), entries: Vec::new(), leader_commit: at(7) };
-        assert!(can_defer_commit(&commit_only, at(7), None));
-        assert!(!can_defer_commit(&commit_only, at(6), None), "the follower may lack earlier entries");
+        let commit_only = AppendEntriesRequest {
+            vote,
+            prev_log_id: log_id(7),
+            entries: Vec::new(),
+            leader_commit: log_id(7),
+        };
+        assert!(can_defer_commit(&commit_only, log_id(7), None));
+        assert!(!can_defer_commit(&commit_only, log_id(6), None), "the follower may lack earlier entries");
         assert!(!can_defer_commit(&commit_only, None, None), "nothing was sent yet");
         let just_now = Some(Instant::now());
-        assert!(can_defer_commit(&commit_only, at(7), just_now));
+        assert!(can_defer_commit(&commit_only, log_id(7), just_now));
         tokio::time::advance(COALESCE_DELAY).await;
         assert!(
-            !can_defer_commit(&commit_only, at(7), just_now),
+            !can_defer_commit(&commit_only, log_id(7), just_now),
             "the in-flight append is too old to prove leadership"
         );
-        let entry = Entry { log_id: at(8).expect("one"), payload: openraft::EntryPayload::Blank };
+        let entry = Entry { log_id: log_id(8).expect("one"), payload: openraft::EntryPayload::Blank };
         assert!(!can_defer_commit(
             &AppendEntriesRequest { entries: vec![entry], ..commit_only },
-            at(7),
+            log_id(7),
             None
         ));
     }

@@ -73,7 +73,7 @@ struct AppendStream<I> {
 
 #[derive(Debug)]
 struct InFlight {
-    sent: SentRequest,
+    request: SentRequest,
     sent_at: Instant,
     bytes: usize,
     append: SentAppend,
@@ -143,10 +143,10 @@ where
     }
 
     fn complete_oldest(&mut self, body: Result<Bytes, Error>) -> AppendResult {
-        let first = self.in_flight.pop_front().expect("a response implies an in-flight append");
-        self.in_flight_bytes -= first.bytes;
+        let oldest = self.in_flight.pop_front().expect("a response implies an in-flight append");
+        self.in_flight_bytes -= oldest.bytes;
         self.last_response_at = Instant::now();
-        body.and_then(|body| first.append.check_response(&body))
+        body.and_then(|body| oldest.append.check_response(&body))
     }
 
     /// Returns whether openraft would also count `response` as acknowledging the next append, which is still
@@ -186,7 +186,7 @@ where
     }
 
     async fn try_send(&mut self, mut append: AppendEntriesRequest<Types>) -> Result<(), Error> {
-        let (expected, is_complete) = SentAppend::trim(&mut append, &self.follower, &self.options)?;
+        let (sent_append, is_complete) = SentAppend::trim(&mut append, &self.follower, &self.options)?;
         if !is_complete {
             // Later appends would leave a gap after the trimmed one. openraft restarts the stream from there.
             self.input = None;
@@ -198,7 +198,7 @@ where
         let request = Request { kind: FrameKind::Append, shard: self.follower.shard, body, deadline };
         let sent = self.link.send(request).await?;
         self.in_flight_bytes += bytes;
-        self.in_flight.push_back(InFlight { sent, sent_at, bytes, append: expected });
+        self.in_flight.push_back(InFlight { request: sent, sent_at, bytes, append: sent_append });
         Ok(())
     }
 }
@@ -211,9 +211,9 @@ async fn oldest_response(
     options: &Options,
 ) -> Result<Bytes, Error> {
     match in_flight.front_mut() {
-        Some(first) => {
-            let deadline = progress_deadline.max(first.sent_at + options.append_timeout);
-            first.sent.response(deadline).await
+        Some(oldest) => {
+            let deadline = progress_deadline.max(oldest.sent_at + options.append_timeout);
+            oldest.request.response(deadline).await
         }
         None => std::future::pending().await,
     }

@@ -41,13 +41,13 @@ pub(super) async fn dial(
     counters: Arc<Counters>,
 ) -> Result<Dialled, DialError> {
     let after = options.connect_timeout;
-    let dialled = async {
+    let dialling = async {
         let connect_error = |error| DialError::Connect { address: address.clone(), error };
         let tls_error = |error| DialError::Tls { address: address.clone(), error };
-        let plain = options.transport.dial(address).await.map_err(connect_error)?;
+        let raw_stream = options.transport.dial(address).await.map_err(connect_error)?;
         let Stream { reader, writer } = match &options.tls {
-            Some(tls) => tls.connect(plain, &options.cluster, node).await.map_err(tls_error)?,
-            None => plain,
+            Some(tls) => tls.connect(raw_stream, &options.cluster, node).await.map_err(tls_error)?,
+            None => raw_stream,
         };
         let reader = FrameReader::new(reader, options.frame_bytes_max, counters);
         let established = send_hello(reader, writer, options, node).await;
@@ -60,7 +60,7 @@ pub(super) async fn dial(
             _ => DialError::Hello { address: address.clone(), error },
         })
     };
-    timeout(after, dialled)
+    timeout(after, dialling)
         .await
         .unwrap_or_else(|_| Err(DialError::Timeout { address: address.clone(), after }))
 }

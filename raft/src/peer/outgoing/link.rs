@@ -26,7 +26,7 @@ use crate::types::NodeId;
 #[derive(Debug)]
 pub(super) struct Link {
     node: NodeId,
-    bytes_max: usize,
+    frame_bytes_max: usize,
     send_queue: SendQueue,
     pending: PendingRequests,
     raft_budget: InflightBudget,
@@ -69,7 +69,7 @@ impl Link {
             send_queue(options.urgent_max, options.raft_requests_max + options.calls_max);
         let link = Arc::new(Self {
             node: established.node,
-            bytes_max: options.frame_bytes_max,
+            frame_bytes_max: options.frame_bytes_max,
             send_queue,
             pending: PendingRequests::new(),
             raft_budget: InflightBudget::new(options.raft_requests_max, options.raft_bytes_max),
@@ -80,8 +80,8 @@ impl Link {
         });
         on_ready(link.clone());
         let reason: Arc<str> = tokio::select! {
-            reason = link.read(established.reader) => reason,
-            reason = link.ping(options.ping_interval, options.silent_intervals_max) => reason,
+            reason = link.read_loop(established.reader) => reason,
+            reason = link.ping_loop(options.ping_interval, options.silent_intervals_max) => reason,
             written = write_frames(established.writer, queued, options.write_timeout, counters) => match written {
                 Ok(()) => "the send queue closed".into(),
                 Err(error) => format!("write failed: {error}").into(),
@@ -101,7 +101,7 @@ impl Link {
         self.pending.close_reason().is_none()
     }
 
-    async fn read<R: AsyncRead + Unpin>(&self, mut reader: FrameReader<R>) -> Arc<str> {
+    async fn read_loop<R: AsyncRead + Unpin>(&self, mut reader: FrameReader<R>) -> Arc<str> {
         loop {
             match reader.next().await {
                 Ok(Some(frame)) => {
@@ -138,17 +138,19 @@ impl Link {
 
     /// Sends pings until the peer times out. Counts intervals instead of elapsed time, so that a pause of
     /// this process is not blamed on the peer.
-    async fn ping(&self, period: Duration, silent_intervals_max: u32) -> Arc<str> {
+    async fn ping_loop(&self, period: Duration, silent_intervals_max: u32) -> Arc<str> {
         let mut ticks = interval(period);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let silent = self.silent_intervals.fetch_add(1, Ordering::Relaxed);
-            if silent >= silent_intervals_max {
-                return format!("no data received for {:?}", period * silent).into();
+            let silent_intervals = self.silent_intervals.fetch_add(1, Ordering::Relaxed);
+            if silent_intervals >= silent_intervals_max {
+                return format!("no data received for {:?}", period * silent_intervals).into();
             }
-            self.send_queue
-                .offer(Priority::Urgent, OutgoingFrame::new(Header::bare(FrameKind::Ping, 0), Body::new()));
+            self.send_queue.send_or_drop(
+                Priority::Urgent,
+                OutgoingFrame::new(Header::bare(FrameKind::Ping, 0), Body::new()),
+            );
         }
     }
 
@@ -181,7 +183,7 @@ impl Link {
         deadline: Instant,
     ) -> Result<BudgetPermit, Error> {
         let bytes = body_bytes(body);
-        let bytes_max = body_bytes_max(self.bytes_max);
+        let bytes_max = body_bytes_max(self.frame_bytes_max);
         if bytes > bytes_max {
             return Err(Error::TooLarge { node: self.node, bytes, bytes_max });
         }
@@ -196,7 +198,7 @@ impl Link {
     /// Sends a one-way frame, or drops it if the send queue is full.
     pub(super) fn send_oneway(&self, kind: FrameKind, shard: u16, request_id: u64) {
         let header = Header { shard, ..Header::bare(kind, request_id) };
-        self.send_queue.offer(Priority::Bulk, OutgoingFrame::new(header, Body::new()));
+        self.send_queue.send_or_drop(Priority::Bulk, OutgoingFrame::new(header, Body::new()));
     }
 
     fn unreachable(&self, reason: Arc<str>) -> Error {

@@ -17,7 +17,7 @@ pub struct MatchIndex(Mutex<Option<Ack>>);
 struct Ack {
     leader: LeaderId,
     index: u64,
-    loss_logged: bool,
+    is_loss_logged: bool,
 }
 
 impl MatchIndex {
@@ -27,7 +27,7 @@ impl MatchIndex {
     }
 
     /// Returns the latest leader that the follower has acknowledged, and the match index under that leader.
-    pub fn last(&self) -> Option<(LeaderId, u64)> {
+    pub fn latest(&self) -> Option<(LeaderId, u64)> {
         lock(&self.0).map(|ack| (ack.leader, ack.index))
     }
 
@@ -38,7 +38,7 @@ impl MatchIndex {
             Some(ack) if ack.leader == leader => ack.index = ack.index.max(matching.index),
             // Ignore a late response from an earlier term.
             Some(ack) if ack.leader > leader => {}
-            _ => *ack = Some(Ack { leader, index: matching.index, loss_logged: false }),
+            _ => *ack = Some(Ack { leader, index: matching.index, is_loss_logged: false }),
         }
     }
 
@@ -55,7 +55,7 @@ impl MatchIndex {
         };
         let missing = missing.index;
         if let Some(ack) = lock(&self.0).as_mut()
-            && !std::mem::replace(&mut ack.loss_logged, true)
+            && !std::mem::replace(&mut ack.is_loss_logged, true)
         {
             tracing::error!(
                 node,
@@ -73,7 +73,7 @@ impl MatchIndex {
 mod tests {
     use super::*;
 
-    fn at(index: u64) -> LogId {
+    fn log_id(index: u64) -> LogId {
         LogId { leader_id: leader(1), index }
     }
 
@@ -85,25 +85,25 @@ mod tests {
     fn conflict_at_acknowledged_index_is_log_loss() {
         let match_index = MatchIndex::default();
         assert_eq!(match_index.get(leader(3)), None);
-        match_index.record(leader(3), at(7));
+        match_index.record(leader(3), log_id(7));
         let acked_before = match_index.get(leader(3));
-        match_index.record(leader(3), at(9));
-        match_index.record(leader(3), at(8));
-        match_index.record(leader(2), at(50));
-        assert_eq!((acked_before, match_index.last()), (Some(7), Some((leader(3), 9))));
+        match_index.record(leader(3), log_id(9));
+        match_index.record(leader(3), log_id(8));
+        match_index.record(leader(2), log_id(50));
+        assert_eq!((acked_before, match_index.latest()), (Some(7), Some((leader(3), 9))));
         match_index
-            .check_conflict((2, 0), acked_before, at(8))
+            .check_conflict((2, 0), acked_before, log_id(8))
             .expect("entry 8 was not acknowledged when the append was sent");
-        let lost = match_index.check_conflict((2, 0), acked_before, at(7));
+        let lost = match_index.check_conflict((2, 0), acked_before, log_id(7));
         assert_eq!(lost, Err(Error::LogLoss { node: 2, shard: 0, missing: 7, acknowledged: 7 }));
     }
 
     #[test]
     fn match_index_resets_with_new_term() {
         let match_index = MatchIndex::default();
-        match_index.record(leader(3), at(7));
+        match_index.record(leader(3), log_id(7));
         assert_eq!(match_index.get(leader(4)), None, "the entries may have been overwritten since");
-        match_index.record(leader(4), at(2));
+        match_index.record(leader(4), log_id(2));
         assert_eq!(match_index.get(leader(4)), Some(2));
     }
 }

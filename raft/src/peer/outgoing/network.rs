@@ -33,19 +33,19 @@ pub struct NetworkFactory<S> {
     peers: Peers,
     shard: u16,
     membership: SharedMembership,
-    snapshots: PhantomData<fn(S)>,
+    snapshot_type: PhantomData<fn(S)>,
 }
 
 impl<S: SnapshotSource> NetworkFactory<S> {
     /// Creates a factory for `shard` that uses the connections of `peers`.
     pub fn new(peers: Peers, shard: u16, membership: SharedMembership) -> Self {
-        Self { peers, shard, membership, snapshots: PhantomData }
+        Self { peers, shard, membership, snapshot_type: PhantomData }
     }
 
     fn client(&self, target: NodeId, node: &BasicNode, purpose: Purpose) -> Network<S> {
         self.peers.set_address_if_unknown(target, &node.addr);
         let (peers, membership) = (self.peers.clone(), self.membership.clone());
-        Network { peers, shard: self.shard, membership, target, purpose, snapshots: PhantomData }
+        Network { peers, shard: self.shard, membership, target, purpose, snapshot_type: PhantomData }
     }
 }
 
@@ -57,7 +57,7 @@ pub struct Network<S> {
     membership: SharedMembership,
     target: NodeId,
     purpose: Purpose,
-    snapshots: PhantomData<fn(S)>,
+    snapshot_type: PhantomData<fn(S)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,11 +116,11 @@ impl<S: SnapshotSource> Network<S> {
         timeout: Duration,
     ) -> Result<AppendEntriesResponse<Types>, Error> {
         let options = self.peers.options();
-        let (expected, is_complete) = SentAppend::trim(&mut append, &self.follower(), options)?;
+        let (sent_append, is_complete) = SentAppend::trim(&mut append, &self.follower(), options)?;
         let kind = if append.entries.is_empty() { FrameKind::Heartbeat } else { FrameKind::Append };
-        let stream = self.peers.next_stream_id();
-        let body = self.request(kind, wire::encode_append(stream, append), timeout).await?;
-        Ok(match expected.check_response(&body)? {
+        let stream_id = self.peers.next_stream_id();
+        let body = self.request(kind, wire::encode_append(stream_id, append), timeout).await?;
+        Ok(match sent_append.check_response(&body)? {
             Ok(_) if is_complete => AppendEntriesResponse::Success,
             Ok(matching) => AppendEntriesResponse::PartialSuccess(matching),
             Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
@@ -210,8 +210,10 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
 
     /// Caps the backoff at `backoff_max`, the longest interval between reconnection attempts.
     fn backoff(&self) -> Option<Backoff> {
-        let longest = self.peers.options().backoff_max;
-        let first = Duration::from_millis(10).min(longest);
-        Some(Backoff::new(std::iter::successors(Some(first), move |wait| Some((*wait * 2).min(longest)))))
+        let delay_max = self.peers.options().backoff_max;
+        let delay_min = Duration::from_millis(10).min(delay_max);
+        Some(Backoff::new(std::iter::successors(Some(delay_min), move |wait| {
+            Some((*wait * 2).min(delay_max))
+        })))
     }
 }

@@ -22,7 +22,7 @@ pub(super) struct OutageLog {
 /// An ongoing outage.
 #[derive(Debug)]
 struct PeerOutage {
-    since: Instant,
+    started_at: Instant,
     reason: String,
 }
 
@@ -39,11 +39,11 @@ impl OutageLog {
                 self.limiter.reset();
                 self.limiter.allow();
                 tracing::warn!(node, "peer is unreachable, retrying until it responds: {reason}");
-                self.current = Some(PeerOutage { since: Instant::now(), reason: reason.to_owned() });
+                self.current = Some(PeerOutage { started_at: Instant::now(), reason: reason.to_owned() });
             }
             Some(outage) if outage.reason != reason => {
                 let Some(held_back) = self.limiter.allow() else { return false };
-                let seconds = outage.since.elapsed().as_secs();
+                let seconds = outage.started_at.elapsed().as_secs();
                 tracing::warn!(
                     node,
                     seconds,
@@ -66,7 +66,7 @@ impl OutageLog {
                     node,
                     address,
                     "reconnected after {:.1} s",
-                    outage.since.elapsed().as_secs_f64()
+                    outage.started_at.elapsed().as_secs_f64()
                 );
             }
             None => tracing::info!(node, address, "connected"),
@@ -80,17 +80,17 @@ mod tests {
 
     #[test]
     fn outage_is_logged_once() {
-        let mut outage = OutageLog::new(2);
-        assert!(outage.on_failure("it closed the connection"));
-        assert!(!outage.on_failure("it closed the connection"));
-        outage.on_connect("127.0.0.1:9081");
-        assert!(outage.on_failure("it closed the connection"));
+        let mut log = OutageLog::new(2);
+        assert!(log.on_failure("it closed the connection"));
+        assert!(!log.on_failure("it closed the connection"));
+        log.on_connect("127.0.0.1:9081");
+        assert!(log.on_failure("it closed the connection"));
     }
 
     #[test]
     fn alternating_reasons_are_rate_limited() {
-        let mut outage = OutageLog::new(2);
-        let logged = ["refused", "slow", "refused", "slow"].map(|reason| outage.on_failure(reason));
+        let mut log = OutageLog::new(2);
+        let logged = ["refused", "slow", "refused", "slow"].map(|reason| log.on_failure(reason));
         assert_eq!(logged, [true, false, false, false]);
     }
 }

@@ -44,7 +44,7 @@ pub(super) struct Peer {
     node: NodeId,
     address: watch::Sender<Arc<str>>,
     status: watch::Sender<Status>,
-    started: AtomicBool,
+    is_started: AtomicBool,
     removed: CancellationToken,
 }
 
@@ -54,7 +54,7 @@ impl Peer {
             node,
             address: watch::Sender::new(address.into()),
             status: watch::Sender::new(Status::Connecting),
-            started: AtomicBool::new(false),
+            is_started: AtomicBool::new(false),
             removed: CancellationToken::new(),
         }
     }
@@ -62,11 +62,11 @@ impl Peer {
     /// Sets the address. A connection to a different address is closed.
     pub(super) fn set_address(&self, address: &str) {
         self.address.send_if_modified(|current| {
-            let changed = **current != *address;
-            if changed {
+            let is_changed = **current != *address;
+            if is_changed {
                 *current = address.into();
             }
-            changed
+            is_changed
         });
     }
 
@@ -85,7 +85,7 @@ impl Peer {
 
     /// Returns `true` to the first caller only, which must run [`Peer::keep_connected`].
     pub(super) fn try_start(&self) -> bool {
-        !self.started.load(Ordering::Acquire) && !self.started.swap(true, Ordering::AcqRel)
+        !self.is_started.load(Ordering::Acquire) && !self.is_started.swap(true, Ordering::AcqRel)
     }
 
     pub(super) fn is_up(&self) -> bool {
@@ -139,15 +139,15 @@ impl Peer {
         counters: &Arc<Counters>,
         refused_dials: &watch::Sender<RefusedDialTimes>,
     ) {
-        let mut addresses = self.address.subscribe();
+        let mut address_updates = self.address.subscribe();
         let mut backoff = BACKOFF_MIN;
-        let mut outage = OutageLog::new(self.node);
+        let mut outage_log = OutageLog::new(self.node);
         loop {
-            let address = addresses.borrow_and_update().clone();
+            let address = address_updates.borrow_and_update().clone();
             let started_at = Instant::now();
             let reason = tokio::select! {
-                reason = self.connect_and_serve(options, &address, counters, refused_dials, &mut outage) => reason,
-                _ = addresses.changed() => "the peer's address changed".into(),
+                reason = self.connect_and_serve(options, &address, counters, refused_dials, &mut outage_log) => reason,
+                _ = address_updates.changed() => "the peer's address changed".into(),
             };
             if let Status::Up(link) = self.status.send_replace(Status::Down(reason)) {
                 increment(&counters.disconnected);
@@ -160,7 +160,7 @@ impl Peer {
             }
             tokio::select! {
                 () = sleep_until(started_at + backoff) => backoff = (backoff * 2).min(options.backoff_max),
-                _ = addresses.changed() => backoff = BACKOFF_MIN,
+                _ = address_updates.changed() => backoff = BACKOFF_MIN,
             }
         }
     }
@@ -172,7 +172,7 @@ impl Peer {
         address: &Arc<str>,
         counters: &Arc<Counters>,
         refused_dials: &watch::Sender<RefusedDialTimes>,
-        outage: &mut OutageLog,
+        outage_log: &mut OutageLog,
     ) -> Arc<str> {
         let node = self.node;
         let established = match dial(options, node, address, counters.clone()).await {
@@ -185,17 +185,17 @@ impl Peer {
                     });
                 }
                 let reason = error.to_string();
-                outage.on_failure(&reason);
+                outage_log.on_failure(&reason);
                 return reason.into();
             }
         };
         increment(&counters.connected);
-        outage.on_connect(address);
+        outage_log.on_connect(address);
         let on_ready = |link| {
             self.status.send_replace(Status::Up(link));
         };
         let reason = Link::run(established, options, counters.clone(), on_ready).await;
-        outage.on_failure(&reason);
+        outage_log.on_failure(&reason);
         reason
     }
 

@@ -132,7 +132,7 @@ impl Peers {
     ///
     /// # Errors
     /// Fails if this node is shutting down.
-    pub fn connect(&self) -> Result<(), Error> {
+    pub fn connect_all(&self) -> Result<(), Error> {
         let nodes: Vec<NodeId> = lock(&self.inner.peers).keys().copied().collect();
         nodes.into_iter().try_for_each(|node| self.peer(node).map(drop))
     }

@@ -39,9 +39,9 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
         if bytes.is_empty() {
             break;
         }
-        let next = offset + bytes.len() as u64;
+        let next_offset = offset + bytes.len() as u64;
         transfer.send_chunk(offset, bytes, chunk_timeout).await.map_err(map_error)?;
-        offset = next;
+        offset = next_offset;
     }
     let vote = transfer.finish(options.snapshot_install_timeout.max(timeout_min)).await.map_err(map_error)?;
     Ok(SnapshotResponse { vote })
@@ -53,7 +53,7 @@ struct OutgoingSnapshot {
     node: NodeId,
     shard: u16,
     transfer_id: u64,
-    finished: bool,
+    is_finished: bool,
 }
 
 impl OutgoingSnapshot {
@@ -69,7 +69,7 @@ impl OutgoingSnapshot {
         let body = wire::encode(&begin);
         let mut sent = link.send(Request { kind: FrameKind::SnapshotBegin, shard, body, deadline }).await?;
         let transfer =
-            Self { link: link.clone(), node, shard, transfer_id: sent.request_id(), finished: false };
+            Self { link: link.clone(), node, shard, transfer_id: sent.request_id(), is_finished: false };
         sent.response(deadline).await?;
         Ok(transfer)
     }
@@ -82,7 +82,7 @@ impl OutgoingSnapshot {
 
     async fn finish(mut self, timeout: Duration) -> Result<Vote, Error> {
         let body = self.request(FrameKind::SnapshotEnd, wire::encode(&self.transfer_id), timeout).await?;
-        self.finished = true;
+        self.is_finished = true;
         let installed: wire::SnapshotInstalled = decode_response(self.node, &body)?;
         Ok(installed.vote.into())
     }
@@ -95,7 +95,7 @@ impl OutgoingSnapshot {
 
 impl Drop for OutgoingSnapshot {
     fn drop(&mut self) {
-        if !self.finished {
+        if !self.is_finished {
             self.link.send_oneway(FrameKind::SnapshotCancel, self.shard, self.transfer_id);
         }
     }

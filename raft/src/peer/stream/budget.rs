@@ -37,13 +37,13 @@ impl InflightBudget {
         if let Some(permit) = self.try_acquire(bytes) {
             return Some(permit);
         }
-        let acquired = async {
+        let acquiring = async {
             let request = self.requests.clone().acquire_owned().await.ok()?;
             let bytes = self.bytes.clone().acquire_many_owned(self.cost(bytes)).await.ok()?;
             Some(BudgetPermit { _request: request, _bytes: bytes })
         };
         // Box the rare slow path to keep the future of every request small.
-        Box::pin(timeout_at(deadline, acquired)).await.ok().flatten()
+        Box::pin(timeout_at(deadline, acquiring)).await.ok().flatten()
     }
 
     /// Acquires budget for a request of `bytes` without waiting.

@@ -143,7 +143,7 @@ where
 }
 
 async fn validate(hello: &Hello, options: &Options) -> Result<(), HelloError> {
-    match mismatch(hello, options) {
+    match describe_mismatch(hello, options) {
         Some(mismatch) => Err(HelloError::Mismatch(mismatch)),
         None => Ok(options.registry.register(hello.from, hello.instance).await?),
     }
@@ -162,7 +162,7 @@ fn decode_hello(frame: &Frame) -> Result<Hello, HelloError> {
 }
 
 /// Describes a protocol, cluster or node id mismatch. Both sides log the message, so it names both nodes.
-fn mismatch(hello: &Hello, options: &Options) -> Option<String> {
+fn describe_mismatch(hello: &Hello, options: &Options) -> Option<String> {
     let Options { cluster, node, .. } = options;
     let Hello { from, to, protocol, .. } = hello;
     if *protocol != PROTOCOL_VERSION {
@@ -171,9 +171,9 @@ fn mismatch(hello: &Hello, options: &Options) -> Option<String> {
         ));
     }
     if hello.cluster != *cluster {
-        let theirs = &hello.cluster;
+        let peer_cluster = &hello.cluster;
         return Some(format!(
-            "node {from} belongs to cluster {theirs:?}, node {node} to cluster {cluster:?}"
+            "node {from} belongs to cluster {peer_cluster:?}, node {node} to cluster {cluster:?}"
         ));
     }
     if to != node {

@@ -10,7 +10,7 @@ use super::frame::{Frame, HEADER_BYTES, Header, LENGTH_BYTES};
 use crate::peer::counters::{Counters, Direction};
 
 /// Minimum growth of the read buffer, in bytes.
-const READ_BYTES: usize = 64 << 10;
+const GROWTH_BYTES_MIN: usize = 64 << 10;
 
 /// Error reading a frame.
 #[derive(Debug, thiserror::Error)]
@@ -61,8 +61,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// After an error, frame boundaries are lost and the stream must be closed.
     pub(crate) async fn next(&mut self) -> Result<Option<Frame>, ReadError> {
         loop {
-            let missing = match self.missing()? {
-                0 => return Ok(Some(self.take()?)),
+            let missing = match self.missing_bytes()? {
+                0 => return Ok(Some(self.take_frame()?)),
                 missing => missing,
             };
             self.reserve(missing);
@@ -79,11 +79,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// # Errors
     /// See [`FrameReader::next`].
     pub(crate) fn try_next(&mut self) -> Result<Option<Frame>, ReadError> {
-        (self.missing()? == 0).then(|| self.take()).transpose()
+        (self.missing_bytes()? == 0).then(|| self.take_frame()).transpose()
     }
 
     /// Returns the number of bytes still missing from the first buffered frame.
-    fn missing(&self) -> Result<usize, ReadError> {
+    fn missing_bytes(&self) -> Result<usize, ReadError> {
         let Some(length) = self.buffer.first_chunk::<LENGTH_BYTES>() else {
             return Ok(LENGTH_BYTES + HEADER_BYTES - self.buffer.len());
         };
@@ -101,7 +101,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 
     /// Removes the first frame, which must be fully buffered.
-    fn take(&mut self) -> Result<Frame, ReadError> {
+    fn take_frame(&mut self) -> Result<Frame, ReadError> {
         let bytes = usize::try_from(self.buffer.get_u32_le()).unwrap_or(usize::MAX);
         let mut body = self.buffer.split_to(bytes);
         let head =
@@ -118,8 +118,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// length cannot force a large allocation.
     fn reserve(&mut self, missing: usize) {
         let spare = self.buffer.capacity() - self.buffer.len();
-        if spare < missing.min(READ_BYTES / 16) || spare == 0 {
-            self.buffer.reserve(missing.clamp(READ_BYTES, READ_BYTES.max(self.buffer.len())));
+        if spare < missing.min(GROWTH_BYTES_MIN / 16) || spare == 0 {
+            self.buffer.reserve(missing.clamp(GROWTH_BYTES_MIN, GROWTH_BYTES_MIN.max(self.buffer.len())));
         }
     }
 

@@ -60,7 +60,7 @@ impl SendQueue {
     }
 
     /// Queues a frame without waiting, or drops it. Returns whether it was queued.
-    pub(crate) fn offer(&self, priority: Priority, frame: OutgoingFrame) -> bool {
+    pub(crate) fn send_or_drop(&self, priority: Priority, frame: OutgoingFrame) -> bool {
         self.try_send(priority, frame).is_ok()
     }
 }

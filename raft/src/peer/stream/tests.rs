@@ -22,10 +22,10 @@ fn frame(request_id: u64, body: &[u8]) -> OutgoingFrame {
 }
 
 /// Writes `frames` with `write_frames`, and returns the output and the number of write calls.
-async fn written(frames: impl IntoIterator<Item = (Priority, OutgoingFrame)>) -> (Vec<u8>, usize) {
+async fn write_to_bytes(frames: impl IntoIterator<Item = (Priority, OutgoingFrame)>) -> (Vec<u8>, usize) {
     let (queue, queued) = send_queue(100, 100);
     for (priority, frame) in frames {
-        assert!(queue.offer(priority, frame));
+        assert!(queue.send_or_drop(priority, frame));
     }
     drop(queue);
     let sink = Sink::default();
@@ -37,11 +37,11 @@ async fn written(frames: impl IntoIterator<Item = (Priority, OutgoingFrame)>) ->
 /// A writer that accepts everything and counts write calls.
 #[derive(Debug, Clone, Default)]
 struct Sink {
-    state: Arc<Mutex<Written>>,
+    state: Arc<Mutex<SinkState>>,
 }
 
 #[derive(Debug, Default)]
-struct Written {
+struct SinkState {
     bytes: Vec<u8>,
     calls: usize,
 }
@@ -95,7 +95,7 @@ async fn read_all(bytes: &[u8]) -> Result<Vec<Frame>, ReadError> {
 async fn frames_round_trip_in_batched_writes() {
     let bodies: Vec<Vec<u8>> = (0..40).map(|number| vec![7; number * number * 10]).collect();
     let frames = (0..).zip(&bodies).map(|(request_id, body)| (Priority::Bulk, frame(request_id, body)));
-    let (bytes, calls) = written(frames).await;
+    let (bytes, calls) = write_to_bytes(frames).await;
     let read = read_all(&bytes).await.unwrap();
     assert_eq!(read.len(), 40);
     for (request_id, (frame, body)) in (0..).zip(read.iter().zip(&bodies)) {
@@ -107,7 +107,8 @@ async fn frames_round_trip_in_batched_writes() {
 
 #[tokio::test]
 async fn try_next_returns_only_complete_buffered_frames() {
-    let (bytes, _) = written((1..=3).map(|request_id| (Priority::Bulk, frame(request_id, b"body")))).await;
+    let (bytes, _) =
+        write_to_bytes((1..=3).map(|request_id| (Priority::Bulk, frame(request_id, b"body")))).await;
     let mut reader = reader(&bytes[..bytes.len() - 1]);
     assert_eq!(reader.try_next().unwrap(), None);
     assert_eq!(reader.next().await.unwrap().unwrap().header.request_id, 1);
@@ -119,7 +120,7 @@ async fn try_next_returns_only_complete_buffered_frames() {
 async fn urgent_frames_overtake_bulk_frames() {
     let bulk = (0..10).map(|request_id| (Priority::Bulk, frame(request_id, &[0; 200_000])));
     let urgent = (10..13).map(|request_id| (Priority::Urgent, frame(request_id, b"heartbeat")));
-    let (bytes, _) = written(bulk.chain(urgent)).await;
+    let (bytes, _) = write_to_bytes(bulk.chain(urgent)).await;
     let order: Vec<u64> =
         read_all(&bytes).await.unwrap().iter().map(|frame| frame.header.request_id).collect();
     assert_eq!(order[..3], [10, 11, 12]);
@@ -130,14 +131,14 @@ async fn urgent_frames_overtake_bulk_frames() {
 async fn stalled_write_times_out() {
     let (near, _far) = duplex(100);
     let (queue, queued) = send_queue(10, 10);
-    assert!(queue.offer(Priority::Bulk, frame(1, &[0; 1_000])));
+    assert!(queue.send_or_drop(Priority::Bulk, frame(1, &[0; 1_000])));
     let written = write_frames(near, queued, Duration::from_millis(50), Arc::default()).await;
     assert_eq!(written.unwrap_err().kind(), io::ErrorKind::TimedOut);
 }
 
 #[tokio::test]
 async fn invalid_frames_return_specific_errors() {
-    let (valid, _) = written([(Priority::Bulk, frame(1, b"body"))]).await;
+    let (valid, _) = write_to_bytes([(Priority::Bulk, frame(1, b"body"))]).await;
     for length in 1..valid.len() {
         assert!(matches!(read_all(&valid[..length]).await, Err(ReadError::Truncated)), "{length} bytes");
     }
@@ -160,8 +161,8 @@ async fn buffer_grows_with_received_bytes() {
     for arrived in [10, 1_000, 100_000, 400_000] {
         far.write_all(&vec![16; arrived]).await.unwrap();
         assert!(timeout(Duration::from_millis(20), reader.next()).await.is_err());
-        let memory = reader.capacity();
-        assert!(memory <= (arrived * 4).max(200_000), "{memory} bytes allocated for {arrived} received");
+        let capacity = reader.capacity();
+        assert!(capacity <= (arrived * 4).max(200_000), "{capacity} bytes allocated for {arrived} received");
     }
 }
 
@@ -183,7 +184,7 @@ fn options(node: u64) -> Options {
     Options::new("shop", node)
 }
 
-async fn hello(near: Options, to: u64, far: Options) -> (Result<u64, String>, Result<u64, String>) {
+async fn exchange_hello(near: Options, to: u64, far: Options) -> (Result<u64, String>, Result<u64, String>) {
     let (near_end, far_end) = duplex(4096);
     let counters = Arc::<Counters>::default();
     let ends = [near_end, far_end].map(split);
@@ -201,7 +202,7 @@ async fn hello(near: Options, to: u64, far: Options) -> (Result<u64, String>, Re
 
 #[tokio::test]
 async fn hello_succeeds_or_both_sides_get_reason() {
-    assert_eq!(hello(options(1), 2, options(2)).await, (Ok(2), Ok(1)));
+    assert_eq!(exchange_hello(options(1), 2, options(2)).await, (Ok(2), Ok(1)));
     let cases = [
         (
             Options { cluster: "stage".into(), ..options(1) },
@@ -218,7 +219,7 @@ async fn hello_succeeds_or_both_sides_get_reason() {
     let cases = cases.map(|(near, to, reason)| (near, to, options(2), reason));
     let wrong_instance = (near, 2, far, "node 1 is registered with a different data directory");
     for (near, to, far, reason) in cases.into_iter().chain([wrong_instance]) {
-        let (Err(near), Err(far)) = hello(near, to, far).await else {
+        let (Err(near), Err(far)) = exchange_hello(near, to, far).await else {
             panic!("hello succeeded despite: {reason}")
         };
         assert!(near.contains(reason) && far.contains(reason), "{near}; {far}");

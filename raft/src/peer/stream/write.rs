@@ -16,7 +16,7 @@ use crate::peer::counters::{Counters, Direction};
 /// Size at which a batch stops growing. An urgent frame waits for at most one batch.
 const BATCH_BYTES: usize = 256 << 10;
 /// Parts smaller than this are copied into one buffer. Larger ones are written in place.
-const COPY_BELOW: usize = 4 << 10;
+const COPY_BELOW_BYTES: usize = 4 << 10;
 
 /// Writes frames until the send queue is closed and empty.
 ///
@@ -40,11 +40,11 @@ pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
         }
         batch.seal_tail();
         counters.count_bytes(Direction::Out, batch.bytes);
-        let written = timeout(write_timeout, async {
+        let writing = timeout(write_timeout, async {
             io.write_all_buf(&mut batch).await?;
             io.flush().await
         });
-        written.await.map_err(|_| io::ErrorKind::TimedOut)??;
+        writing.await.map_err(|_| io::ErrorKind::TimedOut)??;
     }
     io.shutdown().await
 }
@@ -65,7 +65,7 @@ impl WriteBatch {
         self.tail.extend_from_slice(&head);
         for part in body {
             self.bytes += part.len();
-            if part.len() < COPY_BELOW {
+            if part.len() < COPY_BELOW_BYTES {
                 self.tail.extend_from_slice(&part);
             } else {
                 self.seal_tail();

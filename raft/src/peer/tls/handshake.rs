@@ -52,11 +52,11 @@ impl Tls {
         cluster: &str,
         node: NodeId,
     ) -> Result<Stream, HandshakeError> {
-        let config = TlsConnector::from(Arc::new(self.client_config(cluster, node)));
+        let connector = TlsConnector::from(Arc::new(self.client_config(cluster, node)));
         // rustls requires a server name. It is not sent, and `NodeCertVerifier` ignores it.
         let name = ServerName::try_from("node").expect("valid DNS name");
         let Stream { reader, writer } = stream;
-        Ok(split_stream(config.connect(name, join(reader, writer)).await?))
+        Ok(split_stream(connector.connect(name, join(reader, writer)).await?))
     }
 
     /// Performs the server handshake and returns the stream with the peer's CA-verified certificate. An
@@ -65,9 +65,9 @@ impl Tls {
         &self,
         stream: Stream,
     ) -> Result<(Stream, CertificateDer<'static>), HandshakeError> {
-        let config = TlsAcceptor::from(Arc::new(self.server_config()));
+        let acceptor = TlsAcceptor::from(Arc::new(self.server_config()));
         let Stream { reader, writer } = stream;
-        let encrypted = match config.accept(join(reader, writer)).into_fallible().await {
+        let encrypted = match acceptor.accept(join(reader, writer)).into_fallible().await {
             Ok(encrypted) => encrypted,
             Err((error, stream)) => {
                 drain_and_close(stream).await;

@@ -23,13 +23,13 @@ const ENTRY_HEADER_BYTES: usize = 33;
 const FIXED_HEADER_BYTES: usize = 128;
 /// Received payloads smaller than this are copied. A slice would keep the whole read buffer, 64 KiB or more,
 /// alive for as long as the log caches the entry.
-const COPY_BELOW: usize = 1 << 10;
+const COPY_BELOW_BYTES: usize = 1 << 10;
 
 /// All fields of an append except the payloads.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct AppendHeader {
     /// Replication stream id, assigned by the leader. After a failure, the rest of the stream is refused.
-    pub(crate) stream: u64,
+    pub(crate) stream_id: u64,
     pub(crate) vote: Vote,
     pub(crate) prev: Option<LogId>,
     pub(crate) committed: Option<LogId>,
@@ -46,7 +46,7 @@ struct EntryHeader {
 enum Content {
     Blank,
     /// Payload length in bytes.
-    Batch(u32),
+    Normal(u32),
     Membership(Box<Membership>),
 }
 
@@ -63,22 +63,22 @@ pub(crate) enum AppendResponse {
 
 /// Returns how many leading `entries` fit in a body of `bytes_max` bytes. The result may be zero.
 pub(crate) fn entries_that_fit(entries: &[types::Entry], bytes_max: usize) -> usize {
-    let mut header = FIXED_HEADER_BYTES;
-    let mut payloads = 0;
+    let mut header_bytes = FIXED_HEADER_BYTES;
+    let mut payload_bytes = 0;
     let fits = |entry: &types::Entry| {
-        header += ENTRY_HEADER_BYTES;
+        header_bytes += ENTRY_HEADER_BYTES;
         match &entry.payload {
             EntryPayload::Blank => {}
-            EntryPayload::Normal(payload) => payloads += payload.bytes.len(),
-            EntryPayload::Membership(membership) => header += Membership::bytes_max(membership),
+            EntryPayload::Normal(payload) => payload_bytes += payload.bytes.len(),
+            EntryPayload::Membership(membership) => header_bytes += Membership::bytes_max(membership),
         }
-        header <= HEADER_BYTES_MAX && header + payloads <= bytes_max
+        header_bytes <= HEADER_BYTES_MAX && header_bytes + payload_bytes <= bytes_max
     };
     entries.iter().map(fits).take_while(|&fits| fits).count()
 }
 
 /// Encodes an append as a frame body without encoding or copying the payloads.
-pub(crate) fn encode_append(stream: u64, append: AppendEntriesRequest<Types>) -> Body {
+pub(crate) fn encode_append(stream_id: u64, append: AppendEntriesRequest<Types>) -> Body {
     let mut body = Body::with_capacity(1 + append.entries.len());
     body.push(Bytes::new());
     let mut entries = Vec::with_capacity(append.entries.len());
@@ -90,13 +90,13 @@ pub(crate) fn encode_append(stream: u64, append: AppendEntriesRequest<Types>) ->
                 let length =
                     u32::try_from(bytes.len()).expect("oversized entries are trimmed before encoding");
                 body.push(bytes);
-                Content::Batch(length)
+                Content::Normal(length)
             }
         };
         entries.push(EntryHeader { id: entry.log_id.into(), content });
     }
     let header = AppendHeader {
-        stream,
+        stream_id,
         vote: append.vote.into(),
         prev: append.prev_log_id.map(Into::into),
         committed: append.leader_commit.map(Into::into),
@@ -141,7 +141,7 @@ pub(crate) fn decode_append(
         entries,
         leader_commit: header.committed.map(Into::into),
     };
-    Ok((header.stream, append))
+    Ok((header.stream_id, append))
 }
 
 fn decode_payload(
@@ -151,13 +151,13 @@ fn decode_payload(
     Ok(match content {
         Content::Blank => EntryPayload::Blank,
         Content::Membership(membership) => EntryPayload::Membership((*membership).try_into()?),
-        Content::Batch(length) => {
+        Content::Normal(length) => {
             let length = usize::try_from(length).unwrap_or(usize::MAX);
             if length > payloads.len() {
                 return Err(DecodeError::Truncated { bytes: payloads.len() });
             }
             let slice = payloads.split_to(length);
-            EntryPayload::Normal(Payload::from(if length < COPY_BELOW {
+            EntryPayload::Normal(Payload::from(if length < COPY_BELOW_BYTES {
                 Bytes::copy_from_slice(&slice)
             } else {
                 slice
@@ -170,15 +170,15 @@ fn decode_payload(
 fn validate(header: &AppendHeader, from: types::NodeId) -> Result<(), DecodeError> {
     check_sender(&header.vote, from)?;
     if !header.vote.committed {
-        return Err(DecodeError::Uncommitted);
+        return Err(DecodeError::UncommittedVote);
     }
-    let mut next = header.prev.map_or(Some(0), |prev| prev.index.checked_add(1));
+    let mut next_index = header.prev.map_or(Some(0), |prev| prev.index.checked_add(1));
     let mut leader = header.prev.map_or((0, 0), LogId::leader);
     for EntryHeader { id, .. } in &header.entries {
-        if next != Some(id.index) || id.leader() < leader {
+        if next_index != Some(id.index) || id.leader() < leader {
             return Err(DecodeError::Gap { index: id.index });
         }
-        next = id.index.checked_add(1);
+        next_index = id.index.checked_add(1);
         leader = id.leader();
     }
     if leader > header.vote.leader() { Err(DecodeError::AheadOfVote) } else { Ok(()) }

@@ -10,7 +10,7 @@ use crate::wire_types::{LogId, Vote};
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct VoteRequest {
     pub(crate) vote: Vote,
-    last: Option<LogId>,
+    last_log_id: Option<LogId>,
     leadership_transfer: bool,
 }
 
@@ -18,7 +18,7 @@ impl From<openraft::raft::VoteRequest<Types>> for VoteRequest {
     fn from(request: openraft::raft::VoteRequest<Types>) -> Self {
         Self {
             vote: request.vote.into(),
-            last: request.last_log_id.map(Into::into),
+            last_log_id: request.last_log_id.map(Into::into),
             leadership_transfer: request.leadership_transfer,
         }
     }
@@ -28,7 +28,7 @@ impl From<VoteRequest> for openraft::raft::VoteRequest<Types> {
     fn from(request: VoteRequest) -> Self {
         Self {
             vote: request.vote.into(),
-            last_log_id: request.last.map(Into::into),
+            last_log_id: request.last_log_id.map(Into::into),
             leadership_transfer: request.leadership_transfer,
         }
     }
@@ -43,7 +43,7 @@ pub(crate) struct CurrentVote(pub(crate) Option<Vote>);
 pub(crate) struct VoteResponse {
     vote: Vote,
     granted: bool,
-    last: Option<LogId>,
+    last_log_id: Option<LogId>,
 }
 
 impl From<openraft::raft::VoteResponse<Types>> for VoteResponse {
@@ -51,7 +51,7 @@ impl From<openraft::raft::VoteResponse<Types>> for VoteResponse {
         Self {
             vote: response.vote.into(),
             granted: response.vote_granted,
-            last: response.last_log_id.map(Into::into),
+            last_log_id: response.last_log_id.map(Into::into),
         }
     }
 }
@@ -61,7 +61,7 @@ impl From<VoteResponse> for openraft::raft::VoteResponse<Types> {
         Self {
             vote: response.vote.into(),
             vote_granted: response.granted,
-            last_log_id: response.last.map(Into::into),
+            last_log_id: response.last_log_id.map(Into::into),
         }
     }
 }
@@ -71,7 +71,7 @@ impl From<VoteResponse> for openraft::raft::VoteResponse<Types> {
 pub(crate) struct TransferLeader {
     pub(crate) from: Vote,
     to: NodeId,
-    last: Option<LogId>,
+    last_log_id: Option<LogId>,
 }
 
 impl From<TransferLeaderRequest<Types>> for TransferLeader {
@@ -79,14 +79,14 @@ impl From<TransferLeaderRequest<Types>> for TransferLeader {
         Self {
             from: (*request.from_leader()).into(),
             to: *request.to_node_id(),
-            last: request.last_log_id().map(|&id| id.into()),
+            last_log_id: request.last_log_id().map(|&id| id.into()),
         }
     }
 }
 
 impl From<TransferLeader> for TransferLeaderRequest<Types> {
     fn from(request: TransferLeader) -> Self {
-        Self::new(request.from.into(), request.to, request.last.map(Into::into))
+        Self::new(request.from.into(), request.to, request.last_log_id.map(Into::into))
     }
 }
 

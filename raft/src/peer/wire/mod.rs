@@ -39,7 +39,7 @@ pub(crate) enum DecodeError {
     #[error("a log id is newer than the accompanying vote")]
     AheadOfVote,
     #[error("append or snapshot with an uncommitted vote")]
-    Uncommitted,
+    UncommittedVote,
     #[error("node {from} sent a message on behalf of node {claimed}")]
     WrongSender { claimed: u64, from: u64 },
     #[error("a heartbeat contains entries")]

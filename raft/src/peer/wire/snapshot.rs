@@ -25,7 +25,7 @@ impl SnapshotBegin {
     pub(crate) fn validate(self, from: NodeId) -> Result<(crate::types::Vote, SnapshotMeta), DecodeError> {
         check_sender(&self.vote, from)?;
         if !self.vote.committed {
-            return Err(DecodeError::Uncommitted);
+            return Err(DecodeError::UncommittedVote);
         }
         if self.meta.max_log_id().is_some_and(|id| id.leader() > self.vote.leader()) {
             return Err(DecodeError::AheadOfVote);

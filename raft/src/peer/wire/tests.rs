@@ -79,35 +79,39 @@ fn large_payloads_are_not_copied() {
     let body = encode_append(1, append);
     assert!(body.iter().any(|part| part.as_ptr() == sent.as_ptr()));
     let bytes = joined(body);
-    let within = bytes.as_ptr_range();
+    let buffer_range = bytes.as_ptr_range();
     let (_, decoded) = decode_append(bytes, 1).unwrap();
     let (large, small) = (payload(&decoded, 3), payload(&decoded, 1));
-    assert!(within.contains(&large.as_ptr()), "a large payload shares the read buffer");
-    assert!(!within.contains(&small.as_ptr()), "a small payload does not retain the read buffer");
+    assert!(buffer_range.contains(&large.as_ptr()), "a large payload shares the read buffer");
+    assert!(!buffer_range.contains(&small.as_ptr()), "a small payload does not retain the read buffer");
 }
 
 #[test]
 fn size_estimate_is_upper_bound() {
     let append = append();
     let bytes = body_len(&append);
-    let fitting = (0..20_000).find(|&bytes_max| entries_that_fit(&append.entries, bytes_max) == 5).unwrap();
-    assert!(bytes <= fitting && fitting < bytes + 1_000, "{bytes} bytes, estimated {fitting}");
-    for bytes_max in 0..fitting {
-        let mut part = append.clone();
-        part.entries.truncate(entries_that_fit(&append.entries, bytes_max));
-        assert!(part.entries.is_empty() || body_len(&part) <= bytes_max);
+    let estimated_bytes =
+        (0..20_000).find(|&bytes_max| entries_that_fit(&append.entries, bytes_max) == 5).unwrap();
+    assert!(
+        bytes <= estimated_bytes && estimated_bytes < bytes + 1_000,
+        "{bytes} bytes, estimated {estimated_bytes}"
+    );
+    for bytes_max in 0..estimated_bytes {
+        let mut trimmed = append.clone();
+        trimmed.entries.truncate(entries_that_fit(&append.entries, bytes_max));
+        assert!(trimmed.entries.is_empty() || body_len(&trimmed) <= bytes_max);
     }
     let blanks: Vec<Entry> = (0..100_000)
         .map(|index| Entry { log_id: id(u64::MAX, u64::MAX, index), payload: EntryPayload::Blank })
         .collect();
-    let fitting = entries_that_fit(&blanks, 8 << 20);
+    let fitting_count = entries_that_fit(&blanks, 8 << 20);
     let many = AppendEntriesRequest {
         vote: committed_vote(u64::MAX, u64::MAX),
         prev_log_id: None,
-        entries: blanks[..fitting].to_vec(),
+        entries: blanks[..fitting_count].to_vec(),
         leader_commit: None,
     };
-    assert!(fitting > 1_000 && fitting < blanks.len());
+    assert!(fitting_count > 1_000 && fitting_count < blanks.len());
     assert!(
         decode_append(joined(encode_append(u64::MAX, many)), u64::MAX).is_ok(),
         "a header within the limit decodes"
@@ -120,21 +124,21 @@ fn body_len(append: &AppendEntriesRequest<Types>) -> usize {
 
 #[test]
 fn invalid_appends_are_rejected() {
-    let decoded = |append| decode_append(joined(encode_append(1, append)), 1).map(|_| ());
-    let with_vote = |vote| decoded(AppendEntriesRequest { vote, ..append() });
+    let try_decode = |append| decode_append(joined(encode_append(1, append)), 1).map(|_| ());
+    let with_vote = |vote| try_decode(AppendEntriesRequest { vote, ..append() });
     assert!(matches!(with_vote(committed_vote(5, 3)), Err(DecodeError::WrongSender { claimed: 3, from: 1 })));
-    assert!(matches!(with_vote(types::Vote::new(5, 1)), Err(DecodeError::Uncommitted)));
+    assert!(matches!(with_vote(types::Vote::new(5, 1)), Err(DecodeError::UncommittedVote)));
     assert!(matches!(with_vote(committed_vote(3, 1)), Err(DecodeError::AheadOfVote)));
-    let first = AppendEntriesRequest { prev_log_id: None, ..append() };
-    assert!(matches!(decoded(first), Err(DecodeError::Gap { index: 8 })));
+    let without_prev = AppendEntriesRequest { prev_log_id: None, ..append() };
+    assert!(matches!(try_decode(without_prev), Err(DecodeError::Gap { index: 8 })));
     let mut gap = append();
     gap.entries.remove(2);
-    assert!(matches!(decoded(gap), Err(DecodeError::Gap { index: 11 })));
+    assert!(matches!(try_decode(gap), Err(DecodeError::Gap { index: 11 })));
     let mut backwards = append();
     backwards.entries[4].log_id = id(3, 9, 12);
-    assert!(matches!(decoded(backwards), Err(DecodeError::Gap { index: 12 })));
-    let at_the_end = AppendEntriesRequest { prev_log_id: Some(id(3, 2, u64::MAX)), ..append() };
-    assert!(matches!(decoded(at_the_end), Err(DecodeError::Gap { index: 8 })));
+    assert!(matches!(try_decode(backwards), Err(DecodeError::Gap { index: 12 })));
+    let index_overflow = AppendEntriesRequest { prev_log_id: Some(id(3, 2, u64::MAX)), ..append() };
+    assert!(matches!(try_decode(index_overflow), Err(DecodeError::Gap { index: 8 })));
 }
 
 #[test]
@@ -192,7 +196,7 @@ fn snapshots_round_trip() {
 fn invalid_snapshots_are_rejected() {
     let check = |vote, from| SnapshotBegin::new(vote, &meta()).validate(from).map(|_| ());
     assert!(matches!(check(committed_vote(5, 3), 1), Err(DecodeError::WrongSender { .. })));
-    assert!(matches!(check(types::Vote::new(5, 1), 1), Err(DecodeError::Uncommitted)));
+    assert!(matches!(check(types::Vote::new(5, 1), 1), Err(DecodeError::UncommittedVote)));
     assert!(matches!(check(committed_vote(3, 1), 1), Err(DecodeError::AheadOfVote)));
 }
 
@@ -233,8 +237,8 @@ fn decoders_never_panic() {
         let mut bytes = valid[random() % valid.len()].to_vec();
         bytes.truncate(1 + random() % bytes.len());
         for _ in 0..1 + random() % 4 {
-            let at = random() % bytes.len().min(200);
-            bytes[at] = random().to_le_bytes()[0];
+            let pos = random() % bytes.len().min(200);
+            bytes[pos] = random().to_le_bytes()[0];
         }
         decode_all(&bytes.into());
         let noise: Vec<u8> = (0..random() % 300).map(|_| random().to_le_bytes()[0]).collect();

@@ -35,7 +35,7 @@ pub(crate) struct TestHandler {
     running: AtomicUsize,
     running_max: AtomicUsize,
     /// Cloned into each snapshot sink, so that the reference count tracks active transfers.
-    pub(crate) sinks: Arc<()>,
+    pub(crate) sink_refs: Arc<()>,
 }
 
 impl TestHandler {
@@ -53,7 +53,7 @@ impl TestHandler {
 
     /// Returns the number of snapshots being received.
     pub(crate) fn active_transfers(&self) -> usize {
-        Arc::strong_count(&self.sinks) - 1
+        Arc::strong_count(&self.sink_refs) - 1
     }
 }
 
@@ -87,7 +87,7 @@ impl Handler for TestHandler {
     }
 
     async fn receive_snapshot(&self, _shard: u16, _meta: &SnapshotMeta) -> io::Result<MemorySink> {
-        Ok(MemorySink::new(self.sinks.clone()))
+        Ok(MemorySink::new(self.sink_refs.clone()))
     }
 
     fn call_inline(
@@ -116,7 +116,7 @@ impl Handler for TestHandler {
             }
             PANIC => panic!("injected handler panic"),
             OVERSIZED => Ok(vec![0; 9 << 20].into()),
-            _ => Err(Refusal::UnknownKind),
+            _ => Err(Refusal::UnknownCallKind),
         }
     }
 }

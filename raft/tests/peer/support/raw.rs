@@ -31,11 +31,11 @@ pub(crate) async fn recorded_hello(from: NodeId, to: NodeId) -> Vec<u8> {
 }
 
 /// Encodes a frame in the format described in `stream/frame.rs`.
-pub(crate) fn frame(kind: u8, shard: u16, request: u64, time_left_ms: u32, body: &[u8]) -> Vec<u8> {
+pub(crate) fn frame(kind: u8, shard: u16, request_id: u64, time_left_ms: u32, body: &[u8]) -> Vec<u8> {
     let mut bytes = (15 + u32::try_from(body.len()).unwrap()).to_le_bytes().to_vec();
     bytes.push(kind);
     bytes.extend_from_slice(&shard.to_le_bytes());
-    bytes.extend_from_slice(&request.to_le_bytes());
+    bytes.extend_from_slice(&request_id.to_le_bytes());
     bytes.extend_from_slice(&time_left_ms.to_le_bytes());
     bytes.extend_from_slice(body);
     bytes
@@ -53,7 +53,7 @@ pub(crate) async fn read_frame(stream: &mut TcpStream) -> (u8, u64, Vec<u8>) {
 }
 
 /// Writes `bytes`, waits until the peer closes the connection and returns everything that it sent.
-pub(crate) async fn write_until_closed(stream: &mut TcpStream, bytes: &[u8]) -> Vec<u8> {
+pub(crate) async fn write_and_await_close(stream: &mut TcpStream, bytes: &[u8]) -> Vec<u8> {
     // The write may fail partway, because the peer closes as soon as it detects an error.
     let written = stream.write_all(bytes).await;
     let mut received = Vec::new();

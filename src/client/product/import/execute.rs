@@ -36,7 +36,7 @@ pub(super) struct Failure {
 }
 
 impl Outcome {
-    pub(super) fn count(&mut self, step: &Step) {
+    pub(super) fn record(&mut self, step: &Step) {
         match step.action {
             Action::Create { .. } => self.created += 1,
             Action::Update { .. } => self.updated += 1,
@@ -47,19 +47,19 @@ impl Outcome {
 
 pub(super) async fn run(api: &Api, steps: &[Step], outcome: &mut Outcome) -> Result<(), Error> {
     let mut progress = Progress::new("rows processed", Some(steps.len()));
-    let stopped = Cell::new(false);
-    let mut results = stream::iter(steps.iter().take_while(|_| !stopped.get()))
+    let is_stopped = Cell::new(false);
+    let mut results = stream::iter(steps.iter().take_while(|_| !is_stopped.get()))
         .map(|step| async move { (step, apply(api, step).await) })
         .buffer_unordered(CONCURRENCY);
     while let Some((step, result)) = results.next().await {
         progress.advance(1);
         let Err(error) = result else {
-            outcome.count(step);
+            outcome.record(step);
             continue;
         };
         // Other errors, such as a lost quorum or a wrong token, would repeat for every remaining row.
         if !matches!(error, Error::Refused { status: 400 | 409 | 412 | 413 | 422, .. }) {
-            stopped.set(true);
+            is_stopped.set(true);
         }
         outcome.failed.push(Failure { row: step.row, id: step.id.clone(), message: error.to_string() });
     }
@@ -97,9 +97,9 @@ async fn write(api: &Api, call: Call, path: &str, wanted: &Value) -> Result<(), 
     match send(api, call).await {
         Err(conflict @ Error::Refused { status: 412, .. }) => {
             let current = send(api, Call::get(path)).await?.body;
-            if catalog::product::changes(&current, wanted).is_empty() { Ok(()) } else { Err(conflict) }
+            if catalog::product::diff(&current, wanted).is_empty() { Ok(()) } else { Err(conflict) }
         }
-        other => other.map(drop),
+        result => result.map(drop),
     }
 }
 
@@ -108,7 +108,7 @@ pub(super) async fn send(api: &Api, call: Call) -> Result<Reply, Error> {
     for delay in BACKOFF_MS {
         match api.call(call.clone()).await {
             Err(Error::Refused { status: 429, .. }) => tokio::time::sleep(Duration::from_millis(delay)).await,
-            other => return other,
+            result => return result,
         }
     }
     api.call(call).await
@@ -118,13 +118,13 @@ pub(super) async fn send(api: &Api, call: Call) -> Result<Reply, Error> {
 pub(super) struct Progress {
     bar: ProgressBar,
     label: &'static str,
-    printed: Instant,
+    printed_at: Instant,
 }
 
 impl Progress {
     pub(super) fn new(label: &'static str, total: Option<usize>) -> Progress {
         let bar = total.map_or_else(ProgressBar::new_spinner, |total| ProgressBar::new(total as u64));
-        Progress { bar: bar.with_finish(ProgressFinish::AndClear), label, printed: Instant::now() }
+        Progress { bar: bar.with_finish(ProgressFinish::AndClear), label, printed_at: Instant::now() }
     }
 
     pub(super) fn advance(&mut self, count: usize) {
@@ -133,9 +133,9 @@ impl Progress {
         let line = format!("{}{total} {}", self.bar.position(), self.label);
         if !self.bar.is_hidden() {
             self.bar.set_message(line);
-        } else if self.printed.elapsed() >= Duration::from_secs(2) {
+        } else if self.printed_at.elapsed() >= Duration::from_secs(2) {
             output::note(line);
-            self.printed = Instant::now();
+            self.printed_at = Instant::now();
         }
     }
 }

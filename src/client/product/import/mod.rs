@@ -8,7 +8,7 @@ use std::io::{self, Read};
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
-use catalog::{Catalog, ChargeLimits, Cluster, Options, StockIs};
+use catalog::{Catalog, ChargeLimits, Cluster, Options, StockMeaning};
 use jiff::tz::TimeZone;
 
 use super::fields;
@@ -33,12 +33,12 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME")]
     opens_at: Option<String>,
     /// The time zone of times without a UTC offset, such as Europe/Berlin.
-    #[arg(long, value_name = "ZONE", value_parser = catalog::time::zone)]
+    #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     timezone: Option<TimeZone>,
     /// Also set the stock of existing products: the file's quantity is `total` (available + held + sold) or `on-hand`
     /// (available + held).
     #[arg(long, value_name = "MEANING", value_parser = stock_is)]
-    stock_is: Option<StockIs>,
+    stock_is: Option<StockMeaning>,
     /// Import the valid rows even if others are invalid.
     #[arg(long)]
     skip_invalid: bool,
@@ -58,10 +58,10 @@ pub(crate) struct Args {
     target: Target,
 }
 
-fn stock_is(text: &str) -> Result<StockIs, &'static str> {
+fn stock_is(text: &str) -> Result<StockMeaning, &'static str> {
     match text {
-        "total" => Ok(StockIs::Total),
-        "on-hand" | "on_hand" => Ok(StockIs::OnHand),
+        "total" => Ok(StockMeaning::Total),
+        "on-hand" | "on_hand" => Ok(StockMeaning::OnHand),
         _ => Err("expected total or on-hand"),
     }
 }
@@ -75,7 +75,7 @@ fn decimal_separator(text: &str) -> Result<char, &'static str> {
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let opens_at = args.opens_at.map(|text| fields::time(&text, args.timezone.as_ref())).transpose();
+    let opens_at = args.opens_at.map(|text| fields::parse_time(&text, args.timezone.as_ref())).transpose();
     let options = Options {
         currency: args.currency,
         payment: args.payment,
@@ -97,7 +97,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let provider = has_provider(&api).await?.then_some(charge_limits as fn(&str) -> _);
     let status: ClusterStatus = execute::send(&api, Call::get("/v1/cluster")).await?.json()?;
     let shards = u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
-    let plan = catalog.plan(Cluster { shards, products: &products(&api).await?, provider });
+    let plan =
+        catalog.plan(Cluster { shards, products: &list_products(&api).await?, charge_limits: provider });
     let refusal = match (plan.products.len(), plan.report.invalid.len()) {
         (0, _) => Some("it has no valid product rows; nothing was written".to_owned()),
         (valid, invalid) if invalid > 0 && !args.skip_invalid => Some(format!(
@@ -111,7 +112,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let mut outcome = execute::Outcome::default();
     let mut result = refusal.map_or(Ok(()), |reason| Err(rejected(&reason)));
     if args.dry_run {
-        plan.products.iter().for_each(|step| outcome.count(step));
+        plan.products.iter().for_each(|step| outcome.record(step));
     } else if result.is_ok() {
         result = execute::run(&api, &plan.products, &mut outcome).await;
     }
@@ -146,12 +147,13 @@ fn charge_limits(currency: &str) -> Option<ChargeLimits> {
 }
 
 /// Lists all products. A stale list could miss a SKU, and the import would then create a duplicate.
-async fn products(api: &Api) -> Result<Vec<Product>, Error> {
-    let first = Call::get("/v1/products").query("limit", Some("100")).query("consistent", Some("true"));
+async fn list_products(api: &Api) -> Result<Vec<Product>, Error> {
+    let list_call = Call::get("/v1/products").query("limit", Some("100")).query("consistent", Some("true"));
     let (mut products, mut after) = (Vec::new(), None::<String>);
     let mut progress = execute::Progress::new("existing products read", None);
     loop {
-        let page: List<Product> = execute::send(api, first.clone().query("after", after)).await?.json()?;
+        let page: List<Product> =
+            execute::send(api, list_call.clone().query("after", after)).await?.json()?;
         progress.advance(page.data.len());
         products.extend(page.data);
         after = page.next_cursor.filter(|_| page.has_more);

@@ -23,12 +23,12 @@ impl Summary {
     pub(super) fn print(&self) {
         let Outcome { created, updated, unchanged, failed } = &self.outcome;
         print_grouped("failed", failed.iter().map(|failure| (failure.row, format!(": {}", failure.message))));
-        let rest = format!("{unchanged} unchanged, {} invalid", self.plan.report.invalid.len());
+        let other_counts = format!("{unchanged} unchanged, {} invalid", self.plan.report.invalid.len());
         if self.dry_run {
             self.plan.products.iter().filter_map(describe).for_each(output::line);
-            output::line(format_args!("dry run: {created} to create, {updated} to update, {rest}"));
+            output::line(format_args!("dry run: {created} to create, {updated} to update, {other_counts}"));
         } else {
-            output::line(format_args!("{created} created, {updated} updated, {rest}"));
+            output::line(format_args!("{created} created, {updated} updated, {other_counts}"));
         }
     }
 }
@@ -56,7 +56,7 @@ pub(super) fn print_report(report: &Report) {
         output::note(format_args!("ignored columns: {}", escape(&report.ignored_columns.join(", "))));
     }
     for (message, rows) in &report.warnings {
-        output::note(format_args!("warning: {}: {message}", list(rows, 5)));
+        output::note(format_args!("warning: {}: {message}", format_rows(rows, 5)));
     }
     let issues = report.invalid.iter().map(|issue| {
         let column = issue.column.as_ref().map(|column| format!(", column {column:?}")).unwrap_or_default();
@@ -72,15 +72,15 @@ fn print_grouped(label: &str, messages: impl Iterator<Item = (usize, String)>) {
     let mut groups: Vec<_> = groups.into_iter().collect();
     groups.sort_by_key(|(_, rows)| rows[0]);
     for (message, rows) in groups {
-        output::note(format_args!("{label}: {}{}", list(&rows, 30), escape(&message)));
+        output::note(format_args!("{label}: {}{}", format_rows(&rows, 30), escape(&message)));
     }
 }
 
-fn list(rows: &[usize], shown: usize) -> String {
-    let numbers = rows.iter().take(shown).map(usize::to_string).collect::<Vec<_>>().join(", ");
+fn format_rows(rows: &[usize], limit: usize) -> String {
+    let numbers = rows.iter().take(limit).map(usize::to_string).collect::<Vec<_>>().join(", ");
     match rows.len() {
         1 => format!("row {numbers}"),
-        count if count <= shown => format!("rows {numbers}"),
-        count => format!("rows {numbers} and {} more", count - shown),
+        count if count <= limit => format!("rows {numbers}"),
+        count => format!("rows {numbers} and {} more", count - limit),
     }
 }

@@ -8,7 +8,7 @@ use crate::intent::Intent;
 /// Reports duplicate charges and charges without a reservation.
 pub fn violations(ledger: &[Intent]) -> Vec<String> {
     let mut charged: BTreeMap<&str, Vec<&Intent>> = BTreeMap::new();
-    for intent in ledger.iter().filter(|intent| intent.net() > 0) {
+    for intent in ledger.iter().filter(|intent| intent.net_captured() > 0) {
         charged.entry(&intent.reservation).or_default().push(intent);
     }
     let invalid =

@@ -137,11 +137,11 @@ pub async fn check_settled(
     for node in cluster.api.client.members() {
         let mut orders = Vec::new();
         for product in products {
-            let sold = records
+            let order_count = records
                 .iter()
                 .filter(|record| record.product == *product && record.order().is_some())
                 .count();
-            orders.extend(wait_for_orders(cluster, node, product, sold).await);
+            orders.extend(wait_for_orders(cluster, node, product, order_count).await);
         }
         orders_by_node.push(orders);
     }
@@ -156,10 +156,11 @@ pub async fn check_settled(
 }
 
 /// Waits until `node` lists at least `order_count` orders and none has a pending capture.
-async fn wait_for_orders(cluster: &Cluster, node: u64, product: &str, sold: usize) -> Vec<Order> {
+async fn wait_for_orders(cluster: &Cluster, node: u64, product: &str, order_count: usize) -> Vec<Order> {
     until_some("a node lists all orders with no pending capture", LIST_TIMEOUT, || async move {
         let orders = list_orders(&cluster.api, node, product).await?;
-        let is_complete = orders.len() >= sold && orders.iter().all(|order| order.capture != "pending");
+        let is_complete =
+            orders.len() >= order_count && orders.iter().all(|order| order.capture_status != "pending");
         is_complete.then_some(orders)
     })
     .await

@@ -8,15 +8,15 @@ use crate::record::{AttemptOutcome, AttemptRecord};
 
 /// Reports grants that follow a `sold_out` response. Assumes one unit per request and no released units.
 pub fn violations(records: &[AttemptRecord]) -> Vec<String> {
-    let mut first_sold_out: HashMap<&str, Instant> = HashMap::new();
+    let mut first_sold_out_at: HashMap<&str, Instant> = HashMap::new();
     for record in
         records.iter().filter(|record| record.outcome == AttemptOutcome::Refused("sold_out".to_owned()))
     {
-        let first = first_sold_out.entry(&record.product).or_insert(record.finished_at);
+        let first = first_sold_out_at.entry(&record.product).or_insert(record.finished_at);
         *first = record.finished_at.min(*first);
     }
     let late = records.iter().filter(|record| record.reservation().is_some()).filter(|record| {
-        first_sold_out.get(record.product.as_str()).is_some_and(|sold_out| record.started_at > *sold_out)
+        first_sold_out_at.get(record.product.as_str()).is_some_and(|sold_out| record.started_at > *sold_out)
     });
     late.map(|record| format!("linearizability (I9): granted after sold_out: {record:?}")).collect()
 }

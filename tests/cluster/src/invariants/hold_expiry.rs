@@ -10,14 +10,14 @@ const LATENESS_MAX: Duration = Duration::from_secs(1);
 /// the cluster the benefit of the doubt.
 #[derive(Clone, Copy, Debug)]
 pub struct ExpiryObservation {
-    pub length: Duration,
+    pub duration: Duration,
     /// Start of the reservation request. The hold was granted between this and `granted_at`.
     pub requested_at: Instant,
     pub granted_at: Instant,
     /// Start of the last poll that returned `held`.
-    pub last_held: Instant,
+    pub last_held_at: Instant,
     /// Finish of the first poll that returned `expired`.
-    pub first_expired: Instant,
+    pub first_expired_at: Instant,
     /// Time at which the shard became available again, if there was a fault.
     pub recovered_at: Option<Instant>,
 }
@@ -26,20 +26,20 @@ pub struct ExpiryObservation {
 pub fn violations(observations: &[ExpiryObservation]) -> Vec<String> {
     let mut violations = Vec::new();
     for observation in observations {
-        let earliest = observation.requested_at + observation.length - observation.length / 1_000;
-        let due = observation.granted_at + observation.length + observation.length / 1_000;
+        let earliest = observation.requested_at + observation.duration - observation.duration / 1_000;
+        let due = observation.granted_at + observation.duration + observation.duration / 1_000;
         let latest =
             observation.recovered_at.map_or(due, |recovered_at| due.max(recovered_at)) + LATENESS_MAX;
-        if observation.first_expired < earliest {
+        if observation.first_expired_at < earliest {
             violations.push(format!(
                 "hold expiry (I6): early by {:?}: {observation:?}",
-                earliest - observation.first_expired
+                earliest - observation.first_expired_at
             ));
         }
-        if observation.last_held > latest {
+        if observation.last_held_at > latest {
             violations.push(format!(
                 "hold expiry (I6): late by {:?}: {observation:?}",
-                observation.last_held - latest + LATENESS_MAX
+                observation.last_held_at - latest + LATENESS_MAX
             ));
         }
     }
@@ -54,14 +54,15 @@ mod tests {
     fn detects_early_or_late_expiry() {
         let start = Instant::now();
         let at = |ms: u64| start + Duration::from_millis(ms);
-        let observation = |last_held: u64, first_expired: u64, recovered_at: Option<u64>| ExpiryObservation {
-            length: Duration::from_secs(3),
-            requested_at: at(0),
-            granted_at: at(10),
-            last_held: at(last_held),
-            first_expired: at(first_expired),
-            recovered_at: recovered_at.map(at),
-        };
+        let observation =
+            |last_held_at: u64, first_expired_at: u64, recovered_at: Option<u64>| ExpiryObservation {
+                duration: Duration::from_secs(3),
+                requested_at: at(0),
+                granted_at: at(10),
+                last_held_at: at(last_held_at),
+                first_expired_at: at(first_expired_at),
+                recovered_at: recovered_at.map(at),
+            };
         assert!(violations(&[observation(2_990, 3_040, None)]).is_empty());
         assert!(violations(&[observation(4_900, 4_950, Some(4_000))]).is_empty());
         assert!(violations(&[observation(2_900, 2_996, None)])[0].contains("early by 1ms"));

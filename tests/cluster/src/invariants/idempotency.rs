@@ -52,14 +52,14 @@ pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
             violations.push(format!("idempotency (I7): no definite response to {record:?}"));
             continue;
         };
-        let replayed = response.replayed && response.is_success();
+        let is_replay = response.is_replay && response.is_success();
         match &record.outcome {
-            AttemptOutcome::Granted { reservation } if !replayed || response.text("id") != reservation => {
+            AttemptOutcome::Granted { reservation } if !is_replay || response.text("id") != reservation => {
                 violations.push(format!(
                     "idempotency (I7): granted as {record:?}, but the resend returned {response:?}"
                 ));
             }
-            AttemptOutcome::Refused(_) if replayed => {
+            AttemptOutcome::Refused(_) if is_replay => {
                 violations.push(format!(
                     "idempotency (I7): delayed duplicate: refused as {record:?}, but the resend returned {response:?}"
                 ));
@@ -92,8 +92,8 @@ mod tests {
     use super::*;
     use crate::record::{HoldState, granted, test_record};
 
-    fn violation_count(outcome: AttemptOutcome, status: u16, id: &str, replayed: bool) -> usize {
-        let response = ApiResponse { node: 1, status, replayed, body: json!({"id": id}) };
+    fn violation_count(outcome: AttemptOutcome, status: u16, id: &str, is_replay: bool) -> usize {
+        let response = ApiResponse { node: 1, status, is_replay, body: json!({"id": id}) };
         violations(&[ResentAttempt {
             record: test_record("b", outcome, HoldState::Held),
             response: Some(response),

@@ -12,7 +12,7 @@ use crate::order::Order;
 /// Compares the provider's ledger with the orders.
 pub fn violations(ledger: &[Intent], orders: &[Order]) -> Vec<String> {
     let by_payment: HashMap<&str, &Order> =
-        orders.iter().map(|order| (order.payment.as_str(), order)).collect();
+        orders.iter().map(|order| (order.payment_id.as_str(), order)).collect();
     let by_id: HashMap<&str, &Intent> = ledger.iter().map(|intent| (intent.id.as_str(), intent)).collect();
     let mut violations = Vec::new();
     if by_payment.len() != orders.len() {
@@ -22,12 +22,12 @@ pub fn violations(ledger: &[Intent], orders: &[Order]) -> Vec<String> {
         if intent.is_uncaptured() {
             violations.push(format!("charges and orders (I5): uncaptured authorization: {intent:?}"));
         }
-        if intent.net() > 0 && !by_payment.contains_key(intent.id.as_str()) {
+        if intent.net_captured() > 0 && !by_payment.contains_key(intent.id.as_str()) {
             violations.push(format!("charges and orders (I5): charge without an order: {intent:?}"));
         }
     }
     for order in orders {
-        let intent = by_id.get(order.payment.as_str());
+        let intent = by_id.get(order.payment_id.as_str());
         if !intent.is_some_and(|intent| is_paid_by(order, intent)) {
             violations.push(format!(
                 "charges and orders (I5): order does not match its charge: {order:?}, {intent:?}"
@@ -39,7 +39,9 @@ pub fn violations(ledger: &[Intent], orders: &[Order]) -> Vec<String> {
 
 fn is_paid_by(order: &Order, intent: &Intent) -> bool {
     if order.status == "cancelled" {
-        return order.capture == "failed" && order.reservation == intent.reservation && intent.net() == 0;
+        return order.capture_status == "failed"
+            && order.reservation == intent.reservation
+            && intent.net_captured() == 0;
     }
     let status = match order.refunded {
         0 => "confirmed",
@@ -47,7 +49,7 @@ fn is_paid_by(order: &Order, intent: &Intent) -> bool {
         _ => "refunded",
     };
     order.reservation == intent.reservation
-        && (order.capture.as_str(), order.status.as_str()) == ("captured", status)
+        && (order.capture_status.as_str(), order.status.as_str()) == ("captured", status)
         && (order.amount, order.refunded) == (intent.captured, intent.refunded)
 }
 
@@ -62,11 +64,11 @@ mod tests {
         Order {
             id: format!("order-{reservation}"),
             reservation: reservation.to_owned(),
-            payment: format!("pi-{reservation}"),
+            payment_id: format!("pi-{reservation}"),
             amount: 10,
             refunded,
             status: status.to_owned(),
-            capture: capture.to_owned(),
+            capture_status: capture.to_owned(),
             created_at: std::time::SystemTime::UNIX_EPOCH,
         }
     }

@@ -25,15 +25,15 @@ pub struct PaymentTiming {
     pub ordered_at: Option<SystemTime>,
     /// Start of the last poll at which the payment could still be authorized. `last_paying_at` is the start
     /// of the last poll that returned `paying`.
-    pub last_payable: Option<SystemTime>,
-    pub last_paying: Option<SystemTime>,
+    pub last_payable_at: Option<SystemTime>,
+    pub last_paying_at: Option<SystemTime>,
 }
 
 /// Reports payments that missed a deadline, or whose deadline exceeds the payment window.
 pub fn violations(timings: &[PaymentTiming]) -> Vec<String> {
     let mut violations = Vec::new();
     for timing in timings {
-        let is_after = |time: Option<SystemTime>, end: SystemTime| time.is_some_and(|at| at > end);
+        let is_after = |time: Option<SystemTime>, deadline: SystemTime| time.is_some_and(|at| at > deadline);
         if timing.intent_created_at.is_some_and(|intent_created_at| {
             timing.pay_by > intent_created_at + PAYMENT_WINDOW + Duration::from_secs(1)
         }) {
@@ -43,10 +43,10 @@ pub fn violations(timings: &[PaymentTiming]) -> Vec<String> {
         if is_after(timing.ordered_at, timing.pay_by) {
             violations.push(format!("deadlines (I6): order created after the payment deadline: {timing:?}"));
         }
-        if is_after(timing.last_payable, timing.pay_by + VISIBILITY_DELAY_MAX) {
+        if is_after(timing.last_payable_at, timing.pay_by + VISIBILITY_DELAY_MAX) {
             violations.push(format!("deadlines (I6): still payable after the payment deadline: {timing:?}"));
         }
-        if is_after(timing.last_paying, timing.release_by + VISIBILITY_DELAY_MAX) {
+        if is_after(timing.last_paying_at, timing.release_by + VISIBILITY_DELAY_MAX) {
             violations.push(format!("deadlines (I6): still paying after the release deadline: {timing:?}"));
         }
     }
@@ -66,22 +66,22 @@ mod tests {
             release_by: at(200),
             intent_created_at: Some(at(10)),
             ordered_at: Some(at(130)),
-            last_payable: Some(at(136)),
-            last_paying: Some(at(206)),
+            last_payable_at: Some(at(136)),
+            last_paying_at: Some(at(206)),
         };
         let count = |timing: PaymentTiming| violations(&[timing]).len();
         assert_eq!(count(valid.clone()), 0);
         let unobserved = PaymentTiming {
             intent_created_at: None,
             ordered_at: None,
-            last_payable: None,
-            last_paying: None,
+            last_payable_at: None,
+            last_paying_at: None,
             ..valid.clone()
         };
         assert_eq!(count(unobserved), 0);
         assert_eq!(count(PaymentTiming { intent_created_at: Some(at(8)), ..valid.clone() }), 1);
         assert_eq!(count(PaymentTiming { ordered_at: Some(at(131)), ..valid.clone() }), 1);
-        assert_eq!(count(PaymentTiming { last_payable: Some(at(137)), ..valid.clone() }), 1);
-        assert_eq!(count(PaymentTiming { last_paying: Some(at(207)), ..valid }), 1);
+        assert_eq!(count(PaymentTiming { last_payable_at: Some(at(137)), ..valid.clone() }), 1);
+        assert_eq!(count(PaymentTiming { last_paying_at: Some(at(207)), ..valid }), 1);
     }
 }

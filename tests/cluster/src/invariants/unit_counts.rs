@@ -39,15 +39,16 @@ pub async fn unacknowledged_reservations(
     records: &[AttemptRecord],
 ) -> Vec<String> {
     let path = format!("/v1/products/{product}/reservations?limit=100");
-    let listed = api.client.send(node, &ApiRequest::get(path).admin()).await;
-    let Ok(page) = listed else { return Vec::new() };
+    let response = api.client.send(node, &ApiRequest::get(path).admin()).await;
+    let Ok(page) = response else { return Vec::new() };
     let known: BTreeSet<&str> = records.iter().filter_map(AttemptRecord::reservation).collect();
     let listed = page.body["data"].as_array().cloned().unwrap_or_default();
-    let unknown = listed.iter().filter(|listed| listed["id"].as_str().is_some_and(|id| !known.contains(id)));
+    let unknown =
+        listed.iter().filter(|reservation| reservation["id"].as_str().is_some_and(|id| !known.contains(id)));
     unknown
-        .map(|listed| {
-            let record = records.iter().find(|record| listed["buyer_id"] == *record.buyer);
-            format!("unacknowledged reservation {listed}; its buyer's record: {record:?}")
+        .map(|reservation| {
+            let record = records.iter().find(|record| reservation["buyer_id"] == *record.buyer);
+            format!("unacknowledged reservation {reservation}; its buyer's record: {record:?}")
         })
         .collect()
 }

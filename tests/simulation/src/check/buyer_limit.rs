@@ -75,7 +75,7 @@ impl BuyerLimitCheck {
     pub(super) fn violations(&mut self, products: &[ProductView]) -> Vec<String> {
         let touched = std::mem::take(&mut self.touched);
         let violations = touched.into_iter().filter_map(|(product, buyer)| {
-            let limit = products.iter().find(|view| view.id == product)?.description.max_per_buyer;
+            let limit = products.iter().find(|view| view.id == product)?.terms.max_per_buyer;
             let units = *self.units_of(&product, &buyer)?.latest()?;
             (units > u64::from(limit)).then(|| {
                 format!("buyer limit (I12): {buyer} has {units} units of {product}, but the limit is {limit}")
@@ -115,16 +115,16 @@ mod tests {
             pay_by: None,
             payment: None,
         };
-        Event { sequence: 1, at: LogTime(1), payload: EventPayload::Reservation(Box::new(view)) }
+        Event { sequence: 1, occurred_at: LogTime(1), payload: EventPayload::Reservation(Box::new(view)) }
     }
 
     #[test]
     fn detects_exceeded_limit_and_ignores_released_units() {
         let mut put = SimCatalog::random(&SimRng::new(1), 1, false).products[0].put.clone();
-        put.description.max_per_buyer = 3;
+        put.terms.max_per_buyer = 3;
         let product = ProductView {
             id: put.product,
-            description: put.description,
+            terms: put.terms,
             details: Default::default(),
             revision: 1,
             status: engine::ProductStatus::Open,

@@ -14,7 +14,7 @@ use super::fairness::FairnessCheck;
 use super::inventory::InventoryCheck;
 use super::payments::PaymentCheck;
 use super::reference::ReferenceShard;
-use crate::clock::{EPOCH, SimClock};
+use crate::clock::{EPOCH_MS, SimClock};
 use crate::timeline::RunTimeline;
 
 /// Maximum number of violations kept. The first ones are the most informative.
@@ -118,13 +118,13 @@ impl InvariantChecker {
             Ok(None) => {}
             Ok(Some(effects)) => {
                 self.timeline.increment("entries with commands");
-                let lag_ms = i128::from(EPOCH + now) - i128::from(effects.batch.now.0);
+                let lag_ms = i128::from(EPOCH_MS + now) - i128::from(effects.batch.now.0);
                 self.timeline.log(format_args!(
                     "shard {shard} {log_id}, log time lag {lag_ms} ms: {}",
                     OutcomeSummary(&effects.outcomes)
                 ));
                 let inventory = self.inventory.get_mut(&shard).expect("every shard has an inventory check");
-                violations.extend(inventory.violations(&effects.events, &effects.touched));
+                violations.extend(inventory.violations(&effects.events, &effects.changed_products));
                 violations.extend(self.fairness.violations(shard, &effects));
                 violations.extend(self.expiry.violations(now, &effects.events));
                 self.payments.on_events(&effects.events);

@@ -30,7 +30,7 @@ pub(crate) struct ExpiryCheck {
     /// When each reservation last returned to `Held` after a failed payment.
     resumed_at: BTreeMap<ReservationId, u64>,
     /// Largest message delay that a fault has allowed so far, in milliseconds.
-    pub(crate) max_delay: u64,
+    pub(crate) max_delay_ms: u64,
     /// Start of the current fault-free period, or `None` during a fault.
     pub(crate) healthy_since: Option<u64>,
     /// Number of holds that were checked for lateness.
@@ -70,7 +70,7 @@ impl ExpiryCheck {
         let duration = view.expires_at.since(view.created_at).0;
         let slack = duration / 1_000 + ROUNDING_MS;
         let (id, elapsed) = (view.id, now - requested_at);
-        if elapsed + slack + 2 * self.max_delay < duration {
+        if elapsed + slack + 2 * self.max_delay_ms < duration {
             return Some(format!(
                 "hold expiry (I6): hold {id} of {duration} ms expired early, {elapsed} ms after it was \
                  requested"

@@ -7,7 +7,7 @@ use engine::{Outcome, ProductId, ReservationId, ShardId};
 use node::shard::request::{LeaderTerm, Request};
 
 use super::reference::EntryEffects;
-use super::write_id::{attempt_of_command, attempt_of_op};
+use super::write_id::{reserve_of_command, reserve_of_op};
 
 /// The arrival order of reservation requests at each leader, and the position of the last one granted per
 /// product.
@@ -27,7 +27,7 @@ impl FairnessCheck {
         requests: impl Iterator<Item = &'a Request>,
     ) {
         for request in requests.filter(|request| request.leader_term.node == node) {
-            if let Some(reserve) = attempt_of_op(&request.op) {
+            if let Some(reserve) = reserve_of_op(&request.op) {
                 self.arrival_count += 1;
                 let key = (shard, request.leader_term, reserve.reservation);
                 self.arrivals.entry(key).or_default().push(self.arrival_count);
@@ -40,7 +40,7 @@ impl FairnessCheck {
         let leader_term = LeaderTerm::from(effects.leader);
         let mut violations = Vec::new();
         for (proposal, outcome) in effects.batch.proposals.iter().zip(&effects.outcomes) {
-            let (Some(reserve), Outcome::Done(_)) = (attempt_of_command(&proposal.command), outcome) else {
+            let (Some(reserve), Outcome::Done(_)) = (reserve_of_command(&proposal.command), outcome) else {
                 continue;
             };
             let arrivals = self.arrivals.get(&(shard, leader_term, reserve.reservation));
@@ -51,9 +51,10 @@ impl FairnessCheck {
                 ));
                 continue;
             };
-            let last = self.last_granted.entry((shard, leader_term, reserve.product.clone())).or_default();
-            match arrivals.iter().find(|arrival| **arrival > *last) {
-                Some(arrival) => *last = *arrival,
+            let last_granted =
+                self.last_granted.entry((shard, leader_term, reserve.product.clone())).or_default();
+            match arrivals.iter().find(|arrival| **arrival > *last_granted) {
+                Some(arrival) => *last_granted = *arrival,
                 None => violations.push(format!(
                     "fairness (I11): {} of {} was granted after an attempt that arrived later, in \
                      {leader_term:?}",

@@ -8,7 +8,7 @@ use node::shard::request::ShardOp;
 
 use super::checker::InvariantChecker;
 use super::op_record::OpRecord;
-use super::write_id::attempt_of_op;
+use super::write_id::reserve_of_op;
 use super::{idempotency, linearizability};
 use crate::clock::SimClock;
 use crate::machine::ClientResult;
@@ -34,7 +34,7 @@ impl History {
     /// Records that a client sent `op` and returns the record's id.
     pub(crate) fn record_invocation(&self, shard: ShardId, op: &ShardOp) -> usize {
         let now = self.clock.now();
-        if let Some(reserve) = attempt_of_op(op) {
+        if let Some(reserve) = reserve_of_op(op) {
             self.checker.borrow_mut().expiry.on_request(reserve.reservation, now);
         }
         let mut records = self.records.borrow_mut();

@@ -12,7 +12,7 @@ use node::shard::request::ShardOp;
 
 use super::checker::InvariantChecker;
 use super::op_record::OpRecord;
-use super::write_id::{WriteId, attempt_of_op};
+use super::write_id::{WriteId, reserve_of_op};
 use crate::machine::ClientResult;
 
 /// Returns the violations of each idempotency key, and of the requests reported as not executed.
@@ -32,7 +32,7 @@ pub(super) fn violations(records: &[OpRecord], checker: &InvariantChecker) -> Ve
             .collect::<Vec<_>>()
     };
     let is_applied = |shard, write: &WriteId| checker.reference(shard).writes.contains_key(write);
-    by_scope.iter().flat_map(check_key).chain(find_applied_writes(records, is_applied)).collect()
+    by_scope.iter().flat_map(check_key).chain(wrongly_applied_writes(records, is_applied)).collect()
 }
 
 fn violations_for_key(records: &[&OpRecord], writes: &BTreeMap<WriteId, u64>) -> Vec<String> {
@@ -52,7 +52,7 @@ fn violations_for_key(records: &[&OpRecord], writes: &BTreeMap<WriteId, u64>) ->
     for granted in granted {
         violations.extend(records.iter().filter_map(|record| check_against_granted(record, granted)));
     }
-    let bodies: BTreeSet<String> = records.iter().map(|record| body(record)).collect();
+    let bodies: BTreeSet<String> = records.iter().map(|record| describe_body(record)).collect();
     if bodies.len() == 1 && records.iter().any(|record| record.refusal() == Some(&Refusal::KeyReused)) {
         violations.push(format!("was refused as reused, but all its requests had the same body: {bodies:?}"));
     }
@@ -61,13 +61,13 @@ fn violations_for_key(records: &[&OpRecord], writes: &BTreeMap<WriteId, u64>) ->
 
 /// Checks a request against the granted request with the same key.
 fn check_against_granted(record: &OpRecord, granted: &OpRecord) -> Option<String> {
-    let is_same_body = body(record) == body(granted);
+    let is_same_body = describe_body(record) == describe_body(granted);
     if !is_same_body && record.acknowledged_write().is_some() {
         return Some(format!(
             "acknowledged {:?} for request {}, but was granted for request {}",
             record.acknowledged_write(),
-            body(record),
-            body(granted)
+            describe_body(record),
+            describe_body(granted)
         ));
     }
     let refusal = record.refusal().filter(|refusal| **refusal != Refusal::KeyReused)?;
@@ -81,7 +81,7 @@ fn check_against_granted(record: &OpRecord, granted: &OpRecord) -> Option<String
 }
 
 /// Describes the request's body, without the ids that differ between retries.
-fn body(record: &OpRecord) -> String {
+fn describe_body(record: &OpRecord) -> String {
     match &record.op {
         ShardOp::Command(Command::AdjustStock(adjust), _) => {
             format!("{} of {}", adjust.delta, adjust.product)
@@ -94,13 +94,16 @@ fn body(record: &OpRecord) -> String {
             let reserve = &purchase.reserve;
             format!("{} of {} by {:?}", reserve.quantity, reserve.product, purchase.params)
         }
-        op => attempt_of_op(op)
+        op => reserve_of_op(op)
             .map_or_else(String::new, |reserve| format!("{} of {}", reserve.quantity, reserve.product)),
     }
 }
 
 /// Reports the writes that were applied although every request for them was reported as not executed.
-fn find_applied_writes(records: &[OpRecord], is_applied: impl Fn(ShardId, &WriteId) -> bool) -> Vec<String> {
+fn wrongly_applied_writes(
+    records: &[OpRecord],
+    is_applied: impl Fn(ShardId, &WriteId) -> bool,
+) -> Vec<String> {
     let mut by_write: BTreeMap<(ShardId, WriteId), Vec<&OpRecord>> = BTreeMap::new();
     for record in records {
         if let Some(write) = record.intended_write() {
@@ -141,9 +144,9 @@ mod tests {
     #[test]
     fn detects_applied_write_reported_as_not_executed() {
         let all_not_executed = [failed_with(SubmitError::Unavailable), failed_with(SubmitError::Overloaded)];
-        assert_eq!(find_applied_writes(&all_not_executed, |_, _| true).len(), 1);
-        assert!(find_applied_writes(&all_not_executed, |_, _| false).is_empty());
+        assert_eq!(wrongly_applied_writes(&all_not_executed, |_, _| true).len(), 1);
+        assert!(wrongly_applied_writes(&all_not_executed, |_, _| false).is_empty());
         let one_unknown = [failed_with(SubmitError::Unavailable), failed_with(SubmitError::OutcomeUnknown)];
-        assert!(find_applied_writes(&one_unknown, |_, _| true).is_empty());
+        assert!(wrongly_applied_writes(&one_unknown, |_, _| true).is_empty());
     }
 }

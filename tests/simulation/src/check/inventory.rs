@@ -25,7 +25,7 @@ struct UnitCounts {
 
 impl InventoryCheck {
     /// Processes `events`, then checks the stock of `changed_products`.
-    pub(crate) fn violations(&mut self, events: &[Event], touched: &[ProductView]) -> Vec<String> {
+    pub(crate) fn violations(&mut self, events: &[Event], changed_products: &[ProductView]) -> Vec<String> {
         let mut violations = Vec::new();
         for event in events {
             match &event.payload {
@@ -35,7 +35,7 @@ impl InventoryCheck {
                 EventPayload::Product(_) | EventPayload::Adjustment(_) => {}
             }
         }
-        violations.extend(touched.iter().filter_map(|view| self.check_product(view)));
+        violations.extend(changed_products.iter().filter_map(|view| self.check_product(view)));
         violations
     }
 

@@ -19,7 +19,7 @@ use super::checker::InvariantChecker;
 use super::op_record::OpRecord;
 use super::reference::ReferenceShard;
 use super::versions::Versions;
-use super::write_id::attempt_of_op;
+use super::write_id::reserve_of_op;
 
 /// The constraint that an operation's result places on its position in the log.
 enum Observation<'a> {
@@ -81,7 +81,7 @@ fn linearization_index(
     from: u64,
     to: u64,
 ) -> Result<Option<u64>, String> {
-    let found = match observation(reference, record) {
+    let matching_index = match observation(reference, record) {
         Observation::Unchecked => return Ok(None),
         // No lower bound: a replayed response refers to the write of an earlier request with the same key.
         Observation::Write(index) => (index <= to).then_some(index),
@@ -111,7 +111,7 @@ fn linearization_index(
     // intermediate state that has no log index.
     let refused_at =
         record.refusal().and(record.reservation()).and_then(|id| reference.first_refusal_index(id, from, to));
-    let index = found.into_iter().chain(refused_at).min();
+    let index = matching_index.into_iter().chain(refused_at).min();
     index.map(Some).ok_or_else(|| format!("{:?} returned {:?}", record.op, record.result))
 }
 
@@ -132,7 +132,7 @@ fn observation<'a>(reference: &ReferenceShard, record: &'a OpRecord) -> Observat
         _ => {}
     }
     let Some(refusal) = record.refusal() else { return Observation::Unchecked };
-    match (refusal, attempt_of_op(&record.op)) {
+    match (refusal, reserve_of_op(&record.op)) {
         (Refusal::SoldOut { .. }, Some(reserve)) => Observation::SoldOut(&reserve.product, reserve.quantity),
         (Refusal::LimitReached { limit, in_group: false, .. }, Some(reserve)) => {
             Observation::LimitReached(reserve, *limit)
@@ -153,7 +153,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
     let product = |id| reference.stocks.get(id).and_then(Versions::created_at);
     let reservation = |id| reference.reservations.get(id).and_then(Versions::created_at);
     let order = |id| reference.orders.get(id).copied();
-    if let Some(reserve) = attempt_of_op(op) {
+    if let Some(reserve) = reserve_of_op(op) {
         return Some(product(&reserve.product));
     }
     match op {
@@ -197,7 +197,7 @@ mod tests {
             quantity,
             metadata: Default::default(),
             reference: None,
-            purchase: false,
+            order_immediately: false,
         })
     }
 
@@ -206,7 +206,7 @@ mod tests {
     fn sample_shard() -> (ReferenceShard, ProductId) {
         let catalog = SimCatalog::random(&SimRng::new(1), 1, false);
         let mut put = catalog.products[0].put.clone();
-        (put.description.stock, put.description.max_per_buyer) = (9, 2);
+        (put.terms.stock, put.terms.max_per_buyer) = (9, 2);
         let product = put.product.clone();
         let buyer = Some("ann".parse().expect("valid buyer id"));
         let commands = [
@@ -241,11 +241,11 @@ mod tests {
         let read = refused(ShardOp::Query(Query::Product(product)), Refusal::NotFound);
         assert_eq!(linearization_index(&reference, &read, 1, 4), Ok(Some(1)));
         assert!(linearization_index(&reference, &read, 2, 4).is_err());
-        let never = refused(
+        let unknown_product = refused(
             ShardOp::Query(Query::Product("no.such".parse().expect("valid product id"))),
             Refusal::NotFound,
         );
-        assert_eq!(linearization_index(&reference, &never, 4, 4), Ok(Some(4)));
+        assert_eq!(linearization_index(&reference, &unknown_product, 4, 4), Ok(Some(4)));
     }
 
     #[test]

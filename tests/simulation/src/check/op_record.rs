@@ -3,7 +3,7 @@
 use engine::{Command, CommandResult, IdempotencyScope, Refusal, ReservationId, ShardId, ShardResponse};
 use node::shard::request::ShardOp;
 
-use super::write_id::{WriteId, attempt_of_op};
+use super::write_id::{WriteId, reserve_of_op};
 use crate::machine::ClientResult;
 
 /// One transmission of an operation. Each retry has its own record.
@@ -42,7 +42,7 @@ impl OpRecord {
 
     /// Returns the id of the reservation that this request would create.
     pub(crate) fn reservation(&self) -> Option<ReservationId> {
-        attempt_of_op(&self.op).map(|reserve| reserve.reservation)
+        reserve_of_op(&self.op).map(|reserve| reserve.reservation)
     }
 
     pub(crate) fn refusal(&self) -> Option<&Refusal> {

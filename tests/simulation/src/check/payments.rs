@@ -78,8 +78,8 @@ pub(crate) fn duplicate_charges(ledger: &Audit) -> Vec<String> {
 /// Returns whether the ledger has no uncaptured authorizations and no pending refunds.
 pub(crate) fn is_settled(ledger: &Audit) -> bool {
     intents(ledger).all(|intent| {
-        let pending = intent.refunds.iter().any(|refund| refund.status == RefundStatus::Pending);
-        intent.status != IntentStatus::RequiresCapture && !pending
+        let has_pending_refund = intent.refunds.iter().any(|refund| refund.status == RefundStatus::Pending);
+        intent.status != IntentStatus::RequiresCapture && !has_pending_refund
     })
 }
 

@@ -8,7 +8,7 @@ use raft::types::{LeaderId, LogId};
 
 use super::buyer_limit::BuyerLimitCheck;
 use super::versions::Versions;
-use super::write_id::{WriteId, attempt_of_command};
+use super::write_id::{WriteId, reserve_of_command};
 
 /// A log entry as it was first applied by any replica.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub(crate) struct ReferenceEntry {
 
 /// The log index and outcome of a reservation request.
 #[derive(Clone, Debug)]
-pub(crate) struct AttemptRecord {
+pub(crate) struct LoggedRequest {
     pub(crate) index: u64,
     pub(crate) outcome: Outcome,
 }
@@ -33,7 +33,7 @@ pub(crate) struct ReferenceShard {
     state: Shard,
     entries: BTreeMap<u64, ReferenceEntry>,
     /// Logged reservation requests by reservation id. An id has several if it was sent more than once.
-    pub(crate) attempts: BTreeMap<ReservationId, Vec<AttemptRecord>>,
+    pub(crate) reserve_requests: BTreeMap<ReservationId, Vec<LoggedRequest>>,
     /// The log index of each write that can be acknowledged to a client.
     pub(crate) writes: BTreeMap<WriteId, u64>,
     pub(crate) stocks: BTreeMap<ProductId, Versions<Stock>>,
@@ -50,7 +50,7 @@ pub(crate) struct EntryEffects<'a> {
     pub(crate) batch: &'a Batch,
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) events: Vec<Event>,
-    pub(crate) touched: Vec<ProductView>,
+    pub(crate) changed_products: Vec<ProductView>,
     /// Violations of the per-buyer limit.
     pub(crate) limit_violations: Vec<String>,
 }
@@ -60,7 +60,7 @@ impl ReferenceShard {
         ReferenceShard {
             state: Shard::new(shard),
             entries: BTreeMap::new(),
-            attempts: BTreeMap::new(),
+            reserve_requests: BTreeMap::new(),
             writes: BTreeMap::new(),
             stocks: BTreeMap::new(),
             reservations: BTreeMap::new(),
@@ -88,9 +88,9 @@ impl ReferenceShard {
     /// Returns the first index in `from..=to` at which the state machine refused the request for
     /// `reservation`.
     pub(crate) fn first_refusal_index(&self, reservation: ReservationId, from: u64, to: u64) -> Option<u64> {
-        let attempts = self.attempts.get(&reservation)?.iter();
-        let mut refusals = attempts.filter(|attempt| matches!(attempt.outcome, Outcome::Refused(_)));
-        refusals.find(|attempt| (from..=to).contains(&attempt.index)).map(|attempt| attempt.index)
+        let requests = self.reserve_requests.get(&reservation)?.iter();
+        let mut refusals = requests.filter(|request| matches!(request.outcome, Outcome::Refused(_)));
+        refusals.find(|request| (from..=to).contains(&request.index)).map(|request| request.index)
     }
 
     pub(crate) fn entry(&self, index: u64) -> Option<&ReferenceEntry> {
@@ -115,10 +115,12 @@ impl ReferenceShard {
                 "conflicting entries at one index: {first} was applied first, then {log_id}"
             ));
         }
-        if let Some((last, _)) = self.entries.last_key_value()
-            && last + 1 != index
+        if let Some((last_index, _)) = self.entries.last_key_value()
+            && last_index + 1 != index
         {
-            return Err(format!("{log_id} was applied, but no replica has applied the entry after {last}"));
+            return Err(format!(
+                "{log_id} was applied, but no replica has applied the entry after {last_index}"
+            ));
         }
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
         if let Some(batch) = batch {
@@ -129,12 +131,19 @@ impl ReferenceShard {
         let entry =
             ReferenceEntry { log_id, applied_at: now, hash: self.state.hash(), batch: batch.cloned() };
         self.entries.insert(index, entry);
-        let touched = self.state.take_changed_products();
-        self.record_effects(index, batch, &outcomes, &events, &touched);
-        let limit_violations = self.buyer_limits.violations(&touched);
+        let changed_products = self.state.take_changed_products();
+        self.record_effects(index, batch, &outcomes, &events, &changed_products);
+        let limit_violations = self.buyer_limits.violations(&changed_products);
         let batch = self.entries.get(&index).and_then(|entry| entry.batch.as_ref());
         let leader = log_id.leader_id;
-        Ok(batch.map(|batch| EntryEffects { leader, batch, outcomes, events, touched, limit_violations }))
+        Ok(batch.map(|batch| EntryEffects {
+            leader,
+            batch,
+            outcomes,
+            events,
+            changed_products,
+            limit_violations,
+        }))
     }
 
     fn record_effects(
@@ -143,13 +152,13 @@ impl ReferenceShard {
         batch: Option<&Batch>,
         outcomes: &[Outcome],
         events: &[Event],
-        touched: &[ProductView],
+        changed_products: &[ProductView],
     ) {
         let proposals = batch.into_iter().flat_map(|batch| &batch.proposals);
         for (proposal, outcome) in proposals.zip(outcomes) {
-            if let Some(reserve) = attempt_of_command(&proposal.command) {
-                let record = AttemptRecord { index, outcome: outcome.clone() };
-                self.attempts.entry(reserve.reservation).or_default().push(record);
+            if let Some(reserve) = reserve_of_command(&proposal.command) {
+                let record = LoggedRequest { index, outcome: outcome.clone() };
+                self.reserve_requests.entry(reserve.reservation).or_default().push(record);
             }
             if let Outcome::Done(done) = outcome
                 && let Some(write) = WriteId::from_outcome(&proposal.command, done)
@@ -157,7 +166,7 @@ impl ReferenceShard {
                 self.writes.entry(write).or_insert(index);
             }
         }
-        for view in touched {
+        for view in changed_products {
             self.stocks.entry(view.id.clone()).or_default().push(index, view.stock);
         }
         for event in events {

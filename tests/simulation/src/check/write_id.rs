@@ -19,7 +19,7 @@ pub(crate) enum WriteId {
 impl WriteId {
     /// Returns the write that a successfully applied command made.
     pub(super) fn from_outcome(command: &Command, done: &Done) -> Option<WriteId> {
-        if let Some(reserve) = attempt_of_command(command) {
+        if let Some(reserve) = reserve_of_command(command) {
             return Some(WriteId::Reserved(reserve.reservation));
         }
         match done {
@@ -56,7 +56,7 @@ impl WriteId {
 }
 
 /// Returns the reservation that `command` requests, if any.
-pub(super) fn attempt_of_command(command: &Command) -> Option<&Reserve> {
+pub(super) fn reserve_of_command(command: &Command) -> Option<&Reserve> {
     match command {
         Command::Reserve(reserve) => Some(reserve),
         Command::Purchase(purchase) => Some(&purchase.reserve),
@@ -65,9 +65,9 @@ pub(super) fn attempt_of_command(command: &Command) -> Option<&Reserve> {
 }
 
 /// Returns the reservation that `op` requests, if any.
-pub(super) fn attempt_of_op<K>(op: &ShardOp<K>) -> Option<&Reserve> {
+pub(super) fn reserve_of_op<K>(op: &ShardOp<K>) -> Option<&Reserve> {
     match op {
-        ShardOp::Command(command, _) => attempt_of_command(command),
+        ShardOp::Command(command, _) => reserve_of_command(command),
         ShardOp::Query(_) => None,
     }
 }

@@ -20,7 +20,7 @@ pub(super) async fn run(client: SimClient, number: u64) {
     let buyer = Buyer { id: format!("b{number}").parse().expect("valid buyer id"), client };
     buyer.client.pause(0, 500).await;
     let mut purchases = 0;
-    while buyer.client.is_open() {
+    while buyer.client.may_start_work() {
         if buyer.client.env.catalog.is_created.get() {
             purchases += 1;
             buyer.try_purchase(purchases).await;
@@ -53,8 +53,8 @@ impl Buyer {
         let Some(view) = self.reserve(product, number).await else { return };
         let reservation = view.id;
         if let Some(payer) = self.payer(product) {
-            let may_pay = view.status == ReservationStatus::Held || payer.await_outcome(reservation).await;
-            if may_pay && self.client.rng.percent(80) {
+            let can_pay = view.status == ReservationStatus::Held || payer.await_decline(reservation).await;
+            if can_pay && self.client.rng.percent(80) {
                 return payer.pay(reservation).await;
             }
         }
@@ -81,8 +81,9 @@ impl Buyer {
         let scope = has_key.then_some(scope);
         // Some requests reserve and pay in one step.
         let params = self.payer(product).filter(|_| rng.percent(30)).map(|payer| payer.payment_params());
-        let build_op =
-            |quantity| ShardOp::Command(self.attempt(product, quantity, params.as_ref()), scope.clone());
+        let build_op = |quantity| {
+            ShardOp::Command(self.reserve_command(product, quantity, params.as_ref()), scope.clone())
+        };
         let result = if scope.is_none() {
             match self.send_with_reads(product, &build_op(quantity)).await {
                 ClientResult::Definite(result) => result,
@@ -132,7 +133,12 @@ impl Buyer {
         Some(Payer { client: &self.client, provider, buyer: &self.id, shard: product.shard })
     }
 
-    fn attempt(&self, product: &SimProduct, quantity: u32, params: Option<&PaymentParams>) -> Command {
+    fn reserve_command(
+        &self,
+        product: &SimProduct,
+        quantity: u32,
+        params: Option<&PaymentParams>,
+    ) -> Command {
         let (millis, random) = (self.client.unix_millis(), self.client.rng.next_u64());
         // Derived from the quantity, so that every retry has the same body.
         let address = (quantity == 3).then(|| ("address".to_owned(), self.id.to_string()));
@@ -146,7 +152,7 @@ impl Buyer {
                 Metadata::new(address.into_iter().collect()).expect("one short entry is valid metadata"),
             ),
             reference: None,
-            purchase: false,
+            order_immediately: false,
         };
         match params {
             Some(params) => Command::Purchase(Box::new(Purchase { reserve, params: params.clone() })),

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ops::RangeInclusive;
 
 use engine::command::PutProduct;
-use engine::{Description, LogDuration, LogTime, Money, PaymentMode, ProductId, ShardId};
+use engine::{LogDuration, LogTime, Money, PaymentMode, ProductId, SaleTerms, ShardId};
 
 use crate::rng::SimRng;
 
@@ -18,7 +18,7 @@ pub(crate) struct SimProduct {
 
 impl SimProduct {
     pub(crate) fn uses_provider(&self) -> bool {
-        self.put.description.payment == PaymentMode::Provider
+        self.put.terms.payment == PaymentMode::Provider
     }
 }
 
@@ -45,7 +45,7 @@ impl SimCatalog {
 fn random_product(number: u64, rng: &SimRng, shards: u16, has_provider: bool) -> SimProduct {
     let id: ProductId = format!("thing{number}.a").parse().expect("valid product id");
     let stock = if rng.percent(60) { rng.in_range(1..=12) } else { rng.in_range(50..=400) };
-    let description = Description {
+    let terms = SaleTerms {
         name: "A thing".parse().expect("valid name"),
         price: price(),
         stock,
@@ -58,7 +58,7 @@ fn random_product(number: u64, rng: &SimRng, shards: u16, has_provider: bool) ->
         lanes: 1,
     };
     let shard = id.shard(shards);
-    let put = PutProduct { product: id.clone(), description, if_revision: None };
+    let put = PutProduct { product: id.clone(), terms, if_revision: None };
     SimProduct { id, shard, put }
 }
 

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::catalog::SimCatalog;
 use crate::check::History;
-use crate::clock::{EPOCH, SimClock};
+use crate::clock::{EPOCH_MS, SimClock};
 use crate::machine::{ClientLink, ClientResult};
 use crate::provider::SimProvider;
 use crate::rng::SimRng;
@@ -30,7 +30,7 @@ pub(crate) struct ClientEnv {
     pub(crate) provider: Option<Rc<SimProvider>>,
     /// Orders paid through the provider, which the operator may refund.
     pub(crate) orders: RefCell<Vec<OrderId>>,
-    pub(crate) is_open: Cell<bool>,
+    pub(crate) may_start_work: Cell<bool>,
 }
 
 /// The request and retry logic of one simulated client.
@@ -40,8 +40,8 @@ pub(crate) struct SimClient {
 }
 
 impl SimClient {
-    pub(super) fn is_open(&self) -> bool {
-        self.env.is_open.get()
+    pub(super) fn may_start_work(&self) -> bool {
+        self.env.may_start_work.get()
     }
 
     /// Sends `op` once to a random node and records it in the history.
@@ -84,8 +84,8 @@ impl SimClient {
     }
 
     /// Sleeps for a random duration.
-    pub(super) async fn pause(&self, min: u64, max: u64) {
-        sleep(Duration::from_millis(self.rng.in_range(min..=max))).await;
+    pub(super) async fn pause(&self, min_ms: u64, max_ms: u64) {
+        sleep(Duration::from_millis(self.rng.in_range(min_ms..=max_ms))).await;
     }
 
     /// Sleeps until the next whole second of virtual time.
@@ -96,7 +96,7 @@ impl SimClient {
 
     /// Returns the current Unix time in milliseconds, for generating ids.
     pub(super) fn unix_millis(&self) -> u64 {
-        EPOCH + self.env.clock.now()
+        EPOCH_MS + self.env.clock.now()
     }
 }
 

@@ -76,8 +76,8 @@ impl ClientDriver {
     }
 
     /// Stops clients from starting new work.
-    pub(crate) fn close(&self) {
-        self.env.is_open.set(false);
+    pub(crate) fn stop_new_work(&self) {
+        self.env.may_start_work.set(false);
     }
 
     /// Returns whether the webhook sender has no provider events left to deliver.

@@ -20,14 +20,14 @@ pub(super) async fn run(client: SimClient) {
         client.submit(product.shard, Command::PutProduct(Box::new(product.put.clone())), None).await;
     }
     env.catalog.is_created.set(true);
-    let mut changes = 0;
-    while client.is_open() {
+    let mut round = 0;
+    while client.may_start_work() {
         client.pause(500, 4_000).await;
-        if client.is_open() {
-            changes += 1;
-            adjust_stock(&client, changes).await;
-            refund(&client, changes).await;
-            edit_catalog(&client, changes).await;
+        if client.may_start_work() {
+            round += 1;
+            adjust_stock(&client, round).await;
+            refund(&client, round).await;
+            edit_catalog(&client, round).await;
         }
     }
 }
@@ -38,11 +38,11 @@ async fn edit_catalog(client: &SimClient, number: u64) {
     let product = || target.id.clone();
     let read = client.send_with_retry(target.shard, || ShardOp::Query(Query::Product(product()))).await;
     let Some(CommandResult::Done { response: ShardResponse::Product(view, _), .. }) = read else { return };
-    let group = |paused| {
+    let pause_group = |paused| {
         let change = GroupChange { paused: Some(paused), ..GroupChange::default() };
         Command::ChangeGroup(ChangeGroup { group: target.id.group().parse().expect("valid group"), change })
     };
-    let stock = |change| {
+    let change_stock = |change| {
         let (reason, expected_sold) = ("sync".parse().expect("valid reason"), Some(view.stock.sold));
         let id = AdjustmentId::default();
         Command::ChangeStock(Box::new(ChangeStock {
@@ -55,9 +55,9 @@ async fn edit_catalog(client: &SimClient, number: u64) {
         }))
     };
     let commands = match rng.below(5) {
-        0 => vec![stock(StockChange::Total(view.stock.total + rng.below(3)))],
-        1 => vec![stock(StockChange::OnHand(view.stock.available + rng.below(3)))],
-        2 => vec![group(true), group(false)],
+        0 => vec![change_stock(StockChange::Total(view.stock.total + rng.below(3)))],
+        1 => vec![change_stock(StockChange::OnHand(view.stock.available + rng.below(3)))],
+        2 => vec![pause_group(true), pause_group(false)],
         3 => {
             let pause =
                 ChangeStatus { product: product(), change: StatusChange::Pause, if_revision: view.revision };

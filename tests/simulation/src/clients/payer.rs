@@ -77,7 +77,7 @@ impl Payer<'_> {
                 key: format!("pay-{number}"),
             };
             let result = self.client.submit(self.shard, Command::Pay(Box::new(pay)), Some(scope)).await;
-            if !matches!(result, Some(CommandResult::Done { .. })) || !self.await_outcome(reservation).await {
+            if !matches!(result, Some(CommandResult::Done { .. })) || !self.await_decline(reservation).await {
                 return;
             }
         }
@@ -85,7 +85,7 @@ impl Payer<'_> {
 
     /// Waits for the outcome of a started payment. Returns `true` if it was declined, so that the buyer may
     /// try another card.
-    pub(super) async fn await_outcome(&self, reservation: ReservationId) -> bool {
+    pub(super) async fn await_decline(&self, reservation: ReservationId) -> bool {
         let rng = &self.client.rng;
         let (mut is_done_authenticating, mut wants_cancel) =
             (rng.percent(ABANDON_PERCENT), rng.percent(CANCEL_PERCENT));

@@ -14,7 +14,7 @@ use raft::types::LogId;
 
 use super::liveness::Liveness;
 use crate::check::InvariantChecker;
-use crate::clock::{EPOCH, SimClock};
+use crate::clock::{EPOCH_MS, SimClock};
 use crate::fault_stats::FaultHandle;
 use crate::rng::SimRng;
 
@@ -101,7 +101,7 @@ impl raft::simulation::Host for SimHost {
     }
 
     fn wall_ms(&self) -> u64 {
-        self.timing.read_wall_clock(EPOCH + self.clock.now())
+        self.timing.read_wall_clock(EPOCH_MS + self.clock.now())
     }
 
     fn blocking_delay(&self) -> Duration {

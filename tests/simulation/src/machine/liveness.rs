@@ -54,12 +54,13 @@ impl Liveness {
         if !self.is_alive() {
             return false;
         }
-        let left = self.sends_left.load(Ordering::Relaxed);
-        if left == 0 {
+        let sends_left = self.sends_left.load(Ordering::Relaxed);
+        if sends_left == 0 {
             self.terminate(CRASHED_AT_SEND);
             return false;
         }
-        self.sends_left.store(left.saturating_sub(u64::from(left != u64::MAX)), Ordering::Relaxed);
+        self.sends_left
+            .store(sends_left.saturating_sub(u64::from(sends_left != u64::MAX)), Ordering::Relaxed);
         true
     }
 

@@ -23,7 +23,7 @@ pub(crate) struct SimProcess {
     host: Rc<SimHost>,
     state: Rc<RefCell<NodeState>>,
     payment_worker: Rc<RefCell<Option<PaymentWorker>>>,
-    jobs: Rc<Cell<usize>>,
+    job_count: Rc<Cell<usize>>,
 }
 
 /// The lifecycle state of the node.
@@ -59,22 +59,22 @@ impl SimProcess {
                 |provider_handle| provider_handle.admission(),
             );
             match Node::start_with_env(env, config, listener, admission).await {
-                Ok(started) => {
-                    let started = Arc::new(started);
-                    *worker_slot.borrow_mut() = provider_handle
-                        .map(|provider_handle| PaymentWorker::start(provider_handle, &started));
-                    *task_state.borrow_mut() = NodeState::Up(started);
+                Ok(node) => {
+                    let node = Arc::new(node);
+                    *worker_slot.borrow_mut() =
+                        provider_handle.map(|provider_handle| PaymentWorker::start(provider_handle, &node));
+                    *task_state.borrow_mut() = NodeState::Up(node);
                 }
                 Err(error) => *task_state.borrow_mut() = NodeState::Failed(error.to_string()),
             }
         });
-        SimProcess { runtime, host, state, payment_worker, jobs: Rc::default() }
+        SimProcess { runtime, host, state, payment_worker, job_count: Rc::default() }
     }
 
     /// Returns a handler for fatal log errors that terminates the process.
     pub(crate) fn on_fatal(liveness: &Arc<Liveness>) -> OnFatal {
         let liveness = Arc::clone(liveness);
-        OnFatal::call(move |error| liveness.terminate(&format!("fatal log error: {error}")))
+        OnFatal::new(move |error| liveness.terminate(&format!("fatal log error: {error}")))
     }
 
     /// Advances time by one millisecond.
@@ -99,11 +99,11 @@ impl SimProcess {
         job: impl FnOnce(Arc<Node>) -> F,
     ) -> bool {
         let NodeState::Up(node) = self.state() else { return false };
-        let (jobs, job) = (Rc::clone(&self.jobs), job(node));
-        jobs.set(jobs.get() + 1);
+        let (job_count, job) = (Rc::clone(&self.job_count), job(node));
+        job_count.set(job_count.get() + 1);
         self.runtime.spawn(async move {
             job.await;
-            jobs.set(jobs.get() - 1);
+            job_count.set(job_count.get() - 1);
         });
         true
     }
@@ -113,12 +113,12 @@ impl SimProcess {
     pub(crate) fn shut_down(&self) -> bool {
         let NodeState::Up(node) = self.state() else { return false };
         self.state.replace(NodeState::Stopping);
-        let (jobs, state) = (Rc::clone(&self.jobs), Rc::clone(&self.state));
+        let (job_count, state) = (Rc::clone(&self.job_count), Rc::clone(&self.state));
         let payment_worker = self.payment_worker.take();
         self.runtime.spawn(async move {
             node.transfer_leadership().await;
             let mut poll_interval = tokio::time::interval(Duration::from_millis(5));
-            while jobs.get() > 0 {
+            while job_count.get() > 0 {
                 poll_interval.tick().await;
             }
             if let Some(payment_worker) = payment_worker {

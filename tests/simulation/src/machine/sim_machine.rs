@@ -88,11 +88,11 @@ impl SimMachine {
             liveness: Arc::clone(&self.liveness),
             checker,
         });
-        let disk = self.disk.process();
+        let disk = self.disk.process_handle();
         disk.create_dir(Path::new("/")).expect("the disk has power");
         let node_env = Env {
             disk,
-            drive: WriteMode::Deferred,
+            write_mode: WriteMode::Deferred,
             on_fatal: SimProcess::on_fatal(&self.liveness),
             transport: Arc::new(dialer.clone()),
             tls: None,

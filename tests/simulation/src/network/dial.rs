@@ -70,7 +70,7 @@ impl Dialer {
             pending::<()>().await;
         }
         let (outbound, inbound) = (Pipe::new(self.node, to), Pipe::new(to, self.node));
-        self.network.add([Arc::clone(&outbound), Arc::clone(&inbound)]);
+        self.network.add_connection([Arc::clone(&outbound), Arc::clone(&inbound)]);
         let accepted = self.stream(&inbound, &outbound, &peer_liveness);
         incoming.send((accepted, address(self.node))).map_err(|_| refused())?;
         Ok(self.stream(&outbound, &inbound, &self.liveness))

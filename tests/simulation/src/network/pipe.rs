@@ -156,13 +156,13 @@ impl AsyncRead for PipeReader {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let mut state = self.0.state();
-        if let Some(mut first) = state.arrived.pop_front() {
-            let count = first.len().min(buffer.remaining());
-            buffer.put_slice(&first[..count]);
-            first.advance(count);
+        if let Some(mut segment) = state.arrived.pop_front() {
+            let count = segment.len().min(buffer.remaining());
+            buffer.put_slice(&segment[..count]);
+            segment.advance(count);
             state.unread_bytes -= count;
-            if !first.is_empty() {
-                state.arrived.push_front(first);
+            if !segment.is_empty() {
+                state.arrived.push_front(segment);
             }
             state.write_waker.take().into_iter().for_each(Waker::wake);
             return Poll::Ready(Ok(()));

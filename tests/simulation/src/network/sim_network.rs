@@ -57,11 +57,11 @@ impl SimNetwork {
 
     /// Advances to `now` and delivers the data that is due on links that are not cut.
     pub(crate) fn advance(&self, now: u64) -> Vec<SegmentDelivery> {
-        let open = {
+        let open_pipes = {
             let mut inner = self.inner();
             inner.now = now;
             inner.connections.retain_mut(|connection| connection.advance(now));
-            let mut open = Vec::new();
+            let mut open_pipes = Vec::new();
             for (index, connection) in inner.connections.iter().enumerate() {
                 let newer = &inner.connections[index + 1..];
                 let is_stale = connection.is_half_open()
@@ -70,15 +70,15 @@ impl SimNetwork {
                         .any(|newer| newer.endpoints() == connection.endpoints() && !newer.is_half_open());
                 for pipe in connection.pipes.iter().filter(|pipe| !connection.is_stalled(pipe)) {
                     if !inner.links.is_cut(pipe.from, pipe.to) {
-                        open.push((Arc::clone(pipe), is_stale));
+                        open_pipes.push((Arc::clone(pipe), is_stale));
                     } else if pipe.is_due(now) {
                         inner.links.record_blocked(pipe.from, pipe.to);
                     }
                 }
             }
-            open
+            open_pipes
         };
-        let delivered = open.iter().map(|(pipe, is_stale)| SegmentDelivery {
+        let delivered = open_pipes.iter().map(|(pipe, is_stale)| SegmentDelivery {
             from: pipe.from,
             to: pipe.to,
             bytes: pipe.deliver(now),
@@ -169,14 +169,14 @@ impl SimNetwork {
         self.inner().listeners.get(&node).cloned()
     }
 
-    pub(super) fn add(&self, pipes: [Arc<Pipe>; 2]) {
+    pub(super) fn add_connection(&self, pipes: [Arc<Pipe>; 2]) {
         self.inner().connections.push(SimConnection::new(pipes));
     }
 }
 
 /// Returns the connections of `node` that are not half-open.
-fn connections_of(all: &mut [SimConnection], node: u64) -> impl Iterator<Item = &mut SimConnection> {
-    all.iter_mut().filter(move |connection| connection.involves(node) && !connection.is_half_open())
+fn connections_of(connections: &mut [SimConnection], node: u64) -> impl Iterator<Item = &mut SimConnection> {
+    connections.iter_mut().filter(move |connection| connection.involves(node) && !connection.is_half_open())
 }
 
 /// Returns a reset with random delays that `first_node` sees first.

@@ -13,7 +13,7 @@ use simulator::{Audit, ClockMode, FaultScript, InProcessSimulator, Options};
 use super::config;
 use super::link::ProviderLink;
 use super::transport::ProviderTransport;
-use crate::clock::{EPOCH, SimClock};
+use crate::clock::{EPOCH_MS, SimClock};
 use crate::machine::Liveness;
 use crate::rng::SimRng;
 use crate::stepped_runtime::SteppedRuntime;
@@ -42,7 +42,7 @@ impl SimProvider {
         let options = Options {
             seed: rng.next_u64(),
             faults,
-            clock: ClockMode::Virtual(Some(i64::try_from(EPOCH).expect("the epoch fits in i64"))),
+            clock: ClockMode::Virtual(Some(i64::try_from(EPOCH_MS).expect("the epoch fits in i64"))),
             accounts: config::accounts(),
             ..Options::new("")
         };

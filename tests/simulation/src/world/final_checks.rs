@@ -24,14 +24,14 @@ const CONVERGENCE_TIMEOUT_MS: u64 = 10_000;
 
 /// Waits for all activity to finish, then runs the final checks.
 pub(super) fn run(world: &mut World) {
-    let probes = world.clients.probe(world.plan.shards);
+    let pending_probes = world.clients.probe(world.plan.shards);
     run_until(world, RECOVERY_TIMEOUT_MS, "recovery (I10): not every node served every shard", |_| {
-        probes.get() == 0
+        pending_probes.get() == 0
     });
     // No more faults are injected, so holds must expire on time from now on.
     let now = world.clock.now();
     world.checker.borrow_mut().expiry.healthy_since.get_or_insert(now);
-    world.clients.close();
+    world.clients.stop_new_work();
     run_until(world, CLIENTS_TIMEOUT_MS, "recovery (I10): clients did not finish", |world| {
         world.clients.active_count() == 0
     });
@@ -66,8 +66,9 @@ pub(super) fn run(world: &mut World) {
 /// nothing.
 fn check_not_vacuous(world: &World) -> Option<String> {
     let checker = world.checker.borrow();
-    let mut attempts = checker.references().flat_map(|(_, reference)| reference.attempts.values().flatten());
-    let has_grants = attempts.any(|attempt| matches!(attempt.outcome, Outcome::Done(_)));
+    let mut requests =
+        checker.references().flat_map(|(_, reference)| reference.reserve_requests.values().flatten());
+    let has_grants = requests.any(|request| matches!(request.outcome, Outcome::Done(_)));
     let has_faults = world.fault_stats.has_injected();
     (!has_grants || !has_faults)
         .then(|| format!("vacuous run: attempts granted: {has_grants}, faults injected: {has_faults}"))

@@ -48,9 +48,16 @@ pub(crate) fn run(seed: u64, nodes: u64, is_verbose: bool) -> RunReport {
 fn report(world: &World, seed: u64) -> RunReport {
     let checker = world.checker.borrow();
     let violations = checker.violations().to_vec();
-    let story = if violations.is_empty() { Vec::new() } else { world.timeline.lines() };
+    let timeline_tail = if violations.is_empty() { Vec::new() } else { world.timeline.lines() };
     let mut counts = world.timeline.counts();
     counts.extend(world.fault_stats.counts());
     counts.insert("holds checked for late expiry".to_owned(), checker.expiry.checked_count);
-    RunReport { seed, trace: world.timeline.hash(), lasted: world.clock.now(), counts, violations, story }
+    RunReport {
+        seed,
+        trace: world.timeline.hash(),
+        lasted: world.clock.now(),
+        counts,
+        violations,
+        story: timeline_tail,
+    }
 }

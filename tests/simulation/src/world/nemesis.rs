@@ -28,8 +28,8 @@ pub(crate) struct Nemesis {
 #[derive(Clone, Copy, Debug)]
 enum Repair {
     Links,
-    Sync(u64),
-    Capacity(u64),
+    DiskStall(u64),
+    DiskFull(u64),
     Provider,
 }
 
@@ -42,7 +42,7 @@ impl Nemesis {
     /// Applies the repairs that are due and injects a fault if one is due.
     pub(crate) fn step(&mut self, world: &mut World) {
         let now = world.clock.now();
-        let due = self.repairs.extract_if(.., |(at, _)| *at <= now).collect::<Vec<_>>();
+        let due = self.repairs.extract_if(.., |(due_at, _)| *due_at <= now).collect::<Vec<_>>();
         due.into_iter().for_each(|(_, repair)| self.repair(world, repair));
         if now >= self.next_fault_at {
             let fault = *self.rng.choose(&world.plan.faults);
@@ -95,8 +95,8 @@ impl Nemesis {
         match repair {
             Repair::Links => world.network.heal_links(),
             Repair::Provider => self.set_provider_conditions(world, ProviderConditions::HEALTHY),
-            Repair::Sync(node) => world.slot(node).machine.timing.unstall_disk(),
-            Repair::Capacity(node) => {
+            Repair::DiskStall(node) => world.slot(node).machine.timing.unstall_disk(),
+            Repair::DiskFull(node) => {
                 let slot = world.slot(node);
                 (slot.is_disk_full, slot.disk_full_fault) = (false, None);
                 slot.machine.disk.set_capacity(None);
@@ -123,9 +123,9 @@ impl Nemesis {
         self.schedule_repair(world, 500, 6_000, Repair::Provider);
     }
 
-    fn schedule_repair(&mut self, world: &World, min: u64, max: u64, repair: Repair) {
-        let at = world.clock.now() + self.rng.in_range(min..=max * world.plan.duration_factor);
-        self.repairs.push((at, repair));
+    fn schedule_repair(&mut self, world: &World, min_ms: u64, max_ms: u64, repair: Repair) {
+        let due_at = world.clock.now() + self.rng.in_range(min_ms..=max_ms * world.plan.duration_factor);
+        self.repairs.push((due_at, repair));
     }
 
     fn inject(&mut self, world: &mut World, fault: FaultKind, handle: FaultHandle) {
@@ -144,12 +144,12 @@ impl Nemesis {
                 }
             }
             FaultKind::PowerLoss => {
-                let (seed, after) = (self.rng.next_u64(), self.rng.below(40));
-                world.slot(node).schedule_crash(CrashKind::PowerLoss(seed), handle, after);
+                let (seed, disk_ops) = (self.rng.next_u64(), self.rng.below(40));
+                world.slot(node).schedule_crash(CrashKind::PowerLoss(seed), handle, disk_ops);
             }
             FaultKind::KillBeforeDiskOp => {
-                let after = self.rng.below(40);
-                world.slot(node).schedule_crash(CrashKind::Kill, handle, after);
+                let disk_ops = self.rng.below(40);
+                world.slot(node).schedule_crash(CrashKind::Kill, handle, disk_ops);
             }
             FaultKind::KillBeforeSend => {
                 let sends = self.rng.below(60);
@@ -168,22 +168,22 @@ impl Nemesis {
                 world.slot(node).machine.pause(until, handle);
             }
             FaultKind::Isolate => {
-                let side = self.minority(world, node);
-                self.cut(world, &handle, |from, to| side.contains(&from) != side.contains(&to));
+                let minority = self.minority(world, node);
+                self.cut(world, &handle, |from, to| minority.contains(&from) != minority.contains(&to));
             }
             FaultKind::OneWay => {
                 let blocks_outbound = self.rng.percent(50);
-                let side = self.minority(world, node);
+                let minority = self.minority(world, node);
                 self.cut(world, &handle, |from, to| {
-                    side.contains(&from) == blocks_outbound && side.contains(&to) != blocks_outbound
+                    minority.contains(&from) == blocks_outbound && minority.contains(&to) != blocks_outbound
                 });
             }
             FaultKind::Bridge => self.cut(world, &handle, |from, to| from != node && to != node),
             FaultKind::Delay => {
-                let max = self.rng.in_range(5..=200);
-                self.record_max_delay(world, max);
+                let max_ms = self.rng.in_range(5..=200);
+                self.record_max_delay(world, max_ms);
                 self.degrade_links(world, node, |conditions| {
-                    (conditions.latency, conditions.delay_fault) = ((1, max), Some(handle.clone()));
+                    (conditions.latency, conditions.delay_fault) = ((1, max_ms), Some(handle.clone()));
                 });
             }
             FaultKind::Loss => {
@@ -199,16 +199,16 @@ impl Nemesis {
                 }
             }
             FaultKind::DiskStall => {
-                let longest = self.rng.in_range(500..=5_000);
-                world.slot(node).machine.timing.stall_disk((longest / 2, longest), handle);
-                self.schedule_repair(world, 500, 5_000, Repair::Sync(node));
+                let max_ms = self.rng.in_range(500..=5_000);
+                world.slot(node).machine.timing.stall_disk((max_ms / 2, max_ms), handle);
+                self.schedule_repair(world, 500, 5_000, Repair::DiskStall(node));
             }
             FaultKind::SyncFailure => {
-                let after = self.rng.below(20);
+                let syncs = self.rng.below(20);
                 let slot = world.slot(node);
                 slot.may_exit = true;
                 slot.sync_fault = Some((slot.machine.disk.failed_syncs(), handle));
-                slot.machine.disk.fail_sync_after(after);
+                slot.machine.disk.fail_sync_after(syncs);
             }
             FaultKind::DiskFull => {
                 let slot = world.slot(node);
@@ -216,7 +216,7 @@ impl Nemesis {
                 let disk = slot.machine.disk.clone();
                 slot.disk_full_fault = Some((disk.refused_writes(), handle));
                 disk.set_capacity(Some(self.nearly_full_capacity(&disk)));
-                self.schedule_repair(world, 500, 4_000, Repair::Capacity(node));
+                self.schedule_repair(world, 500, 4_000, Repair::DiskFull(node));
             }
             FaultKind::WallClock => {
                 let offset =
@@ -234,8 +234,8 @@ impl Nemesis {
                 self.degrade_provider_link(world, handle, |link| link.is_unreachable = true)
             }
             FaultKind::ProviderDelay => {
-                let max = self.rng.in_range(500..=8_000);
-                self.degrade_provider_link(world, handle, |link| link.latency = (5, max));
+                let max_ms = self.rng.in_range(500..=8_000);
+                self.degrade_provider_link(world, handle, |link| link.latency = (5, max_ms));
             }
             FaultKind::ProviderLoss => {
                 let percent = self.rng.in_range(5..=50);
@@ -246,7 +246,7 @@ impl Nemesis {
 
     /// Widens the expiry check's tolerance for message delays of up to `millis`.
     fn record_max_delay(&self, world: &World, millis: u64) {
-        let max_delay = &mut world.checker.borrow_mut().expiry.max_delay;
+        let max_delay = &mut world.checker.borrow_mut().expiry.max_delay_ms;
         *max_delay = (*max_delay).max(millis);
     }
 
@@ -267,16 +267,16 @@ impl Nemesis {
     /// followers on its side.
     fn minority(&self, world: &World, node: u64) -> BTreeSet<u64> {
         let nodes = &world.plan.nodes;
-        let side = (1..nodes.len() / 2).map(|_| *self.rng.choose(nodes)).chain([node]).collect();
-        world.timeline.log(format_args!("minority: {side:?}"));
-        side
+        let minority = (1..nodes.len() / 2).map(|_| *self.rng.choose(nodes)).chain([node]).collect();
+        world.timeline.log(format_args!("minority: {minority:?}"));
+        minority
     }
 
-    fn crash_several(&mut self, world: &mut World, spared: u64, handle: &FaultHandle) {
+    fn crash_several(&mut self, world: &mut World, spared_node: u64, handle: &FaultHandle) {
         let crashes_all = self.rng.percent(50);
         let is_power_loss = self.rng.percent(50);
         let mut crashed = 0;
-        let spared = self.minority(world, spared);
+        let spared = self.minority(world, spared_node);
         for node in world.plan.nodes.clone().into_iter().filter(|node| crashes_all || !spared.contains(node))
         {
             let seed = self.rng.next_u64();
@@ -296,9 +296,9 @@ impl Nemesis {
     }
 
     fn degrade_links(&mut self, world: &World, node: u64, update: impl Fn(&mut network::LinkConditions)) {
-        let everywhere = self.rng.percent(40);
+        let affects_all_links = self.rng.percent(40);
         for (from, to) in
-            pairs(&world.plan.nodes).filter(|&(from, to)| everywhere || from == node || to == node)
+            pairs(&world.plan.nodes).filter(|&(from, to)| affects_all_links || from == node || to == node)
         {
             world.network.update_link(from, to, &update);
         }

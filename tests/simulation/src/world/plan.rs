@@ -160,8 +160,8 @@ impl RunPlan {
     pub(crate) fn random(rng: &SimRng, nodes: u64) -> RunPlan {
         let possible: &[FaultKind] = if nodes == 1 { &SINGLE_NODE_FAULTS } else { &CLUSTER_FAULTS };
         let mut faults: BTreeSet<FaultKind> = BTreeSet::new();
-        let kinds = rng.in_range(2..=7);
-        while (faults.len() as u64) < kinds {
+        let kind_count = rng.in_range(2..=7);
+        while (faults.len() as u64) < kind_count {
             faults.insert(*rng.choose(possible));
         }
         let provider = rng
@@ -197,13 +197,13 @@ impl RunPlan {
             http: String::new(),
             members: self.nodes.iter().map(|&node| (node, address(node).to_string())).collect(),
             shards: self.shards,
-            data: "/data".into(),
+            data_dir: "/data".into(),
             timing: Timing { heartbeat: millis(50), election_min: millis(150), election_max: millis(300) },
             segment_bytes: self.segment_bytes,
             cache_bytes: self.cache_bytes,
             snapshot_log_bytes: self.snapshot_log_bytes,
             retained_entries: self.retained_entries,
-            rules: engine::RULES,
+            max_rules: engine::MAX_RULES,
         }
     }
 }

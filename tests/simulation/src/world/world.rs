@@ -41,19 +41,20 @@ pub(crate) struct NodeSlot {
 
 impl NodeSlot {
     /// Schedules a crash after `disk_ops` more disk operations.
-    pub(super) fn schedule_crash(&mut self, kind: CrashKind, handle: FaultHandle, after: u64) {
+    pub(super) fn schedule_crash(&mut self, kind: CrashKind, handle: FaultHandle, disk_ops: u64) {
         if self.machine.is_up() {
             (self.crash_kind, self.disk_crash_fault) = (kind, Some(handle));
-            self.machine.disk.cut_power_after(after);
+            self.machine.disk.cut_power_after(disk_ops);
         }
     }
 
     /// Marks disk faults as effective if the disk's failure counts have increased.
     fn record_disk_faults(&self) {
         let disk = &self.machine.disk;
-        let sync_failed = self.sync_fault.iter().filter(|(before, _)| disk.failed_syncs() > *before);
-        let was_full = self.disk_full_fault.iter().filter(|(before, _)| disk.refused_writes() > *before);
-        sync_failed.chain(was_full).for_each(|(_, fault)| fault.mark_effective());
+        let sync_fault = self.sync_fault.iter().filter(|(before, _)| disk.failed_syncs() > *before);
+        let disk_full_fault =
+            self.disk_full_fault.iter().filter(|(before, _)| disk.refused_writes() > *before);
+        sync_fault.chain(disk_full_fault).for_each(|(_, fault)| fault.mark_effective());
     }
 
     /// Marks the fault that scheduled this crash as effective.
@@ -134,7 +135,7 @@ impl World {
             nodes: plan.nodes.clone(),
             provider: provider.clone(),
             orders: RefCell::default(),
-            is_open: Cell::new(true),
+            may_start_work: Cell::new(true),
         };
         let clients = ClientDriver::new(client_env, plan.buyers, &rng.fork("crowd"));
         timeline.log(format_args!("seed {seed}: {plan:?}"));
@@ -204,7 +205,7 @@ impl World {
 
     /// Cleans up the machine's process if it has ended, and starts a new one when that is due.
     fn supervise(&mut self, index: usize) {
-        let (now, restart_in) = (self.clock.now(), self.restart_rng.in_range(20..=2_500));
+        let (now, restart_delay) = (self.clock.now(), self.restart_rng.in_range(20..=2_500));
         let slot = &mut self.slots[index];
         let node = slot.machine.node;
         let report = |violation| self.checker.borrow_mut().report_violation(violation);
@@ -218,7 +219,7 @@ impl World {
                 report(format!("node {node} exited unexpectedly: {cause}"));
             }
             slot.machine.crash(slot.crash_kind);
-            slot.start_at.get_or_insert(now + restart_in);
+            slot.start_at.get_or_insert(now + restart_delay);
         }
         match slot.machine.state() {
             Some(NodeState::Failed(reason)) => {
@@ -227,12 +228,12 @@ impl World {
                     report(format!("node {node} failed to start: {reason}"));
                 }
                 slot.machine.crash(CrashKind::Kill);
-                slot.start_at = Some(now + restart_in);
+                slot.start_at = Some(now + restart_delay);
             }
             Some(NodeState::Stopped) => {
                 self.timeline.log(format_args!("node {node} shut down gracefully"));
                 slot.machine.crash(CrashKind::Kill);
-                slot.start_at.get_or_insert(now + restart_in);
+                slot.start_at.get_or_insert(now + restart_delay);
             }
             _ => {}
         }

@@ -26,7 +26,7 @@ impl Shop {
     pub(crate) fn send(&mut self, request: &Request) -> (Outcome, Option<ShardResponse>) {
         self.advance_time(request.now);
         let is_init = matches!(request.command, Command::InitShard(_));
-        if !(rules_needed(&request.command)..=self.rules()).contains(&request.rules)
+        if !(required_rules(&request.command)..=self.active_rules()).contains(&request.rules)
             || !(self.is_initialized || is_init)
         {
             return (Outcome::Refused(Refusal::NotReady), None);
@@ -60,7 +60,7 @@ impl Shop {
             Command::InitShard(_) => {}
             Command::ActivateRules(rules) => {
                 refusals.add_if(
-                    !(self.rules()..=2).contains(&rules.version),
+                    !(self.active_rules()..=2).contains(&rules.version),
                     Refusal::Invalid(engine::Field::Rules),
                 );
             }
@@ -69,7 +69,7 @@ impl Shop {
                 self.check_status_change(id, false, refusals)
             }
             Command::ArchiveProduct(id) => self.check_status_change(id, true, refusals),
-            Command::AdjustStock(adjust) => self.check_adjustment(&unconditional(adjust), refusals),
+            Command::AdjustStock(adjust) => self.check_adjustment(&to_change_stock(adjust), refusals),
             Command::ChangeStock(change) => self.check_adjustment(change, refusals),
             Command::SaveProduct(save) => self.check_put(&save.put, refusals),
             Command::ChangeStatus(status) => {
@@ -99,22 +99,24 @@ impl Shop {
             Command::InitShard(_) => self.is_initialized = true,
             Command::ActivateRules(rules) => self.is_upgraded = rules.version == 2,
             Command::PutProduct(put) => return self.put(put, None, None),
-            Command::PauseProduct(id) => return self.change_status(id, |product| product.paused = true),
-            Command::ResumeProduct(id) => return self.change_status(id, |product| product.paused = false),
-            Command::ArchiveProduct(id) => return self.change_status(id, |product| product.archived = true),
-            Command::AdjustStock(adjust) => return self.adjust(&unconditional(adjust)),
+            Command::PauseProduct(id) => return self.change_status(id, |product| product.is_paused = true),
+            Command::ResumeProduct(id) => return self.change_status(id, |product| product.is_paused = false),
+            Command::ArchiveProduct(id) => {
+                return self.change_status(id, |product| product.is_archived = true);
+            }
+            Command::AdjustStock(adjust) => return self.adjust(&to_change_stock(adjust)),
             Command::ChangeStock(change) => return self.adjust(change),
             Command::SaveProduct(save) => return self.put(&save.put, Some(&save.details), save.paused),
             Command::ChangeStatus(status) => {
                 return self.change_status(&status.product, |product| match status.change {
-                    StatusChange::Pause => product.paused = true,
-                    StatusChange::Resume => product.paused = false,
-                    StatusChange::Archive => product.archived = true,
+                    StatusChange::Pause => product.is_paused = true,
+                    StatusChange::Resume => product.is_paused = false,
+                    StatusChange::Archive => product.is_archived = true,
                 });
             }
             Command::ChangeGroup(group) => return self.change_group(group),
-            Command::Reserve(reserve) => return self.attempt(reserve, false),
-            Command::Purchase(purchase) => return self.attempt(&purchase.reserve, true),
+            Command::Reserve(reserve) => return self.reserve(reserve, false),
+            Command::Purchase(purchase) => return self.reserve(&purchase.reserve, true),
             Command::Cancel(cancel) => return self.cancel(cancel.reservation),
             Command::Checkout(checkout) => return self.checkout(checkout.reservation),
             Command::Confirm(confirm) => return self.confirm(confirm),
@@ -158,7 +160,7 @@ impl Shop {
     }
 }
 
-fn rules_needed(command: &Command) -> u16 {
+fn required_rules(command: &Command) -> u16 {
     match command {
         Command::SaveProduct(_)
         | Command::ChangeStatus(_)
@@ -169,7 +171,7 @@ fn rules_needed(command: &Command) -> u16 {
     }
 }
 
-fn unconditional(adjust: &AdjustStock) -> ChangeStock {
+fn to_change_stock(adjust: &AdjustStock) -> ChangeStock {
     let AdjustStock { id, product, delta, reason } = adjust.clone();
     ChangeStock {
         id,
@@ -184,7 +186,7 @@ fn unconditional(adjust: &AdjustStock) -> ChangeStock {
 /// Returns the refund that a provider result refers to, if any.
 pub(crate) fn refund_of(result: &ProviderResult) -> Option<RefundId> {
     match result {
-        ProviderResult::RefundMade(refund, _)
+        ProviderResult::RefundCreated(refund, _)
         | ProviderResult::RefundSucceeded(refund)
         | ProviderResult::RefundFailed(refund, _)
         | ProviderResult::RefundUnchanged(refund) => Some(*refund),

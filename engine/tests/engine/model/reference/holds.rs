@@ -13,7 +13,7 @@ const PAYMENT_ATTEMPTS_MAX: usize = 3;
 
 impl Shop {
     pub(crate) fn check_cancel(&self, cancel: &Cancel, refusals: &mut Refusals) {
-        let Some(reservation) = self.visible(cancel.reservation, cancel.buyer.as_ref()) else {
+        let Some(reservation) = self.find_visible(cancel.reservation, cancel.buyer.as_ref()) else {
             return refusals.add(Refusal::NotFound);
         };
         use ReservationStatus::{Cancelled, Held};
@@ -28,7 +28,7 @@ impl Shop {
     }
 
     pub(crate) fn check_checkout(&self, checkout: &Checkout, has_key: bool, refusals: &mut Refusals) {
-        let Some(reservation) = self.visible(checkout.reservation, checkout.buyer.as_ref()) else {
+        let Some(reservation) = self.find_visible(checkout.reservation, checkout.buyer.as_ref()) else {
             return refusals.add(Refusal::NotFound);
         };
         refusals.add_if(has_key && !self.is_below_key_limit(&reservation.buyer), Refusal::TooManyKeys);
@@ -43,7 +43,7 @@ impl Shop {
     }
 
     pub(crate) fn check_confirm(&self, confirm: &Confirm, refusals: &mut Refusals) {
-        let Some(reservation) = self.visible(confirm.reservation, confirm.buyer.as_ref()) else {
+        let Some(reservation) = self.find_visible(confirm.reservation, confirm.buyer.as_ref()) else {
             return refusals.add(Refusal::NotFound);
         };
         let (paid, price) = (confirm.paid, reservation.price);
@@ -56,7 +56,7 @@ impl Shop {
         check_status(reservation, &[ReservationStatus::Held, ReservationStatus::Paying], refusals);
         if reservation.status.is_live() {
             self.check_external_payment(reservation, refusals);
-            check_id_unused(self, confirm.order, refusals);
+            check_order_id_unused(self, confirm.order, refusals);
         }
     }
 
@@ -69,7 +69,7 @@ impl Shop {
     }
 
     pub(crate) fn check_release(&self, release: &Release, refusals: &mut Refusals) {
-        let Some(reservation) = self.visible(release.reservation, release.buyer.as_ref()) else {
+        let Some(reservation) = self.find_visible(release.reservation, release.buyer.as_ref()) else {
             return refusals.add(Refusal::NotFound);
         };
         check_status(reservation, &[ReservationStatus::Paying], refusals);
@@ -87,7 +87,7 @@ impl Shop {
     }
 
     /// Returns the reservation unless it belongs to another buyer.
-    pub(crate) fn visible(&self, id: ReservationId, buyer: Option<&BuyerId>) -> Option<&Reservation> {
+    pub(crate) fn find_visible(&self, id: ReservationId, buyer: Option<&BuyerId>) -> Option<&Reservation> {
         self.reservations.get(&id).filter(|reservation| buyer.is_none_or(|buyer| *buyer == reservation.buyer))
     }
 
@@ -97,7 +97,7 @@ impl Shop {
         if !reservation.status.is_live() {
             return;
         }
-        let mode = self.products[&reservation.product].description.payment;
+        let mode = self.products[&reservation.product].terms.payment;
         let is_held = reservation.status == ReservationStatus::Held;
         let has_attempts = !reservation.attempts.is_empty();
         refusals.add_if(has_attempts, Refusal::Conflict(ConflictState::Reservation(reservation.status)));
@@ -107,11 +107,11 @@ impl Shop {
     }
 
     fn is_paid_by(&self, reservation: &Reservation, confirm: &Confirm) -> bool {
-        let paid = reservation.order.map(|order| &self.orders[&order].payment);
-        matches!(paid, Some(OrderPayment::External(payment)) if *payment == confirm.payment)
+        let order_payment = reservation.order.map(|order| &self.orders[&order].payment);
+        matches!(order_payment, Some(OrderPayment::External(payment)) if *payment == confirm.payment)
     }
 
-    pub(crate) fn create_order(&mut self, reservation: ReservationId, id: OrderId, paid: OrderPayment) {
+    pub(crate) fn create_order(&mut self, reservation: ReservationId, id: OrderId, payment: OrderPayment) {
         self.finish(reservation, ReservationStatus::Paid);
         let record = self.reservations.get_mut(&reservation).expect("the record exists");
         record.order = Some(id);
@@ -124,8 +124,8 @@ impl Shop {
             sku: self.products[&record.product].details.sku.clone(),
             metadata: record.metadata.clone(),
             reference: record.reference.clone(),
-            payment: paid,
-            cancelled: false,
+            payment,
+            is_cancelled: false,
             is_restocked: false,
             wants_restock: false,
             created_at: self.now,
@@ -141,7 +141,7 @@ impl Shop {
     }
 
     pub(crate) fn check_pay(&self, pay: &Pay, has_key: bool, refusals: &mut Refusals) {
-        let Some(reservation) = self.visible(pay.reservation, pay.buyer.as_ref()) else {
+        let Some(reservation) = self.find_visible(pay.reservation, pay.buyer.as_ref()) else {
             return refusals.add(Refusal::NotFound);
         };
         refusals.add_if(has_key && !self.is_below_key_limit(&reservation.buyer), Refusal::TooManyKeys);
@@ -149,7 +149,7 @@ impl Shop {
         if reservation.status != ReservationStatus::Held {
             return;
         }
-        let mode = self.products[&reservation.product].description.payment;
+        let mode = self.products[&reservation.product].terms.payment;
         let status = self.product_status(&reservation.product);
         let mode_mismatch = Refusal::Conflict(ConflictState::PaymentModeMismatch(status, mode));
         refusals.add_if(mode != PaymentMode::Provider, mode_mismatch);
@@ -157,7 +157,7 @@ impl Shop {
             reservation.attempts.len() >= PAYMENT_ATTEMPTS_MAX,
             Refusal::Conflict(ConflictState::PaymentAttemptsExhausted),
         );
-        check_id_unused(self, pay.order, refusals);
+        check_order_id_unused(self, pay.order, refusals);
     }
 
     pub(crate) fn start_payment(&mut self, id: ReservationId, payment: PaymentAttempt) -> Done {
@@ -181,7 +181,7 @@ fn check_status(reservation: &Reservation, allowed: &[ReservationStatus], refusa
 }
 
 /// Refuses an order id that is already in use.
-pub(crate) fn check_id_unused(shop: &Shop, id: OrderId, refusals: &mut Refusals) {
+pub(crate) fn check_order_id_unused(shop: &Shop, id: OrderId, refusals: &mut Refusals) {
     if shop.orders.contains_key(&id) {
         refusals.add(Refusal::Conflict(ConflictState::Order(shop.order_status(id))));
     }

@@ -39,7 +39,7 @@ impl Shop {
         self.idempotency_records.push(IdempotencyRecord {
             scope: scope.clone(),
             request: canonical_request(command),
-            at: self.now,
+            recorded_at: self.now,
             buyer,
             done: done.clone(),
             response: response.clone(),

@@ -3,7 +3,7 @@
 use engine::command::{ChangeGroup, ChangeStock, PutProduct, StockChange};
 use engine::view::{Adjustment, GroupSummary};
 use engine::{
-    ConflictState, Description, Details, Done, Field, LogDuration, ProductId, ProductStatus, Refusal,
+    ConflictState, Details, Done, Field, LogDuration, ProductId, ProductStatus, Refusal, SaleTerms,
 };
 
 use super::records::Product;
@@ -16,10 +16,10 @@ impl Shop {
     /// Returns a product's status. The first matching condition wins.
     pub(crate) fn product_status(&self, id: &ProductId) -> ProductStatus {
         let product = &self.products[id];
-        let Description { opens_at, closes_at, .. } = product.description;
+        let SaleTerms { opens_at, closes_at, .. } = product.terms;
         let conditions = [
-            (product.archived, ProductStatus::Archived),
-            (product.paused, ProductStatus::Paused),
+            (product.is_archived, ProductStatus::Archived),
+            (product.is_paused, ProductStatus::Paused),
             (closes_at.is_some_and(|closes_at| self.now >= closes_at), ProductStatus::Closed),
             (self.now < opens_at, ProductStatus::Scheduled),
             (self.available(id) == 0, ProductStatus::SoldOut),
@@ -29,11 +29,11 @@ impl Shop {
     }
 
     pub(crate) fn check_put(&self, put: &PutProduct, refusals: &mut Refusals) {
-        invalid_fields(&put.description).into_iter().for_each(|field| refusals.add(Refusal::Invalid(field)));
+        invalid_fields(&put.terms).into_iter().for_each(|field| refusals.add(Refusal::Invalid(field)));
         self.check_revision(&put.product, put.if_revision, refusals);
         if let Some(product) = self.products.get(&put.product) {
-            let (old, new) = (&product.description, &put.description);
-            let is_conflict = product.archived || old.stock != new.stock || old.lanes != new.lanes;
+            let (old, new) = (&product.terms, &put.terms);
+            let is_conflict = product.is_archived || old.stock != new.stock || old.lanes != new.lanes;
             refusals.add_if(is_conflict, self.conflict(&put.product));
         }
     }
@@ -50,13 +50,13 @@ impl Shop {
     fn group_puts(&self, command: &ChangeGroup) -> Vec<Option<PutProduct>> {
         let members = self.products.iter().filter(|(id, _)| id.group() == &*command.group);
         let put = |(id, product): (&ProductId, &Product)| {
-            let old = product.description.clone();
-            let description = Description {
+            let old = product.terms.clone();
+            let terms = SaleTerms {
                 opens_at: command.change.opens_at.unwrap_or(old.opens_at),
                 closes_at: command.change.closes_at.unwrap_or(old.closes_at),
                 ..old
             };
-            (!product.archived).then(|| PutProduct { product: id.clone(), description, if_revision: None })
+            (!product.is_archived).then(|| PutProduct { product: id.clone(), terms, if_revision: None })
         };
         members.map(put).collect()
     }
@@ -81,23 +81,23 @@ impl Shop {
     }
 
     pub(crate) fn put(&mut self, put: &PutProduct, details: Option<&Details>, paused: Option<bool>) -> Done {
-        let (id, description) = (&put.product, put.description.clone());
+        let (id, terms) = (&put.product, put.terms.clone());
         let created = !self.products.contains_key(id);
-        let (now, total) = (self.now, description.stock);
+        let (now, total) = (self.now, terms.stock);
         let product = self.products.entry(id.clone()).or_insert_with(|| Product {
-            description: description.clone(),
+            terms: terms.clone(),
             details: details.cloned().unwrap_or_default(),
             revision: 1,
             total,
-            paused: false,
-            archived: false,
+            is_paused: false,
+            is_archived: false,
             created_at: now,
         });
         let details = details.unwrap_or(&product.details).clone();
-        product.paused = paused.unwrap_or(product.paused);
-        if product.description != description || product.details != details {
+        product.is_paused = paused.unwrap_or(product.is_paused);
+        if product.terms != terms || product.details != details {
             product.details = details;
-            product.description = description;
+            product.terms = terms;
             product.revision += 1;
         }
         self.product_done(id, created)
@@ -106,7 +106,7 @@ impl Shop {
     /// Collects the refusals for pausing, resuming or archiving. Archiving an archived product is allowed.
     pub(crate) fn check_status_change(&self, id: &ProductId, archives: bool, refusals: &mut Refusals) {
         let Some(product) = self.products.get(id) else { return refusals.add(Refusal::NotFound) };
-        if product.archived && !archives {
+        if product.is_archived && !archives {
             refusals.add(self.conflict(id));
         }
     }
@@ -125,7 +125,7 @@ impl Shop {
         let (total, field) = self.new_total(adjust);
         refusals.add_if(total > i128::from(STOCK_MAX), Refusal::Invalid(field));
         self.check_revision(&adjust.product, adjust.if_revision, refusals);
-        refusals.add_if(product.archived, self.conflict(&adjust.product));
+        refusals.add_if(product.is_archived, self.conflict(&adjust.product));
         let (held, sold) = (self.held(&adjust.product), self.sold(&adjust.product));
         refusals.add_if(
             adjust.expected_sold.is_some_and(|expected| expected != sold),
@@ -168,16 +168,16 @@ impl Shop {
 }
 
 /// Returns the invalid fields in order of precedence.
-fn invalid_fields(description: &Description) -> Vec<Field> {
+fn invalid_fields(terms: &SaleTerms) -> Vec<Field> {
     let (shortest, longest) = (LogDuration(1_000), LogDuration(86_400_000));
     let checks = [
-        (description.stock > STOCK_MAX, Field::Stock),
-        (description.price.amount > 5_000_000_000, Field::Price),
-        (description.max_per_buyer < 1, Field::MaxPerBuyer),
-        (description.max_per_buyer_in_group == Some(0), Field::MaxPerBuyerInGroup),
-        (description.hold < shortest || description.hold > longest, Field::HoldSeconds),
-        (description.closes_at.is_some_and(|closes| closes <= description.opens_at), Field::ClosesAt),
-        (description.lanes != 1, Field::Lanes),
+        (terms.stock > STOCK_MAX, Field::Stock),
+        (terms.price.amount > 5_000_000_000, Field::Price),
+        (terms.max_per_buyer < 1, Field::MaxPerBuyer),
+        (terms.max_per_buyer_in_group == Some(0), Field::MaxPerBuyerInGroup),
+        (terms.hold < shortest || terms.hold > longest, Field::HoldSeconds),
+        (terms.closes_at.is_some_and(|closes| closes <= terms.opens_at), Field::ClosesAt),
+        (terms.lanes != 1, Field::Lanes),
     ];
     checks.into_iter().filter(|&(is_invalid, _)| is_invalid).map(|(_, field)| field).collect()
 }

@@ -2,9 +2,9 @@
 
 use engine::view::{CaptureStatus, PaymentError, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{
-    BuyerId, DeclineCode, Description, Details, Done, IdempotencyScope, IntentId, LogTime, Metadata, Money,
-    NextAction, OrderId, PaymentReference, ProductId, ProviderEventId, ProviderRefundId, Reference,
-    ReservationId, ShardResponse, Sku,
+    BuyerId, DeclineCode, Details, Done, IdempotencyScope, IntentId, LogTime, Metadata, Money, NextAction,
+    OrderId, PaymentReference, ProductId, ProviderEventId, ProviderRefundId, Reference, ReservationId,
+    SaleTerms, ShardResponse, Sku,
 };
 
 // Durations are in milliseconds.
@@ -23,13 +23,13 @@ pub(crate) fn add_millis(at: LogTime, millis: u64) -> LogTime {
 }
 
 pub(crate) struct Product {
-    pub(crate) description: Description,
+    pub(crate) terms: SaleTerms,
     pub(crate) details: Details,
     pub(crate) revision: u64,
     /// The initial stock plus all adjustments.
     pub(crate) total: u64,
-    pub(crate) paused: bool,
-    pub(crate) archived: bool,
+    pub(crate) is_paused: bool,
+    pub(crate) is_archived: bool,
     pub(crate) created_at: LogTime,
 }
 
@@ -61,7 +61,7 @@ pub(crate) struct Order {
     pub(crate) sku: Option<Sku>,
     pub(crate) payment: OrderPayment,
     /// Whether the capture failed.
-    pub(crate) cancelled: bool,
+    pub(crate) is_cancelled: bool,
     /// Whether its units went back on sale.
     pub(crate) is_restocked: bool,
     /// Whether the units go back on sale once the order is fully refunded.
@@ -113,7 +113,7 @@ pub(crate) struct IdempotencyRecord {
     pub(crate) scope: IdempotencyScope,
     /// The request in canonical form.
     pub(crate) request: String,
-    pub(crate) at: LogTime,
+    pub(crate) recorded_at: LogTime,
     /// The buyer whose key limit the record counts against, or `None` for an operator's request.
     pub(crate) buyer: Option<BuyerId>,
     pub(crate) done: Done,
@@ -122,7 +122,7 @@ pub(crate) struct IdempotencyRecord {
 
 impl IdempotencyRecord {
     pub(crate) fn expires_at(&self) -> LogTime {
-        add_millis(self.at, DAY)
+        add_millis(self.recorded_at, DAY)
     }
 }
 
@@ -140,7 +140,7 @@ pub(crate) enum Stage {
     Declined,
     Unsettled,
     Compensating,
-    Dead,
+    Closed,
 }
 
 impl Stage {
@@ -156,7 +156,7 @@ pub(crate) struct PaymentAttempt {
     pub(crate) order: OrderId,
     pub(crate) started_at: Option<LogTime>,
     pub(crate) intent: Option<IntentId>,
-    pub(crate) action: Option<NextAction>,
+    pub(crate) next_action: Option<NextAction>,
     pub(crate) error: Option<PaymentError>,
     /// The provider's id of the compensating refund.
     pub(crate) compensation: Option<ProviderRefundId>,
@@ -175,7 +175,7 @@ impl PaymentAttempt {
             order,
             started_at: None,
             intent: None,
-            action: None,
+            next_action: None,
             error: None,
             compensation: None,
             compensated_at: LogTime::default(),
@@ -185,7 +185,7 @@ impl PaymentAttempt {
     }
 
     pub(crate) fn set_stage(&mut self, stage: Stage) {
-        (self.stage, self.action) = (stage, None);
+        (self.stage, self.next_action) = (stage, None);
     }
 
     /// Records the error unless an earlier one is already recorded.
@@ -209,7 +209,7 @@ impl PaymentAttempt {
             Stage::Cancelling => PaymentStatus::Cancelling,
             Stage::Compensating if is_paying => PaymentStatus::Cancelling,
             Stage::Unsettled | Stage::Compensating => PaymentStatus::Unsettled,
-            Stage::Declined | Stage::Dead => PaymentStatus::Declined,
+            Stage::Declined | Stage::Closed => PaymentStatus::Declined,
         }
     }
 }

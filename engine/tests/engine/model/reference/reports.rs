@@ -48,9 +48,9 @@ impl Shop {
                 let payment = self.payment_attempt_mut(id, attempt);
                 error.into_iter().for_each(|error| payment.record_error(error));
                 payment.set_stage(stage);
-                self.leave_payment(id, attempt);
+                self.revert_to_held_or_expire(id, attempt);
             }
-            Transition::CreateOrder(stage) => self.order_or_undo(id, attempt, stage),
+            Transition::CreateOrder(stage) => self.create_order_or_undo(id, attempt, stage),
             Transition::Captured => {
                 self.payment_attempt_mut(id, attempt).set_stage(Stage::Captured);
                 self.set_capture(id, CaptureStatus::Captured);
@@ -62,8 +62,8 @@ impl Shop {
             Transition::Compensated => {
                 let payment = self.payment_attempt_mut(id, attempt);
                 payment.compensated_at = now;
-                payment.set_stage(Stage::Dead);
-                self.leave_payment(id, attempt);
+                payment.set_stage(Stage::Closed);
+                self.revert_to_held_or_expire(id, attempt);
             }
             Transition::CompensationFailed => {
                 let payment = self.payment_attempt_mut(id, attempt);
@@ -84,7 +84,7 @@ impl Shop {
             payment.started_at = Some(now);
         }
         if let ProviderResult::ActionRequired(action) = result {
-            payment.action = Some(action.clone());
+            payment.next_action = Some(action.clone());
         }
     }
 
@@ -95,7 +95,7 @@ impl Shop {
     }
 
     /// Returns the reservation to `held`, or expires it if its hold has run out.
-    pub(crate) fn leave_payment(&mut self, id: ReservationId, attempt: u8) {
+    pub(crate) fn revert_to_held_or_expire(&mut self, id: ReservationId, attempt: u8) {
         if !self.is_waiting_for(id, attempt) {
             return;
         }
@@ -106,7 +106,7 @@ impl Shop {
         }
     }
 
-    fn order_or_undo(&mut self, id: ReservationId, attempt: u8, stage: Stage) {
+    fn create_order_or_undo(&mut self, id: ReservationId, attempt: u8, stage: Stage) {
         let is_waiting = self.is_waiting_for(id, attempt);
         let order = self.payment_attempt_mut(id, attempt).order;
         if !is_waiting || self.orders.contains_key(&order) {
@@ -136,7 +136,7 @@ impl Shop {
         reservation.retained_until = retained_until;
         let order_id = reservation.order.expect("an authorized payment has an order");
         let order = self.orders.get_mut(&order_id).expect("the record exists");
-        (order.cancelled, order.is_restocked) = (true, true);
+        (order.is_cancelled, order.is_restocked) = (true, true);
         for refund in self.refunds.values_mut().filter(|refund| refund.order == order_id) {
             (refund.status, refund.error) = (RefundStatus::Failed, Some(code.clone()));
         }
@@ -175,12 +175,12 @@ impl Shop {
         if !insert_seen(&mut reservation.seen_events, &provider_event.event) {
             return self.edge_cases.push("duplicate provider event".into());
         }
-        let matching = reservation
+        let matching_index = reservation
             .attempts
             .iter()
             .position(|payment| provider_event.intent.is_some() && payment.intent == provider_event.intent);
         let last = reservation.attempts.len() - 1;
-        reservation.attempts[matching.unwrap_or(last)].events_received += 1;
+        reservation.attempts[matching_index.unwrap_or(last)].events_received += 1;
     }
 
     pub(crate) fn payment_attempt_mut(&mut self, id: ReservationId, attempt: u8) -> &mut PaymentAttempt {

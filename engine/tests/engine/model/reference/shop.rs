@@ -24,7 +24,7 @@ pub(crate) struct Shop {
 }
 
 impl Shop {
-    pub(crate) fn rules(&self) -> u16 {
+    pub(crate) fn active_rules(&self) -> u16 {
         if self.is_upgraded { 2 } else { 1 }
     }
 
@@ -49,7 +49,7 @@ impl Shop {
 
     /// Returns the units that a buyer holds or has bought, excluding restocked ones, over the matching
     /// products.
-    pub(crate) fn units(&self, buyer: &BuyerId, includes: impl Fn(&ProductId) -> bool) -> u64 {
+    pub(crate) fn buyer_units(&self, buyer: &BuyerId, includes: impl Fn(&ProductId) -> bool) -> u64 {
         let live = self.reservations.values().filter(|reservation| reservation.status.is_live());
         let held = live
             .filter(|reservation| reservation.buyer == *buyer && includes(&reservation.product))
@@ -60,7 +60,11 @@ impl Shop {
     }
 
     /// Returns a buyer's live reservations of the matching products.
-    pub(crate) fn live(&self, buyer: &BuyerId, includes: impl Fn(&ProductId) -> bool) -> Vec<ReservationId> {
+    pub(crate) fn live_reservations(
+        &self,
+        buyer: &BuyerId,
+        includes: impl Fn(&ProductId) -> bool,
+    ) -> Vec<ReservationId> {
         let live = self.reservations.iter().filter(|(_, reservation)| reservation.status.is_live());
         live.filter(|(_, reservation)| reservation.buyer == *buyer && includes(&reservation.product))
             .map(|(&id, _)| id)
@@ -69,7 +73,7 @@ impl Shop {
 
     /// Returns the number of products of which a buyer has any units.
     pub(crate) fn product_count(&self, buyer: &BuyerId) -> usize {
-        self.products.keys().filter(|&product| self.units(buyer, |id| id == product) > 0).count()
+        self.products.keys().filter(|&product| self.buyer_units(buyer, |id| id == product) > 0).count()
     }
 
     /// Returns the sum of an order's succeeded refunds.
@@ -90,7 +94,7 @@ impl Shop {
         let mut succeeded = self.refunds.values().filter(|refund| refund.order == id && refund.has_succeeded);
         let was_free_and_refunded = order.price.amount == 0 && succeeded.next().is_some();
         match refunded {
-            _ if order.cancelled => OrderStatus::Cancelled,
+            _ if order.is_cancelled => OrderStatus::Cancelled,
             0 if !was_free_and_refunded => OrderStatus::Confirmed,
             _ if refunded == order.price.amount => OrderStatus::Refunded,
             _ => OrderStatus::PartiallyRefunded,

@@ -11,8 +11,8 @@ impl Shop {
     pub(crate) fn advance_time(&mut self, now: LogTime) {
         self.now = self.now.max(now);
         self.purge_expired();
-        while let Some((at, id)) = self.next_timeout().filter(|&(at, _)| at <= self.now) {
-            self.fire_timeout(at, id);
+        while let Some((deadline, id)) = self.next_timeout().filter(|&(deadline, _)| deadline <= self.now) {
+            self.fire_timeout(deadline, id);
         }
     }
 
@@ -23,9 +23,9 @@ impl Shop {
 
     /// Returns the future opening and closing times of all sales.
     pub(crate) fn window_times(&self) -> impl Iterator<Item = LogTime> {
-        let on_sale = self.products.values().filter(|product| !product.archived);
+        let on_sale = self.products.values().filter(|product| !product.is_archived);
         let times = on_sale.flat_map(|product| {
-            [Some(product.description.opens_at), product.description.closes_at].into_iter().flatten()
+            [Some(product.terms.opens_at), product.terms.closes_at].into_iter().flatten()
         });
         times.filter(|&at| at > self.now)
     }
@@ -49,42 +49,42 @@ impl Shop {
         });
     }
 
-    fn fire_timeout(&mut self, at: LogTime, id: ReservationId) {
+    fn fire_timeout(&mut self, deadline: LogTime, id: ReservationId) {
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
         let release_by = reservation.release_by();
-        let is_final = reservation.status == ReservationStatus::Held || at >= release_by;
+        let is_final = reservation.status == ReservationStatus::Held || deadline >= release_by;
         let (label, expected) = (
             format!("{:?}, {}", reservation.status, stage_label(reservation.attempts.last())),
             reservation.deadline(),
         );
         self.edge_cases.push(format!("timeout: {label}{}", if is_final { ", final" } else { "" }));
-        if at == self.now {
+        if deadline == self.now {
             self.edge_cases.push("timeout fires exactly on time".into());
         }
-        assert_eq!(expected, Some(at), "the timeout should match the reservation's deadline");
+        assert_eq!(expected, Some(deadline), "the timeout should match the reservation's deadline");
         if reservation.status == ReservationStatus::Paying
             && let Some(last) = reservation.attempts.last_mut()
         {
-            time_out(last, is_final);
+            time_out_attempt(last, is_final);
         }
         if is_final {
             return self.finish(id, ReservationStatus::Expired);
         }
         let attempt = u8::try_from(reservation.attempts.len()).expect("at most three payment attempts");
-        if reservation.attempts.last().is_some_and(|last| last.stage == Stage::Dead) {
-            self.leave_payment(id, attempt);
+        if reservation.attempts.last().is_some_and(|last| last.stage == Stage::Closed) {
+            self.revert_to_held_or_expire(id, attempt);
         }
     }
 }
 
 /// Returns whether a payment attempt can still change, which keeps its reservation from being purged.
 fn may_change(payment: &PaymentAttempt, now: LogTime) -> bool {
-    let may_return =
+    let refund_may_fail =
         payment.compensation.is_some() && now < add_millis(payment.compensated_at, REFUND_RECHECK_PERIOD);
     match payment.stage {
         Stage::Captured => false,
-        Stage::Dead => {
-            (payment.events_received > payment.events_polled && payment.intent.is_some()) || may_return
+        Stage::Closed => {
+            (payment.events_received > payment.events_polled && payment.intent.is_some()) || refund_may_fail
         }
         _ => true,
     }
@@ -92,11 +92,11 @@ fn may_change(payment: &PaymentAttempt, now: LogTime) -> bool {
 
 /// Times out the last payment attempt. Without an intent it becomes `Closed`. With one it becomes
 /// `Cancelling`, or `Unsettled` at the final deadline.
-fn time_out(last: &mut PaymentAttempt, is_final: bool) {
+fn time_out_attempt(last: &mut PaymentAttempt, is_final: bool) {
     let next_stage = if is_final { Stage::Unsettled } else { Stage::Cancelling };
     if last.stage.is_active() {
         last.record_error(PaymentError::TimedOut);
-        last.set_stage(if last.intent.is_some() { next_stage } else { Stage::Dead });
+        last.set_stage(if last.intent.is_some() { next_stage } else { Stage::Closed });
     } else if last.stage == Stage::Cancelling {
         last.set_stage(next_stage);
     }

@@ -44,14 +44,14 @@ impl Transition {
         match payment.stage {
             Stage::Queued => queued(result),
             Stage::Started => started(result),
-            Stage::Created | Stage::Processing | Stage::RequiresAction => confirmed(result),
+            Stage::Created | Stage::Processing | Stage::RequiresAction => awaiting_authorization(result),
             Stage::Authorized => authorized(result),
             Stage::Captured => unchanged_if(matches!(result, ProviderResult::Captured)),
             Stage::Cancelling => cancelling(result),
             Stage::Declined => abandoned(result, Transition::To(Stage::Unsettled)),
             Stage::Unsettled => abandoned(result, Transition::Unchanged),
             Stage::Compensating => compensating(payment, result),
-            Stage::Dead => dead(payment, result),
+            Stage::Closed => closed(payment, result),
         }
     }
 }
@@ -59,7 +59,7 @@ impl Transition {
 fn queued(result: &ProviderResult) -> Transition {
     match result {
         ProviderResult::Started => Transition::To(Stage::Started),
-        ProviderResult::Rejected(code) => declined(Stage::Dead, code),
+        ProviderResult::Rejected(code) => declined(Stage::Closed, code),
         _ => Transition::Refused,
     }
 }
@@ -67,19 +67,19 @@ fn queued(result: &ProviderResult) -> Transition {
 fn started(result: &ProviderResult) -> Transition {
     match result {
         ProviderResult::Created(intent) => Transition::Created(intent.clone()),
-        ProviderResult::Rejected(code) | ProviderResult::Declined(code) => declined(Stage::Dead, code),
+        ProviderResult::Rejected(code) | ProviderResult::Declined(code) => declined(Stage::Closed, code),
         _ => Transition::Refused,
     }
 }
 
-fn confirmed(result: &ProviderResult) -> Transition {
+fn awaiting_authorization(result: &ProviderResult) -> Transition {
     match result {
         ProviderResult::Rejected(code) | ProviderResult::Declined(code) => declined(Stage::Declined, code),
         ProviderResult::ActionRequired(_) => Transition::To(Stage::RequiresAction),
         ProviderResult::Processing => Transition::To(Stage::Processing),
         ProviderResult::Authorized { .. } => Transition::CreateOrder(Stage::Authorized),
         ProviderResult::Captured => Transition::CreateOrder(Stage::Captured),
-        ProviderResult::Cancelled => Transition::Fail(Stage::Dead, Some(PaymentError::Cancelled)),
+        ProviderResult::Cancelled => Transition::Fail(Stage::Closed, Some(PaymentError::Cancelled)),
         _ => Transition::Refused,
     }
 }
@@ -88,7 +88,7 @@ fn authorized(result: &ProviderResult) -> Transition {
     match result {
         ProviderResult::Authorized { .. } => Transition::Unchanged,
         ProviderResult::Cancelled => {
-            Transition::CaptureFailed(Stage::Dead, "canceled".parse().expect("well formed"))
+            Transition::CaptureFailed(Stage::Closed, "canceled".parse().expect("well formed"))
         }
         ProviderResult::Captured => Transition::Captured,
         ProviderResult::CaptureFailed(code) => Transition::CaptureFailed(Stage::Unsettled, code.clone()),
@@ -99,7 +99,7 @@ fn authorized(result: &ProviderResult) -> Transition {
 fn cancelling(result: &ProviderResult) -> Transition {
     match result {
         ProviderResult::Authorized { .. } => Transition::Unchanged,
-        ProviderResult::Cancelled => Transition::Fail(Stage::Dead, Some(PaymentError::Cancelled)),
+        ProviderResult::Cancelled => Transition::Fail(Stage::Closed, Some(PaymentError::Cancelled)),
         ProviderResult::Captured => Transition::To(Stage::Compensating),
         _ => Transition::Refused,
     }
@@ -109,7 +109,7 @@ fn cancelling(result: &ProviderResult) -> Transition {
 fn abandoned(result: &ProviderResult, on_authorized: Transition) -> Transition {
     match result {
         ProviderResult::Authorized { .. } => on_authorized,
-        ProviderResult::Cancelled => Transition::To(Stage::Dead),
+        ProviderResult::Cancelled => Transition::To(Stage::Closed),
         ProviderResult::Captured => Transition::To(Stage::Compensating),
         _ => Transition::Refused,
     }
@@ -118,10 +118,10 @@ fn abandoned(result: &ProviderResult, on_authorized: Transition) -> Transition {
 fn compensating(payment: &PaymentAttempt, result: &ProviderResult) -> Transition {
     match result {
         ProviderResult::Captured => Transition::Unchanged,
-        ProviderResult::CompensationMade(refund) if payment.compensation.is_none() => {
+        ProviderResult::CompensationCreated(refund) if payment.compensation.is_none() => {
             Transition::CompensationCreated(refund.clone())
         }
-        ProviderResult::CompensationMade(refund) => {
+        ProviderResult::CompensationCreated(refund) => {
             unchanged_if(payment.compensation.as_ref() == Some(refund))
         }
         // A refund must be recorded before it can succeed.
@@ -132,7 +132,7 @@ fn compensating(payment: &PaymentAttempt, result: &ProviderResult) -> Transition
 }
 
 /// Without a recorded intent nothing was ever confirmed, so every result is refused.
-fn dead(payment: &PaymentAttempt, result: &ProviderResult) -> Transition {
+fn closed(payment: &PaymentAttempt, result: &ProviderResult) -> Transition {
     match result {
         _ if payment.intent.is_none() => Transition::Refused,
         ProviderResult::Authorized { .. } => Transition::To(Stage::Unsettled),

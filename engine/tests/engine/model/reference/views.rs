@@ -24,7 +24,7 @@ impl Shop {
         let product = &self.products[id];
         ProductView {
             id: id.clone(),
-            description: product.description.clone(),
+            terms: product.terms.clone(),
             details: Extension(product.details.clone()),
             revision: product.revision,
             status: self.product_status(id),
@@ -41,7 +41,7 @@ impl Shop {
                 status: last.status(is_paying),
                 attempt: u8::try_from(reservation.attempts.len()).expect("at most three payment attempts"),
                 pay_by: last.pay_by(reservation.release_by()),
-                next_action: last.action.clone(),
+                next_action: last.next_action.clone(),
                 error: last.error.clone(),
             })
         });

@@ -59,18 +59,18 @@ fn alg_none_is_rejected() {
             assert_eq!(buyer(all_keys(), &token), Err(JwtError::Malformed), "{none}");
         }
     }
-    let without = signed(&json!({ "typ": "JWT" }), &alice(), |_| Vec::new());
-    assert_eq!(buyer(all_keys(), &without), Err(JwtError::Malformed));
+    let without_alg = signed(&json!({ "typ": "JWT" }), &alice(), |_| Vec::new());
+    assert_eq!(buyer(all_keys(), &without_alg), Err(JwtError::Malformed));
 }
 
 #[test]
 fn signature_of_other_algorithm_is_rejected() {
-    for (one, other) in ALGORITHMS.iter().flat_map(|one| ALGORITHMS.map(|other| (*one, other))) {
+    for (claimed, used) in ALGORITHMS.iter().flat_map(|claimed| ALGORITHMS.map(|used| (*claimed, used))) {
         for kid in ["rsa-1", "p256-1", "ed25519-1", "none"] {
-            let header = json!({ "alg": one, "kid": kid });
-            let token = signed(&header, &alice(), |message| sign(other, message));
+            let header = json!({ "alg": claimed, "kid": kid });
+            let token = signed(&header, &alice(), |message| sign(used, message));
             let result = buyer(all_keys(), &token);
-            if one != other {
+            if claimed != used {
                 assert!(
                     matches!(result, Err(JwtError::Signature | JwtError::UnknownKey)),
                     "{header} {result:?}"
@@ -106,8 +106,8 @@ fn kid_selects_key() {
         let secret = URL_SAFE_NO_PAD.encode(secret);
         json!({ "kty": "oct", "kid": kid, "k": secret })
     };
-    let other = "another-secret-of-more-than-32-characters";
-    let set = json!({ "keys": [oct("old", other), oct("new", SECRET)] }).to_string();
+    let old_secret = "another-secret-of-more-than-32-characters";
+    let set = json!({ "keys": [oct("old", old_secret), oct("new", SECRET)] }).to_string();
     let verify_with_kid = |kid: Option<&str>| {
         let header = kid.map_or(json!({ "alg": "HS256" }), |kid| json!({ "alg": "HS256", "kid": kid }));
         buyer(keys(&set), &signed(&header, &alice(), |message| sign("HS256", message)))

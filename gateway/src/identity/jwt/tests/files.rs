@@ -11,10 +11,10 @@ use super::{ALGORITHMS, JwtError, KeySet, buyer, keys};
 #[test]
 fn pem_supports_each_key_type() {
     for (pem, algorithm) in [(RSA_PEM, "RS256"), (P256_PEM, "ES256"), (ED25519_PEM, "EdDSA")] {
-        for other in ALGORITHMS {
-            let result = buyer(keys(pem), &token(other, &alice()));
-            let expected = if other == algorithm { Ok("alice".to_owned()) } else { Err(JwtError::Algorithm) };
-            assert_eq!(result, expected, "{algorithm} {other}");
+        for tried in ALGORITHMS {
+            let result = buyer(keys(pem), &token(tried, &alice()));
+            let expected = if tried == algorithm { Ok("alice".to_owned()) } else { Err(JwtError::Algorithm) };
+            assert_eq!(result, expected, "{algorithm} {tried}");
         }
     }
     let all = [RSA_PEM, P256_PEM, ED25519_PEM].concat();
@@ -24,21 +24,24 @@ fn pem_supports_each_key_type() {
 #[test]
 fn unsupported_jwks_keys_are_ignored() {
     let set: serde_json::Value = serde_json::from_str(JWKS).expect("JSON");
-    let with = |number: usize, member: &str, value: &str| {
+    let key_with = |number: usize, member: &str, value: &str| {
         let mut key = set["keys"][number].clone();
         key[member] = json!(value);
         key
     };
-    let others = [
-        with(0, "use", "enc"),
-        with(0, "alg", "RS512"),
-        with(0, "alg", "RSA-OAEP"),
-        with(1, "crv", "P-384"),
+    let unsupported = [
+        key_with(0, "use", "enc"),
+        key_with(0, "alg", "RS512"),
+        key_with(0, "alg", "RSA-OAEP"),
+        key_with(1, "crv", "P-384"),
         json!({ "kty": "AKP", "kid": "new", "pub": "x" }),
     ];
-    assert_eq!(KeySet::parse(json!({ "keys": others }).to_string().as_bytes()).err(), Some(KeyError::None));
-    let mut all = others.to_vec();
-    all.push(with(1, "use", "sig"));
+    assert_eq!(
+        KeySet::parse(json!({ "keys": unsupported }).to_string().as_bytes()).err(),
+        Some(KeyError::NoUsableKey)
+    );
+    let mut all = unsupported.to_vec();
+    all.push(key_with(1, "use", "sig"));
     let all = json!({ "keys": all }).to_string();
     assert_eq!(buyer(keys(&all), &token("ES256", &alice())).as_deref(), Ok("alice"));
 }

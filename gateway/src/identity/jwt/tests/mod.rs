@@ -56,9 +56,9 @@ fn tampered_token_is_rejected() {
         let valid = token(algorithm, &alice());
         let (message, signature) = valid.rsplit_once('.').expect("three parts");
         let mallory = token(algorithm, &json!({ "sub": "mallory", "exp": 9_999_999_999_u64 }));
-        let (other, _) = mallory.rsplit_once('.').expect("three parts");
+        let (forged_message, _) = mallory.rsplit_once('.').expect("three parts");
         assert_eq!(
-            buyer(all_keys(), &format!("{other}.{signature}")),
+            buyer(all_keys(), &format!("{forged_message}.{signature}")),
             Err(JwtError::Signature),
             "{algorithm}"
         );
@@ -132,8 +132,8 @@ fn issuer_and_audience_are_checked_if_configured() {
     for (extra, expected) in cases {
         assert_eq!(verify_claims(&policy, &claims(extra.clone())), expected, "{extra}");
     }
-    let any = claims(json!({ "iss": "https://elsewhere.example", "aud": "other" }));
-    assert_eq!(verify_claims(&ClaimsPolicy::default(), &any), Ok("alice".to_owned()));
+    let unrelated = claims(json!({ "iss": "https://elsewhere.example", "aud": "other" }));
+    assert_eq!(verify_claims(&ClaimsPolicy::default(), &unrelated), Ok("alice".to_owned()));
 }
 
 #[test]

@@ -49,8 +49,8 @@ fn token_without_valid_exp_is_rejected() {
     for wrong in [json!(null), json!("9999999999"), json!(-1), json!([])] {
         assert_eq!(exp(wrong.clone()), Err(JwtError::Claim("exp".to_owned())), "{wrong}");
     }
-    let without = token("HS256", &json!({ "sub": "alice" }));
-    assert_eq!(jwt.verify(without.as_bytes(), at(NOT_BEFORE, 0)), Err(JwtError::Claim("exp".to_owned())));
+    let no_exp = token("HS256", &json!({ "sub": "alice" }));
+    assert_eq!(jwt.verify(no_exp.as_bytes(), at(NOT_BEFORE, 0)), Err(JwtError::Claim("exp".to_owned())));
     assert_eq!(exp(json!(u64::MAX)), Ok(()));
     assert_eq!(exp(json!(EXPIRES as f64 + 0.5)), Ok(()));
 }
@@ -58,9 +58,9 @@ fn token_without_valid_exp_is_rejected() {
 #[test]
 fn replacing_keys_clears_cache() {
     let jwt = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
-    let (rsa, secret) = (token("RS256", &alice()), token("HS256", &alice()));
+    let (rs256, hs256) = (token("RS256", &alice()), token("HS256", &alice()));
     let is_valid = |token: &str| jwt.verify(token.as_bytes(), at(NOT_BEFORE, 0)).is_ok();
-    assert!(is_valid(&rsa) && is_valid(&secret));
+    assert!(is_valid(&rs256) && is_valid(&hs256));
     jwt.replace_keys(keys(JWKS));
-    assert!(is_valid(&rsa) && !is_valid(&secret));
+    assert!(is_valid(&rs256) && !is_valid(&hs256));
 }

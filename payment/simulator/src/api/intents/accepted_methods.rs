@@ -21,7 +21,7 @@ pub(super) fn read_accepted_methods(fields: &mut Fields) -> Result<Option<Accept
     ];
     let mut given = given.into_iter().flatten();
     match (given.next(), given.next()) {
-        (Some((one, _)), Some((other, _))) => Err(ApiError::exclusive(other, one).param(one)),
+        (Some((first, _)), Some((second, _))) => Err(ApiError::exclusive(second, first).param(first)),
         (first, _) => Ok(first.map(|(_, accepted)| accepted)),
     }
 }
@@ -40,7 +40,7 @@ fn read_method_types(fields: &mut Fields) -> Result<Option<AcceptedMethods>, Api
     match types.iter().find(|kind| *kind != "card") {
         None if types.is_empty() => Err(fields.missing_error(NAME)),
         None => Ok(Some(AcceptedMethods::Named)),
-        Some(other) => Err(invalid_type_error(other).param(NAME)),
+        Some(unsupported) => Err(invalid_type_error(unsupported).param(NAME)),
     }
 }
 

@@ -54,10 +54,10 @@ pub(super) fn authorize(
 
 /// Records a successful charge, and captures it unless the capture method is manual.
 fn approve(txn: &mut Transaction<'_>, mut intent: Intent) -> Intent {
-    let manual = intent.capture_method == CaptureMethod::Manual;
+    let is_manual = intent.capture_method == CaptureMethod::Manual;
     let mut charge = new_charge(txn, &intent);
     let now = txn.now_secs();
-    if manual {
+    if is_manual {
         charge.capture_before = Some(now.saturating_add(intent.hold_seconds.unwrap_or(HOLD_SECONDS)));
         intent.status = IntentStatus::RequiresCapture;
     } else {
@@ -72,7 +72,8 @@ fn approve(txn: &mut Transaction<'_>, mut intent: Intent) -> Intent {
     txn.put_intent(intent.clone());
     txn.put_charge(charge.clone());
     txn.emit("charge.succeeded", EventObject::Charge(Box::new(charge)));
-    let kind = if manual { "payment_intent.amount_capturable_updated" } else { "payment_intent.succeeded" };
+    let kind =
+        if is_manual { "payment_intent.amount_capturable_updated" } else { "payment_intent.succeeded" };
     txn.emit(kind, EventObject::Intent(Box::new(intent.clone())));
     intent
 }

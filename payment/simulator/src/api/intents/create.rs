@@ -16,7 +16,7 @@ use crate::id;
 use crate::object::{AcceptedMethods, ApiError, CaptureMethod, EventObject, Intent, IntentStatus, Metadata};
 use crate::store::Transaction;
 
-struct Create {
+struct CreateParams {
     amount: i64,
     currency: String,
     capture_method: CaptureMethod,
@@ -40,7 +40,7 @@ pub(in crate::api) fn create(_: String, mut fields: Fields) -> Result<Operation,
         return Err(ApiError::invalid(format!("The parameter {name} can only be used with confirm=true."))
             .param(name));
     }
-    let create = Create {
+    let create = CreateParams {
         amount,
         currency,
         capture_method: read_capture_method(&mut fields)?.unwrap_or(CaptureMethod::AutomaticAsync),
@@ -56,7 +56,7 @@ pub(in crate::api) fn create(_: String, mut fields: Fields) -> Result<Operation,
     Ok(Operation::new(target, |txn| create.execute(txn)))
 }
 
-impl Create {
+impl CreateParams {
     fn execute(self, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
         if let Some(method) = &self.payment_method {
             find_card(txn, method)?;

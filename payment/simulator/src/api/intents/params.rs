@@ -23,18 +23,18 @@ pub(super) struct IntentDetails {
 
 impl IntentDetails {
     pub(super) fn read(fields: &mut Fields) -> Result<IntentDetails, ApiError> {
-        let bounded = |fields: &mut Fields, name: &str, max: usize| match fields.text_or_unset(name)? {
+        let read_bounded = |fields: &mut Fields, name: &str, max: usize| match fields.text_or_unset(name)? {
             Some(text) if text.len() > max => {
                 Err(ApiError::invalid(format!("Invalid {name}: it may be at most {max} long.")).param(name))
             }
             text => Ok(text),
         };
         Ok(IntentDetails {
-            description: bounded(fields, "description", DESCRIPTION_MAX)?,
-            receipt_email: bounded(fields, "receipt_email", EMAIL_MAX)?,
-            statement_descriptor: bounded(fields, "statement_descriptor", DESCRIPTOR_MAX)?,
-            statement_descriptor_suffix: bounded(fields, "statement_descriptor_suffix", DESCRIPTOR_MAX)?,
-            transfer_group: bounded(fields, "transfer_group", DESCRIPTION_MAX)?,
+            description: read_bounded(fields, "description", DESCRIPTION_MAX)?,
+            receipt_email: read_bounded(fields, "receipt_email", EMAIL_MAX)?,
+            statement_descriptor: read_bounded(fields, "statement_descriptor", DESCRIPTOR_MAX)?,
+            statement_descriptor_suffix: read_bounded(fields, "statement_descriptor_suffix", DESCRIPTOR_MAX)?,
+            transfer_group: read_bounded(fields, "transfer_group", DESCRIPTION_MAX)?,
             metadata: fields.metadata()?,
         })
     }

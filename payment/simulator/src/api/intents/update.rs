@@ -13,7 +13,7 @@ use crate::form::Fields;
 use crate::object::{AcceptedMethods, ApiError, CaptureMethod, Intent, IntentStatus};
 use crate::store::Transaction;
 
-struct Update {
+struct UpdateParams {
     id: String,
     amount: Option<i64>,
     currency: Option<String>,
@@ -26,7 +26,7 @@ struct Update {
 }
 
 pub(in crate::api) fn update(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
-    let update = Update {
+    let update = UpdateParams {
         id,
         amount: fields.integer_min("amount", 1)?,
         currency: read_currency(&mut fields)?,
@@ -42,7 +42,7 @@ pub(in crate::api) fn update(id: String, mut fields: Fields) -> Result<Operation
     Ok(Operation::new(target, |txn| update.execute(txn)))
 }
 
-impl Update {
+impl UpdateParams {
     /// Returns the first given parameter that affects the payment. Such parameters can change only while the
     /// intent can still be confirmed.
     fn first_payment_param(&self) -> Option<&'static str> {
