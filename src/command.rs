@@ -109,7 +109,6 @@ fn one_line_message(error: &clap::Error) -> String {
 }
 
 impl CommandLine {
-    /// Runs the selected command.
     pub(crate) fn run(self) -> Result<(), CliError> {
         logging::init(self.log_format);
         signals::ignore_sigxfsz()?;

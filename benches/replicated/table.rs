@@ -35,7 +35,6 @@ impl Row {
         Row { callers, chunk_size, rounds: Vec::new(), baseline_rounds: Vec::new(), profile: None }
     }
 
-    /// Returns the minimum, median and maximum of `metric`.
     fn min_median_max(&self, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
         harness::min_median_max(&self.rounds, metric)
     }

@@ -56,7 +56,6 @@ impl Row {
         self.dimension.to_possible_value().unwrap().get_name().to_owned()
     }
 
-    /// Returns the minimum, median and maximum of `metric`.
     fn min_median_max(&self, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
         harness::min_median_max(&self.rounds, metric)
     }

@@ -27,9 +27,7 @@ pub struct Cluster<'a> {
 /// The amounts that the payment provider accepts in one charge, in minor units.
 #[derive(Clone, Copy, Debug)]
 pub struct ChargeLimits {
-    /// The smallest amount.
     pub min: u64,
-    /// The largest amount.
     pub max: u64,
     /// Every amount is a multiple of this.
     pub step: u64,

@@ -59,9 +59,7 @@ pub struct Stock {
 pub struct Change {
     /// The field's name in the API.
     pub field: String,
-    /// The old value.
     pub from: Value,
-    /// The new value.
     pub to: Value,
 }
 

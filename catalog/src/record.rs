@@ -129,7 +129,6 @@ impl<'a> Record<'a> {
         self.columns.cell(self.source_row(field), field).map(|cell| cell.kind)
     }
 
-    /// Parses a field if it has a value.
     pub(crate) fn parse<T, E: ToString>(
         &self,
         field: &'static str,

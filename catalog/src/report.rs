@@ -11,21 +11,17 @@ use crate::{CELLS_MAX, EXPANDED_BYTES_MAX, FILE_BYTES_MAX, Layout, ROWS_MAX};
 /// Why a whole file was rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A size limit is exceeded.
     #[error(
         "the file exceeds a limit ({} MiB, {} MiB when expanded, {ROWS_MAX} rows, {} filled cells); split it",
         FILE_BYTES_MAX >> 20, EXPANDED_BYTES_MAX >> 20, CELLS_MAX
     )]
     TooLarge,
-    /// No row looks like a header.
     #[error(
         "no header row found; expected a Shopify, WooCommerce or Vendure export with English headers, or the columns sku, name, price and stock"
     )]
     NoHeader,
-    /// Nothing follows the header.
     #[error("the file has no product rows")]
     Empty,
-    /// Two columns map to one field.
     #[error("the columns {0:?} and {1:?} hold the same field; remove or rename one")]
     DuplicateColumn(String, String),
     /// The file is damaged or has an unsupported format.
@@ -50,7 +46,6 @@ pub struct Issue {
 /// The detected format of a file, its invalid rows and its warnings.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
-    /// The detected layout.
     pub layout: Layout,
     /// The detected text encoding; `None` for XLSX.
     pub encoding: Option<&'static str>,
@@ -94,9 +89,7 @@ pub struct Plan {
 pub struct Step {
     /// The row in the file.
     pub row: usize,
-    /// The product's id.
     pub id: String,
-    /// The row's SKU.
     pub sku: Option<String>,
     /// The requests to send.
     #[serde(flatten)]

@@ -8,25 +8,18 @@ use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 /// Why a time, time zone or duration was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Not a date in any supported format.
     #[error("{0:?} is not a valid time; write it like 2030-11-27T10:00:00+01:00 or 2030-11-27 10:00")]
     Invalid(String),
-    /// Day and month could be swapped.
     #[error("{0:?} is ambiguous: the day or the month could be first; write the date as YYYY-MM-DD")]
     DayOrMonth(String),
-    /// A local time without a time zone.
     #[error("{0:?} has no UTC offset; add one (Z, +01:00) or pass --timezone, such as Europe/Berlin")]
     NoZone(String),
-    /// A local time that a clock change skips.
     #[error("{0:?} does not exist in this time zone because the clocks go forward; choose another time")]
     Gap(String),
-    /// A local time that a clock change repeats.
     #[error("{0:?} occurs twice in this time zone because the clocks go back; add the offset {1} or {2}")]
     Fold(String, Offset, Offset),
-    /// Not in the time zone database.
     #[error("unknown time zone {0:?}; use an IANA name such as Europe/Berlin or UTC")]
     Zone(String),
-    /// Not a whole number of seconds.
     #[error("{0:?} is not a duration in whole seconds; write it like 600, 10m or 1h 30m")]
     Duration(String),
 }

@@ -93,7 +93,6 @@ impl Shard {
         Shard { max_rules: version, ..self }
     }
 
-    /// Returns the shard's id.
     pub fn id(&self) -> ShardId {
         self.id
     }
@@ -103,7 +102,6 @@ impl Shard {
         self.now
     }
 
-    /// Returns the active rules version.
     pub fn active_rules(&self) -> u16 {
         self.rules
     }
@@ -133,7 +131,6 @@ impl Shard {
         self.products.in_order().map(|product| product.view(self.now))
     }
 
-    /// Looks up a product by id.
     pub fn product(&self, id: &ProductId) -> Option<ProductView> {
         let slot = self.products.find(self.secret.as_ref()?, id)?;
         Some(self.products.at(slot).view(self.now))

@@ -16,7 +16,6 @@ use crate::server::HttpsAcceptor;
 pub struct Config {
     /// Cluster name, used to recognize event cursors issued by another cluster.
     pub cluster_name: String,
-    /// Authentication mode for buyers.
     pub buyer_auth: BuyerAuth,
     /// API tokens and their roles.
     pub tokens: Tokens,
@@ -28,7 +27,6 @@ pub struct Config {
     pub streams_max: usize,
     /// Maximum size of a request body.
     pub body_bytes_max: usize,
-    /// Rate and connection limits.
     pub limits: Limits,
     /// Conditions under which a reservation request requires a solved anti-bot challenge.
     pub challenges: ChallengeConfig,
@@ -36,7 +34,6 @@ pub struct Config {
     pub operator_routes: OperatorRoutes,
     /// Origins allowed to call the public listener from a browser.
     pub cors: Cors,
-    /// Connection settings.
     pub connection_config: ConnectionConfig,
 }
 

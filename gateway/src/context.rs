@@ -64,7 +64,6 @@ impl DrainFlag {
         self.0.store(true, Ordering::Relaxed);
     }
 
-    /// Returns whether draining has started.
     pub fn is_draining(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
@@ -91,7 +90,6 @@ impl<P> Deref for Context<P> {
 }
 
 impl<P: Ports> Context<P> {
-    /// Returns the shard that owns `product`.
     pub(crate) fn shard_of(&self, product: &ProductId) -> ShardId {
         product.shard(self.ports.sale().shards())
     }
@@ -165,7 +163,6 @@ impl<P: Ports> Context<P> {
         try_join_all(barriers).await.map(drop)
     }
 
-    /// Returns a signer for stream URLs.
     pub(crate) fn signer(&self) -> UrlSigner<'_> {
         self.ticket_keys.signer(time::now())
     }

@@ -62,7 +62,6 @@ impl<S: Sale, L: Lists, O: Operations, P: Payments> Gateway<S, L, O, P> {
         Gateway { context, operator_routes, in_flight_max, cors, connection_config }
     }
 
-    /// Returns the service for the public listener.
     pub fn app(&self) -> App {
         match self.operator_routes {
             OperatorRoutes::PublicListener => self.app_for(RouteSet::All, "public", self.cors.clone()),

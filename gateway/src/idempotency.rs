@@ -15,7 +15,6 @@ const LENGTH_MAX: usize = 255;
 pub(crate) struct IdempotencyKey(String);
 
 impl IdempotencyKey {
-    /// Parses the header and fails if it is absent.
     pub(crate) fn required(headers: &HeaderMap) -> Result<IdempotencyKey, Problem> {
         IdempotencyKey::optional(headers)?.ok_or_else(|| {
             Problem::new(
@@ -25,7 +24,6 @@ impl IdempotencyKey {
         })
     }
 
-    /// Parses the header if it is present.
     pub(crate) fn optional(headers: &HeaderMap) -> Result<Option<IdempotencyKey>, Problem> {
         let Some(value) = single(headers, &HEADER_NAME, EXPECTED)? else { return Ok(None) };
         let key = value.to_str().ok().and_then(unquote);

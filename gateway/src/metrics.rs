@@ -72,7 +72,6 @@ struct ListenerLabels {
 }
 
 impl Metrics {
-    /// Creates and registers the metrics.
     pub(crate) fn register(registry: &mut Registry) -> Metrics {
         let registry = registry.sub_registry_with_prefix("flashsale");
         let streams = StreamMetrics::register(registry);

@@ -11,7 +11,6 @@ const NONE_MATCH_EXPECTED: &str = "*";
 /// A condition on the product's revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Precondition {
-    /// No condition.
     None,
     /// The product must not exist.
     Absent,
@@ -36,7 +35,6 @@ impl Precondition {
         if is_met { Ok(()) } else { Err(revision_mismatch(revision)) }
     }
 
-    /// Parses the conditional request headers.
     pub(crate) fn from_headers(headers: &HeaderMap) -> Result<Precondition, Problem> {
         let if_match = single(headers, &header::IF_MATCH, MATCH_EXPECTED)?.map(parse_match).transpose()?;
         let if_none_match = single(headers, &header::IF_NONE_MATCH, NONE_MATCH_EXPECTED)?

@@ -19,7 +19,6 @@ const TRIGGER_INTERVAL: Duration = Duration::from_secs(1);
 /// Error taking a snapshot for a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupSnapshotError {
-    /// The shard does not exist.
     #[error("no such shard")]
     UnknownShard,
     /// Fewer than a quorum of members reported their last log index.

@@ -15,7 +15,6 @@ use raft::types::NodeId;
 pub struct Config {
     /// Cluster name. Peers from a different cluster are rejected.
     pub cluster: String,
-    /// This node's id.
     pub node: NodeId,
     /// HTTP address for clients. Advertised to peers that do not have it in their configuration.
     pub http: String,
@@ -24,7 +23,6 @@ pub struct Config {
     pub members: BTreeMap<NodeId, String>,
     /// Number of shards. Fixed when the cluster is created.
     pub shards: u16,
-    /// Data directory.
     pub data_dir: PathBuf,
     /// Election and heartbeat timing.
     pub timing: Timing,
@@ -45,7 +43,6 @@ pub struct Config {
 /// Election and heartbeat timing. Must be the same on all nodes.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
-    /// Interval between leader heartbeats.
     pub heartbeat: Duration,
     /// Lower bound of the randomized election timeout.
     pub election_min: Duration,
@@ -68,7 +65,6 @@ impl Config {
             .expect("the configuration lists at least one node")
     }
 
-    /// Builds the openraft configuration.
     pub(crate) fn raft(&self) -> openraft::Config {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         openraft::Config {
@@ -103,11 +99,8 @@ pub(crate) fn preferred_leader(nodes: impl IntoIterator<Item = NodeId>, shard: u
 pub struct Env {
     /// Disk that holds the data directory.
     pub disk: Arc<dyn Disk>,
-    /// Execution mode of the log writer.
     pub write_mode: WriteMode,
-    /// Action on a fatal log error.
     pub on_fatal: OnFatal,
-    /// Transport for peer connections.
     pub transport: Arc<dyn Transport>,
     /// Mutual TLS for peer connections, if enabled.
     pub tls: Option<Tls>,

@@ -31,7 +31,6 @@ pub(crate) fn weight(command: &Command) -> usize {
 pub struct NumberedBatch {
     /// Identifier chosen by the proposer, unique across nodes and restarts.
     pub nonce: u64,
-    /// The batch.
     pub batch: Batch,
 }
 
@@ -42,7 +41,6 @@ pub enum Error {
     /// The entry is shorter than the nonce.
     #[error("log entry is too short ({0} bytes)")]
     TooShort(usize),
-    /// The batch cannot be decoded.
     #[error("cannot decode the batch in a log entry: {0}")]
     Batch(#[from] codec::Error),
 }

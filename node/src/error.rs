@@ -33,11 +33,9 @@ pub enum Error {
         remedy = remedy::MISSING
     )]
     MissingSnapshot {
-        /// The affected shard.
         shard: ShardId,
         /// Index of the last purged entry.
         purged: u64,
-        /// The snapshot directory.
         path: PathBuf,
     },
     /// The configuration has a different number of nodes than the stored membership.
@@ -56,18 +54,14 @@ pub enum Error {
         /// The number of configured nodes.
         configured: usize,
     },
-    /// openraft rejected the configuration.
     #[error("invalid election timing: {0}")]
     Timing(#[from] openraft::ConfigError),
-    /// A Raft group failed to start.
     #[error("shard {shard} failed to start: {reason}")]
     Raft {
-        /// The affected shard.
         shard: ShardId,
         /// The openraft error.
         reason: String,
     },
-    /// The peer listener failed.
     #[error("cannot listen for peers: {0}")]
     Listen(#[source] io::Error),
 }

@@ -30,7 +30,6 @@ pub(crate) struct NodeHandler {
     pub(crate) node: NodeId,
     /// HTTP address for clients.
     pub(crate) http: String,
-    /// Newest rules version that this node supports.
     pub(crate) max_rules: u16,
     pub(crate) replicas: Arc<[Replica]>,
     pub(crate) peers: Peers,
@@ -46,7 +45,6 @@ impl NodeHandler {
         self.replicas.get(usize::from(shard))
     }
 
-    /// Returns whether this node can accept a leadership transfer.
     fn can_accept_leadership(&self) -> bool {
         self.disk_shortage.borrow().is_none() && !self.draining.is_cancelled()
     }

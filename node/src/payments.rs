@@ -65,7 +65,6 @@ impl PaymentAdmission for Admission {
 pub struct PaymentWorker {
     /// The provider that the saga calls.
     pub provider_handle: ProviderHandle,
-    /// The saga actor.
     pub saga: SagaHandle,
 }
 

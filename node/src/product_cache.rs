@@ -21,7 +21,6 @@ pub struct ProductCache {
 }
 
 impl ProductCache {
-    /// Returns the product, if it is cached.
     pub fn product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
         let products = self.products.read().unwrap_or_else(PoisonError::into_inner);
         products.get(product).map(|(_, view)| Arc::clone(view))

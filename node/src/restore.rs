@@ -24,10 +24,7 @@ const COPY_BYTES: usize = 1 << 20;
 pub enum Error {
     /// The target directory is not empty.
     #[error("{path} already exists: restore creates a new data directory; move it away, or choose another path", path = .path.display())]
-    NotEmpty {
-        /// The directory.
-        path: PathBuf,
-    },
+    NotEmpty { path: PathBuf },
     /// A snapshot is corrupt, or cannot be read or written.
     #[error(transparent)]
     Snapshot(#[from] snapshot::Error),
@@ -36,22 +33,9 @@ pub enum Error {
     DataDir(#[from] raft::data_dir::Error),
     /// A snapshot does not contain valid shard state.
     #[error("{path}: {source}", path = .path.display())]
-    State {
-        /// The snapshot file.
-        path: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
-    /// An I/O operation failed.
+    State { path: PathBuf, source: io::Error },
     #[error("cannot {operation} {path}: {source}", path = .path.display())]
-    Io {
-        /// The failed operation.
-        operation: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
+    Io { operation: &'static str, path: PathBuf, source: io::Error },
 }
 
 /// Summary of a snapshot file that passed verification.
@@ -59,9 +43,7 @@ pub enum Error {
 pub struct VerifiedSnapshot {
     /// Last log index that the snapshot covers.
     pub log_index: u64,
-    /// File size.
     pub bytes: u64,
-    /// CRC-32C of the file.
     pub crc32c: u32,
 }
 

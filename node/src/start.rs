@@ -276,17 +276,14 @@ impl Node {
         &self.product_cache
     }
 
-    /// Returns the node's configuration.
     pub fn config(&self) -> &Config {
         &self.config
     }
 
-    /// Returns the statistics of every shard.
     pub fn shard_stats(&self) -> impl Iterator<Item = (ShardId, &ShardStats)> {
         self.replicas.iter().map(|replica| (replica.shard, &*replica.stats))
     }
 
-    /// Returns the write-ahead log statistics.
     pub fn log_stats(&self) -> log::Stats {
         self.log.stats()
     }

@@ -55,9 +55,7 @@ const MULTIPLE_OF_100: &[&str] = &["isk", "ugx"];
 /// Limits on the amount of one payment in a currency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AmountLimits {
-    /// Minimum amount.
     pub min: u64,
-    /// Maximum amount.
     pub max: u64,
     /// Granularity: the amount must be a multiple of this.
     pub step: u64,

@@ -75,7 +75,6 @@ impl Provider {
         outcome
     }
 
-    /// Returns the configured provider accounts.
     pub fn accounts(&self) -> &Accounts {
         &self.accounts
     }
@@ -85,7 +84,6 @@ impl Provider {
         self.limiter.admission()
     }
 
-    /// Returns the current call metrics.
     pub fn metrics(&self) -> MetricsSnapshot {
         let waiting = self.accounts.iter().map(|account| account.name.clone());
         let waiting = waiting.map(|name| (name.clone(), self.limiter.waiting(&name))).collect();

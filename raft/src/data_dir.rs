@@ -44,11 +44,8 @@ struct Identity {
 /// count.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Owner {
-    /// Cluster name.
     pub cluster: String,
-    /// Node id.
     pub node: NodeId,
-    /// Number of shards in the cluster.
     pub shards: u16,
 }
 
@@ -61,7 +58,6 @@ impl fmt::Display for Owner {
 /// Error opening or updating a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Another process holds the lock.
     #[error("{path} is in use by another process: stop that process, or give this node another directory")]
     InUse { path: PathBuf },
     /// The directory belongs to another cluster or node.
@@ -90,10 +86,8 @@ pub enum Error {
         remedy = remedy::MISSING
     )]
     MissingLog { path: PathBuf },
-    /// The identity file or log marker is corrupt.
     #[error("{path} is corrupt: {reason}; {remedy}", remedy = remedy::DAMAGED)]
     Corrupt { path: PathBuf, reason: String },
-    /// An I/O operation failed.
     #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
 }
@@ -164,7 +158,6 @@ impl DataDir {
         Uuid::from_u128(self.identity.instance_id)
     }
 
-    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -174,12 +167,10 @@ impl DataDir {
         log_path(&self.path)
     }
 
-    /// Returns the path of the snapshot directory.
     pub fn snapshot_dir(&self) -> PathBuf {
         snapshots_path(&self.path)
     }
 
-    /// Returns a handle for marking this node's state as diverged.
     pub fn divergence_marker(&self) -> DivergenceMarker {
         DivergenceMarker { disk: Arc::clone(&self.disk), dir: self.path.clone() }
     }

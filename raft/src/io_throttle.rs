@@ -49,7 +49,6 @@ pub struct IoThrottle {
 }
 
 impl IoThrottle {
-    /// Creates a throttle that `bypass` can disable.
     pub fn new(bypass: &ThrottleBypass) -> IoThrottle {
         IoThrottle { bypass: bypass.clone(), resumed_at: Instant::now() }
     }

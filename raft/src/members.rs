@@ -98,17 +98,14 @@ pub fn is_quorum(voter_sets: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> b
 pub struct SharedMembership(watch::Sender<Members>);
 
 impl SharedMembership {
-    /// Creates a handle with the initial `members`.
     pub fn new(members: Members) -> SharedMembership {
         SharedMembership(watch::Sender::new(members))
     }
 
-    /// Returns the current members.
     pub fn get(&self) -> Members {
         self.0.borrow().clone()
     }
 
-    /// Returns the current [failover order](Members::failover_order).
     pub fn failover_order(&self, leader: NodeId, shard: u16) -> Vec<NodeId> {
         self.0.borrow().failover_order(leader, shard)
     }

@@ -52,12 +52,10 @@ pub enum ReplacementConflict {
 }
 
 impl ReplacementHistory {
-    /// Creates a history in which `new` replaces `old`.
     pub fn from_pair(old: NodeId, new: NodeId) -> ReplacementHistory {
         ReplacementHistory { pairs: [(old, new)].into(), retired: BTreeSet::new() }
     }
 
-    /// Creates a history in which `nodes` are retired.
     pub fn from_retired(nodes: BTreeSet<NodeId>) -> ReplacementHistory {
         ReplacementHistory { pairs: BTreeSet::new(), retired: nodes }
     }
@@ -69,7 +67,6 @@ impl ReplacementHistory {
         self
     }
 
-    /// Returns whether this history includes all of `other`.
     pub fn is_superset(&self, other: &ReplacementHistory) -> bool {
         self.pairs.is_superset(&other.pairs) && self.retired.is_superset(&other.retired)
     }

@@ -18,7 +18,6 @@ const FORMAT: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     pub(crate) format: u32,
-    /// The cluster's name.
     pub(crate) cluster: String,
     /// The time at which the backup finished, by the clock of the machine that ran the command.
     pub(crate) taken_at: String,

@@ -43,7 +43,6 @@ impl Error {
         move |source| Error::Io { action, path, source }
     }
 
-    /// Returns whether the error is caused by invalid usage or configuration.
     pub(crate) fn is_usage_error(&self) -> bool {
         match self {
             Error::Config(_)

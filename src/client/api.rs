@@ -88,7 +88,6 @@ impl Call {
         }
     }
 
-    /// Adds a header.
     pub(crate) fn header(mut self, name: &'static str, value: impl Into<String>) -> Call {
         self.headers.push((name, value.into()));
         self
@@ -104,7 +103,6 @@ impl Call {
 /// A request to one node that ended without a definite response.
 struct NodeFailure {
     reason: String,
-    /// Whether a later retry may succeed.
     is_retryable: bool,
 }
 

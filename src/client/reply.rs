@@ -49,7 +49,6 @@ impl Reply {
         })
     }
 
-    /// Deserializes the body.
     pub(crate) fn json<T: DeserializeOwned>(self) -> Result<T, Error> {
         let url = self.url;
         serde_json::from_value(self.body)

@@ -21,7 +21,6 @@ const CLUSTER_SCOPE: [&str; 4] = ["cluster.", "auth.", "payment.", "webhook."];
 pub(crate) struct ConfigReport {
     /// Always `true`: an invalid configuration is reported as an error.
     ok: bool,
-    /// Path of the configuration file.
     path: String,
     /// Valid but risky choices.
     warnings: Vec<String>,

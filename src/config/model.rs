@@ -38,7 +38,6 @@ pub(crate) struct Config {
 /// The part of the configuration that can be loaded without the cluster's secrets.
 #[derive(Clone, Debug)]
 pub(crate) struct Topology {
-    /// Cluster name.
     pub(crate) cluster: String,
     /// Sorted by id.
     pub(crate) nodes: Vec<NodeSection>,
@@ -104,7 +103,6 @@ impl Config {
         self.nodes.iter().map(|node| (node.id, address(node))).collect()
     }
 
-    /// Returns the node with this id.
     pub(crate) fn node(&self, id: u64) -> Result<&NodeSection, Error> {
         find_node(&self.nodes, id)
     }

@@ -19,7 +19,6 @@ pub(crate) struct NodeSection {
     pub(crate) peer: Option<ListenerConfig>,
     /// Separate listener for operator routes and metrics. If `None`, they are served on `http`.
     pub(crate) admin: Option<ListenerConfig>,
-    /// Data directory.
     pub(crate) data: PathBuf,
 }
 
@@ -41,7 +40,6 @@ impl NodeSection {
 }
 
 impl ListenerConfig {
-    /// Returns whether the listen address is loopback.
     pub(crate) fn is_loopback(&self) -> bool {
         self.listen.ip().is_loopback()
     }

@@ -18,7 +18,6 @@ pub(super) const HIDDEN: &str = "the given value";
 /// Merged settings from the file and the environment.
 #[derive(Default)]
 pub(super) struct Settings {
-    /// Path of the configuration file.
     pub(super) path: PathBuf,
     /// Item names by list path, in file order.
     pub(super) items: BTreeMap<&'static str, Vec<String>>,

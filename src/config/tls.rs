@@ -63,17 +63,14 @@ impl Default for TlsConfig {
 }
 
 impl TlsConfig {
-    /// Replaces the base directory.
     pub(crate) fn with_directory(self, directory: &Path) -> TlsConfig {
         TlsConfig { directory: directory.to_owned(), ..self }
     }
 
-    /// Returns whether clients connect over HTTPS.
     pub(crate) fn is_https_enabled(&self) -> bool {
         self.http
     }
 
-    /// Returns the paths for `node`.
     pub(crate) fn paths(&self, node: u64) -> TlsPaths {
         let file = |name: &str| self.directory.join(name.replace("{node}", &node.to_string()));
         let peer = CertKeyPaths { certificate: file(&self.certificate), key: file(&self.key) };

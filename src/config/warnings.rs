@@ -11,7 +11,6 @@ pub(crate) const NO_FAILOVER: &str = "a single node has no failover: sales stop 
                                       only copy of the data; run `flashsale backup` regularly";
 
 impl Config {
-    /// Returns the warnings that apply to node `id`.
     pub(crate) fn warnings(&self, id: u64) -> Vec<String> {
         let nodes: Vec<&NodeSection> = self.nodes.iter().filter(|node| node.id == id).collect();
         collect(self, &nodes)

@@ -105,7 +105,6 @@ impl DemoPlan {
         Ok(DemoPlan { stock: args.stock, buyers: args.buyers, kill_leader: !args.no_kill_leader, seed })
     }
 
-    /// Returns the load generator's workload.
     pub(super) fn workload(&self) -> Workload {
         Workload {
             product: DemoPlan::PRODUCT.to_owned(),

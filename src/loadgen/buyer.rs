@@ -33,12 +33,10 @@ pub(super) enum HoldAction {
 }
 
 impl Visit {
-    /// Creates a buyer's first visit.
     pub(crate) fn first(buyer: u64) -> Visit {
         Visit { buyer, earlier_visits: 0, scheduled_at: None }
     }
 
-    /// Creates a visit that is scheduled for `scheduled_at`.
     pub(crate) fn scheduled_at(buyer: u64, earlier_visits: u64, scheduled_at: Instant) -> Visit {
         Visit { buyer, earlier_visits, scheduled_at: Some(scheduled_at) }
     }
@@ -70,7 +68,6 @@ impl Visit {
         }
     }
 
-    /// Returns the buyer's id.
     pub(super) fn id(self, workload: &Workload) -> String {
         format!("{}-{}", workload.buyer_prefix, self.buyer)
     }
@@ -86,7 +83,6 @@ impl Visit {
 pub(super) enum Card {
     /// The payment succeeds.
     Good,
-    /// The card is declined.
     Declined,
     /// The card requires authentication, which the buyer passes.
     AuthSucceeds,

@@ -46,7 +46,6 @@ impl Connection {
         Ok(Connection { stream, host, send_buffer: Vec::new(), received: BytesMut::new() })
     }
 
-    /// Sends a request and waits for its response.
     pub(super) async fn send(&mut self, request: &RawRequest) -> Result<RawResponse, NoResponse> {
         timeout(REQUEST_TIMEOUT, self.exchange(request)).await.map_err(|_| NoResponse)?
     }

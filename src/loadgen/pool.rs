@@ -13,7 +13,6 @@ use super::request::RawRequest;
 pub(crate) struct ClientPool {
     nodes: Rc<TargetNodes>,
     permits: Semaphore,
-    /// The number of tasks waiting for a client.
     waiters: Cell<usize>,
     /// Idle clients, reused in LIFO order to keep the number of open connections low.
     idle: RefCell<Vec<FailoverClient>>,
@@ -49,7 +48,6 @@ impl ClientPool {
         outcome
     }
 
-    /// Returns the number of tasks waiting for a client.
     pub(crate) fn waiting(&self) -> usize {
         self.waiters.get()
     }

@@ -54,7 +54,6 @@ impl RequestFactory {
         self.build("POST", &self.reservations_path, buyer, &headers, "{\"quantity\":1}")
     }
 
-    /// Builds a request that cancels a reservation.
     pub(super) fn cancel(&self, buyer: &str, reservation: &str) -> RawRequest {
         self.build("DELETE", &format!("/v1/reservations/{reservation}"), buyer, "", "")
     }
@@ -75,7 +74,6 @@ impl RequestFactory {
         self.build("POST", &format!("/v1/reservations/{reservation}/payment"), buyer, &headers, &body)
     }
 
-    /// Builds a request that reads a reservation.
     pub(super) fn get_reservation(&self, buyer: &str, reservation: &str) -> RawRequest {
         self.build("GET", &format!("/v1/reservations/{reservation}"), buyer, "", "")
     }

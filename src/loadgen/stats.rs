@@ -26,11 +26,9 @@ pub(crate) struct ClientStats {
     pub(super) excluded_latencies: u64,
     pub(super) holds: Vec<HoldRecord>,
     pub(super) declined_cards: u64,
-    /// The start of the run.
     pub(crate) started_at: Instant,
     /// The number of reservation requests and the time at the end of the arrival phase.
     pub(super) arrivals_end: Option<(u64, Instant)>,
-    /// The end of the run.
     pub(super) finished_at: Instant,
 }
 
@@ -117,10 +115,11 @@ pub(super) struct HoldRecord {
 pub(super) enum HoldOutcome {
     /// The buyer abandoned the hold, and it expired.
     Expired,
-    /// The buyer cancelled the hold.
     Cancelled,
     /// The hold became this order.
-    Paid { order: String },
+    Paid {
+        order: String,
+    },
     /// The hold expired before the buyer could pay or cancel.
     TooLate,
     /// The last request got no definite response.

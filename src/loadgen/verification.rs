@@ -30,7 +30,6 @@ pub(crate) struct NodeToVerify {
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct VerificationReport {
     pub(crate) ok: bool,
-    /// Descriptions of the violations found.
     pub(crate) violations: Vec<String>,
     /// The number of nodes that responded.
     pub(super) nodes: usize,
@@ -44,7 +43,6 @@ pub(crate) struct VerificationReport {
 }
 
 impl VerificationReport {
-    /// Adds violations found by other checks.
     pub(crate) fn with_violations(mut self, violations: &[String]) -> VerificationReport {
         self.violations.extend(violations.iter().cloned());
         self.ok = self.violations.is_empty();

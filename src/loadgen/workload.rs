@@ -11,7 +11,6 @@ pub(crate) struct Workload {
     /// Units available at the start.
     pub(crate) stock: u64,
     pub(crate) hold_duration: Duration,
-    /// The limit on units per buyer.
     pub(crate) max_per_buyer: u64,
     pub(crate) behavior: BuyerBehavior,
     /// The prefix that identifies this run's buyer ids.

@@ -34,7 +34,6 @@ pub(crate) enum Error {
 }
 
 impl Error {
-    /// Returns whether the error is caused by invalid usage or configuration.
     pub(crate) fn is_usage_error(&self) -> bool {
         match self {
             Error::NotPayable { .. } | Error::NoPaymentStep { .. } => true,

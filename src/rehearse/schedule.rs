@@ -19,7 +19,6 @@ const WAITING_MAX: usize = 100_000;
 pub(super) struct Schedule {
     /// Attempts per second.
     pub(super) rate: u64,
-    /// The total number of attempts.
     pub(super) attempts: u64,
     /// The number of distinct buyers.
     pub(super) buyers: u64,
@@ -65,7 +64,6 @@ impl Schedule {
         }
     }
 
-    /// Returns the scheduled time of attempt `number`.
     fn scheduled_at(&self, started_at: Instant, number: u64) -> Instant {
         started_at + Duration::from_nanos(number.saturating_mul(1_000_000_000) / self.rate)
     }

@@ -29,7 +29,6 @@ impl Workers {
         Ok(workers)
     }
 
-    /// Returns the workers' runtime handles.
     pub(super) fn handles(&self) -> Vec<Handle> {
         self.handles.clone()
     }

@@ -19,7 +19,6 @@ pub(crate) struct CertificateSummary {
     pub(crate) file: String,
     /// Subject alternative names.
     pub(crate) names: Vec<String>,
-    /// Expiry date.
     pub(crate) expires: String,
 }
 

@@ -69,7 +69,6 @@ impl ClusterDir {
         }
     }
 
-    /// Returns the path of a file in the directory.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
@@ -79,7 +78,6 @@ impl ClusterDir {
         self.file(&format!("node-{node}.log"))
     }
 
-    /// Returns the path of the configuration file.
     pub(crate) fn config(&self) -> PathBuf {
         self.file("cluster.toml")
     }

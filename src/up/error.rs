@@ -59,7 +59,6 @@ impl Error {
         move |source| Error::File { path: path.to_owned(), source }
     }
 
-    /// Returns whether the error is caused by invalid usage or configuration.
     pub(crate) fn is_usage_error(&self) -> bool {
         match self {
             Error::ForeignDirectory { .. }

@@ -62,7 +62,6 @@ impl NodeProcess {
         format!("{scheme}://{}", self.http)
     }
 
-    /// Waits until the process exits.
     pub(crate) async fn wait(&mut self) -> std::io::Result<ExitStatus> {
         self.child.wait().await
     }

@@ -55,7 +55,6 @@ impl Ports {
         self.address(self.first_http + PEER_OFFSET, node)
     }
 
-    /// Returns the provider simulator's address.
     pub(crate) fn provider(self) -> SocketAddr {
         self.address(self.first_http + PROVIDER_OFFSET, 1)
     }

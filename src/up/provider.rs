@@ -12,7 +12,6 @@ const ACCOUNT_COUNT: u16 = 4;
 /// The simulator's faults and rate limits.
 #[derive(Clone, Debug)]
 pub(crate) struct SimulatorOptions {
-    /// The faults to inject.
     pub(crate) faults: FaultScript,
     /// Requests per second per account.
     pub(crate) per_second: u32,

@@ -30,7 +30,6 @@ suspicious = \"off\"
 pub(crate) struct LocalClusterOptions {
     /// Whether the default limits apply to local clients.
     pub(crate) applies_limits: bool,
-    /// Whether all connections use TLS.
     pub(crate) uses_tls: bool,
     /// The URL that receives webhook events.
     pub(crate) webhook: Option<Uri>,

@@ -69,18 +69,15 @@ struct Inner {
 }
 
 impl Histogram {
-    /// Creates an empty histogram.
     pub fn new(scale: Scale) -> Histogram {
         let counts = (0..scale.bucket_count()).map(|_| AtomicU64::new(0)).collect();
         Histogram(Arc::new(Inner { scale, counts, sum: AtomicU64::new(0) }))
     }
 
-    /// Records one value.
     pub fn record(&self, value: u64) {
         self.record_many(value, 1);
     }
 
-    /// Records `value` `times` times.
     pub fn record_many(&self, value: u64, times: usize) {
         let Inner { scale, counts, sum } = &*self.0;
         let times = times as u64;
@@ -93,12 +90,10 @@ impl Histogram {
         self.record(micros(duration));
     }
 
-    /// Records `duration` `times` times.
     pub fn record_durations(&self, duration: Duration, times: usize) {
         self.record_many(micros(duration), times);
     }
 
-    /// Returns the number of recorded values.
     pub fn count(&self) -> u64 {
         self.snapshot().count()
     }
@@ -150,7 +145,6 @@ pub struct HistogramSnapshot {
 }
 
 impl HistogramSnapshot {
-    /// Returns the number of recorded values.
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
     }

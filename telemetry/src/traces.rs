@@ -91,18 +91,15 @@ impl Span {
         Span(span)
     }
 
-    /// Renames the span.
     pub fn rename(&self, name: impl Into<Cow<'static, str>>) {
         // tracing-opentelemetry ignores a new `otel.name` once the span has been entered.
         self.0.context().span().update_name(name);
     }
 
-    /// Sets an attribute.
     pub fn set_attribute(&self, name: &'static str, value: impl Into<opentelemetry::Value>) {
         self.0.set_attribute(name, value);
     }
 
-    /// Marks the span as failed.
     pub fn set_error(&self) {
         self.0.set_status(Status::error(""));
     }
@@ -174,7 +171,6 @@ impl TraceParent {
         self.span_context().trace_id().to_string()
     }
 
-    /// Formats a `traceparent` header value.
     pub fn to_header(&self) -> String {
         let parent = self.span_context();
         format!("00-{}-{}-01", parent.trace_id(), parent.span_id())

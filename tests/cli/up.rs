@@ -54,7 +54,6 @@ impl UpProcess {
         kill_process(pid(self.child.id()), signal).expect("send signal");
     }
 
-    /// Waits until stderr contains `expected`.
     fn wait_for_stderr(&mut self, expected: &str) {
         let mut output = String::new();
         let stderr = self.child.stderr.as_mut().expect("stderr is piped");

@@ -26,12 +26,10 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
-    /// Returns the number of rounds.
     pub fn rounds(&self) -> usize {
         if self.quick { 1 } else { self.rounds.into() }
     }
 
-    /// Returns the length of one round.
     pub fn round_duration(&self) -> Duration {
         Duration::from_secs_f64(if self.quick { 0.5 } else { self.seconds })
     }

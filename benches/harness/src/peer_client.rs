@@ -54,7 +54,6 @@ struct ShardCaller {
 /// The action taken after a chunk of holds is granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AfterHold {
-    /// Keep the holds.
     Keep,
     /// Cancel the holds immediately, so that the number of live holds does not grow.
     Cancel,

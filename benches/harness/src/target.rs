@@ -101,7 +101,6 @@ impl BenchTarget {
         self.profile = Some(Profile::record(&self.server.pids, self.median(Round::cpu), duration, run_load));
     }
 
-    /// Returns the minimum, median and maximum of `metric`.
     pub fn min_median_max(&self, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
         min_median_max(&self.rounds, metric)
     }

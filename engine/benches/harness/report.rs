@@ -29,13 +29,11 @@ impl Report {
         self.per_item(case, Timing::median(rounds), items);
     }
 
-    /// Prints the duration of a single operation.
     pub(crate) fn duration(&self, case: &str, timing: Timing) {
         let millis = |nanos: u64| nanos as f64 / 1e6;
         self.figures(case, &[("ms_cpu", millis(timing.cpu)), ("ms_wall", millis(timing.wall))]);
     }
 
-    /// Prints arbitrary named figures.
     #[expect(clippy::print_stdout, reason = "benchmarks print their results")]
     pub(crate) fn figures(&self, case: &str, figures: &[(&str, f64)]) {
         let figure = |&(name, value): &(&str, f64)| {

@@ -62,7 +62,6 @@ impl Shop {
         self.apply_all(&batch);
     }
 
-    /// Returns the number of the next reservation.
     pub(crate) fn next_number(&self) -> u64 {
         self.next_number
     }

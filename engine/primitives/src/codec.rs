@@ -20,31 +20,16 @@ pub const FORMAT: u8 = 1;
 /// A decoding error.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Error {
-    /// The input is empty.
     #[error("no bytes to decode")]
     Empty,
     /// The format byte is unknown: the input comes from a newer version or another program.
     #[error("unknown format {found}; this version reads format {FORMAT}")]
-    UnknownFormat {
-        /// The format byte that was found.
-        found: u8,
-    },
+    UnknownFormat { found: u8 },
     /// The input is truncated or holds an invalid value.
     #[error("failed to decode {bytes} bytes: {reason}")]
-    Malformed {
-        /// The input length.
-        bytes: usize,
-        /// The decoder's error message.
-        reason: String,
-    },
-    /// The input continues after the value.
+    Malformed { bytes: usize, reason: String },
     #[error("{left} trailing bytes after the value, in an input of {bytes} bytes")]
-    Trailing {
-        /// The input length.
-        bytes: usize,
-        /// The number of unread bytes.
-        left: usize,
-    },
+    Trailing { bytes: usize, left: usize },
 }
 
 /// A field added to a released struct.

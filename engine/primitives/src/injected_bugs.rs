@@ -32,7 +32,6 @@ pub enum Bug {
 }
 
 impl Bug {
-    /// All bugs.
     pub const ALL: [Bug; 11] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,

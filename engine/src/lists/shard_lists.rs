@@ -69,7 +69,6 @@ fn update_slots<K: Ord + Clone, T>(
 /// A page of a list, newest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page<T> {
-    /// The items.
     pub items: Vec<T>,
     /// Whether more items follow. The last item's cursor starts the next page.
     pub has_more: bool,

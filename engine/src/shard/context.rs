@@ -85,7 +85,6 @@ impl<'a> ApplyContext<'a> {
         if self.key.is_some() && is_full { Err(Refusal::TooManyKeys) } else { Ok(()) }
     }
 
-    /// Refuses a key that was already used for a different request.
     pub(crate) fn check_key_unused(&self) -> Result<(), Refusal> {
         if self.is_key_reused { Err(Refusal::KeyReused) } else { Ok(()) }
     }
@@ -98,7 +97,6 @@ impl<'a> ApplyContext<'a> {
         }
     }
 
-    /// Refuses the command if the product is frozen.
     pub(crate) fn check_not_frozen(&self, product: Slot) -> Result<(), Refusal> {
         if self.shard.products.at(product).frozen { Err(Refusal::SalePaused) } else { Ok(()) }
     }

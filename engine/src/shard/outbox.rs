@@ -6,7 +6,6 @@ use crate::types::{ConsumerName, Event};
 /// An error reading the outbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OutboxReadError {
-    /// The consumer never subscribed, or has unsubscribed.
     #[error("no consumer of that name: subscribe first")]
     UnknownConsumer,
     /// Some events after the cursor were dropped. The consumer must resynchronize from the state and

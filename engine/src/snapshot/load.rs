@@ -23,7 +23,6 @@ pub struct Loader {
 }
 
 impl Loader {
-    /// Creates a loader for a snapshot of `shard`.
     pub fn new(shard: ShardId) -> Loader {
         Loader {
             shard: Shard::new(shard),

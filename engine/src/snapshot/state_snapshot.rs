@@ -143,7 +143,6 @@ impl StateSnapshot {
         self.sagas.iter().map(|saga| (saga.reservation, saga)).collect()
     }
 
-    /// Iterates over the reservations that have a saga.
     pub(super) fn reservations_with_saga(&self) -> impl Iterator<Item = (&Reservation, &Saga)> {
         let sagas = self.sagas_by_reservation();
         // Skip the scan on a shard without provider payments.

@@ -16,7 +16,6 @@ struct Counters {
     hash: u64,
     /// The number of records that refer to the buyer. At zero, the buyer is removed.
     ref_count: u32,
-    /// The number of idempotency records.
     key_count: u32,
     usage: BuyerUsage,
 }

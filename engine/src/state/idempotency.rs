@@ -144,12 +144,10 @@ impl IdempotencyStore {
         Some(record.expires_at())
     }
 
-    /// Returns the creation time of the newest record.
     pub(crate) fn newest_time(&self) -> Option<LogTime> {
         Some(self.records.nth(self.records.len().checked_sub(1)?)?.created_at)
     }
 
-    /// Returns the number of records that belong to operators.
     pub(crate) fn operator_count(&self) -> u32 {
         self.operator_count
     }

@@ -23,7 +23,6 @@ const LAST_EVENT_BYTES: usize = 1 << 10;
 /// A run of consecutive encoded events.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Page {
-    /// The sequence of the first event.
     first_sequence: u64,
     /// The end offset of each event in `bytes`.
     ends: Vec<u32>,
@@ -162,12 +161,10 @@ impl Outbox {
         self.bytes > OUTBOX_BYTES_MAX / 8 * 7
     }
 
-    /// Returns the sequence of the oldest retained event.
     pub(crate) fn oldest(&self) -> Option<u64> {
         self.pages.front().map(|entry| entry.page.first_sequence)
     }
 
-    /// Returns the sequence of the newest retained event.
     pub(crate) fn newest(&self) -> Option<u64> {
         self.pages.back().map(|entry| entry.page.end().saturating_sub(1))
     }

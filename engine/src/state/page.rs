@@ -48,7 +48,6 @@ impl<T> Page<T> {
         self.occupied
     }
 
-    /// Iterates over the records with their offsets.
     pub(crate) fn enumerate(&self) -> impl Iterator<Item = (Slot, &T)> {
         (0..).zip(&self.slots).filter_map(|(offset, slot)| Some((offset, slot.as_ref()?)))
     }

@@ -117,7 +117,6 @@ impl<T> PagesSnapshot<T> {
         self.pages.iter().flat_map(|page| page.iter())
     }
 
-    /// Iterates over the records with their slots.
     pub(crate) fn enumerate(&self) -> impl Iterator<Item = (Slot, &T)> {
         let pages = (0..).step_by(PAGE_LEN).zip(self.pages.iter());
         pages.flat_map(|(first, page)| page.enumerate().map(move |(offset, record)| (first + offset, record)))

@@ -61,7 +61,6 @@ impl PendingTaskIndex {
         Some(reservation)
     }
 
-    /// Iterates over the open refunds of a reservation's order.
     pub(crate) fn refunds(&self, reservation: ReservationId) -> impl Iterator<Item = Slot> {
         self.refunds.get(&reservation).into_iter().flatten().copied()
     }

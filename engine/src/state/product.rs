@@ -232,7 +232,6 @@ impl Products {
         slot
     }
 
-    /// Sets the lane state of a product that was just added.
     pub(crate) fn set_lane(&mut self, slot: Slot, lane: Lane) {
         self.pages.at_mut(slot).lane = Some(Box::new(lane));
     }

@@ -179,7 +179,6 @@ pub(crate) struct Saga {
 }
 
 impl Saga {
-    /// Returns the number of the last attempt.
     pub(crate) fn last_attempt(&self) -> u8 {
         u8::try_from(self.attempts.len()).unwrap_or(u8::MAX)
     }
@@ -193,7 +192,6 @@ impl Saga {
         self.attempts.get_mut(usize::from(attempt).checked_sub(1)?)
     }
 
-    /// Iterates over the attempts with their numbers.
     pub(crate) fn enumerate(&self) -> impl Iterator<Item = (u8, &PaymentAttempt)> {
         (1..).zip(&self.attempts)
     }

@@ -48,7 +48,6 @@ impl StatsByProduct {
         }
     }
 
-    /// Reverts [`StatsByProduct::add_order`].
     pub(crate) fn remove_order(&mut self, order: &Order) {
         let stats = self.change(order.product);
         subtract(stats.orders_mut(order.status), 1);

@@ -42,7 +42,6 @@ impl Timers {
         bucket.count += 1;
     }
 
-    /// Removes a timer set by [`Timers::arm`].
     pub(crate) fn disarm(&mut self, deadline: LogTime, slot: Slot) {
         let Some(bucket) = self.deadlines.get_mut(&deadline) else { return };
         if !self.lists.contains(slot) {
@@ -66,12 +65,10 @@ impl Timers {
         self.lists.prefetch(slot);
     }
 
-    /// Returns the earliest deadline.
     pub(crate) fn next_deadline(&self) -> Option<LogTime> {
         self.deadlines.first_key_value().map(|(&deadline, _)| deadline)
     }
 
-    /// Iterates over the reservations with this deadline.
     pub(crate) fn due_at(&self, due_at: LogTime) -> impl Iterator<Item = Slot> {
         let first = self.deadlines.get(&due_at).map_or(NO_SLOT, |bucket| bucket.first);
         self.lists.iter(first)
@@ -97,7 +94,6 @@ impl Timers {
         self.lists.push(&mut self.retained, slot);
     }
 
-    /// Removes a reservation from the retention list.
     pub(crate) fn end_retention(&mut self, slot: Slot) {
         self.lists.remove(&mut self.retained, slot);
     }

@@ -52,7 +52,6 @@ impl BuyerUsage {
         }
     }
 
-    /// Returns the total units across a group's products.
     pub(crate) fn units_of_group(&self, group: u32) -> u64 {
         match self {
             BuyerUsage::Many(tree) => tree.units_by_group.get(&group).copied().unwrap_or(0),

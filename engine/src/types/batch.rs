@@ -65,7 +65,6 @@ impl Batch {
 /// A command with its idempotency key and deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Proposal {
-    /// The command.
     pub command: Command,
     /// The fingerprint of the request's idempotency key, if any.
     pub key: Option<Fingerprint>,

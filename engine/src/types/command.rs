@@ -23,7 +23,6 @@ use crate::codec::Extension;
 /// would fail to decode it during a rolling upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
-    /// Initializes an empty shard.
     InitShard(InitShard),
     /// Raises the rules version for later batches.
     ActivateRules(ActivateRules),
@@ -35,7 +34,6 @@ pub enum Command {
     ResumeProduct(ProductId),
     /// Takes a product off sale permanently.
     ArchiveProduct(ProductId),
-    /// Adds or removes units.
     AdjustStock(AdjustStock),
     /// Holds units for a buyer.
     Reserve(Reserve),
@@ -69,7 +67,6 @@ pub enum Command {
     Subscribe(ConsumerName),
     /// Advances a consumer's cursor.
     Acknowledge(Acknowledge),
-    /// Removes an outbox consumer.
     Unsubscribe(ConsumerName),
     /// Creates or replaces a product, including its catalog details.
     SaveProduct(Box<SaveProduct>),
@@ -84,9 +81,7 @@ pub enum Command {
 /// A reservation request, standalone or as the first half of a purchase. "Attempt" does not imply a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attempt<'a> {
-    /// The requested reservation.
     pub reserve: &'a Reserve,
-    /// Whether the request includes a payment method.
     pub has_payment_params: bool,
 }
 
@@ -119,9 +114,7 @@ pub struct ActivateRules {
 /// Creates or updates a product.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PutProduct {
-    /// The product.
     pub product: ProductId,
-    /// The new sale terms.
     pub terms: SaleTerms,
     /// The required revision. 0 requires that the product does not exist yet.
     pub if_revision: Option<u64>,
@@ -132,7 +125,6 @@ pub struct PutProduct {
 pub struct SaveProduct {
     /// The product and its sale terms.
     pub put: PutProduct,
-    /// The new details.
     pub details: Details,
     /// Pauses or resumes the product in the same step.
     pub paused: Option<bool>,
@@ -141,9 +133,7 @@ pub struct SaveProduct {
 /// Pauses, resumes or archives a product if it is at a given revision.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ChangeStatus {
-    /// The product.
     pub product: ProductId,
-    /// The change.
     pub change: StatusChange,
     /// The required revision.
     pub if_revision: u64,
@@ -152,20 +142,15 @@ pub struct ChangeStatus {
 /// A status change requested by an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum StatusChange {
-    /// See [`Command::PauseProduct`].
     Pause,
-    /// See [`Command::ResumeProduct`].
     Resume,
-    /// See [`Command::ArchiveProduct`].
     Archive,
 }
 
 /// Changes all products of a group atomically. Archived and frozen products are skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ChangeGroup {
-    /// The group.
     pub group: GroupId,
-    /// The change.
     pub change: GroupChange,
 }
 
@@ -174,7 +159,6 @@ pub struct ChangeGroup {
 pub struct GroupChange {
     /// Whether the sale is paused.
     pub paused: Option<bool>,
-    /// When the sale opens.
     pub opens_at: Option<LogTime>,
     /// When the sale closes. `Some(None)` means never.
     pub closes_at: Option<Option<LogTime>>,
@@ -183,11 +167,8 @@ pub struct GroupChange {
 /// Sets or adjusts the stock, subject to preconditions.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ChangeStock {
-    /// The adjustment's id.
     pub id: AdjustmentId,
-    /// The product.
     pub product: ProductId,
-    /// The change.
     pub change: StockChange,
     /// The operator's reason.
     pub reason: Reason,
@@ -221,9 +202,7 @@ pub struct PutLane {
 /// Adds or removes units.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AdjustStock {
-    /// The adjustment's id.
     pub id: AdjustmentId,
-    /// The product.
     pub product: ProductId,
     /// The units to add, or to remove if negative.
     pub delta: i64,
@@ -234,15 +213,11 @@ pub struct AdjustStock {
 /// Holds units for a buyer.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Reserve {
-    /// The id of the new reservation.
     pub reservation: ReservationId,
     /// The id of the order, if the hold becomes one immediately.
     pub order: OrderId,
-    /// The product.
     pub product: ProductId,
-    /// The buyer.
     pub buyer: BuyerId,
-    /// The number of units.
     pub quantity: u32,
     /// Contact and shipping data supplied with the reservation.
     pub metadata: Extension<Metadata>,
@@ -265,7 +240,6 @@ impl Reserve {
 /// Cancels a hold.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Cancel {
-    /// The reservation.
     pub reservation: ReservationId,
     /// The required owner, if any.
     pub buyer: Option<BuyerId>,
@@ -274,7 +248,6 @@ pub struct Cancel {
 /// Starts an external payment.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Checkout {
-    /// The reservation.
     pub reservation: ReservationId,
     /// The required owner, if any.
     pub buyer: Option<BuyerId>,
@@ -283,11 +256,9 @@ pub struct Checkout {
 /// Confirms an external payment and creates the order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Confirm {
-    /// The reservation.
     pub reservation: ReservationId,
     /// The required owner, if any.
     pub buyer: Option<BuyerId>,
-    /// The id of the new order.
     pub order: OrderId,
     /// The payment's id in the external system.
     pub payment: PaymentReference,
@@ -298,7 +269,6 @@ pub struct Confirm {
 /// Reports that an external payment failed or was abandoned.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Release {
-    /// The reservation.
     pub reservation: ReservationId,
     /// The required owner, if any.
     pub buyer: Option<BuyerId>,
@@ -308,9 +278,7 @@ pub struct Release {
 /// payment it starts a refund at the provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Refund {
-    /// The refund's id.
     pub id: RefundId,
-    /// The order.
     pub order: OrderId,
     /// The amount in minor units of the order's currency. `None` refunds the remainder.
     pub amount: Option<u64>,
@@ -322,13 +290,11 @@ pub struct Refund {
 /// Starts a provider payment.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Pay {
-    /// The reservation.
     pub reservation: ReservationId,
     /// The required owner, if any.
     pub buyer: Option<BuyerId>,
     /// The id of the order to create.
     pub order: OrderId,
-    /// The buyer's payment parameters.
     pub params: PaymentParams,
 }
 
@@ -337,14 +303,12 @@ pub struct Pay {
 pub struct Purchase {
     /// The reservation. Its `order_immediately` flag is ignored.
     pub reserve: Reserve,
-    /// The buyer's payment parameters.
     pub params: PaymentParams,
 }
 
 /// Advances a consumer's cursor after it has processed events or resynchronized from the state.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Acknowledge {
-    /// The consumer.
     pub consumer: ConsumerName,
     /// The sequence of the last processed event.
     pub sequence: u64,
@@ -355,7 +319,6 @@ pub struct Acknowledge {
 pub struct ProviderEvent {
     /// The provider's event id, used to detect duplicate deliveries.
     pub event: ProviderEventId,
-    /// The reservation that the event concerns.
     pub reservation: ReservationId,
     /// The payment intent, if the event names one.
     pub intent: Option<IntentId>,

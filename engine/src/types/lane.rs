@@ -17,7 +17,6 @@ use super::text::ProductId;
 /// A transfer of units from one lane to another.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Transfer {
-    /// The product.
     pub product: ProductId,
     /// The zero-based source lane.
     pub from: u16,
@@ -25,7 +24,6 @@ pub struct Transfer {
     pub to: u16,
     /// The sequence number among transfers from `from` to `to`, starting at 1.
     pub number: u64,
-    /// The number of units.
     pub units: u64,
 }
 

@@ -20,7 +20,6 @@ pub struct Metadata(Option<Arc<Vec<(SmolStr, SmolStr)>>>);
 /// The limit that a metadata map exceeds.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum InvalidMetadata {
-    /// Too many keys.
     #[error("{0} keys are too many; use at most {METADATA_KEYS_MAX}")]
     TooManyKeys(usize),
     /// A malformed key, truncated to the maximum length.
@@ -29,7 +28,6 @@ pub enum InvalidMetadata {
     /// The value of this key is malformed.
     #[error("the value of {0:?} must have at most {METADATA_VALUE_CHARS_MAX} characters and no NUL")]
     Value(String),
-    /// Too many bytes in total.
     #[error("keys and values have {0} bytes in total; use at most {METADATA_BYTES_MAX}")]
     TooLarge(usize),
 }
@@ -61,7 +59,6 @@ impl Metadata {
         }
     }
 
-    /// Returns whether the map has no entries.
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }

@@ -21,7 +21,6 @@ impl Currency {
         if code.iter().all(u8::is_ascii_lowercase) { Ok(Currency(code)) } else { Err(ParseCurrencyError) }
     }
 
-    /// Returns the code's bytes.
     pub fn as_bytes(&self) -> &[u8; 3] {
         &self.0
     }
@@ -62,7 +61,6 @@ bincode::impl_borrow_decode!(Currency);
 pub struct Money {
     /// Minor units.
     pub amount: u64,
-    /// The currency.
     pub currency: Currency,
 }
 

@@ -11,7 +11,6 @@ use super::view::{Adjustment, GroupSummary, ProductView};
 /// The outcome of applying a command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Outcome {
-    /// The command was executed.
     Done(Done),
     /// The idempotency key was already used for this request. Holds the original result.
     Replayed(Done),
@@ -26,12 +25,10 @@ pub enum Done {
     Internal,
     /// A product was created, changed, paused, resumed or archived.
     Product {
-        /// Whether the product is new.
         created: bool,
         /// The product after the change.
         product: Box<ProductView>,
     },
-    /// The stock was adjusted.
     Adjusted(Box<Adjustment>),
     /// Units are held.
     Reserved(ReservationId),
@@ -41,7 +38,6 @@ pub enum Done {
     Cancelled(ReservationId),
     /// An external payment started.
     CheckedOut {
-        /// The reservation.
         reservation: ReservationId,
         /// The deadline for confirming the payment.
         pay_by: LogTime,
@@ -56,7 +52,6 @@ pub enum Done {
     Refunded(RefundId),
     /// A provider payment started.
     PaymentStarted {
-        /// The reservation.
         reservation: ReservationId,
         /// The payment attempt number, starting at 1.
         attempt: u8,
@@ -72,7 +67,6 @@ pub enum Done {
 pub enum CommandResult {
     /// The request succeeded.
     Done {
-        /// The response for the caller.
         response: ShardResponse,
         /// Whether this replays an earlier request with the same idempotency key.
         replayed: bool,
@@ -84,13 +78,10 @@ pub enum CommandResult {
 /// The reason why a request has no definite result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitError {
-    /// Load shedding dropped the request before it was executed.
     #[error("overloaded; the request was not executed")]
     Overloaded,
-    /// No leader was reachable, so the request was not executed.
     #[error("shard unavailable; the request was not executed")]
     Unavailable,
-    /// The request was sent but timed out. It may have been executed.
     #[error("timed out waiting for a response; the request may have been executed")]
     OutcomeUnknown,
 }

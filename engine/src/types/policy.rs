@@ -27,9 +27,7 @@ pub struct Policy<'a> {
 /// An existing object that a command changes.
 #[derive(Clone, Copy, Debug)]
 pub enum Target {
-    /// A reservation.
     Reservation(ReservationId),
-    /// An order.
     Order(OrderId),
 }
 

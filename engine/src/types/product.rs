@@ -31,13 +31,10 @@ pub struct SaleTerms {
     pub max_per_buyer: u32,
     /// An optional per-buyer limit across all products of the group.
     pub max_per_buyer_in_group: Option<u32>,
-    /// The hold duration.
     pub hold: LogDuration,
-    /// The start of the sale.
     pub opens_at: LogTime,
     /// The end of the sale. Existing holds stay valid.
     pub closes_at: Option<LogTime>,
-    /// The payment mode.
     pub payment: PaymentMode,
     /// The number of lanes that the stock is split into, each on its own shard.
     pub lanes: u16,
@@ -61,12 +58,10 @@ pub struct Details {
 pub struct ProductFilter {
     /// The exact SKU.
     pub sku: Option<Sku>,
-    /// The group.
     pub group: Option<GroupId>,
 }
 
 impl ProductFilter {
-    /// Returns whether the list includes this product.
     pub fn matches(&self, id: &ProductId, details: &Details) -> bool {
         (self.sku.is_none() || self.sku == details.sku)
             && self.group.as_deref().is_none_or(|group| group == id.group())

@@ -9,21 +9,17 @@ use super::view::{Adjustment, GroupSummary, OrderView, ProductView, RefundView, 
 /// A read-only request. If it names a buyer, other buyers' objects are reported as not found.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Query {
-    /// A product.
     Product(ProductId),
     /// A reservation.
     Reservation(ReservationId, Option<BuyerId>),
     /// An order.
     Order(OrderId, Option<BuyerId>),
-    /// A refund.
     Refund(RefundId),
     /// A page of an order's refunds, newest first.
     Refunds {
-        /// The order.
         order: OrderId,
         /// The last refund of the previous page.
         after: Option<RefundId>,
-        /// The page size.
         limit: u8,
     },
     /// The sequence of the newest event. A replica that has reached it has every change acknowledged before the query.
@@ -44,21 +40,15 @@ impl Query {
 /// The response to a query or a successful command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ShardResponse {
-    /// No content.
     Empty,
     /// A product, and whether it was just created.
     Product(Box<ProductView>, bool),
-    /// An adjustment.
     Adjustment(Box<Adjustment>),
-    /// A reservation.
     Reservation(Box<ReservationView>),
-    /// An order.
     Order(Box<OrderView>),
-    /// A refund.
     Refund(Box<RefundView>),
     /// The result of a group change.
     Group(GroupSummary),
-    /// A page of refunds.
     Refunds(Vec<RefundView>),
     /// The sequence of the newest event.
     EventSequence(u64),

@@ -29,19 +29,14 @@ pub enum Refusal {
         revision: u64,
     },
     /// Before `opens_at`.
-    SaleNotStarted {
-        /// The start of the sale.
-        opens_at: LogTime,
-    },
+    SaleNotStarted { opens_at: LogTime },
     /// Paused by an operator, or frozen.
     SalePaused,
     /// After `closes_at`, or archived.
     SaleEnded,
     /// The reservation request would exceed the per-buyer limit.
     LimitReached {
-        /// The limit.
         limit: u32,
-        /// Whether it is the group limit.
         in_group: bool,
         /// The buyer's live reservations that count against it, at most
         /// [`LIVE_LISTED_MAX`](super::limits::LIVE_LISTED_MAX).
@@ -49,7 +44,6 @@ pub enum Refusal {
     },
     /// Fewer units are available than requested.
     SoldOut {
-        /// The available units.
         available: u64,
         /// Whether any units are held and could become available again.
         may_return: bool,
@@ -76,11 +70,8 @@ pub enum Refusal {
 /// The state that caused a [`Refusal::Conflict`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ConflictState {
-    /// The product's status.
     Product(ProductStatus),
-    /// The reservation's status.
     Reservation(ReservationStatus),
-    /// The order's status.
     Order(OrderStatus),
     /// The held reservation has used all [`PAYMENT_ATTEMPTS_MAX`](super::limits::PAYMENT_ATTEMPTS_MAX)
     /// payment attempts. The buyer needs a new reservation.

@@ -29,15 +29,12 @@ pub struct PaymentParams {
 /// send identical requests.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Task {
-    /// The reservation.
     pub reservation: ReservationId,
     /// The payment attempt number, starting at 1.
     pub attempt: u8,
     /// The provider account.
     pub account: AccountName,
-    /// The product.
     pub product: ProductId,
-    /// The buyer.
     pub buyer: BuyerId,
     /// The total price.
     pub price: Money,
@@ -49,7 +46,6 @@ pub struct Task {
     /// The number of the latest webhook event, if no poll has covered it yet. If set, poll the intent or
     /// refund immediately and return the number in [`TaskReport::last_seen_event`].
     pub pending_event: Option<u64>,
-    /// The operation.
     pub step: TaskStep,
 }
 
@@ -66,7 +62,6 @@ pub enum TaskStep {
     },
     /// Confirm the intent, which authorizes the amount on the card.
     Confirm {
-        /// The intent.
         intent: IntentId,
         /// The provider's payment method id.
         method: PaymentMethod,
@@ -74,34 +69,21 @@ pub enum TaskStep {
         return_url: Option<ReturnUrl>,
     },
     /// Poll the intent while it waits for the buyer or the provider.
-    Poll {
-        /// The intent.
-        intent: IntentId,
-    },
+    Poll { intent: IntentId },
     /// Capture the authorized amount for the order.
-    Capture {
-        /// The intent.
-        intent: IntentId,
-        /// The order.
-        order: OrderId,
-    },
+    Capture { intent: IntentId, order: OrderId },
     /// Drive the intent to `canceled`.
-    Cancel {
-        /// The intent.
-        intent: IntentId,
-    },
+    Cancel { intent: IntentId },
     /// Refund an intent that was captured although it should have been cancelled. Before creating a refund,
     /// check whether the provider already has one that did not fail. After a failed refund, the next task has
     /// a later `step_started_at`.
     Compensate {
-        /// The intent.
         intent: IntentId,
         /// The provider's refund, once it exists. If set, poll it instead of creating another.
         provider_refund: Option<ProviderRefundId>,
     },
     /// Run a refund that an operator requested.
     Refund {
-        /// The refund.
         refund: RefundId,
         /// The intent whose charge is refunded.
         intent: IntentId,
@@ -113,7 +95,6 @@ pub enum TaskStep {
     /// Poll a succeeded refund until the task's deadline, in case the bank returns it and the webhook event
     /// is lost. No report is needed while it is unchanged.
     Recheck {
-        /// The provider's refund.
         provider_refund: ProviderRefundId,
         /// The operator's refund, or `None` for a compensation.
         refund: Option<RefundId>,
@@ -123,7 +104,6 @@ pub enum TaskStep {
 /// The pending tasks of one reservation and its order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SagaTasks {
-    /// The reservation.
     pub reservation: ReservationId,
     /// The complete set of pending tasks, one per payment attempt or refund. It replaces any earlier set.
     pub tasks: Vec<Task>,
@@ -132,7 +112,6 @@ pub struct SagaTasks {
 /// The result of a task, proposed to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct TaskReport {
-    /// The reservation.
     pub reservation: ReservationId,
     /// The payment attempt number.
     pub attempt: u8,
@@ -155,7 +134,6 @@ pub enum ProviderResult {
     Rejected(DeclineCode),
     /// The buyer must complete an action first.
     ActionRequired(NextAction),
-    /// The provider is processing the payment.
     Processing,
     /// The amount is authorized on the card.
     Authorized {
@@ -166,7 +144,6 @@ pub enum ProviderResult {
     Declined(DeclineCode),
     /// The intent is cancelled, with nothing authorized or captured.
     Cancelled,
-    /// The amount was captured.
     Captured,
     /// The amount can no longer be captured.
     CaptureFailed(DeclineCode),
@@ -178,7 +155,6 @@ pub enum ProviderResult {
     CompensationFailed(DeclineCode),
     /// A refund was created with this provider id.
     RefundCreated(RefundId, ProviderRefundId),
-    /// A refund succeeded.
     RefundSucceeded(RefundId),
     /// A refund failed permanently.
     RefundFailed(RefundId, DeclineCode),

@@ -14,7 +14,6 @@ pub struct SalesStats {
 /// Order revenue in one currency, in minor units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revenue {
-    /// The currency.
     pub currency: Currency,
     /// The total price of all orders that were not cancelled.
     pub ordered: u64,

@@ -13,7 +13,6 @@ use crate::codec::Extension;
 /// A product.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ProductView {
-    /// The product's id.
     pub id: ProductId,
     /// The name and sale terms.
     pub terms: SaleTerms,
@@ -21,11 +20,8 @@ pub struct ProductView {
     pub details: Extension<Details>,
     /// The revision of the sale terms and details, starting at 1.
     pub revision: u64,
-    /// The sale status.
     pub status: ProductStatus,
-    /// The stock counters.
     pub stock: Stock,
-    /// The creation time.
     pub created_at: LogTime,
 }
 
@@ -65,13 +61,9 @@ impl ReservationStatus {
 /// A reservation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReservationView {
-    /// The reservation's id.
     pub id: ReservationId,
-    /// The product.
     pub product: ProductId,
-    /// The buyer.
     pub buyer: BuyerId,
-    /// The number of units.
     pub quantity: u32,
     /// The total price, fixed when the units were reserved.
     pub price: Money,
@@ -79,9 +71,7 @@ pub struct ReservationView {
     pub metadata: Extension<Metadata>,
     /// The shop's own id for the reservation.
     pub reference: Option<Reference>,
-    /// The lifecycle status.
     pub status: ReservationStatus,
-    /// The creation time.
     pub created_at: LogTime,
     /// The time at which an unpaid hold expires.
     pub expires_at: LogTime,
@@ -96,7 +86,6 @@ pub struct ReservationView {
 /// A provider payment attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PaymentView {
-    /// The attempt's status.
     pub status: PaymentStatus,
     /// The attempt number, starting at 1.
     pub attempt: u8,
@@ -104,7 +93,6 @@ pub struct PaymentView {
     pub pay_by: LogTime,
     /// The action that the buyer must complete.
     pub next_action: Option<NextAction>,
-    /// The reason for the failure.
     pub error: Option<PaymentError>,
 }
 
@@ -113,7 +101,6 @@ pub struct PaymentView {
 pub enum PaymentStatus {
     /// No request has been sent to the provider yet.
     Queued,
-    /// The provider is processing the payment.
     Processing,
     /// The buyer must complete an action first.
     RequiresAction,
@@ -145,7 +132,6 @@ pub enum PaymentError {
 pub enum OrderStatus {
     /// The order is confirmed, with nothing refunded.
     Confirmed,
-    /// Part of the amount was refunded.
     PartiallyRefunded,
     /// The full amount was refunded.
     Refunded,
@@ -169,17 +155,13 @@ pub enum CaptureStatus {
 /// An order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct OrderView {
-    /// The order's id.
     pub id: OrderId,
     /// The originating reservation.
     pub reservation: ReservationId,
     /// The product's SKU when the order was created or, if it had none then, its current SKU.
     pub sku: Extension<Option<Sku>>,
-    /// The product.
     pub product: ProductId,
-    /// The buyer.
     pub buyer: BuyerId,
-    /// The number of units.
     pub quantity: u32,
     /// The total price.
     pub price: Money,
@@ -189,39 +171,29 @@ pub struct OrderView {
     pub reference: Option<Reference>,
     /// The payment's id in the system that collected it.
     pub payment: Option<PaymentReference>,
-    /// The order's status.
     pub status: OrderStatus,
-    /// The capture status.
     pub capture: CaptureStatus,
     /// The refunded amount, in minor units.
     pub refunded: u64,
-    /// The creation time.
     pub created_at: LogTime,
 }
 
 /// A refund.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RefundView {
-    /// The refund's id.
     pub id: RefundId,
-    /// The order.
     pub order: OrderId,
-    /// The refund amount.
     pub price: Money,
     /// Whether the units go back on sale once the order is fully refunded.
     pub restock: bool,
-    /// The refund's status.
     pub status: RefundStatus,
-    /// The reason for the failure.
     pub error: Option<DeclineCode>,
-    /// The creation time.
     pub created_at: LogTime,
 }
 
 /// A refund's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum RefundStatus {
-    /// The amount was refunded.
     Succeeded,
     /// The refund is queued or in progress.
     Pending,
@@ -257,9 +229,7 @@ impl Alarms {
 /// An adjustment of a product's stock.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Adjustment {
-    /// The adjustment's id.
     pub id: AdjustmentId,
-    /// The product.
     pub product: ProductId,
     /// The units added, or removed if negative.
     pub delta: i64,
@@ -267,6 +237,5 @@ pub struct Adjustment {
     pub reason: Reason,
     /// The stock after the adjustment.
     pub stock: Stock,
-    /// The creation time.
     pub created_at: LogTime,
 }

@@ -181,7 +181,6 @@ impl World {
         self.transfers() >= self.scenario.max_transfers
     }
 
-    /// Returns the number of transfers sent.
     pub(crate) fn transfers(&self) -> u64 {
         self.views.iter().flat_map(|view| &view.neighbours).map(|neighbour| neighbour.last_sent).sum()
     }

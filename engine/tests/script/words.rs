@@ -27,7 +27,6 @@ impl<'a> Words<'a> {
         Words { step, rest: step.trim(), options: Options::default() }
     }
 
-    /// Returns the next word, if any.
     pub(crate) fn next(&mut self) -> Option<&'a str> {
         let rest = self.rest.trim_start();
         let (word, rest) = match rest.strip_prefix('"') {
@@ -44,7 +43,6 @@ impl<'a> Words<'a> {
         read(word).unwrap_or_else(|| self.fail(expected))
     }
 
-    /// Parses the next word with `FromStr`.
     pub(crate) fn parse<T: FromStr>(&mut self, expected: &str) -> T {
         self.read(expected, |word| word.parse().ok())
     }

@@ -34,7 +34,6 @@ impl VerifiedTokens {
         self.contains_at(self.started_at.elapsed(), id)
     }
 
-    /// Records a successful verification.
     pub(super) fn insert(&self, id: Uuid) {
         self.insert_at(self.started_at.elapsed(), id);
     }

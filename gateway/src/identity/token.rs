@@ -52,7 +52,6 @@ pub struct Tokens {
 /// Reason for rejecting a configured token. Never contains the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    /// The token is empty, too long or contains an invalid character.
     #[error("a token must be 1 to 256 visible ASCII characters")]
     Malformed,
     /// The token was already added, so its role would be ambiguous.

@@ -81,7 +81,6 @@ impl<C: Clock<Instant = Nanos>> TokenBuckets<C> {
 }
 
 impl RemainingQuota<'_> {
-    /// Appends the rate limit headers to a response.
     pub(crate) fn append_headers(&self, headers: &mut HeaderMap) {
         self.policy.append_remaining(headers, self.remaining);
     }

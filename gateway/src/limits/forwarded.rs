@@ -11,10 +11,8 @@ use axum::http::{HeaderMap, HeaderName};
 /// proxy passes the other through unchanged, so a client could forge it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ForwardedHeader {
-    /// `X-Forwarded-For`.
     #[default]
     XForwardedFor,
-    /// `Forwarded`.
     Forwarded,
 }
 

@@ -34,7 +34,6 @@ impl Rate {
         "like \"10/s\", \"100/m\" or \"10/s burst 20\", each number from 1 to 1000000";
     const COUNT_MAX: u32 = 1_000_000;
 
-    /// Returns the burst size.
     pub(super) fn burst(self) -> u32 {
         self.burst.get()
     }

@@ -18,7 +18,6 @@ pub(crate) enum Access {
     Public,
     /// Any authenticated caller, or any client if buyer authentication is open.
     Visitor,
-    /// A buyer.
     Buyer,
     /// A buyer, who sees only their own objects, or an API token, which sees all.
     Reader,

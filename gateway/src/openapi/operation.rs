@@ -101,7 +101,6 @@ impl Operation {
             .errors(&[Code::InvalidRequest, Code::Unavailable])
     }
 
-    /// Sets the description, in Markdown.
     pub(crate) fn description(self, description: &'static str) -> Operation {
         Operation { description, ..self }
     }
@@ -122,7 +121,6 @@ impl Operation {
         )])
     }
 
-    /// Adds error codes that the route can return.
     pub(crate) fn errors(mut self, codes: &[Code]) -> Operation {
         self.codes.extend(codes);
         self
@@ -137,14 +135,12 @@ impl Operation {
         self.parameters([parameters::idempotency_key(false)]).errors(&[Code::IdempotencyKeyReused])
     }
 
-    /// Sets the JSON request body.
     pub(crate) fn request_body<T: Form + ToSchema>(mut self) -> Operation {
         self.schemas.push((T::name().into(), describe_fields(T::schema(), T::expected)));
         T::schemas(&mut self.schemas);
         self.body(Ref::from_schema_name(T::name()).into())
     }
 
-    /// Sets a JSON request body with the given schema.
     pub(crate) fn body(self, schema: RefOr<Schema>) -> Operation {
         let body = RequestBodyBuilder::new().required(Some(Required::True));
         let body = body.content(JSON, Content::new(Some(schema)));

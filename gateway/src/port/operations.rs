@@ -14,7 +14,6 @@ use super::replacement::{Replacement, ReplacementError, ReplacementStatus};
 
 /// Backend of the operator routes and the readiness probe.
 pub trait Operations: Send + Sync + 'static {
-    /// Returns the status of all nodes and shards.
     fn cluster_status(&self) -> impl Future<Output = ClusterStatus> + Send;
 
     /// Advances a node replacement as far as possible without waiting. Call it repeatedly until the
@@ -131,7 +130,6 @@ pub struct ReplicaStatus {
 pub struct ShardSnapshot {
     /// Last log index included in the snapshot.
     pub index: u64,
-    /// Size of the file.
     pub size_bytes: u64,
     /// Content of the file. The receiver verifies the embedded checksums.
     pub content: BoxStream<'static, io::Result<Bytes>>,
@@ -140,8 +138,6 @@ pub struct ShardSnapshot {
 /// Error exporting a shard's snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotExportError {
-    /// The shard does not exist.
     ShardNotFound,
-    /// This node cannot produce a snapshot at the moment.
     Unavailable,
 }

@@ -7,7 +7,6 @@ use engine::{AccountName, BuyerId, Currency};
 
 /// The payment provider, if one is configured.
 pub trait Payments: Send + Sync + 'static {
-    /// Returns whether a provider is configured.
     fn is_configured(&self) -> bool;
 
     /// Returns the account that tokenizes this buyer's cards, or `None` if no provider is configured. A buyer
@@ -41,9 +40,7 @@ pub struct PaymentAccount {
 /// The provider's limits for one charge, in minor units of a currency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProviderAmountLimits {
-    /// Minimum amount.
     pub min: u64,
-    /// Maximum amount.
     pub max: u64,
     /// The amount must be a multiple of this value, which is at least 1.
     pub step: u64,
@@ -63,7 +60,6 @@ pub enum ProviderWebhookOutcome {
 /// Error handling a provider webhook.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProviderWebhookError {
-    /// No provider is configured.
     #[error("no payment provider is configured")]
     NotConfigured,
     /// The event has an invalid signature, is too old or cannot be parsed.

@@ -6,9 +6,7 @@ use utoipa::ToSchema;
 /// A request to replace one node with another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replacement {
-    /// Id of the node to remove.
     pub old: u64,
-    /// Id of the node to add.
     pub new: u64,
     /// Peer address of the new node, as `host:port`.
     pub peer: String,

@@ -14,11 +14,9 @@ use engine::{
 pub struct Submission {
     /// The shard that owns the affected object.
     pub shard: ShardId,
-    /// The command to execute.
     pub command: Command,
     /// The scoped idempotency key, if the request has one.
     pub scope: Option<IdempotencyScope>,
-    /// Arrival time of the request.
     pub arrived_at: Instant,
     /// Time at which the caller stops waiting.
     pub deadline: Instant,
@@ -27,7 +25,6 @@ pub struct Submission {
 /// Access to the replicated state. Commands and queries are routed to the shard's leader on whichever node it
 /// runs.
 pub trait Sale: Send + Sync + 'static {
-    /// Returns the number of shards in the cluster.
     fn shards(&self) -> u16;
 
     /// Proposes a command and waits for its result. After an unknown outcome, retries with the same
@@ -97,7 +94,6 @@ pub enum StateChanges {
     Unknown,
     /// Only these objects changed.
     Known {
-        /// Whether any product changed.
         products_changed: bool,
         /// The changed reservations, possibly with duplicates.
         reservations: Vec<ReservationId>,
@@ -127,10 +123,8 @@ pub struct EventPage {
 /// Error reading a shard's events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadEventsError {
-    /// Some events after the position are no longer retained.
     #[error("some events are no longer retained")]
     Missed,
-    /// The node cannot read events at the moment.
     #[error("events are temporarily unavailable on this node")]
     Unavailable,
 }

@@ -11,7 +11,6 @@ pub enum Code {
     Overloaded,
     /// The request is malformed. The detail names the field and its valid values.
     InvalidRequest,
-    /// The route requires an idempotency key.
     IdempotencyKeyMissing,
     /// Credentials are missing or invalid.
     Unauthenticated,
@@ -39,7 +38,6 @@ pub enum Code {
     Conflict,
     /// The adjustment would remove held or sold units.
     StockCommitted,
-    /// The hold has expired.
     ReservationExpired,
     /// Events after the cursor are no longer retained.
     EventsMissed,
@@ -47,7 +45,6 @@ pub enum Code {
     Unavailable,
     /// The shard did not respond before the deadline. The request may have taken effect.
     OutcomeUnknown,
-    /// An unexpected server error occurred.
     InternalError,
     /// Payment error: the provider or the issuing bank declined the payment.
     PaymentDeclined,
@@ -60,7 +57,6 @@ pub enum Code {
 }
 
 impl Code {
-    /// All codes.
     pub const ALL: [Code; 26] = [
         Code::RateLimited,
         Code::Overloaded,

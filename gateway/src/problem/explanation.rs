@@ -18,12 +18,10 @@ const fn explain(title: &'static str, cause: &'static str, remedy: &'static str)
 }
 
 impl Code {
-    /// Returns the code's short summary.
     pub fn title(self) -> &'static str {
         self.explanation().title
     }
 
-    /// Returns the code's documentation.
     pub fn explanation(self) -> Explanation {
         match self {
             Code::RateLimited => explain(

@@ -44,19 +44,27 @@ thread_local! {
 /// The extension members of a problem (RFC 9457, section 3.2).
 #[derive(Clone, Debug)]
 pub(crate) enum ProblemExtension {
-    /// No extension members.
     None,
-    /// Opening time of the sale.
     OpensAt(LogTime),
     /// The per-buyer limit and the active reservations that count towards it.
-    BuyerLimit { limit: u32, in_group: bool, reservations: Vec<ReservationId> },
+    BuyerLimit {
+        limit: u32,
+        in_group: bool,
+        reservations: Vec<ReservationId>,
+    },
     /// The number of available units, and whether held units may be released.
-    SoldOut { available: u64, may_return: bool },
+    SoldOut {
+        available: u64,
+        may_return: bool,
+    },
     /// The object's status. Serialized as `current_status`, because RFC 9457 uses `status` for the HTTP
     /// status.
     CurrentStatus(&'static str),
     /// The units that an adjustment cannot remove.
-    StockCommitted { held: u64, sold: u64 },
+    StockCommitted {
+        held: u64,
+        sold: u64,
+    },
     /// The product's current revision.
     Revision(u64),
     /// The actual number of sold units.
@@ -65,7 +73,6 @@ pub(crate) enum ProblemExtension {
     RateLimit(Arc<RateLimitPolicy>),
     /// The name of an exceeded limit that has no `RateLimit` headers, such as the connection limit.
     NamedLimit(&'static str),
-    /// The challenge to solve.
     Challenge(ClientChallenge),
 }
 
@@ -122,7 +129,6 @@ impl Problem {
         self
     }
 
-    /// Raises `Retry-After` to at least `seconds`.
     pub(crate) fn retry_after_at_least(mut self, seconds: u64) -> Problem {
         self.retry_after_secs = self.retry_after_secs.max(Some(seconds));
         self

@@ -50,7 +50,6 @@ pub(super) fn operation(path: &'static str, id: &'static str, summary: &'static 
 
 /// An attempt that has passed the rate-limit and load checks, which run before its body is read.
 pub(super) struct Admission<'c> {
-    /// The product's shard.
     pub(super) shard: ShardId,
     /// How far the buyer or client address has recently exceeded the normal request rate; 0 if it has not.
     pub(super) suspicion_level: u32,

@@ -27,7 +27,6 @@ use crate::problem::{Code, Problem};
 /// The routes that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RouteSet {
-    /// All routes.
     All,
     /// All but the operator routes.
     Public,
@@ -44,7 +43,6 @@ pub(super) enum RouteGroup {
     Probe,
     /// Routes for buyers, the shop's backend and the payment provider.
     Shop,
-    /// Routes for operators.
     Operator,
     /// The listener's own documentation.
     Docs,

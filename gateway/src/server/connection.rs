@@ -80,7 +80,6 @@ struct Connection {
     builder: Builder,
     app: App,
     stop: CancellationToken,
-    /// Whether any request has arrived.
     has_request: AtomicBool,
 }
 

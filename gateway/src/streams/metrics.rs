@@ -11,7 +11,6 @@ use prometheus_client::registry::Registry;
 pub(crate) enum StreamKind {
     /// A product's stock.
     Stock,
-    /// A reservation.
     Reservation,
 }
 
@@ -43,7 +42,6 @@ pub(crate) struct StreamMetrics {
 }
 
 impl StreamMetrics {
-    /// Creates and registers the metrics.
     pub(crate) fn register(registry: &mut Registry) -> StreamMetrics {
         let metrics = StreamMetrics::default();
         for stream in [StreamKind::Stock, StreamKind::Reservation].map(StreamKind::label) {

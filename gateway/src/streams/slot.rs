@@ -34,7 +34,6 @@ impl StreamSlots {
         Some(StreamSlot { open, events, _permit: permit, _client_permit: client_permit })
     }
 
-    /// Waits until at least one slot is in use.
     pub(super) async fn wait_until_in_use(&self) {
         while self.free.available_permits() == self.capacity {
             self.acquired.notified().await;

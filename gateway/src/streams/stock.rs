@@ -33,7 +33,6 @@ impl EncodedStock {
 pub(crate) struct StockSource(pub(super) Subscription<ProductId, EncodedStock>);
 
 impl StockSource {
-    /// Returns the latest stock event.
     pub(crate) fn latest(&mut self) -> Bytes {
         self.0.latest().event
     }

@@ -33,9 +33,7 @@ pub(crate) struct TicketKeys(Box<[OnceLock<Hmac<Sha256>>]>);
 /// Resource that a ticket grants access to.
 #[derive(Clone, Copy)]
 pub(crate) enum TicketSubject<'a> {
-    /// The stock of a product.
     Stock(&'a ProductId),
-    /// A reservation.
     Reservation(ReservationId),
 }
 
@@ -44,7 +42,6 @@ impl TicketKeys {
         TicketKeys((0..shards).map(|_| OnceLock::new()).collect())
     }
 
-    /// Returns whether the key of `shard` is known.
     pub(crate) fn has_key(&self, shard: ShardId) -> bool {
         self.key(shard).is_some()
     }
@@ -127,7 +124,6 @@ impl UrlSigner<'_> {
     /// Signer that produces no URLs.
     pub(crate) const NONE: UrlSigner<'static> = UrlSigner { keys: None, now: LogTime(0) };
 
-    /// Returns the URL of a product's stock stream.
     pub(crate) fn stock_url(&self, product: &ProductView) -> Option<String> {
         let expires_at = url_ticket_expiry(product.created_at, self.now);
         let ticket = self.keys?.sign(TicketSubject::Stock(&product.id), Audience::Observer, expires_at)?;

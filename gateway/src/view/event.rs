@@ -92,7 +92,6 @@ pub enum EventType {
 }
 
 impl EventType {
-    /// All event types.
     pub const ALL: [EventType; 5] = [
         EventType::Product,
         EventType::Adjustment,

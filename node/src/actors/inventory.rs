@@ -82,7 +82,6 @@ fn signal_done(done: oneshot::Sender<()>) {
 }
 
 impl InventoryActor {
-    /// Creates an actor around `core`.
     pub(crate) fn new(core: Core<ReplyTo>, deps: InventoryDeps) -> InventoryActor {
         let proposer = Proposer::new(Arc::clone(&deps.raft), Arc::clone(&deps.inbox));
         InventoryActor {

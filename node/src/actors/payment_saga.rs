@@ -33,13 +33,10 @@ pub type ShardClock = Arc<dyn Fn(ShardId) -> LogTime + Send + Sync>;
 
 /// Handles that the actor depends on.
 pub struct SagaDeps<J> {
-    /// Source of tasks.
     pub tasks: Arc<PaymentTaskQueue>,
-    /// Client for the payment provider.
     pub provider: Arc<Provider>,
     /// Writer of task results to the log.
     pub journal: Arc<J>,
-    /// Source of time.
     pub clock: ShardClock,
 }
 
@@ -102,7 +99,6 @@ impl SagaHandle {
         SagaHandle { stats, clock, lifecycle }
     }
 
-    /// Returns the current counters.
     pub fn stats(&self) -> SagaStats {
         self.stats.borrow().clone()
     }

@@ -21,9 +21,7 @@ const CACHE_TTL: Duration = Duration::from_secs(30);
 /// Marks a response as the first page of an audit and identifies the remaining pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct AuditContinuation {
-    /// Id of the cached audit.
     pub(crate) audit_id: u64,
-    /// Total number of products in the audit.
     pub(crate) total_products: u64,
 }
 

@@ -18,7 +18,6 @@ use crate::replica::Replica;
 /// Request for a replica report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ReportRequest {
-    /// Whether to audit the state.
     pub(crate) include_audit: bool,
     /// Restricts the audit to this product.
     pub(crate) product: Option<ProductId>,
@@ -33,11 +32,8 @@ pub struct ReplicaReport {
     pub pid: u32,
     /// The leader known to the replica.
     pub leader: Option<NodeId>,
-    /// Current term.
     pub term: u64,
-    /// Index of the last log entry.
     pub last_log_index: u64,
-    /// Index of the last applied entry.
     pub applied_index: u64,
     /// Last index covered by the snapshot.
     pub snapshot_index: u64,
@@ -54,7 +50,6 @@ pub struct AuditResult {
     pub hashes: Vec<(u64, u64)>,
     /// Whether the recomputed state hash matches the incrementally maintained one.
     pub hash_matches: bool,
-    /// Audit of each product.
     pub products: Vec<ProductAudit>,
     /// Comparison of orders with charges, and the open alarms.
     pub payments: PaymentAudit,

@@ -120,7 +120,6 @@ fn is_caught_up(raft: &Raft, node: NodeId) -> bool {
 /// This node's status in a shard's Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupStatus {
-    /// Current term.
     pub term: u64,
     /// Whether this node is the leader and a quorum acknowledged it recently. A leader that has lost its
     /// quorum can stay in the leader state for a long time without being able to serve.

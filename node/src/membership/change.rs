@@ -170,7 +170,6 @@ enum ChangeStep {
     Report(ReplaceStage),
     /// A membership change, whether removed voters stay as learners, and the stage after it commits.
     Change(ChangeMembers<NodeId, BasicNode>, bool, ReplaceStage),
-    /// Transfer leadership to another node.
     TransferLeadership,
 }
 

@@ -32,7 +32,6 @@ const CONCURRENCY: usize = 16;
 /// Request to replace one node with another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replacement {
-    /// The node to remove.
     pub old: NodeId,
     /// The node to add. Its id must never have been used in this cluster.
     pub new: NodeId,
@@ -43,7 +42,6 @@ pub struct Replacement {
 /// Progress of a replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplaceProgress {
-    /// Whether the replacement is complete.
     pub is_done: bool,
     /// Stage of every shard.
     pub shards: Vec<(ShardId, ReplaceStage)>,

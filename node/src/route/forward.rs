@@ -37,7 +37,6 @@ const GRACE: Duration = Duration::from_millis(200);
 /// A batch of forwarded requests, all addressed to the same leader term.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ForwardRequest {
-    /// The requests.
     pub requests: Vec<Request>,
     /// Trace contexts of the sampled requests.
     pub traces: Vec<[u8; 24]>,
@@ -56,14 +55,12 @@ pub struct ForwardResponse {
 }
 
 impl ForwardRequest {
-    /// Encodes the request body.
     pub fn to_bytes(&self) -> Bytes {
         codec::encode_with_capacity(self, (self.requests.len() + 1) * TYPICAL_REQUEST_BYTES).into()
     }
 }
 
 impl ForwardResponse {
-    /// Encodes the response body.
     pub fn to_bytes(&self) -> Bytes {
         codec::encode_with_capacity(self, (self.replies.len() + 1) * TYPICAL_REQUEST_BYTES).into()
     }
@@ -72,7 +69,6 @@ impl ForwardResponse {
 /// Outcome of forwarding one request.
 #[derive(Debug)]
 pub enum ForwardOutcome {
-    /// The leader replied.
     Replied(Reply),
     /// The request did not reach the leader.
     NotSent,

@@ -121,7 +121,6 @@ impl LogClock {
         LogClock { anchor, anchored_at_ms: reading.boot_ms, slew_ppm: 0 }
     }
 
-    /// Returns the log time at `reading`.
     pub fn now(&self, reading: ClockReading) -> LogTime {
         let elapsed = reading.boot_ms.saturating_sub(self.anchored_at_ms);
         let slewed = i128::from(elapsed) * i128::from(1_000_000 + self.slew_ppm) / 1_000_000;

@@ -77,7 +77,6 @@ impl<R> Core<R> {
         }
     }
 
-    /// Sets the admission control for provider payments.
     pub fn with_payment_admission(self, payment_admission: SharedPaymentAdmission) -> Core<R> {
         Core { payment_admission, ..self }
     }
@@ -305,12 +304,10 @@ impl<R> Core<R> {
         &mut self.engine
     }
 
-    /// Returns the id of the last applied entry.
     pub fn applied(&self) -> Option<LogId> {
         self.applied
     }
 
-    /// Returns the recent state hashes.
     pub fn hash_history(&self) -> &HashHistory {
         &self.hash_history
     }

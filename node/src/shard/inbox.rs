@@ -33,11 +33,9 @@ pub enum Work {
         /// Signaled once the entries are applied.
         done: oneshot::Sender<()>,
     },
-    /// Passes a message to the core.
     Message(Message<ReplyTo>),
     /// Replaces the state with one loaded from a snapshot.
     InstallSnapshot {
-        /// The loaded state.
         engine: Box<Shard>,
         /// The last entry that the state includes.
         applied: LogId,
@@ -48,7 +46,6 @@ pub enum Work {
     SnapshotSaved(u64),
     /// Runs a closure on the core.
     Inspect(Inspection),
-    /// Stops the actor.
     Stop(oneshot::Sender<()>),
 }
 

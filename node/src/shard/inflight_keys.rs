@@ -57,7 +57,6 @@ impl<R> InflightKeys<R> {
         self.by_scope.contains_key(&key.scope)
     }
 
-    /// Adds `waiter` under `key`.
     pub(super) fn join(&mut self, key: &Fingerprint, waiter: Waiter<R>) -> JoinResult<R> {
         self.earliest_deadline = self.earliest_deadline.min(waiter.not_after);
         match self.by_scope.entry(key.scope) {

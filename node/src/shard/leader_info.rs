@@ -9,7 +9,6 @@ use super::request::{LeaderTerm, ShardSecret};
 /// Published state of a leader that is ready to serve requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderInfo {
-    /// The leader and its term.
     pub leader_term: LeaderTerm,
     /// The leader's log clock.
     pub clock: LogClock,
@@ -31,7 +30,6 @@ impl LeaderInfo {
 /// Wire form of [`LeaderInfo`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LeaderInfoResponse {
-    /// The leader and its term.
     pub leader_term: LeaderTerm,
     /// The leader's log time when it responded.
     pub now: LogTime,

@@ -43,7 +43,6 @@ pub struct LeadershipCheck {
 }
 
 impl LeadershipCheck {
-    /// Creates the check for `shard` on node `local_id`.
     pub fn new(
         peers: Peers,
         shard: ShardId,
@@ -62,12 +61,10 @@ impl LeadershipCheck {
         }
     }
 
-    /// Returns this node's current vote.
     pub fn vote(&self) -> Option<Vote> {
         self.log.vote()
     }
 
-    /// Returns whether this node's current vote is for `leader_term`.
     pub fn votes_for(&self, leader_term: LeaderTerm) -> bool {
         is_vote_for(self.vote(), leader_term)
     }

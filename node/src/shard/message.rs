@@ -25,19 +25,16 @@ pub enum Message<R> {
         arrived_at: u64,
         /// Whether this node was confirmed as leader of the addressed term after the requests were made.
         is_confirmed: bool,
-        /// The requests and their reply handles.
         requests: Vec<(Request, R)>,
     },
     /// A batch proposed by this node did not reach the log, or may not have.
     BatchLost {
-        /// The batch's nonce.
         nonce: u64,
         /// Whether the batch is definitely in no log.
         is_certain: bool,
     },
     /// A round of the leadership check finished.
     CheckFinished {
-        /// The round number.
         round: u64,
         /// The term in which the round started.
         leader_term: LeaderTerm,
@@ -50,12 +47,10 @@ pub enum Message<R> {
     LeaderTime {
         /// The leader's term.
         leader_term: LeaderTerm,
-        /// The reported time.
         log_time: LogTime,
     },
     /// The expiry actor asks for a batch with the current time. Ignored while another batch is in flight.
     AdvanceTime,
-    /// A timer tick.
     Tick,
 }
 
@@ -73,18 +68,15 @@ pub struct CommittedEntry {
 pub enum Action<R> {
     /// Proposes a batch, only if the given term is still current.
     Propose {
-        /// The batch's nonce.
         nonce: u64,
         /// The term to propose in.
         leader_term: LeaderTerm,
         /// The encoded batch.
         payload: Payload,
-        /// Number of commands in the batch.
         commands: usize,
     },
     /// Starts a round of the leadership check.
     CheckLeadership {
-        /// The round number.
         round: u64,
         /// The term to confirm.
         leader_term: LeaderTerm,
@@ -93,17 +85,14 @@ pub enum Action<R> {
     PollNodeTimes,
     /// Polls the remote leader for its log time.
     PollLeaderTime(LeaderTerm),
-    /// Sends a reply.
     Reply(R, Reply),
     /// Publishes new events. `None` means that events occurred but were not collected.
     PublishEvents(Option<Vec<Event>>),
     /// Records the latency of requests that completed a stage.
     RecordStage {
-        /// The completed stage.
         stage: Stage,
         /// Time spent in the stage.
         micros: u64,
-        /// Number of requests.
         requests: usize,
     },
 }

@@ -53,7 +53,6 @@ impl ReplyTo {
         })
     }
 
-    /// Sends the reply.
     pub fn send(mut self, reply: Reply) {
         self.complete(reply);
     }

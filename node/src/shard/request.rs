@@ -7,9 +7,7 @@ use raft::types::LeaderId;
 /// A leader and its term. A request is valid only in the leader term that it is addressed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct LeaderTerm {
-    /// The Raft term.
     pub term: u64,
-    /// The leader's node id.
     pub node: u64,
 }
 
@@ -68,7 +66,6 @@ impl ShardOp {
 /// An operation addressed to a leader.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Request {
-    /// The operation.
     pub op: ShardOp<Fingerprint>,
     /// The leader term that the request is addressed to.
     pub leader_term: LeaderTerm,
@@ -83,7 +80,6 @@ pub struct Request {
 pub enum Reply {
     /// The command was applied or the query was answered.
     Done {
-        /// The result for the caller.
         response: ShardResponse,
         /// Whether the result comes from an earlier request with the same key.
         replayed: bool,

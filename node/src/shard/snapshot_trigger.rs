@@ -36,7 +36,6 @@ impl SnapshotTrigger {
         self.log_bytes >= threshold.saturating_add(threshold / 32 * self.stagger)
     }
 
-    /// Records the size of the latest snapshot.
     pub fn set_snapshot_bytes(&mut self, bytes: u64) {
         self.snapshot_bytes = bytes;
     }

@@ -42,7 +42,6 @@ pub struct ShardStateMachine {
     shard: ShardId,
     inbox: Arc<Inbox>,
     snapshots: SnapshotStore,
-    /// Newest rules version that this node supports.
     max_rules: u16,
     applied: Option<LogId>,
     membership: StoredMembership,
@@ -64,7 +63,6 @@ impl ShardStateMachine {
         ShardStateMachine { shard, inbox, snapshots, max_rules: MAX_RULES, applied, membership, shutdown }
     }
 
-    /// Sets the newest rules version that this node supports.
     #[must_use]
     pub fn with_max_rules(mut self, max_rules: u16) -> ShardStateMachine {
         self.max_rules = max_rules;

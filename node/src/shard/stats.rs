@@ -147,7 +147,6 @@ impl ShardStats {
         self.agreed_rules.swap(version, Ordering::Relaxed) != version
     }
 
-    /// Returns the rules version active on this replica.
     pub fn active_rules(&self) -> u16 {
         // The value is 0 until the actor first publishes it, and versions start at 1.
         self.active_rules.load(Ordering::Relaxed).max(1)
@@ -187,7 +186,6 @@ impl ShardStats {
         LogDuration(self.clock_spread_ms.load(Ordering::Relaxed))
     }
 
-    /// Returns the last applied log index.
     pub fn applied_index(&self) -> u64 {
         self.applied_index.load(Ordering::Relaxed)
     }

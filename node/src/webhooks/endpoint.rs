@@ -11,7 +11,6 @@ use super::signing_key::SigningKey;
 pub struct Endpoint {
     /// Name in the configuration.
     pub name: String,
-    /// URL that events are posted to.
     pub url: Uri,
     /// Signing keys. Each delivery is signed with all of them, which allows key rotation.
     pub keys: Vec<SigningKey>,
@@ -31,7 +30,6 @@ pub struct DeliveryPolicy {
     pub timeout: Duration,
     /// Delay before the first retry. It doubles with each failure.
     pub backoff_min: Duration,
-    /// Maximum delay between retries.
     pub backoff_max: Duration,
     /// Minimum interval between cursor updates, each of which costs a log entry.
     pub acknowledge_interval: Duration,

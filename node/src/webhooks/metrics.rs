@@ -33,7 +33,6 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Creates the metrics and adds them to `registry`.
     pub fn register(registry: &mut Registry) -> Metrics {
         let metrics = Metrics::default();
         registry.register(

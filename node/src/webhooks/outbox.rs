@@ -10,7 +10,6 @@ use engine::ShardId;
 pub struct EventBatch {
     /// Delivery id. Two batches have the same id only if they have the same events.
     pub id: String,
-    /// Sequence number of the last event.
     pub last_sequence: u64,
     /// Request body, or `None` if the endpoint subscribes to none of the events.
     pub body: Option<Bytes>,
@@ -23,7 +22,6 @@ pub trait Outbox: Send + Sync + 'static {
     /// Waits until this node leads `shard`, and returns the endpoint's acknowledged cursor.
     fn wait_until_leader(&self, shard: ShardId) -> impl Future<Output = u64> + Send;
 
-    /// Waits until this node no longer leads `shard`.
     fn wait_until_not_leader(&self, shard: ShardId) -> impl Future<Output = ()> + Send;
 
     /// Waits for events after `last` and returns the first batch of them. Must be cancel safe.

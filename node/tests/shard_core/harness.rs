@@ -129,7 +129,6 @@ impl Harness {
         self.flush();
     }
 
-    /// Installs `engine` as a snapshot.
     pub(crate) fn install_snapshot(&mut self, engine: Shard) {
         let applied = self.next_log_id();
         let mut actions = Vec::new();

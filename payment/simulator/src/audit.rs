@@ -18,9 +18,7 @@ pub struct Audit {
 /// The audit of one account.
 #[derive(Clone, Debug, Serialize)]
 pub struct AccountAudit {
-    /// Account id.
     pub account: String,
-    /// Aggregate counts and amounts.
     pub totals: AuditTotals,
     /// All intents, oldest first.
     pub intents: Vec<AuditedIntent>,
@@ -31,11 +29,9 @@ pub struct AccountAudit {
 /// Aggregates for one account. Amounts are in minor units, summed across currencies.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct AuditTotals {
-    /// Number of intents.
     pub intents: u64,
     /// Number of intents that are authorized and awaiting capture.
     pub held: u64,
-    /// Number of captured charges.
     pub captured_charges: u64,
     /// Total amount captured.
     pub captured: i64,
@@ -45,7 +41,6 @@ pub struct AuditTotals {
     pub refunded: i64,
     /// Total amount of pending refunds.
     pub refund_pending: i64,
-    /// Number of events.
     pub events: u64,
     /// Number of pending webhook deliveries.
     pub deliveries_owed: u64,
@@ -58,17 +53,13 @@ pub struct AuditTotals {
 /// An intent with its charges and refunds.
 #[derive(Clone, Debug, Serialize)]
 pub struct AuditedIntent {
-    /// Intent id.
     pub id: String,
     /// Sequence number of the intent across all accounts, starting at 1.
     pub order: u64,
-    /// Current status.
     pub status: IntentStatus,
     /// Requested amount.
     pub amount: i64,
-    /// Currency code.
     pub currency: String,
-    /// Amount captured.
     pub captured: i64,
     /// Total amount of succeeded refunds.
     pub refunded: i64,
@@ -85,32 +76,24 @@ pub struct AuditedIntent {
 /// A charge.
 #[derive(Clone, Debug, Serialize)]
 pub struct AuditedCharge {
-    /// Charge id.
     pub id: String,
     /// Result of the authorization.
     pub status: ChargeStatus,
     /// Amount authorized or declined.
     pub amount: i64,
-    /// Whether the charge was captured.
     pub captured: bool,
-    /// Amount captured.
     pub amount_captured: i64,
-    /// Whether the authorization expired.
     pub expired: bool,
-    /// Decline code, if the charge was declined.
     pub decline_code: Option<String>,
 }
 
 /// A refund.
 #[derive(Clone, Debug, Serialize)]
 pub struct AuditedRefund {
-    /// Refund id.
     pub id: String,
     /// Id of the refunded charge.
     pub charge: String,
-    /// Refund amount.
     pub amount: i64,
-    /// Current status.
     pub status: RefundStatus,
     /// Time of the next scheduled status change, in milliseconds on the simulator's clock. Even a succeeded
     /// refund can fail later, if the card's bank returns it.
@@ -122,7 +105,6 @@ pub struct AuditedRefund {
 /// An idempotency key.
 #[derive(Clone, Debug, Serialize)]
 pub struct AuditedKey {
-    /// The key.
     pub key: String,
     /// Path of the request that used the key.
     pub path: String,

@@ -13,13 +13,10 @@ pub(crate) struct Decline {
 /// How a test card responds to an authorization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CardBehavior {
-    /// Always succeeds.
     Succeeds,
-    /// Always declines.
     Declines(Decline),
     /// Succeeds after the cardholder authenticates.
     RequiresAuthentication,
-    /// Declines after the cardholder authenticates.
     DeclinesAfterAuthentication(Decline),
     /// Succeeds, and requires authentication only if the merchant requests it.
     AuthenticationOptional,

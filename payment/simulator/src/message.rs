@@ -89,7 +89,6 @@ impl ApiResponse {
         response
     }
 
-    /// Builds a 303 redirect.
     pub(crate) fn see_other(location: &str) -> ApiResponse {
         let mut response = ApiResponse::text(303, "text/plain; charset=utf-8", String::new());
         response.headers.push((LOCATION, location.to_owned()));

@@ -22,15 +22,11 @@ pub struct Options {
     pub data_dir: PathBuf,
     /// Seed for ids and faults. A seed in the fault script overrides it for faults.
     pub seed: u64,
-    /// Fault script.
     pub faults: FaultScript,
-    /// Real or virtual clock.
     pub clock: ClockMode,
-    /// Rate limits.
     pub rates: ApiRateLimits,
     /// Accounts. There must be at least one, and every account in the ledger must be listed.
     pub accounts: Vec<Account>,
-    /// Webhook delivery options.
     pub webhooks: WebhookOptions,
     /// PEM file of CA certificates to trust for HTTPS webhook endpoints, in addition to the system roots.
     pub ca: Option<PathBuf>,

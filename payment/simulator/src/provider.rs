@@ -104,7 +104,6 @@ impl Provider {
         result
     }
 
-    /// Returns an audit of all accounts.
     pub(crate) fn audit(&self) -> Audit {
         let now = self.clock.now_ms();
         let mut state = self.lock();
@@ -151,7 +150,6 @@ pub(crate) struct InitialState {
 }
 
 impl InitialState {
-    /// Returns an empty state for `accounts`.
     pub(crate) fn empty(accounts: &[Account], ledger: Ledger) -> InitialState {
         let stores = accounts.iter().map(|account| AccountStore::new(&account.id)).collect();
         InitialState { stores, counters: Counters::default(), latest_ms: 0, ledger }

@@ -21,9 +21,7 @@ pub const PAGE_SIZE_MAX: usize = 100;
 /// One request to the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// Account that the request is sent to.
     pub account: AccountName,
-    /// Endpoint that the request is sent to.
     pub endpoint: Endpoint,
     path: String,
     form: Form,
@@ -81,7 +79,6 @@ impl Call {
         )
     }
 
-    /// Cancels an intent.
     pub fn cancel(task: &Task, intent: &IntentId, exhausted_keys: u32) -> Call {
         let form = Form::new().with(&["cancellation_reason"], "abandoned");
         Call::post(task, Endpoint::CancelIntent, intent_path(intent, "/cancel"), form).with_key(
@@ -131,13 +128,11 @@ impl Call {
         )
     }
 
-    /// Retrieves an intent.
     pub fn get_intent(account: &AccountName, intent: &IntentId) -> Call {
         let form = Form::new().with(&["expand", "0"], "latest_charge");
         Call::new(account, Endpoint::GetIntent, intent_path(intent, ""), form)
     }
 
-    /// Retrieves a refund.
     pub fn get_refund(account: &AccountName, refund: &ProviderRefundId) -> Call {
         Call::new(account, Endpoint::GetRefund, format!("/v1/refunds/{}", path_segment(refund)), Form::new())
     }

@@ -30,7 +30,6 @@ pub enum Endpoint {
 }
 
 impl Endpoint {
-    /// Number of endpoints.
     pub const COUNT: usize = 9;
 
     /// All endpoints, in declaration order.

@@ -26,7 +26,6 @@ impl Form {
         Form { encoded: serializer.finish() }
     }
 
-    /// Appends a field if `value` is `Some`.
     #[must_use]
     pub(super) fn with_optional(self, path: &[&str], value: Option<impl Display>) -> Form {
         match value {

@@ -29,7 +29,6 @@ pub struct Client {
 }
 
 impl Client {
-    /// Creates a client that sends requests through `transport`.
     pub fn new(transport: Arc<dyn Transport>, config: &Config) -> Client {
         Client {
             transport,

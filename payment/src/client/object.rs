@@ -11,13 +11,9 @@ use super::redacted::Redacted;
 /// Body of a successful response.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Object {
-    /// A payment intent.
     Intent(Box<Intent>),
-    /// A refund.
     Refund(Refund),
-    /// A page of intents.
     Intents(Page<Intent>),
-    /// A page of refunds.
     Refunds(Page<Refund>),
 }
 
@@ -27,7 +23,6 @@ pub enum Object {
 pub enum IntentStatus {
     /// No card was supplied, or the card was declined.
     RequiresPaymentMethod,
-    /// The intent is waiting to be confirmed.
     RequiresConfirmation,
     /// The buyer must complete an action, such as 3D Secure.
     RequiresAction,
@@ -37,7 +32,6 @@ pub enum IntentStatus {
     RequiresCapture,
     /// The funds were captured.
     Succeeded,
-    /// The intent was cancelled.
     Canceled,
     /// A status that this release does not know.
     Unknown(String),
@@ -77,9 +71,7 @@ impl IntentStatus {
 /// A payment intent.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Intent {
-    /// Intent id.
     pub id: String,
-    /// Current status.
     pub status: IntentStatus,
     /// Requested amount, in minor units.
     #[serde(default)]
@@ -87,7 +79,6 @@ pub struct Intent {
     /// Captured amount, in minor units.
     #[serde(default)]
     pub amount_received: Option<u64>,
-    /// Currency code.
     #[serde(default)]
     pub currency: Option<String>,
     /// Action that the buyer must complete.
@@ -99,7 +90,6 @@ pub struct Intent {
     /// Error from the last card that failed.
     #[serde(default)]
     pub last_payment_error: Option<LastPaymentError>,
-    /// Reason for the cancellation.
     #[serde(default)]
     pub cancellation_reason: Option<String>,
     /// Most recent charge. It is a full object only if the request expanded it.
@@ -130,7 +120,6 @@ impl Intent {
         error.decline_code.as_deref().or(error.code.as_deref())
     }
 
-    /// Returns the metadata value for `name`.
     pub fn metadata(&self, name: &str) -> Option<&str> {
         self.metadata.as_ref()?.get(name).map(String::as_str)
     }
@@ -140,7 +129,6 @@ impl Intent {
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(untagged)]
 pub enum Expandable<T> {
-    /// The expanded object.
     Object(T),
     /// The id, or an unrecognized value.
     Other(Value),
@@ -160,7 +148,6 @@ pub struct LastPaymentError {
 /// A charge.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Charge {
-    /// Charge id.
     pub id: String,
     /// Refunded amount, in minor units.
     #[serde(default)]
@@ -187,11 +174,9 @@ struct CardDetails {
 pub enum RefundState {
     /// The refund is in progress or requires an action.
     Pending,
-    /// The refund succeeded.
     Succeeded,
     /// The refund failed. This can happen long after it was reported as succeeded.
     Failed,
-    /// The refund was cancelled.
     Canceled,
     /// A status that this release does not know.
     Unknown(String),
@@ -212,14 +197,11 @@ impl From<Option<String>> for RefundState {
 /// A refund.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Refund {
-    /// Refund id.
     pub id: String,
-    /// Current status.
     pub status: RefundState,
     /// Amount, in minor units.
     #[serde(default)]
     pub amount: Option<u64>,
-    /// Reason for the failure.
     #[serde(default)]
     pub failure_reason: Option<String>,
     /// Metadata that flashsale attached.
@@ -233,7 +215,6 @@ impl Refund {
         !matches!(self.status, RefundState::Failed | RefundState::Canceled)
     }
 
-    /// Returns the metadata value for `name`.
     pub fn metadata(&self, name: &str) -> Option<&str> {
         self.metadata.as_ref()?.get(name).map(String::as_str)
     }
@@ -242,9 +223,7 @@ impl Refund {
 /// A page of a list, newest first.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Page<T> {
-    /// Objects on this page.
     pub data: Vec<T>,
-    /// Whether another page follows.
     #[serde(default)]
     pub has_more: bool,
 }

@@ -15,10 +15,7 @@ pub enum CallOutcome {
     Refused(RefusedRequest),
     /// The idempotency key is no longer usable: the provider stored a failure for it, or forbade retrying
     /// with it. The object can still be read, but another write needs a new key.
-    KeyExhausted {
-        /// HTTP status of the response.
-        status: u16,
-    },
+    KeyExhausted { status: u16 },
     /// The result is unknown, or nothing was executed. Retry with the same key.
     Retry(Retry),
 }
@@ -35,9 +32,7 @@ pub struct Decline {
 /// Details of a request that the provider refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusedRequest {
-    /// HTTP status of the response.
     pub status: u16,
-    /// Error type and code.
     pub error: ErrorCode,
     /// Request parameter that caused the error.
     pub param: Option<String>,
@@ -64,7 +59,6 @@ impl ErrorCode {
 pub struct Retry {
     /// Minimum delay, if the provider sent `Retry-After`.
     pub after: Option<Duration>,
-    /// Cause of the retry.
     pub reason: RetryReason,
 }
 
@@ -104,16 +98,12 @@ pub enum RetryReason {
 /// Scope of the rate limit that was exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RateLimitScope {
-    /// The whole account.
     Account,
-    /// One endpoint.
     Endpoint,
-    /// One object.
     Resource,
 }
 
 impl RetryReason {
-    /// Returns whether the error persists until an operator intervenes.
     pub fn needs_operator(&self) -> bool {
         matches!(
             self,

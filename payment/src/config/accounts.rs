@@ -43,7 +43,6 @@ pub struct Account {
     pub secret_key: Secret,
     /// Public key for tokenising buyers' cards.
     pub publishable_key: String,
-    /// Rate limits.
     pub rates: AccountRateLimits,
     /// Whether the account is closed to new buyers. Its existing payments continue.
     pub retired: bool,
@@ -52,13 +51,10 @@ pub struct Account {
 /// Invalid account configuration.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum AccountsError {
-    /// There are no accounts, or all are retired.
     #[error("no payment account accepts buyers: configure at least one that is not retired")]
     NoActiveAccount,
-    /// There are too many accounts.
     #[error("{0} payment accounts are configured, but the maximum is 64")]
     TooMany(usize),
-    /// Two accounts have the same name.
     #[error("two payment accounts are named {0}: names must be unique")]
     DuplicateName(AccountName),
     /// The publishable key, which every buyer receives, is a secret.
@@ -67,7 +63,6 @@ pub enum AccountsError {
          buyer: use the key that begins with pk_, and roll this one at the provider if it was exposed"
     )]
     PublishableKeyIsSecret(AccountName),
-    /// The secret key is a publishable key.
     #[error(
         "the secret_key of the payment account {0} begins with pk_, so it is a publishable key: use the key \
          that begins with sk_ or rk_"
@@ -79,7 +74,6 @@ pub enum AccountsError {
          leave one of them out"
     )]
     DuplicateSecretKey(AccountName, AccountName),
-    /// A rate limit is out of range.
     #[error("the rate limits of the payment account {0} must be between 0.01 and 100000 requests per second")]
     InvalidRateLimit(AccountName),
 }
@@ -116,7 +110,6 @@ impl Accounts {
         Ok(Accounts(by_name))
     }
 
-    /// Returns the account called `name`.
     pub fn get(&self, name: &str) -> Option<&Account> {
         self.0.get(name)
     }

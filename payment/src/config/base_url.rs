@@ -8,7 +8,6 @@ use http::Uri;
 /// Invalid base URL.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum BaseUrlError {
-    /// The URL is not of the form `scheme://host[:port]`.
     #[error("the provider's base URL must be https://HOST or https://HOST:PORT, with no path or query")]
     Malformed,
     /// Secret keys would be sent unencrypted.

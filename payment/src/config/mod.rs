@@ -25,13 +25,11 @@ pub struct WebhookSecret {
 /// Payment provider settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Base URL of the API.
     pub base_url: BaseUrl,
     /// The shop's accounts at the provider.
     pub accounts: Accounts,
     /// Secrets for verifying webhook signatures.
     pub webhook_secrets: Vec<WebhookSecret>,
-    /// Request timeouts.
     pub timeouts: Timeouts,
     /// Interval between polls of a succeeded refund, which can still fail at the bank.
     pub refund_recheck_interval: Duration,

@@ -26,7 +26,6 @@ impl Secret {
         if is_valid { Ok(Secret(text.to_owned())) } else { Err(InvalidSecret) }
     }
 
-    /// Returns the plaintext.
     pub(crate) fn expose(&self) -> &str {
         &self.0
     }

@@ -8,7 +8,6 @@ use std::time::Duration;
 /// timeout costs a retry but never correctness. Stripe may take up to 80 seconds to respond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// Timeout for connecting.
     pub connect: Duration,
     /// Timeout for reading an object or a list.
     pub read: Duration,

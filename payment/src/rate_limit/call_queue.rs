@@ -19,13 +19,10 @@ const PAYMENT_OVERHEAD: Duration = Duration::from_secs(3);
 /// Reason that a permit was not granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PermitError {
-    /// The account's queue is full.
     #[error("the call queue of this payment account is full; try again later")]
     QueueFull,
-    /// The account is not configured.
     #[error("no payment account with this name is configured")]
     UnknownAccount,
-    /// The rate limiter has shut down.
     #[error("the node is shutting down and no longer calls the provider")]
     ShutDown,
 }
@@ -133,7 +130,6 @@ impl<W> CallQueue<W> {
         }
     }
 
-    /// Returns the number of waiters at `account`.
     pub(super) fn waiting(&self, account: &str) -> usize {
         self.accounts
             .get(account)

@@ -143,7 +143,6 @@ impl CallRateLimiter {
         self.stopped.cancelled().await;
     }
 
-    /// Returns the number of waiters at `account`.
     pub fn waiting(&self, account: &str) -> usize {
         self.shared.queue().waiting(account)
     }

@@ -12,18 +12,14 @@ pub enum Difference {
     /// The order is captured or awaiting capture, but the provider shows no matching capture or
     /// authorization.
     MissingCharge {
-        /// Order id.
         order: OrderId,
-        /// Intent id.
         intent: String,
         /// Status of the intent, or `None` if it is not in the ledger.
         status: Option<String>,
     },
     /// The provider captured funds that have no order and were not refunded.
     ExtraCharge {
-        /// Provider account.
         account: AccountName,
-        /// Intent id.
         intent: String,
         /// Reservation that the intent was created for.
         reservation: String,
@@ -32,9 +28,7 @@ pub enum Difference {
     },
     /// Funds are authorized on a card, but the order is missing or cancelled.
     HeldCharge {
-        /// Provider account.
         account: AccountName,
-        /// Intent id.
         intent: String,
         /// Reservation that the intent was created for.
         reservation: String,
@@ -45,9 +39,7 @@ pub enum Difference {
     },
     /// The provider captured a different amount or currency.
     WrongAmount {
-        /// Order id.
         order: OrderId,
-        /// Intent id.
         intent: String,
         /// Price of the order.
         expected: String,
@@ -56,9 +48,7 @@ pub enum Difference {
     },
     /// The provider refunded a different amount.
     WrongRefund {
-        /// Order id.
         order: OrderId,
-        /// Intent id.
         intent: String,
         /// Refunded amount according to the local records.
         expected: u64,
@@ -83,7 +73,6 @@ pub struct Reconciliation {
 }
 
 impl Reconciliation {
-    /// Returns whether no differences were found.
     pub fn is_clean(&self) -> bool {
         self.differences.is_empty()
     }

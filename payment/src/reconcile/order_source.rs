@@ -20,7 +20,6 @@ pub enum ReservationProgress {
 /// Source of the current local state. The list of sales is older than the ledger, so suspected differences
 /// are checked against this.
 pub trait OrderSource {
-    /// Error from a failed query.
     type Error;
 
     /// Returns the progress of `reservation`. The id comes from the ledger and may not be a flashsale id.
@@ -51,7 +50,6 @@ pub trait OrderSource {
 pub enum CaptureState {
     /// The funds are authorized and will be captured.
     Pending,
-    /// The funds were captured.
     Captured,
     /// The capture failed and the order is cancelled.
     Failed,
@@ -60,7 +58,6 @@ pub enum CaptureState {
 /// An order that was paid through the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SaleRecord {
-    /// Order id.
     pub order: OrderId,
     /// Reservation that became the order.
     pub reservation: ReservationId,
@@ -68,7 +65,6 @@ pub struct SaleRecord {
     pub intent: IntentId,
     /// Total price.
     pub price: Money,
-    /// Capture state.
     pub capture: CaptureState,
     /// Refunded amount, in minor units.
     pub refunded: u64,

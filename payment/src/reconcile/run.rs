@@ -13,10 +13,8 @@ use crate::provider::Provider;
 /// Reason that a reconciliation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReconcileError<E> {
-    /// The ledger could not be read.
     #[error(transparent)]
     Ledger(#[from] LedgerReadError),
-    /// The local records could not be read.
     #[error("the cluster's orders cannot be read")]
     Orders(E),
 }

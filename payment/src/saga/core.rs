@@ -28,12 +28,10 @@ pub struct OperationId {
 }
 
 impl OperationId {
-    /// Returns the shard that the operation belongs to.
     pub fn shard(&self) -> ShardId {
         self.job.shard
     }
 
-    /// Returns the reservation that the operation belongs to.
     pub fn reservation(&self) -> ReservationId {
         self.job.reservation
     }
@@ -116,7 +114,6 @@ impl SagaCore {
         self.advance(now, job, entry);
     }
 
-    /// Handles the outcome of a provider call.
     pub fn on_call_outcome(&mut self, now: LogTime, op_id: OperationId, outcome: CallOutcome) {
         let Some((job, mut entry)) = self.take_entry(op_id) else { return };
         let TaskState::Calling { endpoint, .. } = entry.state else { return self.entries.insert(job, entry) };
@@ -147,7 +144,6 @@ impl SagaCore {
         }
     }
 
-    /// Handles the result of submitting a report.
     pub fn on_report_result(
         &mut self,
         now: LogTime,
@@ -177,12 +173,10 @@ impl SagaCore {
         self.timers.get(&shard)?.first().map(|(at, _)| *at)
     }
 
-    /// Returns the shards that this node leads.
     pub fn led_shards(&self) -> impl Iterator<Item = ShardId> {
         self.led_shards.iter().copied()
     }
 
-    /// Removes and returns the pending actions.
     pub fn take_actions(&mut self) -> Vec<Action> {
         std::mem::take(&mut self.actions)
     }

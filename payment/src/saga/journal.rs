@@ -20,7 +20,6 @@ pub enum ReportError {
     /// The report is not in the log: this node does not lead the shard or cannot accept proposals now.
     #[error("this node cannot propose the report now")]
     NotProposed,
-    /// The report may or may not be in the log.
     #[error("it is unknown whether the report was committed")]
     Unknown,
 }

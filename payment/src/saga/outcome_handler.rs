@@ -98,9 +98,7 @@ pub(super) enum Decision {
 pub struct Alarm {
     /// Reservation that the payment belongs to.
     pub reservation: ReservationId,
-    /// Payment attempt number.
     pub attempt: u8,
-    /// Cause of the alarm.
     pub cause: AlarmCause,
     /// Whether the task's previous alarm had the same cause.
     pub is_repeat: bool,
@@ -118,16 +116,13 @@ pub enum AlarmCause {
     /// The provider refused a request that normally succeeds.
     #[error("the provider refused a request with {0:?}; retrying")]
     Refused(String),
-    /// The returned object does not match the payment.
     #[error("the provider's object {0:?} does not match this payment")]
     ObjectMismatch(String),
     /// The response has an invalid id, an oversized list or an unexpected object.
     #[error("invalid response from the provider: {0}")]
     InvalidResponse(&'static str),
-    /// An order's funds could not be captured.
     #[error("capture failed: {0}")]
     CaptureFailed(String),
-    /// A refund failed.
     #[error("refund failed: {0}")]
     RefundFailed(String),
 }

@@ -29,7 +29,6 @@ impl JobId {
     const MIN: JobId =
         JobId { shard: ShardId(0), reservation: ReservationId([0; 16]), kind: JobKind::Attempt(0) };
 
-    /// Returns the job that `task` belongs to.
     pub(super) fn for_task(shard: ShardId, task: &Task) -> JobId {
         let kind = match &task.step {
             TaskStep::Refund { refund, .. } | TaskStep::Recheck { refund: Some(refund), .. } => {

@@ -20,7 +20,6 @@ pub struct VerifiedEvent {
     pub operator_refund: Option<RefundId>,
     /// Reservation id, from the object's metadata.
     pub reservation: Option<ReservationId>,
-    /// Category of the event.
     pub kind: ProviderEventKind,
 }
 

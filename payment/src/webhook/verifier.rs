@@ -13,16 +13,12 @@ const TOLERANCE_SECS: u64 = 300;
 /// Reason that an event was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VerifyError {
-    /// No secret is configured.
     #[error("no webhook secret is configured: set payment.webhook_secrets")]
     NoSecret,
-    /// The body exceeds [`BODY_MAX`].
     #[error("the event is longer than {BODY_MAX} bytes")]
     TooLong,
-    /// The signature header is malformed.
     #[error("the Stripe-Signature header must have the form t=TIME,v1=SIGNATURE")]
     BadHeader,
-    /// The signature matches none of the secrets.
     #[error("the event is not signed with any of the webhook secrets")]
     SignatureMismatch,
     /// The timestamp is this many seconds from the local clock, which exceeds the tolerance.
@@ -40,7 +36,6 @@ pub enum VerifyError {
 pub struct WebhookVerifier(Vec<WebhookSecret>);
 
 impl WebhookVerifier {
-    /// Creates a verifier that accepts any of `secrets`.
     pub fn new(secrets: Vec<WebhookSecret>) -> WebhookVerifier {
         WebhookVerifier(secrets)
     }

@@ -101,7 +101,6 @@ pub trait File: Send + Sync {
     /// Returns the file's length in bytes.
     fn len(&self) -> io::Result<u64>;
 
-    /// Returns `true` if the file's length is zero.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }

@@ -11,10 +11,8 @@ use crate::remedy;
 /// An error that prevents the log from opening or from continuing to write.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The options are invalid.
     #[error("invalid log options: {reason}")]
     InvalidOptions { reason: &'static str },
-    /// A file system operation failed.
     #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
     /// The current segment is full and there is no disk space for the next one.
@@ -53,7 +51,6 @@ pub enum Error {
         remedy = remedy::MISSING
     )]
     MissingEntry { shard: ShardId, index: u64, path: PathBuf },
-    /// The file was written by a newer version.
     #[error("{path} has format {found}, but this version supports format {supported}; run a newer version")]
     UnknownFormat { path: PathBuf, found: u32, supported: u32 },
     /// The checkpoints of all shards do not fit in the first frame of a segment.
@@ -65,7 +62,6 @@ pub enum Error {
     /// A log thread panicked, or exited after reporting a failure.
     #[error("a background thread of the log in {path} has exited; see the earlier messages for the cause")]
     ThreadExited { path: PathBuf },
-    /// A thread could not be spawned.
     #[error("cannot spawn log thread: {source}")]
     ThreadSpawn { source: io::Error },
 }

@@ -89,7 +89,6 @@ impl Log {
         ShardLog { shard: self.driver.shared.shard(id), driver: Arc::clone(&self.driver) }
     }
 
-    /// Returns the maximum entry size in bytes.
     pub fn entry_bytes_max(&self) -> usize {
         self.driver.shared.options.entry_bytes_max()
     }
@@ -102,7 +101,6 @@ impl Log {
         self.driver.shared.allocation_error()
     }
 
-    /// Returns the log's current statistics.
     pub fn stats(&self) -> Stats {
         self.driver.shared.stats()
     }

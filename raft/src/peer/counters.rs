@@ -55,7 +55,6 @@ impl Counters {
         self.bytes[direction as usize].load(Ordering::Relaxed)
     }
 
-    /// Returns the number of frames of `kind`.
     pub fn frames(&self, direction: Direction, kind: FrameKind) -> u64 {
         self.frames[direction as usize][kind as usize].load(Ordering::Relaxed)
     }
@@ -86,7 +85,6 @@ impl Counters {
         self.malformed.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of refused requests.
     pub fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
     }

@@ -107,10 +107,7 @@ pub enum Refusal {
     Abandoned,
     /// Execution failed. May have been partly or fully executed.
     #[error("the request failed: {reason}")]
-    Failed {
-        /// Description of the failure.
-        reason: String,
-    },
+    Failed { reason: String },
 }
 
 impl Refusal {

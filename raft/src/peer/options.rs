@@ -11,7 +11,6 @@ use crate::types::NodeId;
 pub struct Options {
     /// Cluster name, at most 256 bytes. Peers from a different cluster are rejected.
     pub cluster: String,
-    /// This node's id.
     pub node: NodeId,
     /// Records which data directory each peer uses, to reject a peer that has lost its data.
     pub registry: PeerRegistry,
@@ -23,9 +22,7 @@ pub struct Options {
     pub frame_bytes_max: usize,
     /// Timeout for connection setup in either direction, including the TLS handshake and the hello exchange.
     pub connect_timeout: Duration,
-    /// Maximum backoff between connection attempts.
     pub backoff_max: Duration,
-    /// Interval between keepalive pings.
     pub ping_interval: Duration,
     /// Number of ping intervals without a frame from the peer after which the connection is closed.
     pub silent_intervals_max: u32,
@@ -50,7 +47,6 @@ pub struct Options {
     pub snapshot_chunk_bytes: usize,
     /// Timeout for the response to one snapshot chunk.
     pub snapshot_chunk_timeout: Duration,
-    /// Timeout for installing a received snapshot.
     pub snapshot_install_timeout: Duration,
     /// Maximum concurrent snapshot transfers per connection.
     pub snapshots_max: usize,

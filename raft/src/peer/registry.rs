@@ -84,10 +84,8 @@ pub enum RecordError {
     /// The replacement conflicts with the recorded history.
     #[error(transparent)]
     Conflict(#[from] ReplacementConflict),
-    /// The history is full.
     #[error("the limit of {} node replacements is reached; back up the cluster and restore it into a new one", HISTORY_MAX / 2)]
     HistoryFull,
-    /// The history could not be persisted.
     #[error("cannot write the peer registry: {0}")]
     Write(Box<dyn std::error::Error + Send + Sync>),
 }
@@ -122,7 +120,6 @@ impl PeerRegistry {
         PeerRegistry(Arc::new(Inner { own_instance, data, write_lock: Mutex::default(), storage, eviction }))
     }
 
-    /// Returns this node's instance id.
     pub(crate) fn own_instance(&self) -> u128 {
         self.0.own_instance
     }
@@ -196,17 +193,14 @@ impl PeerRegistry {
         self.persist(data).map_err(|error| RecordError::Write(error.into()))
     }
 
-    /// Returns the replacement history.
     pub fn replacements(&self) -> ReplacementHistory {
         self.0.data.borrow().replacements.clone()
     }
 
-    /// Returns the ids of retired nodes.
     pub fn retired(&self) -> BTreeSet<NodeId> {
         self.0.data.borrow().replacements.retired().clone()
     }
 
-    /// Waits until `node` is retired.
     pub(crate) async fn wait_until_retired(&self, node: NodeId) {
         let mut data = self.0.data.subscribe();
         let retired = data.wait_for(|data| data.replacements.retired().contains(&node)).await;

@@ -15,7 +15,6 @@ pub trait SnapshotSource: Send + Sync + 'static {
 
 /// A snapshot being received. Dropping it discards the data, and every error drops it.
 pub trait SnapshotSink: Sized + Send + 'static {
-    /// The finished snapshot.
     type Snapshot: Send + 'static;
 
     /// Appends the next chunk.

@@ -9,9 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 /// One end of a connection, split into read and write halves.
 pub struct Stream {
-    /// The read half.
     pub reader: Box<dyn AsyncRead + Send + Unpin>,
-    /// The write half.
     pub writer: Box<dyn AsyncWrite + Send + Unpin>,
 }
 

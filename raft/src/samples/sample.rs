@@ -23,7 +23,6 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// Creates a sample with a custom encoder and decoder.
     pub(super) fn new<M: PartialEq + Debug + 'static>(
         kind: FrameKind,
         name: &'static str,
@@ -78,7 +77,6 @@ impl Sample {
         head.into_iter().chain(body.into_iter().flatten()).collect()
     }
 
-    /// Returns the kind of the frame.
     pub fn kind(&self) -> FrameKind {
         self.header.kind
     }

@@ -92,7 +92,6 @@ impl Directory {
         }
     }
 
-    /// Returns the path of the current snapshot of `shard`.
     pub(super) fn current_path(&self, shard: ShardId) -> PathBuf {
         self.path.join(format!("shard-{:05}.snapshot", shard.0))
     }

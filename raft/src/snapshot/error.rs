@@ -8,20 +8,17 @@ use crate::disk;
 /// An error reading or writing a snapshot. Every message names the file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A file system operation failed.
     #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
     /// A sync failed. A retry cannot determine whether the data is durable.
     #[error("syncing {path} failed: {source}; the disk may be faulty: check it before restarting this node")]
     Sync { path: PathBuf, source: io::Error },
-    /// The file is corrupt.
     #[error(
         "snapshot {path} is corrupt at byte {offset}: {reason}; if it is part of a backup, use another \
          backup; if it belongs to a node, replace that node with a new one (the other nodes continue \
          without it)"
     )]
     Corrupt { path: PathBuf, offset: u64, reason: String },
-    /// The file was written by a newer version.
     #[error("{path} has format {found}, but this version supports format {supported}; run a newer version")]
     UnknownFormat { path: PathBuf, found: u32, supported: u32 },
 }

@@ -34,7 +34,6 @@ impl SnapshotFile {
         SnapshotFile { inner: Arc::new(inner) }
     }
 
-    /// Returns the snapshot's metadata.
     pub fn meta(&self) -> &SnapshotMeta {
         &self.inner.meta
     }
@@ -44,7 +43,6 @@ impl SnapshotFile {
         self.inner.content_bytes
     }
 
-    /// Returns `true` if the content is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -32,7 +32,6 @@ impl SnapshotStore {
         })
     }
 
-    /// Returns the snapshot directory.
     pub fn dir(&self) -> &Path {
         self.directory.path()
     }

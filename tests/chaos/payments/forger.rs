@@ -38,7 +38,6 @@ pub(crate) struct ForgeryResults {
 /// Kind of forged event.
 #[derive(Clone, Copy, Debug)]
 enum Forgery {
-    /// Signed with the wrong secret.
     WrongSecret,
     /// Signed correctly, but too long ago.
     Stale,

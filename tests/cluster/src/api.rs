@@ -96,12 +96,10 @@ pub fn pay(reservation: &str, buyer: &str, key: &str, card: &str) -> ApiRequest 
 }
 
 impl Api {
-    /// Returns a client for the same nodes with a different request timeout.
     pub(crate) fn with_timeout(&self, timeout: Duration) -> Api {
         Api { client: self.client.with_timeout(timeout) }
     }
 
-    /// Creates or updates a product.
     pub async fn put_product(&self, product: &Product) {
         let path = format!("/v1/products/{}", product.id);
         let request = ApiRequest::new(Method::PUT, path).admin().body(product.to_json());
@@ -126,18 +124,15 @@ impl Api {
         response.is_success().then_some(response.body)
     }
 
-    /// Reads a reservation from `node`.
     pub async fn reservation(&self, node: u64, id: &str, buyer: &str) -> Result<ApiResponse, RequestFailure> {
         let request = ApiRequest::get(format!("/v1/reservations/{id}")).buyer(buyer);
         self.client.send(node, &request).await
     }
 
-    /// Reads a product's stock from `node`.
     pub async fn stock(&self, node: u64, product: &str) -> Option<Value> {
         self.read(node, &ApiRequest::get(format!("/v1/products/{product}/stock"))).await
     }
 
-    /// Runs an audit on `node`.
     pub async fn audit(&self, node: u64) -> Option<Value> {
         self.read(node, &ApiRequest::get("/v1/audit").admin()).await
     }

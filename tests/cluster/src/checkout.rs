@@ -38,17 +38,11 @@ pub struct Card {
 }
 
 impl Card {
-    /// Succeeds.
     pub const GOOD: Card = Card::new("pm_card_visa", None);
-    /// Is declined for insufficient funds.
     pub const INSUFFICIENT_FUNDS: Card = Card::new("pm_card_visa_chargeDeclinedInsufficientFunds", None);
-    /// Requires authentication, which succeeds.
     pub const AUTH_SUCCEEDS: Card = Card::new("pm_card_authenticationRequired", Some("succeed"));
-    /// Requires authentication, which fails.
     pub const AUTH_FAILS: Card = Card::new("pm_card_authenticationRequired", Some("fail"));
-    /// Requires authentication, which the holder abandons.
     pub const AUTH_ABANDONED: Card = Card::new("pm_card_authenticationRequired", None);
-    /// Passes authentication and is then declined.
     pub const DECLINED_AFTER_AUTH: Card =
         Card::new("pm_card_threeDSecureRequiredChargeDeclined", Some("succeed"));
 
@@ -57,7 +51,6 @@ impl Card {
     /// Succeeds. Its refunds stay pending for five seconds.
     pub const REFUND_PENDS: Card = Card::new("pm_card_pendingRefund", None);
 
-    /// Creates a card from a payment method id and a challenge outcome.
     const fn new(method: &'static str, challenge_outcome: Option<&'static str>) -> Card {
         Card { method, challenge_outcome, responds_late: false }
     }
@@ -125,7 +118,6 @@ impl Customer {
 enum PaymentResult {
     Paid(String),
     Declined,
-    /// The hold expired.
     Expired,
     /// The customer abandoned the 3-D Secure challenge.
     Abandoned,
@@ -144,7 +136,6 @@ pub struct Checkout {
 }
 
 impl Checkout {
-    /// Creates a checkout for `cluster`.
     pub fn new(cluster: &Cluster) -> Checkout {
         let browser = http_client_builder().redirect(Policy::none()).build();
         Checkout {

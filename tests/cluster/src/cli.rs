@@ -84,7 +84,6 @@ impl RunningCommand {
         RunningCommand(Some(command.spawn().expect("command starts")))
     }
 
-    /// Waits until the command exits.
     pub async fn wait(mut self) -> CliOutput {
         let child = self.0.as_mut().expect("child is present until waited for");
         let poll = || std::future::ready(child.try_wait().expect("child status is readable"));

@@ -61,7 +61,6 @@ pub struct RetryResult {
     pub finished_at: Instant,
     /// Time of the first 503 or 504 response.
     pub first_unavailable_at: Option<Instant>,
-    /// Descriptions of the failed sends.
     pub failures: Vec<String>,
 }
 
@@ -90,7 +89,6 @@ impl ApiRequest {
         ApiRequest::new(Method::POST, path)
     }
 
-    /// Sets the admin token.
     pub fn admin(self) -> ApiRequest {
         self.token(ADMIN_TOKEN)
     }
@@ -107,13 +105,11 @@ impl ApiRequest {
         self
     }
 
-    /// Sets the bearer token.
     pub fn token(mut self, token: &'static str) -> ApiRequest {
         self.token = Some(token);
         self
     }
 
-    /// Sets the JSON body.
     pub fn body(mut self, body: Value) -> ApiRequest {
         self.body = Some(body);
         self
@@ -146,23 +142,19 @@ impl ClusterClient {
         ClusterClient { nodes, members, http }
     }
 
-    /// Returns a client for the same nodes with a different request timeout.
     pub fn with_timeout(&self, timeout: Duration) -> ClusterClient {
         let http = http_client_builder().timeout(timeout).build().expect("HTTP client builds");
         ClusterClient { nodes: self.nodes.clone(), members: Arc::clone(&self.members), http }
     }
 
-    /// Returns the ids of the current members.
     pub fn members(&self) -> Vec<u64> {
         self.members.lock().expect("lock is not poisoned").clone()
     }
 
-    /// Sets which nodes are members of the cluster.
     pub fn set_members(&self, nodes: impl IntoIterator<Item = u64>) {
         *self.members.lock().expect("lock is not poisoned") = nodes.into_iter().collect();
     }
 
-    /// Replaces `old` with `new` in the member list.
     pub fn replace_member(&self, old: u64, new: u64) {
         let mut members = self.members.lock().expect("lock is not poisoned");
         *members.iter_mut().find(|node| **node == old).expect("node is in the cluster") = new;

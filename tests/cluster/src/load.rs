@@ -81,7 +81,6 @@ struct Shared {
 }
 
 impl BuyerLoad {
-    /// Creates `product` and starts the buyers.
     pub async fn start(cluster: &Cluster, product: Product, profile: LoadProfile) -> BuyerLoad {
         cluster.api.put_product(&product).await;
         let shared = Arc::new(Shared {
@@ -135,7 +134,6 @@ impl BuyerLoad {
         self.shared.skip_pauses.store(true, Relaxed);
     }
 
-    /// Returns the id of the product currently on sale.
     pub fn product(&self) -> String {
         self.shared.on_sale()
     }

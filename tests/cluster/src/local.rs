@@ -76,7 +76,6 @@ impl Cluster {
         self.start_and_wait(&Vec::from_iter(1..=self.settings.nodes)).await;
     }
 
-    /// Starts a stopped node.
     pub fn start_node(&mut self, node: u64) {
         self.timeline.record(format!("start {node}"));
         let config = self.config_path();
@@ -137,12 +136,10 @@ impl Cluster {
         }
     }
 
-    /// Returns the path of the configuration file.
     pub fn config_path(&self) -> PathBuf {
         self.file("cluster.toml")
     }
 
-    /// Returns the path of a file in the cluster's directory.
     pub fn file(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
@@ -173,17 +170,14 @@ impl Cluster {
         path
     }
 
-    /// Returns a node's data directory.
     pub fn data_dir(&self, node: u64) -> PathBuf {
         self.directory.path().join("nodes").join(format!("node-{node}"))
     }
 
-    /// Returns the node with this id.
     pub fn node(&mut self, id: u64) -> &mut Node {
         self.nodes.iter_mut().find(|node| node.id == id).expect("node is in the cluster")
     }
 
-    /// Returns the ids of the running nodes.
     pub fn running_nodes(&self) -> Vec<u64> {
         self.nodes.iter().filter(|node| node.is_running()).map(|node| node.id).collect()
     }
@@ -195,7 +189,6 @@ impl Cluster {
         self.timeline.record(format!("ready: {running:?}"));
     }
 
-    /// Returns the path of a file in the certificate directory.
     pub fn certificate_path(&self, name: &str) -> PathBuf {
         self.file(TLS_DIRECTORY).join(name)
     }

@@ -33,7 +33,6 @@ pub struct Node {
     extra_log_filter: Option<&'static str>,
     /// Wrapper command and its arguments, or empty to run the binary directly.
     launcher: Vec<String>,
-    /// Extra environment variables.
     environment: Vec<(String, String)>,
     child: Option<(Child, ChildStdin)>,
 }
@@ -52,7 +51,6 @@ impl Node {
         }
     }
 
-    /// Starts the process.
     pub fn start(&mut self, config: &Path) {
         assert!(self.child.is_none(), "node {} is already running", self.id);
         let log = OpenOptions::new().create(true).append(true).open(&self.log_path).expect("a log file");
@@ -102,7 +100,6 @@ impl Node {
         self.child.as_ref().expect("node is running").0.id()
     }
 
-    /// Sends a signal to the process.
     pub fn signal(&self, signal: Signal) {
         let pid = i32::try_from(self.pid()).ok().and_then(Pid::from_raw).expect("a process id");
         kill_process(pid, signal).expect("a child can be signalled");
@@ -136,7 +133,6 @@ impl Node {
         fields.split_whitespace().nth(field - 3).and_then(|text| text.parse().ok()).expect("a number")
     }
 
-    /// Waits for the process to exit.
     pub async fn wait_for_exit(&mut self) -> ExitStatus {
         let (mut child, _stdin) = self.child.take().expect("node is running");
         until_some("the node exits", EXIT_TIMEOUT, || {
@@ -168,24 +164,20 @@ impl Node {
         }
     }
 
-    /// Returns the last `lines` lines of the log.
     pub fn log_tail(&self, lines: usize) -> String {
         let text = std::fs::read_to_string(&self.log_path).unwrap_or_default();
         let all_lines: Vec<&str> = text.lines().collect();
         all_lines[all_lines.len().saturating_sub(lines)..].join("\n")
     }
 
-    /// Returns the size of the log in bytes.
     pub fn log_bytes(&self) -> u64 {
         std::fs::metadata(&self.log_path).map_or(0, |log| log.len())
     }
 
-    /// Returns how many times `needle` occurs in the log.
     pub fn log_count(&self, needle: &str) -> usize {
         std::fs::read_to_string(&self.log_path).unwrap_or_default().matches(needle).count()
     }
 
-    /// Waits until the log contains `needle`.
     pub async fn wait_for_log(&self, needle: &str) {
         let is_logged = || std::future::ready(self.log_count(needle) > 0);
         until(&format!("node {} logs: {needle}", self.id), LOG_TIMEOUT, is_logged).await;

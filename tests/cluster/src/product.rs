@@ -36,12 +36,10 @@ impl Product {
         Product::new(id, stock)
     }
 
-    /// Sets the hold duration.
     pub fn with_hold_seconds(self, seconds: u64) -> Product {
         Product { hold_seconds: seconds, ..self }
     }
 
-    /// Makes the product payable through the payment provider.
     pub fn with_provider_payment(self) -> Product {
         Product { payment_mode: "provider", ..self }
     }

@@ -61,7 +61,6 @@ impl ProviderSimulator {
         self.simulator.audit().accounts.iter().flat_map(Intent::from_account).collect()
     }
 
-    /// Returns the webhook signing secret of an account.
     pub fn webhook_secret(&self, account: &str) -> &str {
         &self.webhook_secrets[account]
     }

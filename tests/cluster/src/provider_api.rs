@@ -43,7 +43,6 @@ impl ProviderApiResponse {
 }
 
 impl ProviderApi {
-    /// Creates a client for the cluster's provider simulator.
     pub fn new(cluster: &Cluster) -> ProviderApi {
         let http = http_client_builder().redirect(Policy::none()).build();
         ProviderApi {
@@ -52,7 +51,6 @@ impl ProviderApi {
         }
     }
 
-    /// Sends a GET request with an API key.
     pub async fn get(&self, key: &str, path: &str) -> ProviderApiResponse {
         self.send(self.http.get(self.url_for(path)).bearer_auth(key)).await
     }

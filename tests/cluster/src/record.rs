@@ -35,7 +35,6 @@ pub enum AttemptOutcome {
 /// Last acknowledged state of a granted hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HoldState {
-    /// Still held.
     Held,
     Cancelled,
     Paid {
@@ -82,7 +81,6 @@ impl AttemptRecord {
         }
     }
 
-    /// Returns the reservation id, if the request was granted.
     pub fn reservation(&self) -> Option<&str> {
         match &self.outcome {
             AttemptOutcome::Granted { reservation } => Some(reservation),

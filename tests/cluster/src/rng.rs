@@ -10,7 +10,6 @@ impl TestRng {
         TestRng(seed ^ stream.wrapping_mul(0xd6e8_feb8_6659_fd93))
     }
 
-    /// Returns a number below `bound`.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -19,7 +18,6 @@ impl TestRng {
         (mixed ^ (mixed >> 31)) % bound.max(1)
     }
 
-    /// Returns a random element of `items`.
     pub fn pick<T: Copy>(&mut self, items: &[T]) -> T {
         let index = usize::try_from(self.below(items.len() as u64)).expect("index fits in usize");
         items[index]

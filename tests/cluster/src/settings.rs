@@ -32,7 +32,6 @@ pub struct Settings {
     pub has_provider: bool,
     /// Interval for rechecking succeeded refunds. Defaults to daily.
     pub refund_recheck: Option<&'static str>,
-    /// URL that receives webhook events.
     pub webhook_url: Option<String>,
     /// URL of the outbound proxy. If set, the provider's host is `provider.invalid`, because loopback calls
     /// bypass the proxy.
@@ -189,17 +188,14 @@ impl Ports {
         candidates.find(all_free).expect("there are free ports")
     }
 
-    /// Returns a node's HTTP address.
     pub fn http(self, node: u64) -> SocketAddr {
         self.address(node - 1)
     }
 
-    /// Returns a node's peer address.
     pub fn peer(self, node: u64) -> SocketAddr {
         self.address(NODES_MAX + node - 1)
     }
 
-    /// Returns the provider simulator's address.
     pub fn provider(self) -> SocketAddr {
         self.address(PORTS - 1)
     }

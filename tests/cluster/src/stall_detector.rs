@@ -33,7 +33,6 @@ struct Ticker {
 }
 
 impl StallDetector {
-    /// Starts the detector thread.
     pub(crate) fn start() -> StallDetector {
         let file = tempfile::tempfile_in(scratch_dir()).expect("a file");
         let history = Mutex::new((Instant::now(), Vec::new()));
@@ -45,7 +44,6 @@ impl StallDetector {
         StallDetector { ticker, thread: Some(thread) }
     }
 
-    /// Returns how long the machine was stalled between `from` and `to`.
     pub(crate) fn stalled_between(&self, from: Instant, to: Instant) -> Duration {
         let history = self.ticker.history.lock().expect("lock is not poisoned");
         let ongoing = (history.0, to);

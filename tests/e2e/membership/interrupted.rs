@@ -16,7 +16,6 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 enum Victim {
     /// The node that serves the command.
     Coordinator,
-    /// The node being added.
     NewNode,
     /// The coordinator and the new node.
     Both,

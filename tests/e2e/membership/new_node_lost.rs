@@ -19,9 +19,7 @@ const NEW: u64 = 5;
 /// The state of the old node after its replacement is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum OldNode {
-    /// The old node keeps running.
     Running,
-    /// The old node is lost too.
     Lost,
 }
 

@@ -155,7 +155,6 @@ pub struct Availability {
 /// valid until the shard is reloaded from a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
-    /// The number of units.
     pub units: u32,
     /// The hash of the product.
     pub product: u64,

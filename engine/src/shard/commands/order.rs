@@ -32,7 +32,6 @@ pub(super) fn check_external_payment(shard: &Shard, slot: Slot) -> Result<(), Re
 
 /// The way an order is paid.
 pub(in crate::shard) enum OrderPayment {
-    /// No payment is required.
     Free,
     /// The shop collected the payment.
     External(PaymentReference),

@@ -11,11 +11,9 @@ use crate::types::{IntentId, ProductId, ReservationId};
 /// A payment that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct OpenAlarm {
-    /// The reservation.
     pub reservation: ReservationId,
     /// The payment attempt number, starting at 1.
     pub attempt: u8,
-    /// The product.
     pub product: ProductId,
     /// The provider's payment intent.
     pub intent: Option<IntentId>,

@@ -25,11 +25,8 @@ pub struct PaymentAudit {
 /// An inconsistency between an order and its payment.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Mismatch {
-    /// The reservation.
     pub reservation: ReservationId,
-    /// The order, if one exists.
     pub order: Option<OrderId>,
-    /// The kind of inconsistency.
     pub kind: MismatchKind,
 }
 
@@ -42,7 +39,6 @@ pub enum MismatchKind {
     CaptureStatus,
     /// The order is cancelled, but its captured amount is not fully refunded or being refunded.
     CancelledButCaptured,
-    /// The capture failed, but the order is not cancelled.
     ActiveButCaptureFailed,
     /// Succeeded and pending refunds exceed the amount paid.
     OverRefunded,
@@ -60,7 +56,6 @@ struct RefundSums {
 }
 
 impl PaymentAudit {
-    /// Returns whether there are no mismatches. Alarms may still be open.
     pub fn is_consistent(&self) -> bool {
         self.mismatches.count == 0
     }

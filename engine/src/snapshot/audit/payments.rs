@@ -19,11 +19,9 @@ pub struct PaymentStats {
     pub failed: u64,
     /// Reservations with a payment in progress.
     pub paying: u64,
-    /// Pending refunds.
     pub refunds_pending: u64,
     /// Failed refunds, including those that were retried since.
     pub refunds_failed: u64,
-    /// The alarm counts.
     pub alarms: Alarms,
     /// The amounts for each currency that has orders, sorted by currency code.
     pub totals: Vec<PaymentTotals>,

@@ -9,7 +9,6 @@ use crate::types::{ProductId, Stock};
 /// A product's stock counters and the result of the recount.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ProductAudit {
-    /// The product.
     pub product: ProductId,
     /// The recorded stock counters.
     pub stock: Stock,
@@ -17,9 +16,7 @@ pub struct ProductAudit {
     pub counted_held: u64,
     /// Units in orders that were not restocked.
     pub counted_sold: u64,
-    /// The number of orders.
     pub orders: u64,
-    /// Whether the product is frozen.
     pub frozen: bool,
     /// The product's provider payments.
     pub payments: PaymentStats,

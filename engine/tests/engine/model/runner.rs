@@ -24,7 +24,6 @@ pub(crate) struct Case {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Setup {
-    /// The shard is not initialized.
     Uninitialized,
     /// Some products are on sale.
     Sale,

@@ -14,34 +14,25 @@ pub enum JwtError {
          EdDSA"
     )]
     Malformed,
-    /// No key is configured for the algorithm.
     #[error("no key is configured for the JWT's `alg`")]
     Algorithm,
-    /// No key matches the `kid`.
     #[error("the JWT's `kid` matches no configured key for its `alg`; a new key takes a few seconds to load")]
     UnknownKey,
-    /// The token was signed with another key or modified after signing.
     #[error("the JWT's signature is invalid")]
     Signature,
-    /// The claims cannot be parsed.
     #[error("the JWT's claims do not conform to RFC 7519")]
     Claims,
     /// A claim is missing or has the wrong type.
     #[error("the JWT's `{0}` claim is missing or malformed")]
     Claim(String),
-    /// The subject is not a valid buyer id.
     #[error("the JWT's `sub` is the buyer id and must be {}", BuyerId::EXPECTED)]
     Subject,
-    /// The issuer is not trusted.
     #[error("the JWT's `iss` is not an accepted issuer")]
     Issuer,
-    /// The token is for another audience.
     #[error("the JWT's `aud` is not an accepted audience")]
     Audience,
-    /// The token has expired.
     #[error("the JWT expired at {}; get a new one", time::format(*.0))]
     Expired(LogTime),
-    /// The token is not valid yet.
     #[error("the JWT is not valid before {} (`nbf`)", time::format(*.0))]
     NotYetValid(LogTime),
 }

@@ -30,20 +30,12 @@ pub enum KeyError {
          (`openssl pkey -pubout`) or a JWKS without `d`"
     )]
     PrivateKey,
-    /// The input is neither a JWKS nor PEM.
     #[error("neither a JWKS ({{\"keys\": [...]}}) nor PEM public keys (-----BEGIN PUBLIC KEY-----)")]
     UnknownFormat,
-    /// The input has no usable key.
     #[error("no signature key for HS256, RS256, ES256 or EdDSA found")]
     NoUsableKey,
-    /// A limit on the number of keys is exceeded.
     #[error("more than {max} {kind}")]
-    TooMany {
-        /// The limit.
-        max: usize,
-        /// The kind of keys that the limit applies to.
-        kind: &'static str,
-    },
+    TooMany { max: usize, kind: &'static str },
 }
 
 #[derive(Clone, Debug)]

@@ -23,20 +23,10 @@ pub struct KeyFile {
 pub enum KeyFileError {
     /// The file cannot be read or is too large.
     #[error("{path}: cannot be read: {source}", path = .path.display())]
-    Unreadable {
-        /// Path of the file.
-        path: PathBuf,
-        /// Underlying error.
-        source: io::Error,
-    },
+    Unreadable { path: PathBuf, source: io::Error },
     /// The content is not a valid key set.
     #[error("{path}: {source}", path = .path.display())]
-    Invalid {
-        /// Path of the file.
-        path: PathBuf,
-        /// Underlying error.
-        source: KeyError,
-    },
+    Invalid { path: PathBuf, source: KeyError },
 }
 
 impl KeyFile {

@@ -42,13 +42,11 @@ impl KeySet {
         Ok(keys)
     }
 
-    /// Returns the keys of both sets.
     #[must_use]
     pub fn merge(&self, others: &KeySet) -> KeySet {
         KeySet(self.0.iter().chain(&others.0).cloned().collect())
     }
 
-    /// Returns whether the set has no keys.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -14,9 +14,7 @@ pub(crate) enum Fault {
     Refused(Refusal),
     /// Returns this response regardless of the request.
     Response(ShardResponse),
-    /// Panics.
     Panic,
-    /// Never completes.
     Hang,
     /// Proceeds normally once the gate opens.
     Blocked(Arc<Gate>),
@@ -34,12 +32,10 @@ impl Gate {
         Arc::new(Gate { arrived: Semaphore::new(0), released: Semaphore::new(0) })
     }
 
-    /// Waits until a request has arrived at the gate.
     pub(crate) async fn wait_for_arrival(&self) {
         self.arrived.acquire().await.expect("the semaphore is never closed").forget();
     }
 
-    /// Releases one request.
     pub(crate) fn release_one(&self) {
         self.released.add_permits(1);
     }

@@ -86,7 +86,6 @@ impl FakeBackend {
         self.state.lock().expect("lock is not poisoned")
     }
 
-    /// Returns the current log time.
     pub(crate) fn now(&self) -> LogTime {
         LogTime(self.state().now_ms)
     }
@@ -104,7 +103,6 @@ impl FakeBackend {
         self.state().faults.push_back(fault);
     }
 
-    /// Sets the result of the readiness check.
     pub(crate) fn set_ready(&self, ready: Result<(), &str>) {
         self.state().not_ready_reason = ready.err().map(str::to_owned);
     }

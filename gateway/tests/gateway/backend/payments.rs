@@ -70,7 +70,6 @@ impl Payments for FakeBackend {
 }
 
 impl FakeBackend {
-    /// Runs `f` on the provider state.
     pub(crate) fn with_provider<T>(&self, f: impl FnOnce(&mut FakeProvider) -> T) -> T {
         f(&mut self.state().provider)
     }

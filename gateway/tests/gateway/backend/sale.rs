@@ -89,7 +89,6 @@ impl Sale for FakeBackend {
 }
 
 impl FakeBackend {
-    /// Returns the current view of a product.
     pub(crate) fn product_view(&self, id: &str) -> ProductView {
         let id = id.parse().expect("valid product id");
         self.product(&id).map(|product| (*product).clone()).expect("the product exists")

@@ -10,14 +10,15 @@ use crate::store::Transaction;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TargetIntent {
     /// An intent that the operation creates and, if `confirms` is set, also confirms.
-    New { confirms: bool },
+    New {
+        confirms: bool,
+    },
     /// The intent with this id.
     Intent(String),
     /// The intent of this charge.
     Charge(String),
     /// The intent of this refund.
     Refund(String),
-    /// No specific intent.
     None,
 }
 

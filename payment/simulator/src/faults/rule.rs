@@ -18,7 +18,6 @@ pub(crate) enum ApiStep {
     Refund,
     RetrieveRefund,
     ListRefunds,
-    /// Any other call.
     Other,
 }
 

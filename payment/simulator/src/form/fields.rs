@@ -85,7 +85,6 @@ impl Fields {
         Ok(Some(number))
     }
 
-    /// Reads an integer that is at least `min`.
     pub(crate) fn integer_min(&mut self, name: &str, min: i64) -> Result<Option<i64>, ApiError> {
         match self.integer(name)? {
             Some(number) if number < min => Err(ApiError::invalid(format!(
@@ -108,7 +107,6 @@ impl Fields {
         }
     }
 
-    /// Reads a string that must be one of `choices`.
     pub(crate) fn one_of(&mut self, name: &str, choices: &[&str]) -> Result<Option<String>, ApiError> {
         match self.text(name)? {
             Some(value) if !choices.contains(&value.as_str()) => {
@@ -205,7 +203,6 @@ impl Fields {
         Err(ApiError::invalid(message).code("parameter_unknown").param(first))
     }
 
-    /// Returns the error for a missing required parameter.
     pub(crate) fn missing_error(&self, name: &str) -> ApiError {
         ApiError::invalid(format!("Missing required param: {}.", self.full_name(name)))
             .code("parameter_missing")
@@ -244,7 +241,6 @@ impl Default for MetadataUpdate {
 }
 
 impl MetadataUpdate {
-    /// Returns `metadata` with this update applied.
     pub(crate) fn applied_to(self, metadata: &Metadata) -> Result<Metadata, ApiError> {
         let MetadataUpdate::Merge(changes) = self else { return Ok(Metadata::new()) };
         let mut merged = metadata.clone();

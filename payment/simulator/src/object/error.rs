@@ -81,7 +81,6 @@ impl ApiError {
         ApiError::invalid(format!("You may only specify one of these parameters: {one}, {other}."))
     }
 
-    /// Returns the error for a call that does not allow a publishable key.
     pub(crate) fn secret_key_required() -> ApiError {
         ApiError::new(
             403,

@@ -8,7 +8,6 @@ use super::intent::Metadata;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RefundStatus {
-    /// In progress.
     Pending,
     /// The cardholder has received the funds.
     Succeeded,

@@ -19,7 +19,6 @@ pub(super) struct ParsedRequest {
     pub(super) operation: Operation,
     /// The idempotency key. Only POST requests have one.
     pub(super) idempotency_key: Option<String>,
-    /// Digest of the parameters.
     pub(super) digest: String,
 }
 

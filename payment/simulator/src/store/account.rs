@@ -83,7 +83,6 @@ impl AccountStore {
         self.charges.get(intent.latest_charge.as_deref()?)
     }
 
-    /// Returns the number of pending deliveries of an event.
     pub(crate) fn pending_webhooks(&self, event: &str) -> u64 {
         self.pending_by_event.get(event).copied().unwrap_or(0)
     }

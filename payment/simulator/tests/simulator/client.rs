@@ -65,7 +65,6 @@ impl TestClient {
         TestClient { http, url: url.to_owned(), key: key.to_owned(), extra_headers: Vec::new() }
     }
 
-    /// Returns a copy that reuses connections.
     pub(crate) fn with_keep_alive(&self) -> TestClient {
         TestClient { http: http_builder().build().expect("build HTTP client"), ..self.clone() }
     }

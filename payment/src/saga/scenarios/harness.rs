@@ -55,7 +55,6 @@ impl CoreHarness {
         }
     }
 
-    /// Expects a call and returns it.
     pub(super) fn expect_call(&mut self) -> Call {
         match self.next_action() {
             Some(Action::Call(op_id, call, _)) => {
@@ -74,7 +73,6 @@ impl CoreHarness {
         call
     }
 
-    /// Completes the most recent call with `outcome`.
     pub(super) fn complete_call(&mut self, outcome: CallOutcome) {
         let op_id = self.pending_call.take().expect("a call is in flight");
         self.core.on_call_outcome(self.now, op_id, outcome);

@@ -49,7 +49,6 @@ impl SimDisk {
         self.shared.state().faults.operations_left = Some(operations);
     }
 
-    /// Returns `true` if the power has been cut.
     pub fn is_powered_off(&self) -> bool {
         self.shared.state().faults.is_powered_off()
     }
@@ -77,7 +76,6 @@ impl SimDisk {
         self.shared.state().faults.syncs_stalled = true;
     }
 
-    /// Unblocks stalled syncs and allows new ones.
     pub fn resume_syncs(&self) {
         self.shared.state().faults.syncs_stalled = false;
         self.shared.syncs_resumed.notify_all();

@@ -14,13 +14,10 @@ use crate::types::{NodeId, SnapshotMeta, Types, Vote};
 /// An application-level call from a peer.
 #[derive(Debug)]
 pub struct IncomingCall {
-    /// The calling node.
     pub from: NodeId,
-    /// The target shard.
     pub shard: u16,
     /// The RPC to execute.
     pub kind: CallKind,
-    /// The request body.
     pub body: Bytes,
     /// Time left until the caller's deadline.
     pub time_left: Duration,

@@ -43,18 +43,15 @@ impl Responder {
         self.request_id
     }
 
-    /// Responds with an encoded message.
     pub(super) async fn respond<M: Encode>(self, message: &M) {
         self.send(FrameKind::Response, wire::encode(message)).await;
     }
 
-    /// Responds with a refusal.
     pub(super) async fn refuse(self, refusal: &Refusal) {
         increment(&self.sink.counters.refused);
         self.send(FrameKind::Refusal, wire::encode(refusal)).await;
     }
 
-    /// Responds with a raw body or a refusal.
     pub(super) async fn respond_or_refuse(self, result: Result<Bytes, Refusal>) {
         match result {
             Ok(body) => self.send(FrameKind::Response, smallvec![body]).await,

@@ -75,7 +75,6 @@ impl Server {
         Ok(Server { address, counters, stop, accept_task })
     }
 
-    /// Returns the listen address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }

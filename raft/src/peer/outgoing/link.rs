@@ -96,7 +96,6 @@ impl Link {
         self.pending.close(reason.into());
     }
 
-    /// Returns whether the link accepts requests.
     pub(super) fn is_open(&self) -> bool {
         self.pending.close_reason().is_none()
     }
@@ -218,7 +217,6 @@ fn priority_of(kind: FrameKind) -> Priority {
 }
 
 impl SentRequest {
-    /// Returns the request's id on its connection.
     pub(super) fn request_id(&self) -> u64 {
         self.request_id
     }

@@ -57,7 +57,6 @@ impl OutageLog {
         true
     }
 
-    /// Records a successful connection.
     pub(super) fn on_connect(&mut self, address: &str) {
         let node = self.node;
         match self.current.take() {

@@ -32,7 +32,6 @@ pub type RefusedDialTimes = BTreeMap<NodeId, Instant>;
 enum Status {
     /// Not dialled yet, or the first attempt is in progress. Requests wait for the result.
     Connecting,
-    /// Connected.
     Up(Arc<Link>),
     /// The last attempt failed. Requests fail immediately while reconnection continues.
     Down(Arc<str>),

@@ -89,12 +89,10 @@ impl Peers {
         peer.set_address(address);
     }
 
-    /// Sets a node's address unless one is already known.
     pub(crate) fn set_address_if_unknown(&self, node: NodeId, address: &str) {
         lock(&self.inner.peers).entry(node).or_insert_with(|| Arc::new(Peer::new(node, address)));
     }
 
-    /// Returns the known address of `node`.
     pub fn address(&self, node: NodeId) -> Option<String> {
         lock(&self.inner.peers).get(&node).map(|peer| peer.address().to_string())
     }

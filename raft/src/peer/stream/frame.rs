@@ -39,15 +39,11 @@ pub enum FrameKind {
     Append = 16,
     /// An empty append from the leader. Overtakes queued appends.
     Heartbeat = 17,
-    /// Requests a vote.
     Vote = 18,
     /// Checks whether a vote would be granted.
     PreVote = 19,
-    /// Transfers leadership.
     TransferLeader = 20,
-    /// Starts a snapshot transfer.
     SnapshotBegin = 21,
-    /// One chunk of a snapshot.
     SnapshotChunk = 22,
     /// Completes a snapshot transfer and installs the snapshot.
     SnapshotEnd = 23,

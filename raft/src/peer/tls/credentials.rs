@@ -24,19 +24,15 @@ pub struct Credentials {
 /// Error building [`Credentials`].
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
-    /// The certificate is invalid or does not match the key.
     #[error("invalid certificate or key: {0}")]
     InvalidKey(rustls::Error),
-    /// The certificate does not name this node.
     #[error("the certificate does not name this node: its subject alternative names must include {expected}")]
     WrongName {
         /// The required subject alternative name.
         expected: String,
     },
-    /// A CA certificate is invalid.
     #[error("invalid CA certificate: {0}")]
     InvalidCa(rustls::Error),
-    /// No CA certificate was provided.
     #[error("no CA certificate found")]
     NoCa,
 }

@@ -31,7 +31,6 @@ pub(crate) const SHARD: u16 = 7;
 #[derive(Default)]
 pub(crate) struct TestHandler {
     raft: Mutex<Option<Raft<Types, MemoryStateMachine>>>,
-    /// Number of calls currently running.
     running: AtomicUsize,
     running_max: AtomicUsize,
     /// Cloned into each snapshot sink, so that the reference count tracks active transfers.

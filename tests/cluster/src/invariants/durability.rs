@@ -19,7 +19,6 @@ const CONCURRENCY: usize = 16;
 /// Result of reading a reservation from one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReservationLookup {
-    /// HTTP status code.
     pub http_status: u16,
     pub status: String,
     pub order: String,

@@ -20,7 +20,6 @@ pub(crate) struct OpRecord {
 }
 
 impl OpRecord {
-    /// Creates a completed record.
     #[cfg(test)]
     pub(super) fn completed(op: ShardOp, result: ClientResult) -> OpRecord {
         OpRecord {

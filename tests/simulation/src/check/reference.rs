@@ -51,7 +51,6 @@ pub(crate) struct EntryEffects<'a> {
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) events: Vec<Event>,
     pub(crate) changed_products: Vec<ProductView>,
-    /// Violations of the per-buyer limit.
     pub(crate) limit_violations: Vec<String>,
 }
 

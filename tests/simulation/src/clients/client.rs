@@ -83,7 +83,6 @@ impl SimClient {
         self.send_with_retry(shard, || ShardOp::Command(command.clone(), scope.clone())).await
     }
 
-    /// Sleeps for a random duration.
     pub(super) async fn pause(&self, min_ms: u64, max_ms: u64) {
         sleep(Duration::from_millis(self.rng.in_range(min_ms..=max_ms))).await;
     }

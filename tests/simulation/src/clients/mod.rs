@@ -75,7 +75,6 @@ impl ClientDriver {
         pending
     }
 
-    /// Stops clients from starting new work.
     pub(crate) fn stop_new_work(&self) {
         self.env.may_start_work.set(false);
     }

@@ -45,7 +45,6 @@ pub(super) struct Payer<'a> {
 }
 
 impl Payer<'_> {
-    /// Returns payment parameters with a random card.
     pub(super) fn payment_params(&self) -> PaymentParams {
         let mut draw = self.client.rng.below(100);
         let card = CARDS.iter().find(|(_, share)| {

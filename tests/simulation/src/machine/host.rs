@@ -52,7 +52,6 @@ impl MachineTiming {
         self.stall_fault.replace(Some(fault));
     }
 
-    /// Restores normal sync latency.
     pub(crate) fn unstall_disk(&self) {
         self.sync_latency.set(SYNC_LATENCY_MS);
         self.stall_fault.replace(None);
@@ -64,7 +63,6 @@ impl MachineTiming {
         self.wall_clock_fault.replace(Some(fault));
     }
 
-    /// Restores the correct wall-clock time.
     pub(crate) fn reset_wall_clock(&self) {
         self.wall_offset.set(0);
         self.wall_clock_fault.replace(None);

@@ -76,7 +76,6 @@ impl Liveness {
         self.disk.cut_power_after(0);
     }
 
-    /// Returns why the process ended.
     pub(crate) fn exit_cause(&self) -> String {
         self.cause().clone().unwrap_or_else(|| CRASHED_AT_DISK.to_owned())
     }

@@ -31,7 +31,6 @@ pub(crate) struct SimProcess {
 pub(crate) enum NodeState {
     Starting,
     Up(Arc<Node>),
-    /// Startup failed with this error.
     Failed(String),
     Stopping,
     /// Graceful shutdown has completed.

@@ -120,7 +120,6 @@ impl SimMachine {
         (self.paused_until, self.pause_fault) = (until, Some(fault));
     }
 
-    /// Ends a pause.
     pub(crate) fn resume(&mut self) {
         (self.paused_until, self.pause_fault) = (0, None);
     }

@@ -50,7 +50,6 @@ impl Dialer {
         Dialer { node, liveness, processes, network }
     }
 
-    /// Starts listening for peer connections.
     pub(crate) fn listen(&self) -> SimListener {
         let (incoming, connections) = unbounded_channel();
         self.network.listen(self.node, incoming);

@@ -98,7 +98,6 @@ impl SimNetwork {
         self.inner().links.update(from, to, update_link);
     }
 
-    /// Restores all links to health.
     pub(crate) fn heal_links(&self) {
         self.inner().links.clear();
     }

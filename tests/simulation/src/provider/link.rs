@@ -92,7 +92,6 @@ impl ProviderLink {
         self.state().conditions = conditions;
     }
 
-    /// Sends a request to the provider.
     pub(super) fn send_request(&self, request: Request<Bytes>, reply: ReplySender) {
         let mut state = self.state();
         if state.conditions.is_unreachable {

@@ -31,7 +31,6 @@ pub(crate) struct SimProvider {
 }
 
 impl SimProvider {
-    /// Creates a provider with the fault script `faults`.
     pub(crate) fn new(
         clock: SimClock,
         rng: &SimRng,

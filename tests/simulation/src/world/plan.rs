@@ -28,7 +28,6 @@ pub(crate) enum FaultKind {
     CrashSeveral,
     /// A node shuts down gracefully and restarts.
     Restart,
-    /// A node's process is paused.
     Pause,
     /// A minority is partitioned from the other nodes.
     Isolate,
@@ -44,13 +43,10 @@ pub(crate) enum FaultKind {
     Reset,
     /// Syncs on one disk take seconds.
     DiskStall,
-    /// A sync fails.
     SyncFailure,
-    /// A disk is full.
     DiskFull,
     /// A wall clock is skewed by 30 seconds, an hour or a day, or is corrected.
     WallClock,
-    /// The provider is unreachable.
     ProviderUnreachable,
     /// The provider link has a latency of seconds.
     ProviderDelay,
@@ -188,7 +184,6 @@ impl RunPlan {
         }
     }
 
-    /// Returns the configuration of `node`.
     pub(crate) fn node_config(&self, node: u64) -> Config {
         let millis = Duration::from_millis;
         Config {

@@ -62,7 +62,6 @@ pub(crate) struct Order {
     pub(crate) payment: OrderPayment,
     /// Whether the capture failed.
     pub(crate) is_cancelled: bool,
-    /// Whether its units went back on sale.
     pub(crate) is_restocked: bool,
     /// Whether the units go back on sale once the order is fully refunded.
     pub(crate) wants_restock: bool,

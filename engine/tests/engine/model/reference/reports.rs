@@ -88,7 +88,6 @@ impl Shop {
         }
     }
 
-    /// Returns whether the reservation is waiting for this payment attempt.
     fn is_waiting_for(&self, id: ReservationId, attempt: u8) -> bool {
         let reservation = &self.reservations[&id];
         reservation.status == ReservationStatus::Paying && reservation.attempts.len() == usize::from(attempt)

@@ -21,13 +21,11 @@ pub(crate) enum Transition {
     Fail(Stage, Option<PaymentError>),
     /// The order is created. If that is impossible, the payment is undone.
     CreateOrder(Stage),
-    /// The order's amount is captured.
     Captured,
     /// The capture failed, so the order is cancelled.
     CaptureFailed(Stage, DeclineCode),
     /// The compensating refund is recorded.
     CompensationCreated(ProviderRefundId),
-    /// The compensating refund succeeded.
     Compensated,
     /// The compensating refund failed, so another one is needed.
     CompensationFailed,
