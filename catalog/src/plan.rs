@@ -279,7 +279,7 @@ impl<'a> Planner<'a> {
             let mut metadata = existing.map(|product| product.metadata.clone()).unwrap_or_default();
             metadata.append(&mut item.metadata);
             body["metadata"] = json!(metadata);
-            engine::Metadata::new(metadata).map_err(|error| ("metadata", format!("must be {error}")))?;
+            engine::Metadata::new(metadata).map_err(|error| ("metadata", format!("is invalid: {error}")))?;
         }
         Ok(body)
     }

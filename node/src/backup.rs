@@ -37,9 +37,6 @@ impl Node {
     /// call.
     ///
     /// Writes the shard's state to disk unless the current snapshot is already up to date.
-    ///
-    /// # Errors
-    /// See [`BackupSnapshotError`].
     pub async fn snapshot(
         &self,
         shard: ShardId,

@@ -83,9 +83,6 @@ impl Node {
     }
 
     /// Like [`Node::start`], but in the given environment.
-    ///
-    /// # Errors
-    /// See [`Node::start`].
     pub fn start_with_env(
         env: Env,
         config: Config,

@@ -129,9 +129,6 @@ pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
 }
 
 /// Decodes the output of [`encode_into`], consuming the whole input.
-///
-/// # Errors
-/// Same as [`decode`].
 pub fn decode_bare<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
     let (value, bytes_read) = decode_limited(bytes)?;
     match bytes.len() - bytes_read {

@@ -90,9 +90,6 @@ impl Router {
     /// Like [`Router::request`], for callers that enforce the deadline with their own timer, as the gateway
     /// does for reservation requests. The result may arrive as late as that of the slowest request in the
     /// same forwarded batch.
-    ///
-    /// # Errors
-    /// See [`Router::request`].
     pub fn request_without_timeout(
         &self,
         shard: ShardId,

@@ -23,25 +23,16 @@ pub trait OrderSource {
     type Error;
 
     /// Returns the progress of `reservation`. The id comes from the ledger and may not be a flashsale id.
-    ///
-    /// # Errors
-    /// Returns an error if the query fails.
     fn reservation_progress(
         &self,
         reservation: &str,
     ) -> impl Future<Output = Result<ReservationProgress, Self::Error>> + Send;
 
     /// Returns the current record of a previously listed order, or `None` if it no longer counts as a sale.
-    ///
-    /// # Errors
-    /// Returns an error if the query fails.
     fn sale(&self, order: OrderId) -> impl Future<Output = Result<Option<SaleRecord>, Self::Error>> + Send;
 
     /// Returns whether `refund` is known locally and has neither succeeded nor failed. The id comes from the
     /// ledger and may not be a flashsale id.
-    ///
-    /// # Errors
-    /// Returns an error if the query fails.
     fn is_refund_pending(&self, refund: &str) -> impl Future<Output = Result<bool, Self::Error>> + Send;
 }
 

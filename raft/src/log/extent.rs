@@ -42,9 +42,6 @@ impl Extent {
     }
 
     /// Appends the entry `id`.
-    ///
-    /// # Errors
-    /// See [`Extent::check_contiguous`].
     pub(super) fn append(&mut self, id: LogId) -> Result<(), String> {
         self.check_contiguous([id])?;
         if self.is_empty() {

@@ -130,9 +130,6 @@ impl SnapshotWriter {
 
     /// Writes buffered data in multiples of 64 KiB and keeps the remainder. Calling this often lowers
     /// throughput, but the smaller writes delay other disk I/O less.
-    ///
-    /// # Errors
-    /// See [`SnapshotWriter::write`].
     pub fn flush_blocks(&mut self) -> Result<(), Error> {
         let bytes = self.buffer.len() / WRITE_UNIT_BYTES * WRITE_UNIT_BYTES;
         if bytes == 0 {

@@ -8,7 +8,7 @@
 //!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
-//! sequence. `required_coverage.rs` lists the situations that a full run must reach.
+//! sequence. `required_coverage.rs` lists the situations that a run with `FLASHSALE_FULL=1` must reach.
 
 mod compare;
 mod coverage;
@@ -37,8 +37,9 @@ use runner::{Case, Runner, Setup};
 
 use crate::fixtures::env_number;
 
-/// The default number of sequences per run, and their average length.
-const CASES: u64 = 1_300;
+/// The number of sequences in a full run and in a default run, and their average length.
+const FULL_CASES: u64 = 1_300;
+const SHORT_CASES: u64 = 200;
 const MOVES_PER_CASE: usize = 200;
 /// The minimum number of random commands in a full run.
 const COMMANDS_MIN: u64 = 200_000;
@@ -46,17 +47,16 @@ const COMMANDS_MIN: u64 = 200_000;
 #[test]
 fn engine_matches_reference_model() {
     let first_seed = env_number("MODEL_SEED");
-    let cases = env_number("MODEL_CASES").unwrap_or(if first_seed.is_some() { 1 } else { CASES });
+    let default_cases = if env_number("FLASHSALE_FULL") == Some(1) { FULL_CASES } else { SHORT_CASES };
+    let cases = env_number("MODEL_CASES").unwrap_or(if first_seed.is_some() { 1 } else { default_cases });
     let seeds = first_seed.unwrap_or(0)..first_seed.unwrap_or(0) + cases;
     log(&format!("model: seeds {} to {}", seeds.start, seeds.end - 1));
     let coverage = run_seeds(seeds);
     log(&format!("model: {} commands", coverage.commands));
     let missed = coverage.missed();
-    if cases >= CASES {
+    if cases >= FULL_CASES {
         assert!(coverage.commands >= COMMANDS_MIN, "only {} commands were run", coverage.commands);
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
-    } else if first_seed.is_none() {
-        log(&format!("model: this short run reached these situations too rarely: {missed:?}"));
     }
 }
 

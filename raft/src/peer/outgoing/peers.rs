@@ -158,9 +158,6 @@ impl Peers {
     }
 
     /// Returns the current vote of `node` in `shard`, or `None` if it has never voted.
-    ///
-    /// # Errors
-    /// See [`Peers::call`].
     pub async fn fetch_vote(
         &self,
         node: NodeId,

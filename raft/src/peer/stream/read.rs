@@ -75,9 +75,6 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 
     /// Returns the next frame if it is already fully buffered.
-    ///
-    /// # Errors
-    /// See [`FrameReader::next`].
     pub(crate) fn try_next(&mut self) -> Result<Option<Frame>, ReadError> {
         (self.missing_bytes()? == 0).then(|| self.take_frame()).transpose()
     }

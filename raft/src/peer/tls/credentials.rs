@@ -40,9 +40,6 @@ pub enum CredentialsError {
 impl Credentials {
     /// Builds the credentials of `node` in `cluster`. `chain` starts with the node's own certificate, and
     /// `authorities` are the trusted CAs.
-    ///
-    /// # Errors
-    /// See [`CredentialsError`].
     pub fn new(
         cluster: &str,
         node: NodeId,
