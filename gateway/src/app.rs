@@ -21,7 +21,6 @@ use telemetry::traces::Span;
 use tower::{Service, ServiceExt};
 
 use crate::body::{RequestBody, UnreadBody};
-use crate::config::ConnectionConfig;
 use crate::context::DrainFlag;
 use crate::cors::Cors;
 use crate::limits::{AdaptiveBackoff, Admitted, ClientAddr, ClientPermit, Limiter};
@@ -30,6 +29,7 @@ use crate::port::SubmitError;
 use crate::problem::Problem;
 use crate::request_id::RequestId;
 use crate::routes::{self, BoxResponseFuture, FastPath};
+use crate::server::ConnectionConfig;
 use crate::streams::StreamPublisher;
 
 /// The HTTP service: a router behind admission control that sheds excess requests before doing any work.

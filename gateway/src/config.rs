@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
-use tokio::runtime::Handle;
-
 use crate::challenge::ChallengeConfig;
 use crate::cors::Cors;
-use crate::identity::Tokens;
-use crate::identity::jwt::JwtVerifier;
+use crate::identity::{BuyerAuth, Tokens};
 use crate::limits::Limits;
-use crate::server::HttpsAcceptor;
+use crate::server::ConnectionConfig;
 
 /// Configuration of a [`Gateway`](crate::Gateway).
 #[derive(Clone, Debug)]
@@ -56,17 +53,6 @@ impl Default for Config {
     }
 }
 
-/// Authentication mode for buyers.
-#[derive(Clone, Debug)]
-pub enum BuyerAuth {
-    /// The `Buyer-Id` header alone, unverified. Intended for local clusters.
-    Open,
-    /// The `Buyer-Id` header with a service token. Intended for a shop's backend.
-    Service,
-    /// A JWT signed by the shop's identity provider. Service tokens also work, as in `Service`.
-    Jwt(JwtVerifier),
-}
-
 /// Listener that serves the operator routes and metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OperatorRoutes {
@@ -74,41 +60,4 @@ pub enum OperatorRoutes {
     PublicListener,
     /// Only a separate listener, which runs [`Gateway::admin_app`](crate::Gateway::admin_app).
     AdminListener,
-}
-
-/// Connection settings of a listener.
-#[derive(Clone, Debug)]
-pub struct ConnectionConfig {
-    /// TLS settings, or `None` for plain HTTP.
-    pub tls: Option<HttpsAcceptor>,
-    /// Runtimes to distribute connections across. If empty, connections run on the accepting runtime.
-    pub workers: Vec<Handle>,
-    /// Maximum number of open connections. Further connections get a 503 and are closed.
-    pub connections_max: usize,
-    /// Maximum combined size of the request line and headers.
-    pub header_bytes_max: usize,
-    /// Timeout for the TLS handshake and for receiving a request's headers. Also the idle timeout.
-    pub header_read_timeout: Duration,
-    /// Timeout for a client that stops reading a response, counted from when the socket buffers are full.
-    pub response_read_timeout: Duration,
-    /// Time to keep accepting connections after the shutdown signal, so that a load balancer sees `/readyz`
-    /// fail.
-    pub drain_notice: Duration,
-    /// Time that in-flight requests get to finish after `drain_notice`.
-    pub drain_deadline: Duration,
-}
-
-impl Default for ConnectionConfig {
-    fn default() -> ConnectionConfig {
-        ConnectionConfig {
-            tls: None,
-            workers: Vec::new(),
-            connections_max: 20_000,
-            header_bytes_max: 16 * 1024,
-            header_read_timeout: Duration::from_secs(30),
-            response_read_timeout: Duration::from_secs(30),
-            drain_notice: Duration::ZERO,
-            drain_deadline: Duration::from_secs(10),
-        }
-    }
 }

@@ -19,7 +19,8 @@ use crate::limits::Limiter;
 use crate::metrics::Metrics;
 use crate::port::{CommandResult, Sale, Submission, SubmitError};
 use crate::problem::Problem;
-use crate::streams::{StreamHub, TicketKeys, UrlSigner};
+use crate::streams::StreamHub;
+use crate::ticket::{TicketKeys, UrlSigner};
 use crate::time;
 
 /// Extra time that a backend call gets after its deadline. Backends enforce deadlines themselves; this

@@ -8,15 +8,17 @@ use tokio::sync::Semaphore;
 use crate::app::{App, AppState};
 use crate::backend::Backend;
 use crate::challenge::Challenger;
-use crate::config::{BuyerAuth, Config, ConnectionConfig, OperatorRoutes};
+use crate::config::{Config, OperatorRoutes};
 use crate::context::{Context, DrainFlag, Shared};
 use crate::cors::Cors;
-use crate::identity::Authenticator;
+use crate::identity::{Authenticator, BuyerAuth};
 use crate::limits::{AdaptiveBackoff, Limiter};
 use crate::metrics::Metrics;
 use crate::port::{Lists, Operations, Payments, Sale};
 use crate::routes::{CONCURRENT_WEBHOOKS_MAX, RouteSet, fast_path, router};
-use crate::streams::{StreamHub, TicketKeys};
+use crate::server::ConnectionConfig;
+use crate::streams::StreamHub;
+use crate::ticket::TicketKeys;
 
 /// The HTTP API of a node.
 pub struct Gateway<S, L, O, P> {

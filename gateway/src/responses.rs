@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use crate::json::to_json_bytes;
 use crate::problem::Problem;
-use crate::streams::UrlSigner;
-use crate::view::{Audience, ProductJson, ReservationJson};
+use crate::ticket::{Audience, UrlSigner};
+use crate::view::{ProductJson, ReservationJson};
 
 const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 

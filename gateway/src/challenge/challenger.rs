@@ -6,7 +6,6 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use engine::ProductId;
 use tokio::sync::OnceCell;
 
-use super::client_challenge::ClientChallenge;
 use super::proof_of_work::ProofOfWork;
 use super::scope::ChallengeScope;
 use super::verified_tokens::VerifiedTokens;
@@ -14,7 +13,7 @@ use crate::header::single;
 use crate::limits::Rate;
 use crate::metrics::Metrics;
 use crate::port::{CaptchaVerifier, Sale, SubmitError};
-use crate::problem::{Code, Problem, ProblemExtension};
+use crate::problem::{ClientChallenge, Code, Problem, ProblemExtension};
 
 const CHALLENGE_SOLUTION: HeaderName = HeaderName::from_static("challenge-solution");
 const SOLUTION_FORMAT: &str = "a solved challenge";

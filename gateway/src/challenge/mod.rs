@@ -8,12 +8,10 @@
 //! An external CAPTCHA service ([`crate::port::CaptchaVerifier`]) can replace the proof of work.
 
 mod challenger;
-mod client_challenge;
 mod proof_of_work;
 mod scope;
 mod verified_tokens;
 
 pub use challenger::ChallengeConfig;
 pub(crate) use challenger::Challenger;
-pub(crate) use client_challenge::ClientChallenge;
 pub(crate) use scope::ChallengeScope;

@@ -7,11 +7,10 @@ use engine::BuyerId;
 
 use super::jwt::JwtVerifier;
 use super::token::{Role, Tokens, bearer_token};
-use crate::config::BuyerAuth;
 use crate::header::single;
 use crate::problem::{Code, Problem};
+use crate::ticket::Audience;
 use crate::time;
-use crate::view::Audience;
 
 const BUYER_ID: HeaderName = HeaderName::from_static("buyer-id");
 
@@ -188,4 +187,15 @@ fn unauthenticated(detail: impl Into<Cow<'static, str>>) -> Problem {
 
 fn forbidden(required: Role) -> Problem {
     Problem::new(Code::Forbidden, format!("a token with the {} role is required", required.as_str()))
+}
+
+/// Authentication mode for buyers.
+#[derive(Clone, Debug)]
+pub enum BuyerAuth {
+    /// The `Buyer-Id` header alone, unverified. Intended for local clusters.
+    Open,
+    /// The `Buyer-Id` header with a service token. Intended for a shop's backend.
+    Service,
+    /// A JWT signed by the shop's identity provider. Service tokens also work, as in `Service`.
+    Jwt(JwtVerifier),
 }

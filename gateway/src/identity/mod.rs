@@ -1,6 +1,7 @@
 //! Authentication and authorization: API tokens, roles and buyer identity.
 
 mod caller;
+pub use caller::BuyerAuth;
 pub mod jwt;
 mod token;
 

@@ -4,8 +4,7 @@ use utoipa::openapi::path::Parameter;
 use utoipa::openapi::security::SecurityRequirement;
 
 use super::parameters;
-use crate::config::BuyerAuth;
-use crate::identity::Role;
+use crate::identity::{BuyerAuth, Role};
 use crate::problem::Code;
 
 /// Name of the bearer token security scheme.

@@ -6,7 +6,7 @@ use utoipa::openapi::{ComponentsBuilder, InfoBuilder, LicenseBuilder, OpenApi, O
 use super::access::TOKEN_SCHEME;
 use super::operation::Operation;
 use super::responses;
-use crate::config::BuyerAuth;
+use crate::identity::BuyerAuth;
 
 const DESCRIPTION: &str = "The flashsale API sells limited stock under high demand. You can send any request to any \
      node.\n\n**Idempotency.** On endpoints that accept an `Idempotency-Key` header, you can safely retry a \

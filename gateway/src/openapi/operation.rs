@@ -16,7 +16,7 @@ use super::links::ResponseObject;
 use super::parameters;
 use super::responses::{self, JSON};
 use crate::body::Form;
-use crate::config::BuyerAuth;
+use crate::identity::BuyerAuth;
 use crate::problem::Code;
 use crate::schemas;
 

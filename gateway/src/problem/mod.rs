@@ -9,4 +9,4 @@ mod response;
 pub use code::{Code, UnknownCode};
 pub use explanation::Explanation;
 pub(crate) use refusal::revision_mismatch;
-pub(crate) use response::{Problem, ProblemExtension};
+pub(crate) use response::{ClientChallenge, Problem, ProblemExtension};

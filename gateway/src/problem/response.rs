@@ -12,9 +12,9 @@ use engine::{LogTime, ReservationId};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::code::Code;
-use crate::challenge::ClientChallenge;
 use crate::json::{AsString, Timestamp, to_json_bytes};
 use crate::limits::RateLimitPolicy;
+use crate::port::CaptchaVerifier;
 
 /// An API error.
 #[derive(Clone, Debug)]
@@ -229,5 +229,25 @@ impl IntoResponse for Problem {
             headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         response
+    }
+}
+
+/// Challenge that the client must complete before retrying.
+#[derive(Clone, Debug)]
+pub(crate) enum ClientChallenge {
+    /// An ALTCHA challenge to solve.
+    ProofOfWork(Box<altcha::Challenge>),
+    /// A token to obtain from the external CAPTCHA service.
+    Captcha(Arc<dyn CaptchaVerifier>),
+}
+
+impl Serialize for ClientChallenge {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            ClientChallenge::ProofOfWork(challenge) => challenge.serialize(serializer),
+            ClientChallenge::Captcha(verifier) => {
+                serde_json::json!({ "site_key": verifier.site_key() }).serialize(serializer)
+            }
+        }
     }
 }

@@ -21,7 +21,7 @@ use crate::limits::RemainingQuota;
 use crate::openapi::{Access, Operation, REPLAYED, parameters, post};
 use crate::port::Sale;
 use crate::problem::{Code, Problem};
-use crate::view::Audience;
+use crate::ticket::Audience;
 use crate::{ids, responses, schemas};
 
 /// The headers of a successful attempt's response.

@@ -16,7 +16,8 @@ use crate::identity::{Operator, Role};
 use crate::openapi::{Access, REPLAYED, parameters, post};
 use crate::path_id::PathId;
 use crate::problem::{Code, Problem};
-use crate::view::{Audience, ReservationJson};
+use crate::ticket::Audience;
+use crate::view::ReservationJson;
 use crate::{ids, responses};
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {

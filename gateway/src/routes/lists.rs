@@ -25,8 +25,8 @@ use crate::port::{Filter, Lists, ListsUnavailable, Page, SubmitError};
 use crate::problem::Problem;
 use crate::responses::json;
 use crate::schemas;
-use crate::streams::UrlSigner;
-use crate::view::{Audience, OrderJson, ReservationJson};
+use crate::ticket::{Audience, UrlSigner};
+use crate::view::{OrderJson, ReservationJson};
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
     let buyer = || parameters::query("buyer_id", schemas::buyer_id(), "Only return this buyer's objects.");

@@ -22,7 +22,8 @@ use crate::path_id::PathId;
 use crate::port::{PaymentAccount, Payments};
 use crate::problem::{Code, Problem};
 use crate::responses::{self, json};
-use crate::view::{Audience, ReservationJson};
+use crate::ticket::Audience;
+use crate::view::ReservationJson;
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
     get("/v1/payment-config", "get_payment_config", "Retrieve a buyer's payment configuration")

@@ -22,7 +22,7 @@ use crate::path_id::PathId;
 use crate::port::SubmitError;
 use crate::precondition::Precondition;
 use crate::problem::{Code, Problem};
-use crate::streams::UrlSigner;
+use crate::ticket::UrlSigner;
 use crate::view::ProductJson;
 use crate::{price_limits, responses, schemas};
 

@@ -22,7 +22,8 @@ use crate::idempotency::IdempotencyKey;
 use crate::openapi::{Access, EVENT_STREAM, delete, get, parameters};
 use crate::path_id::PathId;
 use crate::problem::{Code, Problem};
-use crate::view::{Audience, ReservationJson};
+use crate::ticket::Audience;
+use crate::view::ReservationJson;
 use crate::{responses, schemas};
 
 pub(super) const CREATE: &str = "/v1/products/{id}/reservations";

@@ -13,8 +13,8 @@ use crate::identity::Reader;
 use crate::path_id::PathId;
 use crate::port::{Sale, SubmitError};
 use crate::problem::{Code, Problem};
-use crate::streams::{FINAL_EVENT_ID, ReservationSource, StreamKind, StreamSlot, Subscriber, TicketSubject};
-use crate::view::Audience;
+use crate::streams::{FINAL_EVENT_ID, ReservationSource, StreamKind, StreamSlot, Subscriber};
+use crate::ticket::{Audience, TicketSubject};
 
 /// Streams a product's stock.
 pub(super) async fn stock<P: Ports>(

@@ -18,8 +18,8 @@ use utoipa_axum::router::OpenApiRouter;
 
 use super::docs::{self, Docs};
 use crate::backend::Ports;
-use crate::config::BuyerAuth;
 use crate::context::Context;
+use crate::identity::BuyerAuth;
 use crate::metrics::RouteMetrics;
 use crate::openapi::{self, Operation};
 use crate::problem::{Code, Problem};

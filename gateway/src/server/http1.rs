@@ -4,8 +4,8 @@ use axum::http::{HeaderMap, HeaderValue, Request, StatusCode, Version, header};
 use hyper::server::conn::http1::Builder;
 use hyper_util::rt::TokioTimer;
 
-use crate::config::ConnectionConfig;
 use crate::problem::Problem;
+use crate::server::ConnectionConfig;
 
 /// Returns a connection builder with the limits of `config`.
 pub(super) fn builder(config: &ConnectionConfig) -> Builder {

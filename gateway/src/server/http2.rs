@@ -5,7 +5,7 @@ use hyper::server::conn::http2;
 use hyper_util::rt::TokioTimer;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::config::ConnectionConfig;
+use crate::server::ConnectionConfig;
 
 /// Maximum concurrent requests per connection. Browsers use at most 100.
 const STREAMS_MAX: u32 = 128;

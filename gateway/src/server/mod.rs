@@ -1,6 +1,7 @@
 //! HTTP server: accepts, serves and drains connections.
 
 mod accept;
+mod config;
 mod connection;
 mod disconnect;
 mod http1;
@@ -11,4 +12,5 @@ mod tls;
 mod unread;
 
 pub use accept::{DrainReport, serve};
+pub use config::ConnectionConfig;
 pub use tls::HttpsAcceptor;

@@ -12,7 +12,6 @@ mod reservation;
 mod slot;
 mod stock;
 mod subscriber;
-mod ticket;
 
 pub(crate) use hub::StreamHub;
 pub(crate) use metrics::{StreamKind, StreamMetrics};
@@ -20,4 +19,3 @@ pub(crate) use publisher::StreamPublisher;
 pub(crate) use reservation::ReservationSource;
 pub(crate) use slot::StreamSlot;
 pub(crate) use subscriber::{FINAL_EVENT_ID, Subscriber, is_stream};
-pub(crate) use ticket::{TicketKeys, TicketSubject, UrlSigner};

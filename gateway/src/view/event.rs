@@ -8,10 +8,10 @@ use utoipa::ToSchema;
 
 use super::order::{OrderJson, RefundJson};
 use super::product::{AdjustmentJson, ProductJson};
-use super::reservation::{Audience, ReservationJson};
+use super::reservation::ReservationJson;
 use crate::json::Timestamp;
 use crate::schemas;
-use crate::streams::UrlSigner;
+use crate::ticket::{Audience, UrlSigner};
 
 /// A change to a product, its stock, a reservation, an order or a refund.
 #[derive(Serialize, ToSchema)]

@@ -10,4 +10,4 @@ pub(crate) use event::EventJson;
 pub use event::{EventType, UnknownEventType, webhook_body};
 pub(crate) use order::{OrderJson, RefundJson};
 pub(crate) use product::{AdjustmentJson, GroupJson, ProductJson, StockJson};
-pub(crate) use reservation::{Audience, ReservationJson};
+pub(crate) use reservation::ReservationJson;

@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use crate::api_enum::ApiEnum;
 use crate::json::{AsString, MetadataJson, Timestamp};
 use crate::schemas;
-use crate::streams::UrlSigner;
+use crate::ticket::UrlSigner;
 
 /// An item for sale.
 #[derive(Serialize, ToSchema)]

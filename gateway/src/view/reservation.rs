@@ -1,7 +1,7 @@
 //! A reservation and its payment in JSON.
 
 use engine::view::{PaymentError, PaymentStatus, PaymentView, ReservationStatus, ReservationView};
-use engine::{BuyerId, Currency, OrderId, ReservationId};
+use engine::{Currency, OrderId, ReservationId};
 use serde::Serialize;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
@@ -10,7 +10,7 @@ use crate::api_enum::ApiEnum;
 use crate::json::{AsString, MetadataJson, Timestamp};
 use crate::problem::Code;
 use crate::schemas;
-use crate::streams::UrlSigner;
+use crate::ticket::{Audience, UrlSigner};
 
 /// A temporary hold on units of a product for one buyer.
 #[derive(Serialize, ToSchema)]
@@ -66,22 +66,6 @@ impl<'a> ReservationJson<'a> {
             payment: PaymentJson::from_reservation(reservation, audience),
             metadata: MetadataJson(&reservation.metadata),
         }
-    }
-}
-
-/// The recipient of a rendered reservation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Audience {
-    /// The buyer, or a shop acting for the buyer.
-    Buyer,
-    /// An operator or service that is not acting for the buyer.
-    Observer,
-}
-
-impl Audience {
-    /// Returns the audience of a caller that acts for `buyer`, if any.
-    pub(crate) fn for_buyer(buyer: Option<&BuyerId>) -> Audience {
-        if buyer.is_some() { Audience::Buyer } else { Audience::Observer }
     }
 }
 

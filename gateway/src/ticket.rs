@@ -6,13 +6,12 @@ use std::sync::OnceLock;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::view::{ProductView, ReservationView};
-use engine::{LogDuration, LogTime, ProductId, ReservationId, ShardId};
+use engine::{BuyerId, LogDuration, LogTime, ProductId, ReservationId, ShardId};
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
 use crate::events::HistoryId;
 use crate::time;
-use crate::view::Audience;
 
 /// Maximum lifetime of a ticket in a URL. It is short because URLs end up in logs.
 const URL_TICKET_TTL: LogDuration = LogDuration::from_secs(60);
@@ -26,6 +25,22 @@ const RESUME_TICKET_TTL: LogDuration = LogDuration::from_secs(24 * 3_600);
 const SIGNATURE_BYTES: usize = 16;
 /// One byte for the audience and eight for the expiry.
 const HEAD_BYTES: usize = 9;
+
+/// The recipient of a rendered reservation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Audience {
+    /// The buyer, or a shop acting for the buyer.
+    Buyer,
+    /// An operator or service that is not acting for the buyer.
+    Observer,
+}
+
+impl Audience {
+    /// Returns the audience of a caller that acts for `buyer`, if any.
+    pub(crate) fn for_buyer(buyer: Option<&BuyerId>) -> Audience {
+        if buyer.is_some() { Audience::Buyer } else { Audience::Observer }
+    }
+}
 
 /// Per-shard ticket signing keys, set as they become known. All nodes have the same keys.
 pub(crate) struct TicketKeys(Box<[OnceLock<Hmac<Sha256>>]>);

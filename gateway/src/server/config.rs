@@ -1,0 +1,44 @@
+//! Connection settings.
+
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+
+use super::tls::HttpsAcceptor;
+
+/// Connection settings of a listener.
+#[derive(Clone, Debug)]
+pub struct ConnectionConfig {
+    /// TLS settings, or `None` for plain HTTP.
+    pub tls: Option<HttpsAcceptor>,
+    /// Runtimes to distribute connections across. If empty, connections run on the accepting runtime.
+    pub workers: Vec<Handle>,
+    /// Maximum number of open connections. Further connections get a 503 and are closed.
+    pub connections_max: usize,
+    /// Maximum combined size of the request line and headers.
+    pub header_bytes_max: usize,
+    /// Timeout for the TLS handshake and for receiving a request's headers. Also the idle timeout.
+    pub header_read_timeout: Duration,
+    /// Timeout for a client that stops reading a response, counted from when the socket buffers are full.
+    pub response_read_timeout: Duration,
+    /// Time to keep accepting connections after the shutdown signal, so that a load balancer sees `/readyz`
+    /// fail.
+    pub drain_notice: Duration,
+    /// Time that in-flight requests get to finish after `drain_notice`.
+    pub drain_deadline: Duration,
+}
+
+impl Default for ConnectionConfig {
+    fn default() -> ConnectionConfig {
+        ConnectionConfig {
+            tls: None,
+            workers: Vec::new(),
+            connections_max: 20_000,
+            header_bytes_max: 16 * 1024,
+            header_read_timeout: Duration::from_secs(30),
+            response_read_timeout: Duration::from_secs(30),
+            drain_notice: Duration::ZERO,
+            drain_deadline: Duration::from_secs(10),
+        }
+    }
+}
