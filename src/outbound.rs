@@ -1,6 +1,5 @@
 //! Settings shared by all outbound HTTP clients.
 
-use std::error::Error as StdError;
 use std::sync::Arc;
 
 use http::Uri;
@@ -35,7 +34,7 @@ pub(crate) fn tls_config(roots: RootCertStore) -> ClientConfig {
 
 /// Returns a builder for a client that ignores proxy environment variables, follows no redirects and does not
 /// retry.
-pub(crate) fn direct(tls: ClientConfig) -> ClientBuilder {
+pub(crate) fn base_builder(tls: ClientConfig) -> ClientBuilder {
     ClientBuilder::new()
         .tls_backend_preconfigured(tls)
         .no_proxy()
@@ -45,14 +44,14 @@ pub(crate) fn direct(tls: ClientConfig) -> ClientBuilder {
 
 /// Returns a builder for calls to a service outside the cluster. The system's root certificates are loaded only
 /// if the service `uses_tls`, so that a host without any can still use plain HTTP.
-fn external(uses_tls: bool, proxy: Option<&Proxy>) -> Result<ClientBuilder, Error> {
+fn external_builder(uses_tls: bool, proxy: Option<&Proxy>) -> Result<ClientBuilder, Error> {
     let roots = match (uses_tls, proxy) {
         (true, _) => system_roots().ok_or(Error::NoRoots)?,
         // The proxy itself may use TLS.
         (false, Some(_)) => system_roots().unwrap_or_else(RootCertStore::empty),
         (false, None) => RootCertStore::empty(),
     };
-    Ok(proxy.into_iter().cloned().fold(direct(tls_config(roots)), ClientBuilder::proxy))
+    Ok(proxy.into_iter().cloned().fold(base_builder(tls_config(roots)), ClientBuilder::proxy))
 }
 
 /// Builds a client for the external services at `urls`.
@@ -60,7 +59,7 @@ pub(crate) fn client<'a>(
     urls: impl IntoIterator<Item = &'a Uri>,
     proxy: Option<&Proxy>,
 ) -> Result<reqwest::Client, Error> {
-    Ok(external(urls.into_iter().any(|url| url.scheme_str() == Some("https")), proxy)?.build()?)
+    Ok(external_builder(urls.into_iter().any(|url| url.scheme_str() == Some("https")), proxy)?.build()?)
 }
 
 /// Builds the transport for calls to the payment provider.
@@ -68,10 +67,5 @@ pub(crate) fn provider_transport(
     config: &payment::config::Config,
     proxy: Option<&Proxy>,
 ) -> Result<Arc<dyn Transport>, Error> {
-    Ok(HttpTransport::build(external(config.base_url.is_encrypted(), proxy)?, config)?)
-}
-
-/// Returns the innermost source of `error`, such as "connection refused".
-pub(crate) fn root_cause<'e>(error: &'e (dyn StdError + 'static)) -> &'e (dyn StdError + 'static) {
-    error.source().map_or(error, root_cause)
+    Ok(HttpTransport::build(external_builder(config.base_url.is_encrypted(), proxy)?, config)?)
 }

@@ -120,7 +120,8 @@ impl Api {
             bearer
         });
         let tls = connect::tls_config(&nodes, ca)?;
-        let http = outbound::direct(tls.clone()).build().expect("the TLS configuration is a rustls one");
+        let http =
+            outbound::base_builder(tls.clone()).build().expect("the TLS configuration is a rustls one");
         Ok(Api { nodes, preferred: AtomicUsize::new(0), auth_header, tls: Arc::new(tls), http })
     }
 

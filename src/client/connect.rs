@@ -31,7 +31,7 @@ fn load_roots(path: &Path) -> Result<RootCertStore, Error> {
 
 /// Describes the innermost source of `error`, such as "connection refused".
 pub(super) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
-    let cause = outbound::root_cause(error);
+    let cause = payment::client::root_cause(error);
     match as_tls_error(cause) {
         Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)) => {
             "the server's certificate has an unknown issuer; pass the cluster's CA certificate with --ca"

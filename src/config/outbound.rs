@@ -36,7 +36,8 @@ struct OutboundSection {
 pub(super) fn read(settings: &Settings) -> Result<OutboundConfig, Error> {
     let OutboundSection { proxy, no_proxy } = settings.section("outbound")?;
     // reqwest accepts any entry, but one with a port or a `*.` prefix never matches.
-    if !no_proxy.iter().all(|entry| is_host_name(entry) || parse_network(entry).is_some()) {
+    let is_domain = |entry: &str| is_host_name(entry) && entry.contains(char::is_alphabetic);
+    if !no_proxy.iter().all(|entry| is_domain(entry) || parse_network(entry).is_some()) {
         return Err(settings.invalid("outbound.no_proxy"));
     }
     let proxy = match proxy {
@@ -49,7 +50,8 @@ pub(super) fn read(settings: &Settings) -> Result<OutboundConfig, Error> {
 }
 
 fn parse_proxy(text: &str) -> Option<Proxy> {
-    let url = parse_bare_url(text).filter(|url| matches!(url.scheme(), "http" | "https"))?;
+    let url = parse_bare_url(text)
+        .filter(|url| matches!(url.scheme(), "http" | "https") && url.port() != Some(0))?;
     // reqwest silently connects directly if the proxy's URL is not also a valid `Uri`.
     url.as_str().parse::<http::Uri>().ok()?;
     Proxy::all(url).ok()

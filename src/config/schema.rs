@@ -195,7 +195,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("limits.forwarded_by", Text, Value("x-forwarded-for"), "\"x-forwarded-for\" or \"forwarded\""),
     setting("traces.collector", Url, Derived("none: tracing is disabled"), "http://HOST:PORT of an OTLP/HTTP collector"),
     setting("traces.one_in", Integer, Value("1000"), "a number from 1 to 1000000000"),
-    setting("outbound.proxy", Secret, Derived("none: calls are direct"), "the http:// or https:// URL of a proxy, without a path: plain, \"file:PATH\" or \"env:NAME\""),
+    setting("outbound.proxy", Secret, Derived("none: calls are direct"), "the http:// or https:// URL of a proxy, with a valid port, no path, and special characters in the password percent-encoded; plain, \"file:PATH\" or \"env:NAME\""),
     setting("outbound.no_proxy", Texts, EMPTY, "a list of hosts, domains or networks like \"10.0.0.0/8\", without ports or wildcards"),
     setting("payment.base_url", Url, Value("https://api.stripe.com"), "https://HOST, or http:// on loopback, with an optional port"),
     setting("payment.webhook_secrets", Secrets, EMPTY, PROVIDER_WEBHOOK_SECRETS),

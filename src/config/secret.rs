@@ -30,13 +30,14 @@ pub(crate) enum Error {
 impl Secret {
     /// Resolves `text`, which is a literal secret, `file:PATH` (relative to `base`) or `env:NAME`.
     pub(super) fn resolve(text: &str, base: &Path) -> Result<Secret, Error> {
-        let value = if let Some(path) = text.strip_prefix("file:") {
+        let value = if !is_reference(text) {
+            text.to_owned()
+        } else if let Some(path) = text.strip_prefix("file:") {
             let path = base.join(path);
             catalog::text::read(&path).map_err(|source| Error::File { path, source })?
-        } else if let Some(name) = text.strip_prefix("env:") {
-            env_var(name).ok_or_else(|| Error::Env { name: name.to_owned() })?
         } else {
-            text.to_owned()
+            let name = text.trim_start_matches("env:");
+            env_var(name).ok_or_else(|| Error::Env { name: name.to_owned() })?
         };
         Secret::new(&value)
     }
@@ -61,8 +62,13 @@ impl Secret {
     /// Masks a literal secret for display. `file:` and `env:` references are not secret and are returned
     /// unchanged.
     pub(super) fn mask(text: &str) -> &str {
-        if text.starts_with("file:") || text.starts_with("env:") { text } else { "(secret)" }
+        if is_reference(text) { text } else { "(secret)" }
     }
+}
+
+/// Returns whether `text` names a file or variable. A URL after the prefix is a misplaced secret.
+fn is_reference(text: &str) -> bool {
+    (text.starts_with("file:") || text.starts_with("env:")) && !(text.contains("://") && text.contains('@'))
 }
 
 impl fmt::Debug for Secret {

@@ -95,6 +95,9 @@ impl Settings {
         Some(match kind {
             // The URL may be malformed, so assume that any `@` marks credentials.
             Kind::Url if value.as_str()?.contains('@') => "a URL with credentials".to_owned(),
+            Kind::Texts if value.to_string().contains('@') && value.to_string().contains(':') => {
+                "a list with credentials".to_owned()
+            }
             Kind::PublicKey => HIDDEN.to_owned(),
             Kind::Secrets if value.as_array()?.is_empty() => "an empty list".to_owned(),
             Kind::Secret | Kind::Secrets => show(&mask(kind, value)),

@@ -55,7 +55,7 @@ fn apply_update(update: Result<KeySet, KeyFileError>, secrets: &KeySet, jwt: &Jw
             jwt.replace_keys(secrets.merge(&keys));
             info!("reloaded the `auth.jwt.keys` file");
         }
-        Err(why) => warn!(%why, "cannot reload the `auth.jwt.keys` file; keeping the previous keys"),
+        Err(error) => warn!(%error, "cannot reload the `auth.jwt.keys` file; keeping the previous keys"),
     }
 }
 

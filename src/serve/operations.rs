@@ -139,7 +139,7 @@ impl Operations for NodeOperations {
             self.node.snapshot(ShardId(shard), deadline.into()).await.map_err(|error| match error {
                 BackupSnapshotError::UnknownShard => SnapshotExportError::ShardNotFound,
                 why => {
-                    tracing::warn!(shard, %why, "cannot provide a snapshot");
+                    tracing::warn!(shard, error = %cause, "cannot provide a snapshot");
                     SnapshotExportError::Unavailable
                 }
             })?;

@@ -21,8 +21,10 @@ pub(super) struct TraceExporter(SdkTracerProvider);
 /// built on another thread because it must not be created inside a runtime.
 fn http_client() -> reqwest::blocking::Client {
     let build = || {
-        reqwest::blocking::ClientBuilder::from(outbound::direct(outbound::tls_config(RootCertStore::empty())))
-            .build()
+        reqwest::blocking::ClientBuilder::from(outbound::base_builder(outbound::tls_config(
+            RootCertStore::empty(),
+        )))
+        .build()
     };
     std::thread::spawn(build).join().expect("the thread does not panic").expect("the client builds")
 }

@@ -80,7 +80,7 @@ impl CaptchaVerifier for SiteVerify {
             match tokio::time::timeout(REQUEST_TIMEOUT, self.send(token, idempotency_key)).await {
                 Ok(Ok(is_valid)) => Some(is_valid),
                 Ok(Err(error)) => {
-                    let error = outbound::root_cause(&*error);
+                    let error = payment::client::root_cause(&*error);
                     tracing::warn!(%error, host = self.url.host(), "CAPTCHA verification request failed");
                     None
                 }

@@ -78,15 +78,15 @@ impl<O: Outbox> EndpointWorker<O> {
         loop {
             let response =
                 timeout(self.policy.timeout, post(&self.client, &self.endpoint, &batch.id, body.clone()));
-            let Err(why) = response.await.unwrap_or(Err(DeliveryError::Timeout)) else { break };
+            let Err(error) = response.await.unwrap_or(Err(DeliveryError::Timeout)) else { break };
             failed += 1;
-            self.metrics.record_delivery(webhook, why.outcome());
+            self.metrics.record_delivery(webhook, error.outcome());
             self.metrics.set_failures(webhook, shard, failed);
-            let why = why.to_string();
-            if why != last_error {
-                let at = self.endpoint.address();
-                warn!(webhook, %shard, at, why, "webhook delivery failed, retrying");
-                last_error = why;
+            let error = error.to_string();
+            if error != last_error {
+                let host = self.endpoint.address();
+                warn!(webhook, %shard, host, error, "webhook delivery failed, retrying");
+                last_error = error;
             }
             sleep(self.policy.backoff(failed)).await;
         }

@@ -1,9 +1,8 @@
 //! Sends one signed webhook request.
 
-use std::error::Error;
-
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
+use payment::client::root_cause;
 use reqwest::{Client, StatusCode};
 
 use super::endpoint::Endpoint;
@@ -13,7 +12,9 @@ use super::endpoint::Endpoint;
 pub(super) enum DeliveryError {
     #[error("endpoint returned {0}; expected a 2xx status")]
     Status(StatusCode),
-    #[error("endpoint is unreachable or closed the connection: {0}")]
+    #[error("the proxy returned 407; check the credentials in `outbound.proxy`")]
+    ProxyAuthentication,
+    #[error("no connection to the endpoint: {0}; check its URL and, if it is set, `outbound.proxy`")]
     Unreachable(String),
     #[error("endpoint did not respond in time")]
     Timeout,
@@ -22,9 +23,7 @@ pub(super) enum DeliveryError {
 impl From<reqwest::Error> for DeliveryError {
     /// Keeps only the innermost cause. The outer message contains the URL, whose path may be secret.
     fn from(error: reqwest::Error) -> DeliveryError {
-        let error = error.without_url();
-        let causes = std::iter::successors(Some(&error as &dyn Error), |&cause| cause.source());
-        DeliveryError::Unreachable(causes.last().map(ToString::to_string).unwrap_or_default())
+        DeliveryError::Unreachable(root_cause(&error.without_url()).to_string())
     }
 }
 
@@ -33,7 +32,9 @@ impl DeliveryError {
     pub(super) fn outcome(&self) -> &'static str {
         match self {
             DeliveryError::Status(_) => "refused",
-            DeliveryError::Unreachable(_) | DeliveryError::Timeout => "unreachable",
+            DeliveryError::ProxyAuthentication | DeliveryError::Unreachable(_) | DeliveryError::Timeout => {
+                "unreachable"
+            }
         }
     }
 }
@@ -55,6 +56,9 @@ pub(super) async fn post(
         .header("webhook-timestamp", timestamp)
         .header("webhook-signature", signatures.join(" "))
         .body(body);
-    let status = request.send().await?.status();
-    if status.is_success() { Ok(()) } else { Err(DeliveryError::Status(status)) }
+    match request.send().await?.status() {
+        status if status.is_success() => Ok(()),
+        StatusCode::PROXY_AUTHENTICATION_REQUIRED => Err(DeliveryError::ProxyAuthentication),
+        status => Err(DeliveryError::Status(status)),
+    }
 }

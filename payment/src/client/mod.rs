@@ -20,4 +20,4 @@ pub use http_client::{API_VERSION, Client};
 pub use object::{Charge, Intent, IntentStatus, Object, Page, Refund, RefundState};
 pub use outcome::{CallOutcome, Decline, ErrorCode, RateLimitScope, RefusedRequest, Retry, RetryReason};
 pub use redacted::Redacted;
-pub use transport::{HttpTransport, Transport, TransportFuture};
+pub use transport::{HttpTransport, Transport, TransportFuture, root_cause};

@@ -1,14 +1,16 @@
 //! Transport for provider requests: HTTP in production, replaceable in simulations.
 
+use std::error::Error;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use tracing::debug;
+use tracing::{debug, warn};
 
 use super::outcome::RetryReason;
 use crate::config::Config;
@@ -38,7 +40,11 @@ pub trait Transport: fmt::Debug + Send + Sync {
 
 /// Transport over pooled HTTP connections.
 #[derive(Debug)]
-pub struct HttpTransport(reqwest::Client);
+pub struct HttpTransport {
+    client: reqwest::Client,
+    /// Whether the last request failed to connect. An outage is logged once.
+    is_unreachable: AtomicBool,
+}
 
 impl HttpTransport {
     /// Builds a transport from `builder`, which supplies the trusted certificates and the proxy.
@@ -57,7 +63,7 @@ impl HttpTransport {
             .pool_idle_timeout(IDLE_TIMEOUT)
             .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
             .build()?;
-        Ok(Arc::new(HttpTransport(client)))
+        Ok(Arc::new(HttpTransport { client, is_unreachable: AtomicBool::new(false) }))
     }
 }
 
@@ -65,11 +71,18 @@ impl Transport for HttpTransport {
     fn round_trip(&self, request: Request<Bytes>, response_bytes_max: usize) -> TransportFuture<'_> {
         Box::pin(async move {
             let request = request.try_into().map_err(|_| RetryReason::Unreachable)?;
-            let response = self.0.execute(request).await.map_err(|error| {
+            let response = self.client.execute(request).await;
+            // Connecting includes the proxy tunnel and the TLS handshake. After any other error, the provider may
+            // have received the request.
+            let is_unreachable = response.as_ref().is_err_and(reqwest::Error::is_connect);
+            let was_unreachable = self.is_unreachable.swap(is_unreachable, Ordering::Relaxed);
+            let response = response.map_err(|error| {
                 debug!(?error, "request to the payment provider failed");
-                // Connecting includes the proxy tunnel and the TLS handshake. After any other error, the provider
-                // may have received the request.
-                if error.is_connect() { RetryReason::Unreachable } else { RetryReason::Reset }
+                if is_unreachable && !was_unreachable {
+                    let error = root_cause(&error);
+                    warn!(%error, "cannot connect to the payment provider; check the network and any `outbound.proxy`");
+                }
+                if is_unreachable { RetryReason::Unreachable } else { RetryReason::Reset }
             })?;
             let (head, body) = Response::from(response).into_parts();
             let body = Limited::new(body, response_bytes_max).collect().await.map_err(|error| {
@@ -78,4 +91,9 @@ impl Transport for HttpTransport {
             Ok(Response::from_parts(head, body.to_bytes()))
         })
     }
+}
+
+/// Returns the innermost source of `error`, such as "connection refused".
+pub fn root_cause<'e>(error: &'e (dyn Error + 'static)) -> &'e (dyn Error + 'static) {
+    error.source().map_or(error, root_cause)
 }

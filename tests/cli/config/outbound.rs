@@ -13,6 +13,13 @@ fn invalid_proxy_settings_are_rejected() {
         (proxy("http://me:1/hidden@proxy.example"), invalid_url),
         (proxy("http://me:hidden word@proxy.example"), invalid_url),
         (proxy("http://me:hidden@{proxy}"), invalid_url),
+        (proxy("http://proxy.example:0"), invalid_url),
+        (proxy("env:http://me:hidden@proxy.example"), invalid_url),
+        (
+            no_proxy("http://me:hidden@proxy.example"),
+            &["`outbound.no_proxy` cannot be a list with credentials"],
+        ),
+        (no_proxy("10.0.0"), &["`outbound.no_proxy` cannot be"]),
         (no_proxy("shop.example"), &["cluster.toml:4", "`outbound.proxy` is missing"]),
         (no_proxy("shop.example:443"), &["`outbound.no_proxy` cannot be", "without ports"]),
         (no_proxy("*.example"), &["`outbound.no_proxy` cannot be"]),

@@ -118,8 +118,8 @@ impl<H: Handler> Acceptor<H> {
     }
 
     fn warn_limited(&self, message: &str) {
-        if let Some(held_back) = self.log_limiter.allow() {
-            tracing::warn!(held_back, "{message}");
+        if let Some(suppressed) = self.log_limiter.allow() {
+            tracing::warn!(suppressed, "{message}");
         }
     }
 

@@ -42,12 +42,12 @@ impl OutageLog {
                 self.current = Some(PeerOutage { started_at: Instant::now(), reason: reason.to_owned() });
             }
             Some(outage) if outage.reason != reason => {
-                let Some(held_back) = self.limiter.allow() else { return false };
+                let Some(suppressed) = self.limiter.allow() else { return false };
                 let seconds = outage.started_at.elapsed().as_secs();
                 tracing::warn!(
                     node,
                     seconds,
-                    held_back,
+                    suppressed,
                     "peer is still unreachable, for a different reason: {reason}"
                 );
                 reason.clone_into(&mut outage.reason);

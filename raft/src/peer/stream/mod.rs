@@ -13,9 +13,11 @@ mod write;
 pub(crate) use budget::{BudgetPermit, InflightBudget};
 pub use frame::FrameKind;
 pub(crate) use frame::{Body, Frame, Header, OutgoingFrame, body_bytes, body_bytes_max};
-pub(crate) use hello::{Established, HelloError, accept_hello, send_hello};
 #[cfg(feature = "fuzzing")]
-pub(crate) use hello::{Hello, HelloRejection};
+pub(crate) use hello::Hello;
+#[cfg(feature = "fuzzing")]
+pub(crate) use hello::HelloRejection;
+pub(crate) use hello::{Established, HelloError, accept_hello, send_hello};
 pub(crate) use read::{FrameReader, ReadError};
 pub(crate) use send_queue::{Priority, SendQueue, send_queue};
 pub(crate) use write::write_frames;
