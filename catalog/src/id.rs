@@ -1,5 +1,5 @@
-//! Derives product ids. An id depends only on its own article and variant, never on other products in the
-//! file.
+//! Derives a product's id from its article (the shop's parent product) and its variant, such as a size. The
+//! id never depends on other products in the file.
 //!
 //! A later import matches variants without a SKU by id, so the derivation must not change between releases.
 
@@ -18,13 +18,13 @@ pub(crate) fn derive(article: &str, variant: &[&str]) -> String {
     format!("{group}.{}", segment(variant, ID_LEN_MAX - 1 - group.len(), 4))
 }
 
-/// The part of an id before the first dot.
+/// Returns the product's group: the part of its id before the first dot.
 pub(crate) fn group(id: &str) -> &str {
     id.split_once('.').map_or(id, |(group, _)| group)
 }
 
-/// Keeps URL-safe text as it is. Other text becomes a slug plus a hash, so that different texts get different
-/// ids.
+/// Joins `parts` into one segment of an id. Short URL-safe text is kept as it is. Other text becomes a slug
+/// plus a hash, so that different texts get different ids.
 fn segment(parts: &[&str], length_max: usize, hash_bytes: usize) -> String {
     let is_safe = |c: char| c.is_ascii_alphanumeric() || c == '-' || (c == '_' && parts.len() == 1);
     let joined = parts.join("_");

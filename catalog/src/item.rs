@@ -1,4 +1,5 @@
-//! Parses the cells of one product, as far as that is possible without knowing the cluster.
+//! Parses and validates the cells of one product. Checks that need the cluster's existing products are in
+//! `plan`.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -77,7 +78,7 @@ impl PriceText {
 }
 
 impl Item {
-    /// `options` are the variant's option values, which are appended to the name.
+    /// Parses the product in `record`. `option_values` (such as size and color) are appended to its name.
     pub(crate) fn read(record: &Record<'_>, id: String, options: &[&str]) -> Result<Item, FieldError> {
         let count = |field, range| {
             record.parse(field, |text| check_range(number::parse(text, 0, record.separator(field))?, range))
@@ -205,7 +206,8 @@ fn parse_sku(text: &str) -> Result<String, String> {
     validate_as::<engine::Sku>(text)
 }
 
-/// Returns whether any column takes the product off sale, or `None` if those columns are all empty.
+/// Returns whether the `published`, `status` or `paused` column takes the product off sale, or `None` if all
+/// three are empty.
 fn read_paused(record: &Record<'_>) -> Result<Option<bool>, FieldError> {
     let is_unpublished = |text: &str| match text.to_lowercase().as_str() {
         "active" | "published" | "publish" | "open" | "scheduled" | "sold_out" | "closed" => Ok(false),
@@ -241,7 +243,7 @@ fn read_image_url(
     warnings: &mut Vec<&'static str>,
 ) -> Result<Option<String>, FieldError> {
     let Some(urls) = record.text("variant_image").or(record.text("image_url")) else { return Ok(None) };
-    // A comma alone can be part of a URL.
+    // Take the first URL of a list. A bare comma is not a separator, because it can be part of a URL.
     let end = ["|", ", ", ",http"].iter().filter_map(|separator| urls.find(separator)).min();
     match parse_image_url(urls[..end.unwrap_or(urls.len())].trim()) {
         Ok(url) => Ok(Some(url)),
@@ -254,7 +256,7 @@ fn read_image_url(
     }
 }
 
-/// Applies the server's rules: http(s), a host, a valid port and no credentials.
+/// Applies the server's URL checks: http(s), a host, a valid port and no credentials.
 fn parse_image_url(text: &str) -> Result<String, String> {
     let uri = text.replace(|c: char| !c.is_ascii_graphic(), "_").parse::<http::Uri>().unwrap_or_default();
     let is_plain_host = uri.authority().is_some_and(|authority| {

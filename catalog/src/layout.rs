@@ -1,4 +1,4 @@
-//! The supported layouts and their headers.
+//! The supported file layouts (plain, Shopify, WooCommerce and Vendure) and their column headers.
 
 use std::collections::HashSet;
 
@@ -34,10 +34,12 @@ impl Layout {
     }
 }
 
-/// Fields with their normalized headers. If a file has several headers of one field, the earliest in the list is used.
+/// Pairs of a field and the normalized headers accepted for it. If a file has several of a field's headers,
+/// the one listed first is used.
 type Aliases = &'static [(&'static str, &'static [&'static str])];
 
-/// Valid in every layout, so that a merchant can add columns such as `opens_at` to an export.
+/// Aliases that are valid in every layout, so that a merchant can add columns such as `opens_at` to a shop's
+/// export.
 const SHARED: Aliases = &[
     ("sku", &["variantsku", "sku", "productsku", "itemnumber", "articlenumber"]),
     ("name", &["name", "title", "productname"]),
@@ -92,12 +94,13 @@ const WOOCOMMERCE: Aliases = &[
 const VENDURE: Aliases =
     &[("group", &["slug"]), ("options", &["optionvalues"]), ("variant_image", &["variantassets"])];
 
-/// Drops case, spaces and punctuation.
+/// Lowercases `header` and removes spaces and punctuation.
 pub(crate) fn normalize(header: &str) -> String {
     header.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
-/// Splits off a unit or language: `Price (EUR)`, `Price €`, `name:en`.
+/// Splits a header into its name and its unit or language suffix, as in `Price (EUR)`, `Price €` or
+/// `name:en`.
 pub(crate) fn split_suffix(header: &str) -> (&str, &str) {
     let currency =
         || header.rsplit_once([' ', '_']).filter(|(_, last)| crate::money::currency_of(last).is_some());

@@ -39,7 +39,8 @@ const CELLS_MAX: usize = 10_000_000;
 /// Maximum size of a file after decompressing it, resolving XLSX shared strings or copying text to variants.
 const EXPANDED_BYTES_MAX: usize = 512 << 20;
 
-/// What a file's stock column means for products that already exist.
+/// How a file's stock column is interpreted for products that already exist. Held units are reserved but not
+/// yet sold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StockMeaning {
     /// Available + held + sold.
@@ -59,7 +60,7 @@ pub struct Options {
     pub stock: Option<u64>,
     /// The default opening time of new products.
     pub opens_at: Option<Timestamp>,
-    /// The zone of times without a UTC offset.
+    /// The time zone for times without a UTC offset.
     pub timezone: Option<TimeZone>,
     /// The meaning of the stock column for existing products. `None` leaves their stock unchanged.
     pub stock_is: Option<StockMeaning>,
@@ -81,7 +82,7 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Parses CSV, XLSX or JSON Lines. Invalid rows are not an error: the plan's report lists them.
+    /// Parses CSV, XLSX or JSON Lines. Invalid rows do not fail the parse; the plan's report lists them.
     pub fn parse(bytes: &[u8], mut options: Options, now: Timestamp) -> Result<Catalog, Error> {
         options.currency =
             options.currency.as_deref().map(money::parse_currency).transpose().map_err(Error::Option)?;

@@ -4,7 +4,8 @@
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Separator {
     Unknown,
-    /// Used by all unambiguous prices in the file. Consulted only for ambiguous numbers such as `1,299`.
+    /// The separator that all unambiguous prices in the file use. Consulted only for ambiguous numbers such
+    /// as `1,299`.
     Inferred(char),
     /// Given by the user or by the cell's type.
     Fixed(char),
@@ -54,7 +55,8 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: Separator) -> Result
     format!("0{whole}{fraction:0<decimals$}").parse().map_err(|_| format!("{text:?} is too large"))
 }
 
-/// The decimal separator that all unambiguous `numbers` agree on.
+/// Infers the decimal separator from the unambiguous `numbers`. It is unknown if there are none or they
+/// disagree.
 pub(crate) fn infer<'a>(numbers: impl Iterator<Item = &'a str>) -> Separator {
     let mut marks = numbers.filter(|text| ambiguous_mark(text).is_none()).filter_map(decimal_mark);
     match marks.next() {
@@ -63,7 +65,8 @@ pub(crate) fn infer<'a>(numbers: impl Iterator<Item = &'a str>) -> Separator {
     }
 }
 
-/// Returns the last point or comma, unless that character occurs more than once.
+/// Returns the last point or comma, or `None` if that character occurs more than once and so must separate
+/// thousands.
 fn decimal_mark(text: &str) -> Option<char> {
     text.chars().rfind(|c| matches!(c, '.' | ',')).filter(|&mark| text.matches(mark).count() == 1)
 }

@@ -1,4 +1,5 @@
-//! Matches items with existing products, and rejects in advance the rows that the server would reject.
+//! Plans an import: matches the items parsed from a file with existing products, and rejects in advance the
+//! rows that the server would reject.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -29,7 +30,7 @@ pub struct Cluster<'a> {
 pub struct ChargeLimits {
     pub min: u64,
     pub max: u64,
-    /// Every amount is a multiple of this.
+    /// An amount must be a multiple of this.
     pub step: u64,
 }
 
@@ -75,7 +76,7 @@ impl Catalog {
 struct Planner<'a> {
     cluster: Cluster<'a>,
     options: &'a Options,
-    /// In the API's time format, which sorts chronologically.
+    /// The current time in the API's format, which sorts chronologically.
     now: String,
     by_id: HashMap<&'a str, &'a Product>,
     by_sku: HashMap<Cow<'a, str>, Vec<&'a Product>>,
@@ -370,7 +371,7 @@ impl<'a> Planner<'a> {
             && product["closes_at"].as_str().is_none_or(|time| time > now)
     }
 
-    /// The server's checks that involve several fields; see `gateway/src/price_limits.rs`.
+    /// Repeats the server's checks that involve several fields; see `gateway/src/price_limits.rs`.
     fn validate(&self, product: &Value) -> Result<(), FieldError> {
         if let (Some(opens), Some(closes)) = (product["opens_at"].as_str(), product["closes_at"].as_str())
             && closes <= opens

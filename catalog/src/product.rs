@@ -45,7 +45,7 @@ impl fmt::Display for Price {
     }
 }
 
-/// A product's units: `total = available + held + sold`.
+/// A product's unit counts: `total = available + held + sold`. Held units are reserved but not yet sold.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Stock {
     pub total: u64,

@@ -12,7 +12,7 @@ use crate::{Error, Layout, Options, Report};
 #[derive(Default)]
 pub(crate) struct Columns<'a> {
     pub(crate) headers: BTreeMap<&'static str, &'a Cell>,
-    /// Metadata keys by column.
+    /// The `KEY` of each `metadata.KEY` column, by column index.
     metadata: BTreeMap<usize, &'a str>,
 }
 
@@ -110,7 +110,7 @@ pub(crate) struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    /// The row that describes this variant's article, or this row if there is none.
+    /// Returns the record of this variant's article (parent product), or this record if it has none.
     pub(crate) fn article(&self) -> Record<'a> {
         Record { row: self.article.unwrap_or(self.row), ..*self }
     }

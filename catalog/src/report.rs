@@ -27,7 +27,7 @@ pub enum Error {
     /// The file is damaged or has an unsupported format.
     #[error("{0}")]
     Unreadable(String),
-    /// An option is invalid or missing.
+    /// An import option is invalid or missing.
     #[error("{0}")]
     Option(String),
 }
@@ -109,7 +109,7 @@ pub enum Action {
     Update {
         /// Old and new values, for display.
         changes: Vec<Change>,
-        /// The revision the plan was validated against, for `If-Match`.
+        /// The product revision that the plan was validated against, sent as `If-Match`.
         revision: u64,
         /// The body of a `PATCH`.
         patch: Option<Value>,

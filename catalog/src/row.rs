@@ -3,7 +3,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CellKind {
     Text,
-    /// A typed number, whose decimal separator is always a point.
+    /// A cell that the file stores as a number. Its decimal separator is always a point.
     Number,
     /// JSON `null`.
     Null,

@@ -37,7 +37,8 @@ pub(crate) fn read(
     link_articles(&mut records);
     check_inherited_size(&records)?;
 
-    // Include invalid rows, so that fixing one later cannot change which product a SKU refers to.
+    // Count the SKUs of invalid rows too, so that fixing such a row later cannot change which product a SKU
+    // refers to.
     let mut rows_by_sku: HashMap<&str, Vec<usize>> = HashMap::new();
     for record in records.iter().filter(|record| !is_parent(record)) {
         if let Some(sku) = record.text("sku") {
@@ -112,7 +113,7 @@ fn link_articles(records: &mut [Record<'_>]) {
     }
 }
 
-/// Reads a row. `None` if it is not a product.
+/// Parses a row into an item, or returns `None` if the row is not a product.
 fn read_item(record: &Record<'_>, now: Timestamp, report: &mut Report) -> Result<Option<Item>, FieldError> {
     match record.layout {
         Layout::Plain => read_plain(record).map(Some),

@@ -1,4 +1,4 @@
-//! Tests from a file's bytes to its plan.
+//! End-to-end catalog tests, which parse a file and check its import plan, and their helpers.
 
 mod files;
 mod planning;
@@ -45,7 +45,8 @@ fn assert_invalid(plan: &Value, row: usize, column: &str, fragment: &str) {
     assert!(issue["message"].to_string().contains(fragment), "{issue}");
 }
 
-/// An XLSX file whose worksheets `S0`, `S1`, ... have these rows. Style 1 is a date.
+/// Builds an XLSX file with one worksheet (`S0`, `S1`, ...) per entry of `sheets`, which is the XML of its
+/// rows. Cell style 1 is a date.
 pub(crate) fn workbook(sheets: &[&str]) -> Vec<u8> {
     const RELATIONS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
     let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));

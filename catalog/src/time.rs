@@ -59,7 +59,7 @@ pub fn parse(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, Error> {
 }
 
 fn parse_local(text: &str) -> Result<DateTime, Error> {
-    // jiff would ignore a zone in brackets.
+    // jiff would silently ignore a time zone in brackets, such as `[Asia/Tokyo]`.
     if !text.contains('[')
         && let Ok(iso) = text.parse()
     {
@@ -70,7 +70,7 @@ fn parse_local(text: &str) -> Result<DateTime, Error> {
         .iter()
         .flat_map(|date| TIME_FORMATS.map(|time| format!("{date}{time}")))
         .filter_map(|format| strtime::parse(format, &normalized).ok()?.to_datetime().ok())
-        // `%Y` also matches two digits, which could be a day.
+        // `%Y` also matches two digits. Reject such years, because the digits could be the day.
         .filter(|time| time.year() >= 1000);
     let first = candidates.next().ok_or_else(|| Error::Invalid(text.to_owned()))?;
     if candidates.any(|other| other != first) { Err(Error::DayOrMonth(text.to_owned())) } else { Ok(first) }

@@ -1,4 +1,4 @@
-//! CSV with any common separator.
+//! Reads CSV separated by commas, semicolons, tabs or pipes.
 
 use super::{Builder, HEADER_SEARCH_ROWS};
 use crate::Error;

@@ -1,4 +1,4 @@
-//! JSON Lines, or one JSON array of objects. Keys become columns.
+//! Reads JSON Lines, or one JSON array of objects. Keys become columns.
 
 use std::collections::HashMap;
 

@@ -12,12 +12,13 @@ use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use crate::row::{Cell, CellKind, Row, Sheet};
 use crate::{CELLS_MAX, EXPANDED_BYTES_MAX, Error, FILE_BYTES_MAX, Options, ROWS_MAX, Report, layout, text};
 
-/// Excel's limit.
+/// Excel's column limit.
 const COLUMNS_MAX: usize = 16_384;
 /// How many non-blank rows are searched for the header.
 const HEADER_SEARCH_ROWS: usize = 100;
 
-/// Detects the format from the content, because uploads and pipes have no reliable file name.
+/// Decodes a file. The format is detected from the content, because uploads and pipes have no reliable file
+/// name.
 pub(crate) fn read(bytes: &[u8], options: &Options, report: &mut Report) -> Result<Sheet, Error> {
     if bytes.len() > FILE_BYTES_MAX {
         return Err(Error::TooLarge);
@@ -43,7 +44,7 @@ pub(crate) fn read(bytes: &[u8], options: &Options, report: &mut Report) -> Resu
     }
 }
 
-/// Whitespace, and the invisible characters that pasting or concatenating files leaves behind.
+/// Returns whether `c` is whitespace or an invisible character left behind by pasting or concatenating files.
 fn is_padding(c: char) -> bool {
     c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}' | '\u{1a}')
 }

@@ -1,4 +1,4 @@
-//! Excel workbooks.
+//! Reads Excel (XLSX) workbooks.
 
 use std::fmt::Display;
 use std::io::{self, Cursor, Read};
@@ -47,7 +47,8 @@ pub(super) fn read(bytes: &[u8], wanted: Option<&str>) -> Result<Sheet, Error> {
     selected.map(|(_, sheet)| sheet).ok_or(Error::NoHeader)
 }
 
-/// Measures the size by decompressing every entry, because the sizes that an archive declares can be false.
+/// Fails if the decompressed entries exceed `budget` bytes. Decompresses each one, because the sizes that an
+/// archive declares can be false.
 fn check_size(bytes: &[u8], mut budget: u64) -> Result<(), Error> {
     let mut archive = zip::ZipArchive::new(Cursor::new(bytes)).map_err(unreadable)?;
     for index in 0..archive.len() {
@@ -62,7 +63,8 @@ fn convert(value: DataRef<'_>) -> (CellKind, String) {
     match value {
         DataRef::Empty => (CellKind::Text, String::new()),
         DataRef::Int(number) => (CellKind::Number, number.to_string()),
-        // Excel keeps 15 significant digits. Longer integers have lost digits; in fractions, the rest is rounding noise.
+        // Excel keeps 15 significant digits. Print larger numbers in scientific notation, because they have
+        // lost digits, and round the rest to 15.
         DataRef::Float(number) if number >= 1e15 => {
             (CellKind::Number, format!("{number:.5E}").replace('E', "E+"))
         }
@@ -74,7 +76,7 @@ fn convert(value: DataRef<'_>) -> (CellKind, String) {
         DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => {
             (CellKind::Text, text)
         }
-        // Times are counted in days, and Excel's calendar ends with the year 9999.
+        // Excel stores times as days. A value outside its calendar (1900 to 9999) is treated as a duration.
         DataRef::DateTime(time) if time.is_duration() || !(1.0..2_958_466.0).contains(&time.as_f64()) => {
             (CellKind::Text, format!("{:.0}s", time.as_f64() * 86_400.0))
         }

@@ -1,4 +1,4 @@
-//! Enforces challenges on the reservation requests that require one.
+//! Enforces anti-bot challenges (a proof of work or a CAPTCHA) on the reservation requests that require one.
 
 use std::sync::Arc;
 
@@ -129,7 +129,8 @@ impl Challenger {
 pub struct ChallengeConfig {
     /// Rate of reservation requests above which a buyer or client address is challenged.
     pub suspicious_rate: Option<Rate>,
-    /// Products that always require a challenge. A group name matches all products of the group.
+    /// Ids of the products that always require a challenge. A group (the part of an id before the first dot)
+    /// matches all of its products.
     pub always_required: Vec<String>,
     /// External CAPTCHA service to use instead of the proof of work.
     pub verifier: Option<Arc<dyn CaptchaVerifier>>,

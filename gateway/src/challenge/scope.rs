@@ -1,4 +1,4 @@
-//! The reservation request that a challenge is bound to.
+//! The reservation request that an anti-bot challenge is bound to.
 
 use engine::{BuyerId, ProductId};
 use sha2::{Digest, Sha256};

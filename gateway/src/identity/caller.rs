@@ -21,7 +21,7 @@ pub(crate) struct Authenticator {
     tokens: Tokens,
 }
 
-/// Caller authenticated by an API token.
+/// Caller authenticated by an API token of any role.
 #[derive(Clone, Debug)]
 pub(crate) struct Operator {
     pub(crate) role: Role,
@@ -41,7 +41,7 @@ impl Operator {
 pub(crate) struct Reader {
     /// Buyer to whose records the read is restricted; `None` allows all records.
     pub(crate) buyer: Option<BuyerId>,
-    /// Whether the caller gets the buyer's own view or a third party's.
+    /// Selects how reservations are rendered: for their buyer or for a third party.
     pub(crate) audience: Audience,
 }
 
@@ -60,7 +60,8 @@ impl Authenticator {
         &self.buyer_auth
     }
 
-    /// Returns the buyer that a request is for: the caller, or the buyer that a service acts for.
+    /// Returns the buyer that a request is for: the caller, or the buyer named in `Buyer-Id` by a caller with
+    /// a service token.
     pub(crate) fn authorize_buyer(&self, headers: &HeaderMap) -> Result<BuyerId, Problem> {
         let caller = self.caller(headers)?;
         match (caller.role, caller.buyer) {

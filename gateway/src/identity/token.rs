@@ -7,7 +7,6 @@ use axum::http::header::AUTHORIZATION;
 use siphasher::sip128::SipHasher24;
 use subtle::ConstantTimeEq;
 
-/// Maximum token length.
 const BYTES_MAX: usize = 256;
 
 /// Permission level of an API token. Each role includes the permissions of the previous one.
@@ -98,8 +97,8 @@ impl Tokens {
     }
 
     /// Hashes a token under a random per-process key. An attacker cannot construct a collision, and the time
-    /// to compare hashes reveals nothing about the tokens. This runs on every request, and comparing the
-    /// tokens themselves, padded to hide their length, takes several times as long.
+    /// to compare hashes reveals nothing about the tokens. Comparing the tokens themselves, padded to hide
+    /// their length, would be several times slower, and this runs on every request.
     fn hash(&self, token: &[u8]) -> [u8; 16] {
         SipHasher24::new_with_key(&self.hash_key).hash(token).as_bytes()
     }

@@ -112,8 +112,8 @@ impl PeriodicTimer {
 mod tests {
     use super::*;
 
-    /// Simulated server: requests served per millisecond, concurrency limit, and number of rejections that
-    /// cost as much as one served request.
+    /// The simulated server's throughput and concurrency limit. It can reject `REJECTIONS_PER_REQUEST_COST`
+    /// requests for the cost of serving one.
     const SERVED_PER_MS: usize = 25;
     const IN_FLIGHT_MAX: usize = 3_000;
     const REJECTIONS_PER_REQUEST_COST: usize = 3;

@@ -17,7 +17,7 @@ use super::table::{HashedKey, KeyHasher, RateTable};
 use crate::problem::{Code, Problem, ProblemExtension};
 
 /// One token bucket per key, all with the same rate. Taking a token costs a hash, a clock read and one table
-/// row access.
+/// lookup.
 pub(super) struct TokenBuckets<C: Clock<Instant = Nanos> = Uptime> {
     limiter: RateLimiter<HashedKey, RateTable, C, StateInformationMiddleware>,
     hasher: KeyHasher,

@@ -1,4 +1,5 @@
-//! Memory and CPU cost of the limits. Memory is asserted. Timings are only meaningful in a release build:
+//! Tests of the rate limiter's memory and CPU cost. Memory is asserted. Timings are only meaningful in a
+//! release build:
 //! `cargo test --release -p gateway --lib limits::cost -- --ignored --nocapture`.
 
 use std::hint::black_box;

@@ -71,7 +71,7 @@ pub(crate) struct Limiter {
     global: Option<TokenBuckets>,
     global_backoff: AdaptiveBackoff,
     connections: PerClientLimit,
-    /// Rate of connections that closed without a request.
+    /// Tracks how often each client closes a connection without sending a request.
     unused_connections: Option<SuspicionTracker>,
     connections_refused: Counter,
     streams: PerClientLimit,
@@ -174,7 +174,8 @@ impl Limiter {
             _ => None,
         };
         if let Some(global) = self.global.as_ref().filter(|_| role != Some(Role::Admin)) {
-            // The bucket's own delay would make all rejected clients retry at the same moment.
+            // Use the jittered backoff: with only the bucket's delay, all rejected clients would retry at the
+            // same moment.
             global.take(&()).map_err(|problem| problem.retry_after_at_least(self.global_backoff.reject()))?;
             self.global_backoff.record_served();
         }
@@ -208,7 +209,8 @@ impl Limiter {
         self.per_buyer.as_ref().map(|buckets| buckets.take(buyer)).transpose()
     }
 
-    /// Records a reservation request and returns the higher of the buyer's and the client's suspicion levels.
+    /// Records a reservation request and returns the higher of the buyer's and the client's suspicion levels,
+    /// which measure how far each exceeds `suspicious_rate`.
     pub(crate) fn record_attempt(&self, buyer: Option<&BuyerId>, client: Option<IpAddr>) -> u32 {
         let Some(suspicion) = &self.suspicion else { return 0 };
         let buyer_level = buyer.map_or(0, |buyer| suspicion.record(buyer));

@@ -44,7 +44,8 @@ impl Drop for ShardPermit<'_> {
 }
 
 impl LoadShedder {
-    /// Creates a shedder. `target` must be well above the commit latency, which requests incur at any load.
+    /// Creates a shedder. The `target` queue delay must be well above the Raft commit latency, which requests
+    /// incur at any load.
     pub(super) fn new(shards: u16, target: Duration) -> LoadShedder {
         LoadShedder { target, shards: (0..shards.max(1)).map(|_| ShardLimit::new()).collect() }
     }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 const IPV6_PREFIX_MASK: u128 = !(u64::MAX as u128);
 
 /// Returns the address under which a client is limited: its IPv4 address or its IPv6 /64, the smallest
-/// network assigned to a subscriber.
+/// network that an ISP assigns to a customer.
 pub(super) fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & IPV6_PREFIX_MASK).into(),

@@ -1,4 +1,5 @@
-//! Tracks how far a buyer or client exceeds a normal rate.
+//! Tracks how far a buyer or client exceeds a normal rate. The result is its suspicion level, which is 0
+//! within that rate.
 
 use std::hash::Hash;
 use std::time::{Duration, Instant};

@@ -7,20 +7,21 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use governor::nanos::Nanos;
 use governor::state::StateStore;
 
-/// Ten tags, their timestamps and the lock fill two cache lines, which the CPU fetches together.
+/// Ten slots (a key tag and a time each) and the row's lock fill two cache lines, which the CPU fetches
+/// together.
 const SLOTS_PER_ROW: usize = 10;
 /// A chunk is 64 KiB and is allocated on first use, which takes a few microseconds.
 const ROWS_PER_CHUNK: usize = 512;
 const CHUNKS: usize = 256;
 
-/// Set-associative map from a key to the time at which its bucket is full again.
+/// Set-associative map from a key to the time at which its token bucket is full again.
 ///
 /// A past time is equivalent to no entry, so the table needs no sweeping: a new key evicts the entry with the
 /// earliest time in its row. The heaviest users are therefore kept longest, however many other keys arrive.
 /// The table holds 1.3 million entries in 16 MiB.
 ///
 /// Keys are distinguished by 49 bits of a keyed hash. With a million entries, the chance that a new key
-/// shares a bucket is one in hundreds of millions, and an attacker cannot search for a collision.
+/// shares another's bucket is one in hundreds of millions, and an attacker cannot search for a collision.
 pub(crate) struct RateTable(Box<[OnceLock<Box<[Row]>>]>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -42,7 +43,7 @@ struct Row(Mutex<Slots>);
 
 #[derive(Clone, Copy, Default)]
 struct Slots {
-    /// Low 32 bits of each key.
+    /// Low 32 bits of each key's hash.
     tags: [u32; SLOTS_PER_ROW],
     /// Nanoseconds on the caller's clock; 0 for an unused slot.
     times: [u64; SLOTS_PER_ROW],

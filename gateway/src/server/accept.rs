@@ -22,7 +22,7 @@ use crate::problem::Problem;
 /// close.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Delay before restarting the stream publisher after a panic.
+/// Delay before restarting the task that publishes server-sent events, after it panics.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// Result of a graceful shutdown.
@@ -153,8 +153,8 @@ fn spawn(tasks: &mut JoinSet<()>, worker: Option<&Handle>, task: impl Future<Out
     };
 }
 
-/// Writes `problem` to a refused connection, best effort: the connection closes immediately. Skipped with
-/// TLS, where the client could not read plaintext.
+/// Writes `problem` to a refused connection without waiting, so the write may fail. Does nothing with TLS,
+/// because the client could not read a plaintext response.
 fn refuse(app: &App, stream: &TcpStream, problem: &Problem) {
     if app.connection_config().tls.is_none()
         && let Err(error) = stream.try_write(problem.to_http1_response().as_bytes())

@@ -91,7 +91,8 @@ impl Connection {
         };
         match handshake {
             Ok(stream) if is_http2(&stream) => self.serve_http2(stream).await,
-            // With TLS, a stream's client is detected as disconnected only after two more heartbeats.
+            // `DisconnectDetector` does not work with TLS, so a client that leaves an SSE stream is only
+            // noticed after two more heartbeats.
             Ok(stream) => self.serve_http1(TokioIo::new(stream), &StreamingFlag::default()).await,
             Err(error) => {
                 self.app.metrics().record_handshake_failure(error.reason());
@@ -100,7 +101,7 @@ impl Connection {
         }
     }
 
-    /// Serves HTTP/1.1. Sets `streaming` while the response is a stream.
+    /// Serves HTTP/1.1. Sets `streaming` while the response is an SSE stream.
     async fn serve_http1(&self, io: impl Read + Write + Unpin + 'static, streaming: &StreamingFlag) {
         let service = service_fn(|request: Request<Incoming>| {
             self.has_request.store(true, Ordering::Relaxed);
@@ -166,8 +167,8 @@ impl Connection {
         }
     }
 
-    /// Counts a request timeout. First requests are counted separately, because never sending one is how
-    /// attackers hold connections open.
+    /// Counts a timeout while waiting for a request. A connection's first request is counted separately,
+    /// because attackers hold connections open by never sending one.
     fn record_request_timeout(&self) {
         let phase = if self.has_request.load(Ordering::Relaxed) { "next_request" } else { "first_request" };
         self.app.metrics().record_slow_client(phase);
@@ -224,7 +225,6 @@ fn timeout_phase(error: &hyper::Error) -> Option<TimeoutPhase> {
     (error.is_timeout() || is_send_timeout).then_some(TimeoutPhase::Response)
 }
 
-/// Waits for `stop` plus the grace period for a first request.
 async fn shutdown_grace(stop: &CancellationToken) {
     stop.cancelled().await;
     tokio::time::sleep(FIRST_REQUEST_GRACE).await;

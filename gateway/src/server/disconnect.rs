@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// Shared flag that is set while a connection sends a stream.
+/// Shared flag that is set while a connection sends an SSE stream.
 #[derive(Clone, Default)]
 pub(super) struct StreamingFlag(Arc<AtomicBool>);
 
@@ -19,11 +19,11 @@ impl StreamingFlag {
     }
 }
 
-/// Socket that treats EOF as a disconnect while an event stream is being sent.
+/// Socket that treats EOF as a disconnect while an SSE stream is being sent.
 ///
 /// A client may half-close after its request and still read the response, so EOF is normally ignored. But EOF
 /// is also how a browser closes a stream, and hyper would only notice on its second write after that. An idle
-/// stream would keep its slot for up to 30 seconds.
+/// stream would then count toward the limit of open streams for up to 30 seconds (two heartbeats).
 pub(super) struct DisconnectDetector {
     stream: TcpStream,
     streaming: StreamingFlag,

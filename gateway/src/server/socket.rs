@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 
-/// `TCP_NOTSENT_LOWAT` in bytes. With the default of megabytes, a slow stream client would receive a backlog
-/// of stale events instead of the latest one.
+/// `TCP_NOTSENT_LOWAT` in bytes. With the default of megabytes, a slow SSE client would receive a backlog of
+/// stale events instead of the latest one.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 4 << 10;
 

@@ -24,8 +24,8 @@ type Epoch = Arc<()>;
 struct Tracked<T>(T, Epoch);
 
 impl UnreadResponses {
-    /// Tracks `response` until it is fully sent. Streams are not tracked, because they stay open
-    /// indefinitely.
+    /// Tracks `response` until it is fully sent. SSE streams, which have no known length, are not tracked,
+    /// because they stay open indefinitely.
     pub(super) fn track(&self, response: Response) -> Response {
         if response.body().size_hint().exact().is_none_or(|length| length == 0) {
             return response;

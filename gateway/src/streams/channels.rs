@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
-/// Map of watch channels, each holding the latest `V` for a `K`. Holds `None` once closed.
+/// Map of watch channels, each holding the latest `V` for a `K`. The mutex holds `None` once the map is
+/// closed.
 pub(super) struct WatchMap<K, V>(Arc<Mutex<Option<Senders<K, V>>>>);
 
 type Senders<K, V> = HashMap<K, watch::Sender<V>>;
@@ -60,7 +61,7 @@ impl<K: Clone + Eq + Hash, V> WatchMap<K, V> {
         updates.into_iter().for_each(|(sender, value)| drop(sender.send_replace(value)));
     }
 
-    /// Publishes `value` to the channels of `keys`.
+    /// Publishes the result of `value` to the channels of `keys`.
     pub(super) fn publish_to(&self, keys: &[K], value: impl Fn() -> V) {
         let channels = self.lock();
         let Some(channels) = &*channels else { return };

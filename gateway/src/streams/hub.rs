@@ -1,4 +1,5 @@
-//! The slots and channels of all streams.
+//! State shared by all server-sent event streams: the limit on open streams, and the channels that carry
+//! their updates.
 
 use engine::{ProductId, ReservationId, Stock};
 use tokio::sync::Mutex;
@@ -11,13 +12,13 @@ use crate::limits::{AdaptiveBackoff, ClientPermit};
 use crate::port::SubmitError;
 use crate::problem::{Code, Problem};
 
-/// Shared state of all streams of a gateway.
+/// Stream state of one gateway.
 pub(crate) struct StreamHub {
     pub(super) stocks: WatchMap<ProductId, EncodedStock>,
     pub(super) reservations: WatchMap<ReservationId, ()>,
     pub(super) slots: StreamSlots,
     backoff: AdaptiveBackoff,
-    /// Held by the active publisher. Each listener starts one, but only one needs to run.
+    /// Held by the active publisher task. Each listener starts such a task, but only one needs to run.
     pub(super) publisher_lock: Mutex<()>,
 }
 

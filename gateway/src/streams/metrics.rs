@@ -1,4 +1,4 @@
-//! Stream metrics.
+//! Metrics of server-sent event streams.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;

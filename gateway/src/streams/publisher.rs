@@ -1,4 +1,5 @@
-//! The task that publishes changes to the channels.
+//! The task that publishes stock and reservation changes to the channels behind the server-sent event
+//! streams.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::port::{Sale, StateChanges};
 /// Minimum time between publishes, which limits a stream to ten updates per second.
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Stream operations that the server drives.
+/// Interface through which the HTTP server runs the publisher and closes the streams.
 pub(crate) trait StreamPublisher: Send + Sync {
     /// Returns a future that publishes changes until it is dropped.
     fn run(&self) -> BoxFuture<'static, ()>;

@@ -1,4 +1,4 @@
-//! Stream source that rereads a reservation whenever it may have changed.
+//! Source of server-sent events for one reservation. It rereads the reservation whenever it may have changed.
 
 use std::time::{Duration, Instant};
 
@@ -20,8 +20,8 @@ use crate::view::ReservationJson;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Source of reservation updates. Local change notifications are only hints; the state is always read from
-/// the shard leader. The stream therefore never goes back in time, even if this node was lagging when it
-/// opened.
+/// the shard leader. The stream therefore never sends an older state after a newer one, even if this node's
+/// replica lags.
 pub(crate) struct ReservationSource<P> {
     context: Context<P>,
     hints: Subscription<ReservationId, ()>,

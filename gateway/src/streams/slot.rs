@@ -1,4 +1,4 @@
-//! Limit on the number of open streams.
+//! Limit on the number of open server-sent event streams. Each open stream holds one slot.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Stream source for a product's stock. Each event is encoded once for all subscribers.
+//! Source of server-sent events for a product's stock. Each event is encoded once for all subscribers.
 
 use bytes::Bytes;
 use engine::{ProductId, Stock};

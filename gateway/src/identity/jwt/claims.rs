@@ -1,4 +1,5 @@
-//! JWT claims and the requirements on them.
+//! JWT claims and their validation. Times use [`LogTime`] only as milliseconds since the Unix epoch; they do
+//! not come from the Raft log.
 
 use std::time::Duration;
 
@@ -21,8 +22,8 @@ pub struct ClaimsPolicy {
 }
 
 impl ClaimsPolicy {
-    /// Builds the `jsonwebtoken` validation for `algorithm`. It excludes the time checks, which run on every
-    /// request (also for cached tokens) against this node's clock.
+    /// Builds the `jsonwebtoken` validation for `algorithm`. It omits the `exp` and `nbf` checks:
+    /// `validate_at` runs those on every request, including those with a cached token.
     pub(super) fn validation(&self, algorithm: Algorithm) -> Validation {
         let mut validation = Validation::new(algorithm);
         (validation.validate_exp, validation.validate_nbf) = (false, false);

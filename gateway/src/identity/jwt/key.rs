@@ -1,4 +1,4 @@
-//! A verification key, bound to a single algorithm.
+//! A JWT verification key, bound to a single algorithm.
 
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyAlgorithm, KeyOperations, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
@@ -57,15 +57,16 @@ impl VerificationKey {
         Ok(VerificationKey { id: None, algorithm: Algorithm::HS256, decoding })
     }
 
-    /// Parses a key from a PEM file. `number` is its 1-based position, for error messages.
+    /// Parses the DER content of a PEM public key. `position` is its 1-based index in the file, for error
+    /// messages.
     pub(super) fn from_spki(der: &[u8], number: usize) -> Result<VerificationKey, KeyError> {
         let malformed = || KeyError::Malformed(format!("number {number}"));
         let (algorithm, decoding) = spki::parse(der).ok_or_else(malformed)?;
         VerificationKey { id: None, algorithm, decoding }.validated().ok_or_else(malformed)
     }
 
-    /// Parses a key from a JWKS. `number` is its 1-based position, for error messages. Returns `None` for a
-    /// key with another use or algorithm, which must be ignored (RFC 7517, section 5).
+    /// Parses a key from a JWKS. `position` is its 1-based index in the set, for error messages. Returns
+    /// `None` for a key with another use or algorithm, which must be ignored (RFC 7517, section 5).
     pub(super) fn from_jwk(jwk: &Jwk, number: usize) -> Result<Option<VerificationKey>, KeyError> {
         let Some(algorithm) = algorithm_of(jwk) else { return Ok(None) };
         let id = jwk.common.key_id.clone();

@@ -1,4 +1,4 @@
-//! Key file that is reloaded when its content changes.
+//! File of JWT verification keys that is reloaded when its content changes.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, Read};
@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use super::key::KeyError;
 use super::keys::KeySet;
 
-/// Maximum size of the file.
 const BYTES_MAX: u64 = 1 << 20;
 
 /// A JWKS or PEM file and a fingerprint of its last content.

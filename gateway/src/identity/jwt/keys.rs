@@ -1,4 +1,4 @@
-//! The set of verification keys, and key selection for a token.
+//! The set of JWT verification keys, and key selection for a token.
 
 use jsonwebtoken::jwk::JwkSet;
 use jsonwebtoken::{Algorithm, Header};

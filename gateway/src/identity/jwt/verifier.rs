@@ -41,8 +41,8 @@ impl JwtVerifier {
 
     /// Verifies `token` at `now` and returns its buyer.
     ///
-    /// A cached token costs one hash. Any other token costs a signature check, and an ES256 check costs more
-    /// than all other work to refuse a reservation request (`benches/tokens.rs`).
+    /// A cached token costs one hash. Any other token costs a signature check, which for ES256 is more
+    /// expensive than all the other work of refusing a reservation request (`gateway/benches/tokens.rs`).
     ///
     /// # Errors
     /// Returns a [`JwtError`] whose message is suitable for the client.
