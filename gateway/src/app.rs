@@ -110,7 +110,8 @@ impl App {
         self.respond_checked(Ok(()), peer, request)
     }
 
-    /// Like [`App::respond`], but responds with the error in `head_check`, if there is one.
+    /// Like [`App::respond`], but responds with the error in `head_check` (the caller's validation of the
+    /// request head), if there is one.
     ///
     /// Not an `async fn`, whose future would hold two copies of the request. For the same reason it avoids an
     /// `async` block that awaits a future created outside the block. Every reservation request creates this
@@ -157,8 +158,8 @@ impl App {
         async move {
             let path = request.uri().path();
             let admitted = match self.0.limiter.as_ref().filter(|_| !is_probe(path)) {
-                // Probes and the admin listener. Both count as trusted: probes are never traced, and only
-                // operators use that listener.
+                // A monitoring endpoint or the admin listener. Trusted callers may request tracing, which is
+                // safe here: monitoring is never traced, and only operators use that listener.
                 None => Ok(Admitted { is_trusted: true, ..Admitted::default() }),
                 Some(limiter) if is_provider_webhook(path) => {
                     Ok(limiter.admit_webhook(peer, request.headers()))
@@ -215,7 +216,8 @@ impl App {
     }
 
     /// Acquires an in-flight slot. Probes and metrics always get one, because they are needed to diagnose
-    /// overload. Provider webhooks have a separate limit, so slow senders cannot use up buyers' slots.
+    /// overload. Payment provider webhooks have a separate limit, so slow senders cannot use up buyers'
+    /// slots.
     fn acquire_slot(&self, request: &Request) -> Option<InFlightSlot> {
         let path = request.uri().path();
         if is_provider_webhook(path) {
@@ -259,7 +261,7 @@ fn is_probe(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz" | "/metrics")
 }
 
-/// Returns whether `path` receives the provider's webhooks, which are signed and come from only a few
+/// Returns whether `path` receives the payment provider's webhooks, which are signed and come from only a few
 /// addresses.
 fn is_provider_webhook(path: &str) -> bool {
     path == routes::PROVIDER_WEBHOOK_PATH

@@ -23,7 +23,6 @@ pub struct Backend<S, L, O, P> {
     pub sale: Arc<S>,
     /// Reservation and order lists.
     pub lists: Arc<L>,
-    /// Cluster administration.
     pub operations: Arc<O>,
     /// The payment provider.
     pub payments: Arc<P>,

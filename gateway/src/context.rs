@@ -44,7 +44,7 @@ pub(crate) struct Shared<P> {
     pub(crate) ticket_keys: TicketKeys,
     pub(crate) request_deadline: Duration,
     pub(crate) body_bytes_max: usize,
-    /// Limits concurrent provider webhooks, whose bodies are large and are read before the sender is
+    /// Limits concurrent payment provider webhooks, whose bodies are large and are read before the sender is
     /// authenticated.
     pub(crate) webhook_permits: Semaphore,
 }
@@ -110,7 +110,7 @@ impl<P: Ports> Context<P> {
         scope: Option<IdempotencyScope>,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-        // The deadline was set to the arrival time plus `request_deadline`.
+        // The deadline was set to the arrival time plus `request_timeout`.
         let arrived_at = deadline.checked_sub(self.request_deadline).unwrap_or(deadline);
         let submission = Submission { shard, command, scope, arrived_at, deadline };
         with_deadline(deadline, self.ports.sale().submit(submission)).then(async move |result| match result {

@@ -1,8 +1,8 @@
 //! The HTTP API of flashsale: routing, authentication, error responses and metrics, built on axum.
 //!
 //! A [`Gateway`] connects the routes to the backend traits in [`port`]. Its [`App`] handles requests, and
-//! [`serve`] runs an app on a listener. The gateway does not allocate stock; the engine does, behind
-//! [`port::Sale`].
+//! [`serve`] runs an app on a listener. The gateway does not allocate stock; the replicated state machine
+//! (the `engine` crate) does, behind [`port::Inventory`].
 
 mod api_enum;
 mod app;

@@ -214,8 +214,8 @@ impl RouteMetrics {
     }
 }
 
-/// One counter per outcome of a reservation request. Most requests are refused, so refusal counters are
-/// indexed by code instead of looked up by label.
+/// One counter per outcome of a reservation request. Most requests in a sale are refused, so for speed the
+/// refusal counters are indexed by error code instead of looked up by label.
 #[derive(Clone, Debug)]
 struct OutcomeCounters {
     granted: Counter,

@@ -17,7 +17,6 @@ pub(crate) trait PathParam: FromStr {
     const EXPECTED: &'static str;
 }
 
-/// The id of a node.
 pub(crate) type NodeNumber = NonZeroU32;
 
 impl PathParam for NodeNumber {
@@ -25,7 +24,6 @@ impl PathParam for NodeNumber {
     const EXPECTED: &'static str = "an integer from 1 to 4294967295";
 }
 
-/// The number of a shard.
 pub(crate) type ShardNumber = u16;
 
 impl PathParam for ShardNumber {

@@ -1,4 +1,4 @@
-//! Rejects products that the payment provider could not charge for.
+//! Rejects a product whose price or per-buyer limit leads to amounts that the payment provider cannot charge.
 
 use engine::{PaymentMode, SaleTerms, limits};
 

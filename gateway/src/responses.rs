@@ -1,4 +1,4 @@
-//! Converts engine results to HTTP responses.
+//! Converts the results of commands and queries to HTTP responses.
 
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};

@@ -78,7 +78,7 @@ pub(crate) fn group() -> Object {
     bounded("^[A-Za-z0-9_-]*$", 64).examples(["sneaker"]).build()
 }
 
-/// A SKU or a reference.
+/// An id from the shop's own systems: a SKU or a reservation's `reference`.
 pub(crate) fn external_id() -> Object {
     bounded(NO_CONTROL_CHARACTERS, 255).build()
 }
@@ -113,7 +113,7 @@ pub(crate) fn metadata_input() -> Object {
         .build()
 }
 
-/// A name or a reason.
+/// One line of text, such as a product name or the reason for a stock adjustment.
 pub(crate) fn line() -> Object {
     bounded(NO_CONTROL_CHARACTERS, 200).build()
 }
@@ -186,12 +186,12 @@ pub(crate) fn event_cursor() -> Object {
     string().pattern(Some("^[A-Za-z0-9_-]+$")).examples(["now"]).build()
 }
 
-/// The ticket of a `stream_url`.
+/// The signed `ticket` query parameter of a `stream_url`.
 pub(crate) fn ticket() -> Object {
     string().build()
 }
 
-/// An encoded challenge solution.
+/// The encoded solution of an anti-bot challenge.
 pub(crate) fn solution() -> Object {
     string().build()
 }
@@ -206,7 +206,6 @@ pub(crate) fn star() -> Object {
     string().enum_values(Some(["*"])).build()
 }
 
-/// The value of `Stripe-Signature`.
 pub(crate) fn signature() -> Object {
     string().examples(["t=1764262800,v1=5257a869..."]).build()
 }

@@ -1,5 +1,5 @@
-//! Signed tickets that authorize opening a stream. Browsers need them because `EventSource` cannot send
-//! headers.
+//! Signed tickets that authorize opening a server-sent event stream. Browsers need them because `EventSource`
+//! cannot send headers.
 
 use std::sync::OnceLock;
 
@@ -15,18 +15,19 @@ use crate::time;
 
 /// Maximum lifetime of a ticket in a URL. It is short because URLs end up in logs.
 const URL_TICKET_TTL: LogDuration = LogDuration::from_secs(60);
-/// A URL ticket's expiry advances in steps of this size from the resource's creation time, so that a response
-/// replayed within one step is identical.
+/// A URL ticket's expiry advances in steps of this size from the resource's creation time, so that an
+/// idempotent replay within the same step returns the same URL.
 const EXPIRY_STEP: LogDuration = LogDuration::from_secs(10);
 /// Lifetime of a ticket for reconnecting. It can be long because the ticket never appears in a URL and is
 /// only sent on an authorized stream.
 const RESUME_TICKET_TTL: LogDuration = LogDuration::from_secs(24 * 3_600);
 /// HMAC-SHA256 truncated to 128 bits.
 const SIGNATURE_BYTES: usize = 16;
-/// One byte for the audience and eight for the expiry.
+/// Length of a ticket before its signature: one byte for the audience and eight for the expiry.
 const HEAD_BYTES: usize = 9;
 
-/// The recipient of a rendered reservation.
+/// The kind of caller that receives a reservation. Only the buyer sees the data needed to continue its
+/// payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Audience {
     /// The buyer, or a shop acting for the buyer.

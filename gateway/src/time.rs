@@ -1,4 +1,4 @@
-//! Wall-clock time and its API format, RFC 3339 in UTC.
+//! Wall-clock time and its API format, RFC 3339 in UTC. A [`LogTime`] is milliseconds since the Unix epoch.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -7,8 +7,8 @@ use engine::LogTime;
 /// The latest time that RFC 3339 can represent: the end of the year 9999.
 const RFC3339_MAX: LogTime = LogTime(253_402_300_799_999);
 
-/// Returns this node's wall-clock time, for uses such as ids and `Retry-After`. Sale windows and hold expiry
-/// use the timestamps in the Raft log instead.
+/// Returns this node's wall-clock time, for uses such as ids and `Retry-After`. Sale windows and reservation
+/// expiry use the timestamps in the Raft log instead.
 pub(crate) fn now() -> LogTime {
     LogTime(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX))
 }

@@ -129,7 +129,8 @@ fn audit_product(
     }
 }
 
-/// Describes one replica's mismatches between orders and charges: the first ones, then a count of the rest.
+/// Describes one replica's mismatches between orders and charges: those that it listed, then a count of the
+/// rest.
 fn payment_violations(node: u64, audit: &AuditResult) -> impl Iterator<Item = String> {
     let CappedList { count, items: listed } = &audit.payments.mismatches;
     let location = format!("on node {node} at log index {}", audit.index);

@@ -1,4 +1,5 @@
-//! Keeps a sale from stalling on page faults: prefaults memory at startup (ADR 7), and disables huge pages.
+//! Keeps a sale from stalling on page faults: prefaults memory (touches it in advance) at startup (ADR 7),
+//! and disables huge pages.
 
 use std::convert::Infallible;
 use std::ffi::OsStr;
@@ -15,8 +16,8 @@ use tracing::{info, warn};
 
 use crate::config::StorageConfig;
 
-/// The variable that stops mimalloc from returning memory to the OS. mimalloc reads it before `main`;
-/// changing the option later requires unsafe code.
+/// The environment variable that, when set to [`NEVER`], stops mimalloc from returning memory to the OS.
+/// mimalloc reads it before `main`; changing the option later requires unsafe code.
 const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
 const NEVER: &str = "-1";
 /// One block size per mimalloc size class (small, medium, large, huge). Each class allocates from its own
@@ -27,7 +28,8 @@ const BLOCK_BYTES: [usize; 4] = [4 << 10, 32 << 10, 256 << 10, 2 << 20];
 /// a time.
 const ADDRESS_HEADROOM: u64 = 1 << 30;
 
-/// If `config` enables prefaulting, re-executes the process so that mimalloc never returns memory to the OS.
+/// If the configuration file at `path` enables prefaulting, re-executes the process so that mimalloc never
+/// returns memory to the OS.
 ///
 /// Call this before consuming any input that can be read only once, such as a secret in a pipe. Configuration
 /// errors are ignored here and reported when the whole configuration is loaded.
@@ -52,8 +54,8 @@ fn reexec() -> io::Result<Infallible> {
     Err(Command::new(program).arg0(name).args(args).env(PURGE_DELAY, NEVER).exec())
 }
 
-/// Writes to about `requested` bytes, subject to the memory limit, and then frees them for the allocator to
-/// reuse. Takes seconds for gigabytes. Cancel safe.
+/// Allocates and touches about `requested` bytes, subject to the memory limit, and then frees them for the
+/// allocator to reuse. Takes seconds for gigabytes. Cancel safe.
 pub(super) async fn prefault(requested: u64) {
     if requested == 0 {
         return;

@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RECOUNTS_MAX: u32 = 3;
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// The [`Operations`] implementation backed by this node.
+/// The [`ClusterAdmin`] implementation backed by this node.
 pub(super) struct NodeOperations {
     pub(super) node: Arc<Node>,
     /// The advertised HTTP address of each configured node.
@@ -48,8 +48,9 @@ impl NodeOperations {
         (0..self.node.config().shards).map(ShardId)
     }
 
-    /// Collects audit reports that share a log index, or the last ones after `RECOUNTS_MAX` tries. A recount
-    /// is slow, so cheap polls first wait for the replicas to converge.
+    /// Collects the replicas' audit reports, repeating up to `RECOUNTS_MAX` times until their state hashes
+    /// have a log index in common. An audit is slow, so cheap status polls first wait for the replicas to
+    /// converge.
     async fn audit_shard(&self, shard: ShardId, product: Option<&ProductId>) -> Vec<ReplicaReport> {
         for _ in 1..POLLS_MAX {
             let reports = self.node.reports(shard, false, None).await;
@@ -172,9 +173,9 @@ impl Operations for NodeOperations {
         if !self.node.can_reach_quorum() {
             return Err("this node cannot reach a quorum".into());
         }
-        // After a process pause, requests are treated as having arrived when the pause began, and a leader
-        // elected since then rejects them. Check this only at startup: an overloaded machine pauses often,
-        // and must not stay unready.
+        // After the process was suspended (by a VM pause, for example), requests count as having arrived when
+        // the pause began, and a leader elected since then rejects them. Check this only at startup: an
+        // overloaded machine pauses often, and must not stay unready.
         if !self.was_ready.load(Ordering::Acquire) && self.node.was_recently_paused() {
             return Err("this node paused during startup and will be ready in a second".into());
         }

@@ -1,4 +1,4 @@
-//! The gateway's sale backend.
+//! The gateway's backend for commands, queries and events.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

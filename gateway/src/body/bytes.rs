@@ -46,7 +46,7 @@ async fn collect(mut body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
             return Err(too_large(bytes_max));
         }
         bytes = if bytes.is_empty() { data } else { concat(bytes, &data) };
-        // This is false while trailers or an error can still follow.
+        // Safe to stop early: `is_end_stream` is false while trailers or an error can still follow.
         if body.is_end_stream() {
             break;
         }

@@ -1,4 +1,6 @@
 //! The bodies of `PUT /v1/products/{id}` and `POST /v1/groups/{group}/schedule`.
+//!
+//! `lanes` is the number of shards that share a product's stock. The API accepts only 1.
 
 use std::str::FromStr;
 
@@ -99,8 +101,8 @@ pub(crate) struct ProductInput {
 }
 
 impl ProductInput {
-    /// Returns whether the request has only sale terms, so that the result does not depend on the stored
-    /// product.
+    /// Returns whether the request has only [`SaleTerms`] (name, price, limits and so on), so that it need
+    /// not be merged with the stored product.
     pub(crate) fn has_only_terms(&self) -> bool {
         matches!(
             self,
@@ -244,7 +246,8 @@ fn parse_clearable<T: FromStr>(
     text.map(|text| ProductForm::parse_field(name, text)).transpose().map(Some)
 }
 
-/// Tolerates unescaped spaces and non-ASCII file names, which shops export and browsers escape themselves.
+/// Like [`is_http_url`], but allows unescaped spaces and non-ASCII characters. Shops export such URLs, and
+/// browsers escape them.
 fn is_image_url(url: &ImageUrl) -> bool {
     is_http_url(&url.replace(|c: char| !c.is_ascii_graphic(), "_"))
 }

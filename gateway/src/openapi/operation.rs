@@ -38,7 +38,7 @@ pub(crate) struct Operation {
     summary: &'static str,
     description: &'static str,
     access: Access,
-    /// Whether a `ticket` query parameter can replace other credentials.
+    /// Whether the signed `ticket` query parameter of a stream URL can replace other credentials.
     accepts_ticket: bool,
     parameters: Vec<Parameter>,
     body: Option<RequestBody>,
@@ -93,7 +93,7 @@ impl Operation {
     }
 
     /// Sets the authorization requirement. Also adds the errors that any authenticated route can return:
-    /// malformed credentials and an unavailable backend.
+    /// `invalid_request` for malformed credentials, and `unavailable`.
     pub(crate) fn access(self, access: Access) -> Operation {
         Operation { access, ..self }
             .parameters(access.buyer_header())

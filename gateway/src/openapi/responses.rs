@@ -1,4 +1,4 @@
-//! Shared response definitions: problems, objects, lists and headers.
+//! Shared response definitions: problems (RFC 9457 errors), objects, lists and headers.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,9 @@
-//! Node replacement.
+//! Requests and progress reports for replacing a cluster node with a new one.
 
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// A request to replace one node with another.
+/// A request to replace the node with id `old` by the node with id `new`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replacement {
     pub old: u64,

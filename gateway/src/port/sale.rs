@@ -42,8 +42,8 @@ pub trait Sale: Send + Sync + 'static {
         deadline: Instant,
     ) -> impl Future<Output = Result<Result<ShardResponse, Refusal>, SubmitError>> + Send;
 
-    /// Returns a cluster-wide secret, so that any node can verify what another signed. Returns `None` if this
-    /// node does not know it yet.
+    /// Returns the cluster-wide secret that signs anti-bot challenges, so that any node can verify a
+    /// challenge that another issued. Returns `None` if this node does not know it yet.
     fn secret(&self) -> impl Future<Output = Option<String>> + Send;
 
     /// Returns the minimum time that reservation requests recently spent queued at `shard`, as far as this
@@ -54,7 +54,7 @@ pub trait Sale: Send + Sync + 'static {
     /// lookup.
     fn product(&self, product: &ProductId) -> Option<Arc<ProductView>>;
 
-    /// Returns up to `limit` matching products, sorted by id, starting after `after`.
+    /// Returns up to `limit` matching products from this node's cache, sorted by id, starting after `after`.
     fn products(
         &self,
         filter: &ProductFilter,
@@ -82,8 +82,8 @@ pub trait Sale: Send + Sync + 'static {
         limit: usize,
     ) -> impl Future<Output = Result<EventPage, ReadEventsError>> + Send;
 
-    /// Returns the key that signs the tickets in a shard's stream URLs. It is the same on every node and
-    /// never changes. Returns `None` if this node does not know it yet.
+    /// Returns the key that signs the access tickets in a shard's server-sent event URLs. It is the same on
+    /// every node and never changes. Returns `None` if this node does not know it yet.
     fn ticket_key(&self, shard: ShardId) -> impl Future<Output = Option<[u8; 32]>> + Send;
 }
 
@@ -103,9 +103,10 @@ pub enum StateChanges {
 /// A position to start reading a shard's events from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventPosition {
-    /// Before the oldest event that is not about to be evicted.
+    /// Before the oldest retained event, skipping events that are about to be evicted.
     Oldest,
-    /// After the newest event. Lists read from this node afterwards include all earlier changes.
+    /// After the newest event. Reservation and order lists read from this node afterwards include all earlier
+    /// changes.
     Newest,
     /// After the event with this sequence number.
     After(u64),

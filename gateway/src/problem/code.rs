@@ -20,13 +20,13 @@ pub enum Code {
     NotFound,
     /// The idempotency key was already used for a different request.
     IdempotencyKeyReused,
-    /// The product's revision or sold count does not match the request's condition.
+    /// The product's revision or sold count does not match `If-Match`, `If-None-Match` or `expected_sold`.
     PreconditionFailed,
     /// The reservation request requires a solved anti-bot challenge.
     ChallengeRequired,
     /// `opens_at` is in the future.
     SaleNotStarted,
-    /// The product is paused or frozen.
+    /// The product was paused by an operator, or frozen because its stock counts are inconsistent.
     SalePaused,
     /// `closes_at` has passed, or the product is archived.
     SaleEnded,
@@ -36,7 +36,7 @@ pub enum Code {
     SoldOut,
     /// The object's status does not allow the operation.
     Conflict,
-    /// The adjustment would remove held or sold units.
+    /// The stock adjustment would remove held or sold units.
     StockCommitted,
     ReservationExpired,
     /// Events after the cursor are no longer retained.

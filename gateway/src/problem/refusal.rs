@@ -1,4 +1,5 @@
-//! Converts refusals, overload, unavailability and unknown outcomes to problems.
+//! Converts backend failures to error responses. A refusal is the state machine's definite rejection of a
+//! request; the other failures are overload, unavailability and an unknown outcome.
 
 use engine::view::ReservationStatus;
 use engine::{
@@ -123,7 +124,8 @@ fn conflict(state: ConflictState) -> Problem {
         ConflictState::Order(status) => ("order", status.api_name()),
         ConflictState::PaymentAttemptsExhausted => return too_many_payment_attempts(),
         ConflictState::PaymentModeMismatch(status, payment) => return wrong_payment_mode(status, payment),
-        // Only internal stock transfers between shards cause this, so clients should never see it.
+        // Only internal transfers between lanes (per-shard shares of a product's stock) cause this, so
+        // clients should never see it.
         ConflictState::TransferMismatch { newest } => {
             let detail = format!("the latest transfer between these two lanes is number {newest}");
             return Problem::new(Code::Conflict, detail);

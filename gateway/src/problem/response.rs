@@ -16,7 +16,7 @@ use crate::json::{AsString, Timestamp, to_json_bytes};
 use crate::limits::RateLimitPolicy;
 use crate::port::CaptchaVerifier;
 
-/// An API error.
+/// An API error in the problem details format (RFC 9457).
 #[derive(Clone, Debug)]
 pub(crate) struct Problem {
     code: Code,
@@ -26,7 +26,7 @@ pub(crate) struct Problem {
     retry_after_secs: Option<u64>,
 }
 
-/// The values that determine the body of a `sold_out` response.
+/// Cache key with all the values that determine the body of a `sold_out` response.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct SoldOutKey {
     code: Code,
@@ -60,7 +60,7 @@ pub(crate) enum ProblemExtension {
     /// The object's status. Serialized as `current_status`, because RFC 9457 uses `status` for the HTTP
     /// status.
     CurrentStatus(&'static str),
-    /// The units that an adjustment cannot remove.
+    /// The units that a stock adjustment cannot remove.
     StockCommitted {
         held: u64,
         sold: u64,
@@ -138,8 +138,8 @@ impl Problem {
         self.code
     }
 
-    /// Serializes the problem, or reuses the cached `sold_out` body. Serialization cannot fail, so an error
-    /// only leaves the body empty.
+    /// Serializes the problem, or reuses the cached `sold_out` body. Serialization is not expected to fail;
+    /// if it does, the body is empty.
     fn body(&self) -> Bytes {
         let serialize = || {
             let json = to_json_bytes(self);

@@ -1,4 +1,5 @@
-//! Admits, submits and responds to attempts, which are requests to reserve or purchase units.
+//! Admits, submits and responds to attempts. An attempt is one request to reserve or purchase units, not a
+//! retry.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -38,7 +39,7 @@ const ATTEMPT_ERRORS: &[Code] = &[
     Code::Conflict,
 ];
 
-/// Starts the description of a route that accepts attempts.
+/// Starts the OpenAPI description of a route that accepts attempts.
 pub(super) fn operation(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
     let solution = "The solution to the `challenge` from a `challenge_required` error.";
     post(path, id, summary)
@@ -51,7 +52,8 @@ pub(super) fn operation(path: &'static str, id: &'static str, summary: &'static 
 /// An attempt that has passed the rate-limit and load checks, which run before its body is read.
 pub(super) struct Admission<'c> {
     pub(super) shard: ShardId,
-    /// How far the buyer or client address has recently exceeded the normal request rate; 0 if it has not.
+    /// How far the buyer or client address has recently exceeded the normal request rate; 0 if it has not. A
+    /// higher level can trigger an anti-bot challenge.
     pub(super) suspicion_level: u32,
     quota: Option<RemainingQuota<'c>>,
 }
@@ -59,10 +61,10 @@ pub(super) struct Admission<'c> {
 impl<'c> Admission<'c> {
     /// Runs the admission checks for an attempt on `product`.
     ///
-    /// An unauthenticated request does not count against the buyer's rate limit, or any client could exhaust
-    /// it. The authentication error itself is returned later, after the body is validated. The shard's load
-    /// is checked, but no permit is taken until the command is ready to send, so slow senders cannot block
-    /// other buyers.
+    /// An unauthenticated request does not count against the buyer's rate limit; otherwise any client could
+    /// exhaust it. The authentication error itself is returned later, after the body is validated. The
+    /// shard's load is checked here, but its concurrency permit is taken only when the command is ready to
+    /// send, so slow senders cannot block other buyers.
     pub(super) fn admit<P: Ports>(
         context: &'c Context<P>,
         product: &ProductId,

@@ -1,4 +1,4 @@
-//! The pages that describe a listener's own routes: `/openapi.json`, `/docs` and the index page.
+//! The pages that describe a listener's own routes: `/openapi.json`, `/docs` and the home page.
 
 use axum::extract::State;
 use axum::http::header;
@@ -20,7 +20,7 @@ pub(super) struct Docs {
 }
 
 impl Docs {
-    /// Renders the pages. `routes` has the method and path of each row of the index page.
+    /// Renders the pages. `routes` has the method and path of each row of the home page.
     pub(super) fn render(document: &OpenApi, routes: &[(&str, &str)]) -> Docs {
         Docs {
             openapi_json: serde_json::to_vec(document).unwrap_or_default().into(),

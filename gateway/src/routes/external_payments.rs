@@ -1,4 +1,4 @@
-//! Payments that the shop collects itself.
+//! Payments that the shop collects itself and reports here: `checkout`, then `confirm` or `release`.
 
 use axum::extract::State;
 use axum::http::StatusCode;

@@ -1,4 +1,4 @@
-//! Changes to all products of a group at once.
+//! Changes to all products of a group at once. A product's group is the part of its id before the first dot.
 
 use axum::extract::State;
 use axum::http::StatusCode;

@@ -1,4 +1,4 @@
-//! Payments through the provider.
+//! Card payments through the payment provider (Stripe).
 
 use axum::extract::State;
 use axum::http::StatusCode;

@@ -91,7 +91,8 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
     );
 }
 
-/// Creates a product or replaces its sale terms. An omitted SKU, description, image or metadata is kept.
+/// Creates a product or replaces its sale terms (name, price, limits and so on). An omitted SKU, description,
+/// image or metadata is kept.
 async fn replace<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<ProductId>,
@@ -177,11 +178,11 @@ fn raise_body_limit_for_admin(authenticator: &Authenticator, call: &mut Call) {
     }
 }
 
-/// Reads the product, computes its new value with `edit`, and writes that if the revision is still the
-/// same. Retries after a concurrent edit, until the deadline.
+/// Reads the product, computes its new value with `edit`, and writes that if the revision is still the same.
+/// Retries after a concurrent edit, until the deadline.
 ///
-/// The merge runs here rather than in the engine because the result must pass the payment provider's
-/// price limits.
+/// `edit` runs here rather than in the state machine because its result must be checked against the payment
+/// provider's price limits.
 async fn compare_and_swap<P: Ports>(
     context: &Context<P>,
     id: &ProductId,
@@ -203,8 +204,8 @@ async fn compare_and_swap<P: Ports>(
     Err(SubmitError::Unavailable.into())
 }
 
-/// Builds the write command. Prefers the older `PutProduct` if it is sufficient, because that also works
-/// during a rolling upgrade.
+/// Builds the write command. Prefers the older `PutProduct` to `SaveProduct` if it is sufficient, because
+/// nodes that are not upgraded yet support it too.
 fn build_command(
     id: &ProductId,
     input: ProductInput,
@@ -232,7 +233,8 @@ fn respond(result: Result<CommandOutput, Problem>, signer: &UrlSigner<'_>) -> Re
     })
 }
 
-/// Reduces a precondition to the single revision that a command can require.
+/// Reduces a precondition to the single revision that a command can require. `Some(0)` means that the product
+/// must not exist, and `None` that any revision is accepted.
 pub(super) async fn required_revision<P: Ports>(
     context: &Context<P>,
     id: &ProductId,

@@ -73,7 +73,7 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         .serve(table, RouteGroup::Shop, cancel);
 }
 
-/// Holds units for a buyer. The fast path calls this too.
+/// Holds units for a buyer. `fast_path.rs` also calls this directly, bypassing the router.
 #[expect(clippy::manual_async_fn, reason = "an `async fn` would store the call twice")]
 pub(super) fn create<P: Ports>(
     State(context): State<Context<P>>,

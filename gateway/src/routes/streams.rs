@@ -1,4 +1,5 @@
-//! Server-sent event streams. Their routes are declared in `stock.rs` and `reservations.rs`.
+//! Server-sent event streams. Their routes are declared in `stock.rs` and `reservations.rs`. A client
+//! authenticates with headers or with a ticket, a signed token from `ticket.rs`.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
@@ -79,7 +80,7 @@ fn acquire_slot<P: Ports>(
 }
 
 /// Returns the tickets in the URL and in `Last-Event-ID`. A reconnecting browser repeats the URL, whose
-/// ticket may have expired, but its last event id is a newer ticket.
+/// ticket may have expired, so the stream sends a longer-lived ticket as its event id.
 fn tickets(call: &Call) -> Result<Option<[String; 2]>, Problem> {
     let query = call.query(&["ticket"])?;
     let resume_ticket = || last_event_id(&call.headers).unwrap_or_default().to_owned();

@@ -1,4 +1,4 @@
-//! The route table, from which a listener's router, OpenAPI document and index page are built.
+//! The route table, from which a listener's router, OpenAPI document and home page are built.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -28,13 +28,13 @@ use crate::problem::{Code, Problem};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RouteSet {
     All,
-    /// All but the operator routes.
+    /// Every group except `RouteGroup::Operator`.
     Public,
-    /// All but the shop routes.
+    /// Every group except `RouteGroup::Shop`.
     Admin,
 }
 
-/// Determines the listeners that serve a route. The index page lists the groups in this order.
+/// Determines the listeners that serve a route. The home page lists the groups in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum RouteGroup {
     /// Reads that buyers and operators share, on every listener.

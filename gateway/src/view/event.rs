@@ -39,8 +39,8 @@ enum PayloadJson<'a> {
 }
 
 impl<'a> EventJson<'a> {
-    /// Renders an event for [`Audience::Observer`]. Stream URLs are omitted so that the output is always the
-    /// same.
+    /// Renders an event with only the fields that operators may see. Stream URLs are omitted because they
+    /// expire, and every delivery of an event must be identical.
     pub(crate) fn new(shard: ShardId, event: &'a Event) -> EventJson<'a> {
         let signer = &UrlSigner::NONE;
         let payload = match &event.payload {

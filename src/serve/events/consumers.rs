@@ -1,4 +1,5 @@
-//! Keeps a shard's event consumers in sync with the configuration. Runs on the shard's leader.
+//! Keeps a shard's event consumers in sync with the configuration. A consumer is a named cursor in the
+//! replicated state, such as a webhook's delivery position. Runs on the shard's leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -56,7 +57,7 @@ impl ConsumerSync {
     }
 
     /// Returns the commands that turn `current` into the configured set. Unconfigured consumers are removed
-    /// after `REMOVAL_GRACE`, or immediately if their slots are needed.
+    /// after `REMOVAL_GRACE`, or immediately if the shard would otherwise exceed `CONSUMERS_MAX`.
     fn plan_changes(&mut self, current: &BTreeSet<ConsumerName>, now: Instant) -> Vec<Command> {
         self.unconfigured_since.retain(|name, _| current.contains(name));
         for name in current.difference(&self.configured) {

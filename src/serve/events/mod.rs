@@ -1,4 +1,5 @@
-//! Event retention for `GET /v1/events`, and webhook delivery.
+//! Event retention for `GET /v1/events`, and webhook delivery. A consumer is a named cursor in a shard's
+//! replicated state; the shard retains the events after it, up to a limit.
 
 mod consumers;
 mod outbox;
@@ -20,7 +21,7 @@ use super::Error;
 use crate::config::{Config, WebhookConfig};
 use crate::outbound;
 
-/// The consumer that retains events for readers of `/v1/events`, which never acknowledge them.
+/// Name of the consumer that retains events for readers of `/v1/events`, which never acknowledge them.
 const READERS: &str = "readers";
 
 /// Builds the HTTP client for the configured webhooks.

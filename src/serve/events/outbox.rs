@@ -1,4 +1,5 @@
-//! Reads events for webhook delivery from the shards that this node leads.
+//! Reads events for webhook delivery from the shards that this node leads. Each webhook's position is a named
+//! cursor (a consumer) in the shard's replicated state.
 
 use std::future::pending;
 use std::sync::Weak;
@@ -27,7 +28,7 @@ pub(super) struct NodeOutbox {
 
 /// A run of consecutive events.
 struct EventRun {
-    /// The number of events lost to retention before the first one.
+    /// The number of events before the first one that were evicted without being delivered.
     missed: u64,
     events: Vec<Event>,
 }

@@ -1,4 +1,4 @@
-//! The thread that builds, caches and pages a node's lists.
+//! The thread that builds, caches and pages a node's reservation and order lists.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +16,8 @@ use tokio::sync::oneshot;
 
 /// Maximum age of the state that a page shows.
 const MAX_STALENESS: Duration = Duration::from_millis(500);
-/// Idle time after which the lists are dropped, because they keep an old snapshot of the state in memory.
+/// Idle time after which the lists are dropped, because they keep an old copy-on-write view of the state in
+/// memory.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A request to the list worker.

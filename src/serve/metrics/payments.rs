@@ -1,4 +1,4 @@
-//! Metrics of this node's payment saga and provider calls.
+//! Metrics of this node's calls to the payment provider, and of the saga that drives payments and refunds.
 
 use std::sync::{Arc, Weak};
 

@@ -11,7 +11,7 @@ use node::product_cache::ProductCache;
 
 use super::writer::{MetricWriter, WriteResult};
 
-/// Maximum products with their own label per node.
+/// Maximum number of products per node that get their own `product` label. The rest are summed into one row.
 const LABELED_MAX: usize = 100;
 /// Products read from the cache at a time. Each read holds a lock that blocks writers.
 const PAGE_SIZE: usize = 1_000;
