@@ -47,8 +47,8 @@ const MINIMUMS: &[(&str, u64)] = &[
 const MAXIMUM: u64 = 99_999_999;
 const MAXIMUM_IDR: u64 = 999_999_999_999;
 
-/// Three-decimal currencies, whose last digit must be 0, and zero-decimal currencies that the provider still
-/// counts in hundredths.
+/// Currencies whose amounts must be round: three-decimal currencies to 10, and zero-decimal currencies that
+/// the provider still counts in hundredths to 100.
 const MULTIPLE_OF_10: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
 const MULTIPLE_OF_100: &[&str] = &["isk", "ugx"];
 

@@ -1,8 +1,9 @@
 //! Payment provider integration: API client, rate limiting, the saga, webhooks and reconciliation.
 //!
-//! The engine, not this crate, decides whether a buyer gets an order. This crate receives tasks derived from
-//! the replicated state and returns reports, which the engine checks against that state when it applies them.
-//! Any work here can therefore be repeated, run on two nodes at once, or be lost in a crash.
+//! The engine (the replicated state machine) decides whether a buyer gets an order. This crate runs the
+//! provider operations that the engine requests (tasks) and returns their results (reports). The engine
+//! checks each report against its current state, so any work here can be repeated, run on two nodes at once,
+//! or be lost in a crash.
 
 mod amounts;
 pub mod client;

@@ -31,8 +31,8 @@ impl Provider {
         }
     }
 
-    /// Waits until a payment at `account` may start. Returns `false` if the wait is cancelled or the rate
-    /// limiter cannot queue it.
+    /// Waits until a payment through `account` may start, which is shortly before its first call can get a
+    /// rate limit permit. Returns `false` if the wait is cancelled or the rate limiter cannot queue it.
     pub async fn wait_to_start(
         &self,
         account: &AccountName,

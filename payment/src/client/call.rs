@@ -1,4 +1,6 @@
-//! Requests to the provider. Each is derived only from its task.
+//! Requests to the provider. Writes are built from a replicated [`Task`], so every node builds the same ones.
+//!
+//! `exhausted_keys` selects which idempotency key a write uses; see `idempotency_key`.
 
 use std::fmt::Display;
 
@@ -193,8 +195,8 @@ impl Call {
 
 /// Builds the idempotency key `{account}:{reservation}:{step}:{discriminator}`, at most 128 characters long.
 ///
-/// `exhausted_keys` counts the earlier keys of this step for which the provider only replays a failure; if
-/// nonzero, it is appended. A key is skipped only after such a response, so every run of the task on any node
+/// `exhausted_keys` is the number of earlier keys of this step under which the provider has stored a failure.
+/// If nonzero, it is appended to form a new key. A key is skipped only after such a failure, so every node
 /// uses the same keys in the same order.
 fn idempotency_key(task: &Task, step: &str, discriminator: impl Display, exhausted_keys: u32) -> String {
     let key = format!("{}:{}:{step}:{discriminator}", task.account, task.reservation);
@@ -203,7 +205,7 @@ fn idempotency_key(task: &Task, step: &str, discriminator: impl Display, exhaust
     if exhausted_keys == 0 { key } else { format!("{key}:{exhausted_keys}") }
 }
 
-/// Replaces manual capture with automatic capture if that bug is injected.
+/// Charges the card when the intent is created, if the `ChargeOnCreate` test bug is active.
 #[cfg(feature = "injected-bugs")]
 fn inject_form_bug(task: &Task, method: &PaymentMethod, form: Form) -> Form {
     if !engine::injected_bugs::is_active(engine::injected_bugs::Bug::ChargeOnCreate) {
@@ -219,7 +221,7 @@ fn inject_form_bug(task: &Task, method: &PaymentMethod, form: Form) -> Form {
         .with(&["metadata", "reservation"], task.reservation)
 }
 
-/// Makes the key unique to each call if an injected bug requires it.
+/// Makes the key unique to each call, which defeats idempotency, if an active test bug requires it.
 #[cfg(feature = "injected-bugs")]
 fn inject_key_bug(key: String) -> String {
     use std::sync::atomic::{AtomicU64, Ordering};

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use form_urlencoded::Serializer;
 
-/// An encoded body or query. Fields keep their insertion order, so the same task produces the same bytes.
+/// An encoded body or query. Fields keep their insertion order, so the same input produces the same bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Form {
     encoded: String,

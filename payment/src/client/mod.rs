@@ -1,8 +1,8 @@
 //! HTTP client for the provider's API.
 //!
-//! A [`Call`] is a plain value derived only from a task, so two nodes that run the same task send the same
-//! bytes under the same idempotency key. A [`CallOutcome`] classifies the response and distinguishes an
-//! unknown result from a definite failure.
+//! A [`Call`] is a plain value derived only from a task (a provider operation that the replicated state
+//! requires), so two nodes that run the same task send the same bytes under the same idempotency key. A
+//! [`CallOutcome`] classifies the response and distinguishes an unknown result from a definite failure.
 
 mod call;
 mod endpoint;

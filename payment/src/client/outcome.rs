@@ -91,7 +91,7 @@ pub enum RetryReason {
     UnknownAccount,
     /// The rate limiter's queue is full. Nothing was sent.
     QueueFull,
-    /// The call was cancelled locally. The request may have been executed.
+    /// The call was cancelled locally while it waited for a rate limit permit. Nothing was sent.
     Cancelled,
 }
 

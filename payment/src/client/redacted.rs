@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Deserialize;
 
-/// A value that `Debug` does not print, because it allows continuing a payment on the buyer's behalf.
+/// A value that `Debug` does not print, because anyone who has it can continue the buyer's payment.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
 pub struct Redacted<T>(T);

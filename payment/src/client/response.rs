@@ -104,8 +104,8 @@ impl ErrorResponse<'_> {
         CallOutcome::Refused(RefusedRequest { status, error: error_code, param: error.param })
     }
 
-    /// Returns the scope of the rate limit that was hit. The provider omits the reason header only for lock
-    /// timeouts. An unknown reason is treated as an account limit.
+    /// Returns the scope of the rate limit that was hit. A missing reason header is treated as an endpoint
+    /// limit, and an unknown reason as an account limit.
     fn rate_limit_scope(&self) -> RateLimitScope {
         match self.header("stripe-rate-limited-reason") {
             Some("endpoint-rate" | "endpoint-concurrency") | None => RateLimitScope::Endpoint,

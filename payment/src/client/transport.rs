@@ -42,7 +42,7 @@ pub trait Transport: fmt::Debug + Send + Sync {
 #[derive(Debug)]
 pub struct HttpTransport {
     client: reqwest::Client,
-    /// Whether the last request failed to connect. An outage is logged once.
+    /// Whether the last request failed to connect. Used to log an outage only once.
     is_unreachable: AtomicBool,
 }
 

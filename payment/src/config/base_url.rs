@@ -25,10 +25,7 @@ pub struct BaseUrl {
 }
 
 impl BaseUrl {
-    /// Parses a base URL. `insecure` allows `http` for hosts other than loopback.
-    ///
-    /// # Errors
-    /// Returns [`BaseUrlError`] if the URL is malformed, or uses `http` where that is not allowed.
+    /// Parses a base URL. `allow_insecure` permits `http` for hosts other than loopback.
     pub fn new(text: &str, insecure: bool) -> Result<BaseUrl, BaseUrlError> {
         let uri: Uri = text.parse().map_err(|_| BaseUrlError::Malformed)?;
         let authority = uri.authority().ok_or(BaseUrlError::Malformed)?;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-/// The bucket uses `UTILIZATION` of the limit, and a token taken up to `CATCH_UP_MAX` late does not delay the
-/// next one. The 2% headroom covers the 20 ms of catch-up, so no second exceeds the limit.
+/// The bucket runs at `UTILIZATION` times the limit. If a token is taken late, the next one stays on
+/// schedule, for a delay of up to `CATCH_UP_MAX`. That adds at most 20 ms worth of tokens to a second, which
+/// fits in the 2% headroom.
 const UTILIZATION: f64 = 0.98;
 const CATCH_UP_MAX: Duration = Duration::from_millis(20);
 /// Factor applied to the rate after a 429 response.

@@ -1,4 +1,7 @@
 //! Earliest-deadline-first queue of provider calls. Grants permits and estimates queueing delay.
+//!
+//! A payment is first admitted, if it can finish in time. It then waits for a permit to start, and then for a
+//! permit for each of its calls.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +14,7 @@ use crate::client::{Endpoint, RateLimitScope};
 use crate::config::Accounts;
 
 /// Maximum number of waiters per account. Waiters with and without a deadline are counted separately, so that
-/// neither kind blocks the other. A longer queue would not drain within the 15 minutes that a payment has.
+/// neither kind blocks the other. A longer queue would not drain before its payments' 15-minute deadline.
 const WAITING_MAX: usize = 50_000;
 /// Time that a payment needs besides waiting for permits: log commits and two provider round trips.
 const PAYMENT_OVERHEAD: Duration = Duration::from_secs(3);
@@ -30,7 +33,7 @@ pub enum PermitError {
 /// Kind of permit that a waiter requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PermitRequest {
-    /// Permission to start a payment. Does not consume a token.
+    /// Permission to start a payment. Does not count against the rate limit.
     Start,
     /// Permission to call an endpoint.
     Call(Endpoint),
@@ -178,9 +181,8 @@ impl<W> AccountQueue<W> {
     /// Estimates an upper bound, at the current rates, on the time to authorize a payment that arrives at
     /// `now`.
     ///
-    /// All queued calls with a deadline go first, because they arrived earlier and so are due earlier. Calls
-    /// without a deadline still get their share of the account's rate. Every pending create also needs a
-    /// confirm.
+    /// Assumes that all queued calls with a deadline go first, that calls without one use their share of the
+    /// account's rate, and that every create call is followed by a confirm call.
     fn estimate_latency(&mut self, now: Duration) -> Duration {
         let expected_payments =
             self.admitted.count(now) + self.starts.waiting() + self.starts.started(now) + 1;

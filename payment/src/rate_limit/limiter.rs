@@ -41,7 +41,7 @@ impl Shared {
         let now = self.now();
         let mut queue = self.queue();
         while let Some(waiter) = queue.grant(now) {
-            // If the waiter was just dropped, its token is wasted. That errs on the side of fewer calls.
+            // If the waiter was just dropped, its permit is wasted. That errs on the side of fewer calls.
             let _result = waiter.send(());
         }
         queue.next_grant_at().map(|at| self.epoch + at)

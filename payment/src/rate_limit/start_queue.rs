@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::endpoint_queues::QueueKey;
 
-/// How many seconds before its first call a payment may start. The start must be committed to the log first,
-/// and permits would go unused in the meantime.
+/// How many seconds before its first call a payment may start. Its start must be committed to the Raft log
+/// before that call, so without this lead time, call permits would go unused during the commit.
 const LOOKAHEAD_SECONDS: f64 = 2.0;
 
 /// Payments waiting to start. A payment's time limit runs from its start, so it starts only when its first
@@ -66,8 +66,9 @@ impl<W> StartQueue<W> {
 /// it waits for has committed or timed out.
 const ENTRY_TTL: Duration = Duration::from_secs(5);
 
-/// Payments that were admitted or started but have not joined the next queue yet, stored as timestamps,
-/// oldest first. Without them, every payment in a burst would find that queue empty.
+/// Payments that are on their way to a queue: admitted ones to the start queue, or started ones to the queue
+/// of create calls. Stored as timestamps, oldest first. If they were not counted, every payment in a burst
+/// would see an empty queue.
 #[derive(Debug, Default)]
 pub(super) struct ExpectedArrivals(VecDeque<Duration>);
 
@@ -78,8 +79,8 @@ impl ExpectedArrivals {
         self.0.push_back(now);
     }
 
-    /// Records that a payment joined the next queue or was abandoned. Always removes the oldest entry, which
-    /// errs towards counting the others for longer.
+    /// Records that a payment joined its queue or was abandoned. Entries do not identify payments, so this
+    /// removes the oldest, which errs towards counting the others for longer.
     pub(super) fn pop(&mut self) {
         self.0.pop_front();
     }

@@ -1,4 +1,4 @@
-//! Checks a single intent against the local records. Amounts are in minor units.
+//! Checks a single payment intent against flashsale's own (local) records. Amounts are in minor units.
 
 use engine::OrderId;
 use engine::types::text::AccountName;

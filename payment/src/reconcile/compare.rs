@@ -1,4 +1,5 @@
-//! Matches sales to ledger entries by intent id. Intent ids are unique across all accounts.
+//! Matches sales (orders paid through the provider) to the intents in the provider's ledger. Matching is by
+//! intent id, which is unique across all accounts.
 
 use std::collections::BTreeMap;
 
@@ -98,7 +99,7 @@ impl OrphanIntent {
     }
 
     /// Returns `None` if `progress` explains the intent: it belongs to a valid order, to the current payment
-    /// attempt, or to an earlier attempt, whose reversal may still be running.
+    /// attempt, or to an earlier one whose cancellation or refund may still be running.
     pub(super) fn unexplained_by(
         self,
         intent: &Intent,
@@ -258,7 +259,7 @@ mod tests {
         let sold = |n, capture| ReservationProgress::Sold(sale(n, capture, 0));
         for (progress, differs) in [
             (ReservationProgress::InProgress { attempt: 2 }, false),
-            // The reversal of an earlier payment attempt may still be running.
+            // The cancellation or refund of an earlier payment attempt may still be running.
             (ReservationProgress::InProgress { attempt: 3 }, false),
             (ReservationProgress::InProgress { attempt: 1 }, true),
             (sold(1, CaptureState::Pending), false),

@@ -6,7 +6,7 @@ use engine::types::text::AccountName;
 /// Maximum number of differences listed. Further ones are only counted.
 const DIFFERENCES_MAX: usize = 10_000;
 
-/// A difference between the local records and the provider's ledger. Amounts are in minor units.
+/// A difference between flashsale's own (local) records and the provider's. Amounts are in minor units.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Difference {
     /// The order is captured or awaiting capture, but the provider shows no matching capture or
@@ -62,7 +62,7 @@ pub enum Difference {
 pub struct Reconciliation {
     /// The first 10,000 differences.
     pub differences: Vec<Difference>,
-    /// Number of further differences.
+    /// Number of differences beyond those in `differences`.
     pub unlisted: u64,
     /// Number of orders compared.
     pub orders: u64,

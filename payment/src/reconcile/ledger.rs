@@ -1,4 +1,4 @@
-//! Paginated reads of the provider's ledger.
+//! Paginated reads of the provider's ledger: the intents and refunds of an account.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 /// Sanity limit on the number of refunds of one intent.
 const REFUNDS_MAX: usize = 1_000;
 
-/// Range of intent creation times to compare, in Unix seconds. It must cover the intents of all listed sales;
-/// a payment starts minutes before its order is created.
+/// Range of intent creation times to compare, in Unix seconds. It must cover the intents of all orders being
+/// compared, and an intent can be created minutes before its order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Period {
     /// Start of the range, inclusive.

@@ -1,4 +1,4 @@
-//! Reconciles flashsale's orders with the provider's ledger, which is read through its API.
+//! Reconciles flashsale's orders with the provider's ledger: the intents and refunds that its API lists.
 
 mod check;
 mod compare;

@@ -8,7 +8,7 @@ use engine::{Money, OrderId, ReservationId};
 pub enum ReservationProgress {
     /// The reservation ended without an order, is no longer stored, or never existed.
     Closed,
-    /// A payment is being made or reversed.
+    /// A payment is being made, cancelled or refunded.
     InProgress {
         /// Number of the current payment attempt.
         attempt: u8,
@@ -17,12 +17,12 @@ pub enum ReservationProgress {
     Sold(SaleRecord),
 }
 
-/// Source of the current local state. The list of sales is older than the ledger, so suspected differences
-/// are checked against this.
+/// Source of flashsale's current state. Reconciliation lists the orders before it reads the provider's
+/// ledger, so the list may be outdated, and suspected differences are verified against this source.
 pub trait OrderSource {
     type Error;
 
-    /// Returns the progress of `reservation`. The id comes from the ledger and may not be a flashsale id.
+    /// Returns the progress of `reservation`. The id comes from the provider's metadata and may be invalid.
     fn reservation_progress(
         &self,
         reservation: &str,
@@ -31,8 +31,8 @@ pub trait OrderSource {
     /// Returns the current record of a previously listed order, or `None` if it no longer counts as a sale.
     fn sale(&self, order: OrderId) -> impl Future<Output = Result<Option<SaleRecord>, Self::Error>> + Send;
 
-    /// Returns whether `refund` is known locally and has neither succeeded nor failed. The id comes from the
-    /// ledger and may not be a flashsale id.
+    /// Returns whether flashsale knows `refund` and has recorded it as neither succeeded nor failed. The id
+    /// comes from the provider's metadata and may be invalid.
     fn is_refund_pending(&self, refund: &str) -> impl Future<Output = Result<bool, Self::Error>> + Send;
 }
 

@@ -1,4 +1,4 @@
-//! Runs a reconciliation over the ledgers of all accounts.
+//! Compares flashsale's paid orders (sales) with each provider account's intents and refunds (its ledger).
 
 use engine::types::text::IntentId;
 
@@ -81,8 +81,8 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         }
     }
 
-    /// Queries the local state and then fetches the intent again. If the local state shows that a reversal
-    /// has finished since the intent was listed, the later fetch shows it too.
+    /// Queries the local state and then fetches the intent again. In this order, a cancellation or refund
+    /// that has finished according to the local state is also visible in the intent.
     async fn verify_orphan(
         &self,
         orphan: OrphanIntent,
@@ -100,8 +100,8 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         Ok(check::check_orphan(account, reservation, order, &current))
     }
 
-    /// Re-reads a sale until the result is stable. State can change between the two reads of one round, so a
-    /// single round does not prove a difference.
+    /// Re-reads the previously `listed` sale and its intent until the result is stable. State can change
+    /// between the two reads of one round, so a single round does not prove a difference.
     async fn verify_sale(&self, listed: &SaleRecord) -> Result<Vec<Difference>, ReconcileError<S::Error>> {
         let mut previous = Vec::new();
         for _ in 0..ROUNDS_MAX {

@@ -1,4 +1,7 @@
-//! Sans-I/O core of the saga. Makes every decision from tasks, call outcomes and time.
+//! Sans-I/O core of the payment saga. Runs each [`Task`] at the provider and reports its result to the log.
+//!
+//! A job is one payment attempt or refund, across its successive tasks. A recheck is a task that polls a
+//! succeeded refund, because the bank can still return it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -40,7 +43,7 @@ impl OperationId {
 /// Side effect that the core requests from its driver.
 #[derive(Debug)]
 pub enum Action {
-    /// Wait for a permit to start a payment with this account and deadline, then call
+    /// Wait until the rate limiter lets a payment start, given this account and deadline, then call
     /// [`SagaCore::on_start_permit`].
     AwaitStart(OperationId, AccountName, LogTime),
     /// Send this call, prioritized by its deadline, then call [`SagaCore::on_call_outcome`].
@@ -53,8 +56,8 @@ pub enum Action {
     Alarm(Alarm),
 }
 
-/// Saga state for all shards that this node leads. Each shard has its own clock, derived from its log: `now`
-/// is always the time of the shard concerned.
+/// Saga state for all shards that this node leads. Each shard has its own clock ([`LogTime`]), derived from
+/// the timestamps in its Raft log. `now` is always the time of the shard concerned.
 #[derive(Debug)]
 pub struct SagaCore {
     led_shards: BTreeSet<ShardId>,

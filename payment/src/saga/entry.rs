@@ -1,4 +1,7 @@
-//! A task and its execution state.
+//! A payment task and its execution state.
+//!
+//! A fetch reads the current state of the task's intent or refund from the provider. Webhook events are
+//! numbered in order of arrival. A fetch covers an event if it started after the event arrived.
 
 use std::collections::VecDeque;
 
@@ -36,9 +39,8 @@ pub(super) struct TaskEntry {
     pub(super) last_alarm: Option<AlarmCause>,
     /// Webhook event numbers, 0 for none:
     /// - `event_seen`: the latest event received.
-    /// - `event_at_fetch`: the latest event when the current fetch started. Its results may predate later
-    ///   events.
-    /// - `event_settled`: the latest event covered by an accepted report.
+    /// - `event_at_fetch`: the latest event covered by the current fetch.
+    /// - `event_handled`: the latest event covered by an accepted report.
     event_seen: u64,
     event_at_fetch: u64,
     event_settled: u64,
@@ -69,9 +71,8 @@ impl TaskEntry {
         is_new
     }
 
-    /// Notes that `call` is being sent. A fetch can take several reads, and it covers the webhook events
-    /// received before the first. A write covers none, because the provider may replay an old response for
-    /// its idempotency key.
+    /// Notes that `call` is being sent. The first read of a fetch determines which webhook events the fetch
+    /// covers. A write covers none, because the provider may replay an old response for its idempotency key.
     pub(super) fn on_call(&mut self, call: &Call) {
         if call.key().is_none() && !self.progress.is_mid_fetch() {
             self.event_at_fetch = self.event_seen;
@@ -119,9 +120,9 @@ impl TaskEntry {
         matches!(self.task.step, TaskStep::Recheck { .. })
     }
 
-    /// Queues `results` for reporting. While an intent is polled, an intermediate result that is already
-    /// recorded is skipped. If nothing remains but the fetch covers a new webhook event, queues an
-    /// "unchanged" result so that the shard marks the event as handled.
+    /// Queues `results` for reporting. A polling task skips an in-progress status that it has already
+    /// recorded. If no result remains but the fetch covers an unhandled webhook event, queues an "unchanged"
+    /// result so that the shard marks the event as handled.
     pub(super) fn queue_results(&mut self, results: Vec<ProviderResult>) {
         let is_poll = matches!(self.task.step, TaskStep::Poll { .. });
         let is_recorded = |result: &ProviderResult| {

@@ -1,4 +1,4 @@
-//! Handles the outcomes of calls on payment intents.
+//! Handles the outcomes of calls on payment intents. `is_fetch` is whether the call was a read.
 
 use engine::LogTime;
 use engine::types::saga::{ProviderResult, Task, TaskStep};
@@ -168,8 +168,8 @@ fn capture_before(intent: &Intent) -> Option<LogTime> {
     intent.capture_before().map(|seconds| LogTime(seconds.saturating_mul(1_000)))
 }
 
-/// Returns whether the intent to be cancelled is cancelled. Ignores the amount, which may have been changed
-/// outside flashsale.
+/// Returns whether `task` cancels this intent and the intent is now cancelled. Ignores the amount, which may
+/// have been changed outside flashsale.
 fn is_cancel_complete(task: &Task, intent: &Intent) -> bool {
     let is_same_intent =
         matches!(&task.step, TaskStep::Cancel { intent: expected } if **expected == *intent.id);

@@ -1,4 +1,4 @@
-//! Interface through which the saga writes reports to the replicated log.
+//! Interface through which the payment saga writes reports (the results of its tasks) to the replicated log.
 
 use std::future::Future;
 

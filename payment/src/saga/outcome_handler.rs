@@ -1,4 +1,6 @@
-//! Decisions and alarms that result from a call outcome, and the handling that intents and refunds share.
+//! Decisions and alarms that result from a provider call, and the handling that intents and refunds share.
+//!
+//! A fetch reads the current state of the intent or refund. A write is a call that creates or changes one.
 
 use std::time::Duration;
 

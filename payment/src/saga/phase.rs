@@ -6,7 +6,7 @@ use engine::types::saga::{Task, TaskStep};
 /// Phase of a payment that a task belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PaymentPhase {
-    /// Waiting for a permit to start.
+    /// Waiting for the rate limiter to let the payment start.
     Queue,
     /// Authorizing funds on the card.
     Authorize,
@@ -39,7 +39,7 @@ impl PaymentPhase {
         }
     }
 
-    /// Returns the phase of `task`, or `None` if the task only rechecks finished work.
+    /// Returns the phase of `task`, or `None` if the task only polls a finished payment or refund.
     pub(super) fn for_task(task: &Task) -> Option<PaymentPhase> {
         match task.step {
             TaskStep::Start => Some(PaymentPhase::Queue),

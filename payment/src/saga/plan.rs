@@ -1,4 +1,5 @@
-//! Chooses a task's next step from its progress and the current time.
+//! Chooses a payment task's next step from its progress and the current time. See [`TaskStep`] for the kinds
+//! of task.
 
 use engine::LogTime;
 use engine::types::saga::{ProviderResult, Task, TaskStep};
@@ -21,8 +22,8 @@ pub(super) enum NextStep {
     PollLater,
 }
 
-/// Returns the next step. Requests are built from the task; `progress` only selects among those that the task
-/// allows.
+/// Returns the next step. Request bodies of writes depend only on `task`; `progress` selects which request to
+/// send and which idempotency key it uses.
 pub(super) fn next(task: &Task, progress: &TaskProgress, now: LogTime) -> NextStep {
     let (is_late, exhausted_keys) = (now >= task.due, progress.exhausted_keys);
     match &task.step {

@@ -1,5 +1,7 @@
-//! In-memory progress of one task. It lasts for one leader term; a new leader rebuilds it from the provider's
-//! responses.
+//! In-memory progress of one payment task. It lasts for one leader term; a new leader rebuilds it from the
+//! provider's responses.
+//!
+//! A fetch reads the current state of the task's intent or refunds, and may take several requests.
 
 use engine::types::saga::Task;
 use engine::types::text::DeclineCode;
@@ -21,9 +23,10 @@ pub(super) enum FetchState {
     Required,
     /// The object was just fetched, and the write is still needed.
     Fresh,
-    /// The compensating refund succeeded for less than the price. List all refunds of the intent next.
+    /// A refund of funds captured without an order succeeded for less than the price. List all refunds of the
+    /// intent next.
     ListRefunds,
-    /// The refunds were listed and some are active. Fetch the intent next to learn the captured amount.
+    /// The refunds were listed and some have not failed. Fetch the intent next to learn the captured amount.
     CapturedAmount,
 }
 

@@ -15,11 +15,12 @@ const REFUNDS_MAX: usize = 1_000;
 /// The intent was not found. This suggests a wrong API key and says nothing about the refund.
 const RESOURCE_MISSING: &str = "resource_missing";
 const ALREADY_REFUNDED: &str = "charge_already_refunded";
-/// flashsale's own failure code for a compensation whose recorded refund succeeded, but whose refunds
-/// together do not cover the captured amount.
+/// flashsale's own failure code for a compensation in which the recorded refund succeeded, but all refunds of
+/// the intent add up to less than the captured amount.
 const INCOMPLETE: &str = "refund_incomplete";
 
-/// Kind of refund that a task performs. `is_recorded` is whether the shard has the provider's refund id.
+/// Kind of refund that a task performs. `is_recorded` is whether the provider's refund id is already in the
+/// replicated state.
 enum RefundGoal {
     Compensation { is_recorded: bool },
     Refund { id: RefundId, is_recorded: bool },
@@ -56,7 +57,7 @@ fn on_partial_refund(handler: &mut OutcomeHandler<'_>, is_recorded: bool, refund
     }
 }
 
-/// Reports the status of a refund that alone decides the task's result.
+/// Reports this refund's status as the task's result; no other refund needs checking.
 fn report_refund(handler: &mut OutcomeHandler<'_>, goal: &RefundGoal, refund: &Refund) -> Decision {
     if let RefundState::Unknown(status) = &refund.status {
         handler.alarms.push(AlarmCause::UnknownStatus(status.clone()));
@@ -93,7 +94,7 @@ fn final_result(
     }
 }
 
-/// Returns whether the refund is already recorded as succeeded.
+/// Returns whether this step rechecks a refund that already succeeded.
 fn is_recheck(step: &TaskStep) -> bool {
     matches!(step, TaskStep::Recheck { .. })
 }
@@ -124,8 +125,8 @@ pub(super) fn on_refund_page(handler: &mut OutcomeHandler<'_>, page: Page<Refund
     }
 }
 
-/// Continues a compensation once all refunds are listed. If any is active, fetches the intent to learn the
-/// captured amount.
+/// Continues a compensation once all refunds are listed. If any has succeeded or may still succeed, fetches
+/// the intent to learn the captured amount.
 fn check_compensation(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> Decision {
     if handler.progress.refunds.iter().any(Refund::is_active) {
         handler.progress.fetch = FetchState::CapturedAmount;

@@ -54,8 +54,8 @@ impl RetryPolicy {
             TaskStep::Start | TaskStep::Create { .. } | TaskStep::Confirm { .. } | TaskStep::Poll { .. } => {
                 self.authorize_cap
             }
-            // Rechecks run for 30 days. If the account was closed meanwhile, retrying every minute is
-            // pointless.
+            // A succeeded refund is rechecked for 30 days. If the account is closed during that time, every
+            // call fails, so retry less often.
             TaskStep::Recheck { .. } => self.refund_poll_cap,
             _ => self.settle_cap,
         };

@@ -1,4 +1,5 @@
-//! Table of the tasks on this node.
+//! Table of the payment tasks on this node. Rechecks, which only poll a succeeded refund in case the bank
+//! returns it, are counted separately.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -89,7 +90,7 @@ impl TaskTable {
         self.recheck_count
     }
 
-    /// Returns the shard and start time (in that shard's log time) of the oldest task in `phase`.
+    /// Returns the shard and start time (on that shard's clock) of the oldest task in `phase`.
     pub(super) fn oldest(&self, phase: PaymentPhase) -> Option<(ShardId, LogTime)> {
         let (first_phase, started_at, job) = self.by_age.range((phase, LogTime(0), JobId::MIN)..).next()?;
         (*first_phase == phase).then_some((job.shard, *started_at))

@@ -54,7 +54,8 @@ impl WebhookVerifier {
             return Err(VerifyError::TooLong);
         }
         let signature = Signature::parse(header).ok_or(VerifyError::BadHeader)?;
-        // Check the timestamp first. It is free, whereas the signature check hashes the body once per secret.
+        // Check the timestamp first. That is cheap, whereas the signature check hashes the body once per
+        // secret.
         let skew = now.abs_diff(signature.timestamp);
         if skew > TOLERANCE_SECS {
             return Err(VerifyError::Stale(skew));

@@ -1,5 +1,5 @@
-//! Injects crashes, faults and concurrent leaders at every step. The saga must finish and keep at most one
-//! charge.
+//! Injects crashes, faults and concurrent leaders at every step. The payment saga must finish and leave at
+//! most one unrefunded charge.
 
 use engine::types::saga::TaskStep;
 use engine::{LogTime, ShardId};
@@ -52,7 +52,8 @@ impl Scenario {
         self.leaders = vec![current];
     }
 
-    /// Runs one action of the leader at index `leader`, or advances time if it has none.
+    /// Runs one action of the leader at index `leader`, or advances time if it has none. Unless
+    /// `delivers_result` is set, the leader never learns the result of a call or report.
     fn step(&mut self, leader: usize, fault: Fault, deliver_result: bool) {
         let (core, actions) = &mut self.leaders[leader];
         actions.extend(core.take_actions());

@@ -28,7 +28,7 @@ pub(super) struct FakeProvider {
     /// Intent index and status of each refund.
     pub(super) refunds: Vec<(usize, &'static str)>,
     stored_responses: BTreeMap<String, (String, CallOutcome)>,
-    /// Number of initial refunds that fail.
+    /// Number of refunds that fail before the first one succeeds.
     pub(super) failing_refunds: usize,
 }
 

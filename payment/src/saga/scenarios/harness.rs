@@ -1,4 +1,4 @@
-//! Test harness that steps through the core's actions under a manual clock.
+//! Test harness that steps through the actions of a [`SagaCore`] under a manual clock.
 
 use std::collections::VecDeque;
 
@@ -91,7 +91,7 @@ impl CoreHarness {
         self.core.update_tasks(self.now, SHARD, saga_tasks(tasks));
     }
 
-    /// Expects a call that lists refunds and completes it with this last page.
+    /// Expects a call that lists refunds and completes it with `refunds` as the last page.
     pub(super) fn list_refunds(&mut self, refunds: &[Value]) -> Call {
         self.respond(Endpoint::ListRefunds, refund_page(refunds, false))
     }
@@ -106,8 +106,8 @@ impl CoreHarness {
         self.reports().into_iter().map(|(_, result)| result).collect()
     }
 
-    /// Accepts reports until another action comes up. Returns each result with the webhook event number that
-    /// it covers.
+    /// Accepts reports until the next action is not a report. Returns each result with the number of the
+    /// latest webhook event that its report marks as handled.
     pub(super) fn reports(&mut self) -> Vec<(u64, ProviderResult)> {
         let mut reports = Vec::new();
         while let Some(action) = self.next_action() {

@@ -1,5 +1,5 @@
-//! Compensation scenarios with partial amounts: a partial capture made outside flashsale, or a charge
-//! refunded in several parts.
+//! Scenarios for compensation (refunding a charge that has no order) with partial amounts: a partial capture
+//! made outside flashsale, or a charge refunded in several parts.
 
 use engine::types::saga::ProviderResult;
 use serde_json::Value;
@@ -12,8 +12,8 @@ use crate::saga::AlarmCause;
 /// An amount below the price.
 const PARTIAL_AMOUNT: u64 = 600;
 
-/// Runs a compensation whose tracked refund has succeeded. `list` holds all refunds of the intent, and
-/// `received` is the captured amount.
+/// Runs a compensation whose recorded refund succeeded for `PARTIAL_AMOUNT`. `refunds` holds all refunds of
+/// the intent, and `captured` is the captured amount.
 fn after_partial_refund(refunds: &[Value], received: u64) -> CoreHarness {
     let mut harness = CoreHarness::with_step(compensate(Some("re_1")));
     harness.respond(Endpoint::GetRefund, refund_with_amount("re_1", "succeeded", PARTIAL_AMOUNT));

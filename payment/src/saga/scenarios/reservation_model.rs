@@ -9,7 +9,7 @@ use crate::saga::ReportStatus;
 #[derive(Debug)]
 pub(super) struct ReservationModel {
     pub(super) step: Option<TaskStep>,
-    /// Whether the payment was abandoned, so that no funds may be kept.
+    /// Whether the payment was abandoned, so that the buyer must end up uncharged.
     pub(super) is_abandoned: bool,
 }
 

@@ -77,7 +77,7 @@ fn event_triggers_immediate_fetch_and_report() {
     harness.respond(Endpoint::GetIntent, intent("processing"));
     assert_eq!(harness.reports(), [(1, ProviderResult::Unchanged)]);
     harness.deliver_event(poll(), 1);
-    assert!(harness.is_idle(), "the event is already settled; the task update predates the report");
+    assert!(harness.is_idle(), "the event is already handled; the task update predates the report");
     harness.advance_to_timer();
     let _sent_before_event = harness.expect_call();
     harness.deliver_event(poll(), 2);

@@ -1,4 +1,5 @@
-//! Scenarios after authorization: capture, cancel, compensate and refund.
+//! Scenarios after authorization: capture, cancel, refund, and compensate (refund a charge that has no
+//! order).
 
 use engine::LogTime;
 use engine::types::saga::ProviderResult;
