@@ -44,7 +44,8 @@ impl Node {
     ) -> Result<SnapshotFile, BackupSnapshotError> {
         let replica = self.replicas.get(usize::from(shard.0)).ok_or(BackupSnapshotError::UnknownShard)?;
         let reports = self.reports(shard, false, None).await;
-        // Every quorum includes a node whose log has all acknowledged entries.
+        // Every quorum includes a node whose log has all acknowledged entries, so the highest reported index
+        // covers them.
         if !replica.membership.get().is_quorum(&reports.iter().map(|report| report.node).collect()) {
             return Err(BackupSnapshotError::NoQuorum);
         }

@@ -1,4 +1,7 @@
 //! Identifiers of the peer RPCs that are not part of the Raft protocol.
+//!
+//! Log time is the clock that a shard's leader writes into its log. A rules version is a version of the state
+//! machine's logic.
 
 use raft::peer::CallKind;
 

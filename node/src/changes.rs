@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 /// changed.
 const RESERVATIONS_MAX: usize = 65_536;
 /// Number of changes in the `Invalidated` state after which the consumer is assumed to be gone. An active
-/// consumer polls ten times a second.
+/// consumer calls [`ChangeTracker::next`] ten times a second.
 const UNPOLLED_CHANGES_MAX: usize = 10_000;
 
 /// Accumulator of changes, active from the first call to [`ChangeTracker::next`].

@@ -35,8 +35,8 @@ pub struct Config {
     /// Number of log entries to keep after a snapshot covers them. A follower that lags further receives the
     /// snapshot instead of entries. Normally [`Config::RETAINED_ENTRIES`].
     pub retained_entries: u64,
-    /// Newest version of the state machine's rules that this node supports: [`engine::MAX_RULES`]. Tests override
-    /// it to simulate an older or newer release during a rolling upgrade.
+    /// Newest version of the state machine's logic that this node supports, normally [`engine::MAX_RULES`].
+    /// Tests override it to simulate an older or newer release during a rolling upgrade.
     pub max_rules: u16,
 }
 

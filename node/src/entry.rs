@@ -1,4 +1,4 @@
-//! Encoding of log entry payloads: a nonce followed by a batch.
+//! Encoding of log entry payloads: a nonce followed by a batch of commands.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ const NONCE_BYTES: usize = 8;
 /// Upper bound on a command's encoded size per unit of [`weight`], including its key and deadline.
 pub(crate) const COMMAND_BYTES_MAX: usize = 512;
 
-/// Upper bound on the bytes that a command's idempotency key, deadline and entry header add to its size.
+/// Upper bound on the bytes that the idempotency key, the deadline and the entry header add to a command's
+/// size.
 const OVERHEAD_BYTES: usize = 72;
 
 /// Returns the size of a command in units of [`COMMAND_BYTES_MAX`]. Batches are split by weight so that each

@@ -1,5 +1,5 @@
-//! Connects a node to the payment provider: admits payments according to the provider's capacity, runs the saga
-//! actor and writes its reports to the shard logs.
+//! Connects a node to the payment provider: admits payments according to the provider's capacity, runs the
+//! saga actor and writes the results of its tasks to the shard logs.
 
 use std::fmt;
 use std::sync::{Arc, Weak};

@@ -301,7 +301,8 @@ impl Node {
         self.replicas.iter().map(|replica| (replica.shard, *replica.leader.borrow()))
     }
 
-    /// Returns the shard's log time if this node leads it, and the wall clock time otherwise.
+    /// Returns the shard's log time (the clock that timestamps its log entries) if this node leads it, and
+    /// the wall clock time otherwise.
     pub fn log_time(&self, shard: ShardId) -> LogTime {
         let reading = ClockReading::now();
         let replica = self.replicas.iter().find(|replica| replica.shard == shard);

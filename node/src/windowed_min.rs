@@ -10,7 +10,7 @@ const WINDOW_US: u64 = 500_000;
 pub(crate) struct WindowedMin([AtomicU64; 2]);
 
 impl WindowedMin {
-    /// Records a sample taken at `now`, in microseconds of any monotonic clock.
+    /// Records a sample taken at `now_us`, which may come from any monotonic clock.
     pub(crate) fn record(&self, now: u64, value: u64) {
         let window = now / WINDOW_US;
         let sample = pack(window, value);

@@ -1,5 +1,5 @@
-//! Lock-free histograms for metrics. Those of `prometheus-client` use a lock, which all requests of a route
-//! would contend on.
+//! Lock-free histograms for metrics. Those of `prometheus-client` use a lock, which all requests to an HTTP
+//! route would contend on.
 
 use std::fmt;
 use std::sync::Arc;

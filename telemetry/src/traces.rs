@@ -38,7 +38,7 @@ fn sample_next_request() -> bool {
     interval != 0 && count.is_multiple_of(interval)
 }
 
-/// Returns whether an id with these random bits is sampled. Nodes with the same interval agree.
+/// Returns whether an id with these `random_bits` is sampled. Nodes with the same interval agree.
 fn is_id_sampled(random: u64) -> bool {
     let interval = SAMPLE_INTERVAL.load(Ordering::Relaxed);
     interval != 0 && random.is_multiple_of(interval)

@@ -17,8 +17,8 @@ use crate::shard::inbox::{Inbox, Work};
 use crate::shard::leader_info::LeaderInfo;
 use crate::shard::message::{Deadlines, Message};
 
-/// Maximum time without a batch while a deadline is pending. A new leader's clock never starts before the newest
-/// batch, so this bounds how much log time a failover or restart can lose.
+/// Maximum time without a batch while a deadline is pending. A new leader's clock never starts before the
+/// newest batch's timestamp, so this bounds how far a failover or restart can set the clock back.
 const BATCH_INTERVAL_MAX: LogDuration = LogDuration(1_000);
 /// Minimum time between two requests for a batch, so that close deadlines share one.
 const REQUEST_INTERVAL_MS: u64 = 10;
@@ -81,7 +81,7 @@ pub(crate) struct ExpiryActor {
 struct EarlierDeadline;
 
 impl ExpiryActor {
-    /// Creates an actor that sends its requests to `inventory`.
+    /// Creates an actor that sends its requests to `inventory_inbox`.
     pub(crate) fn new(
         inventory: Arc<Inbox>,
         leader_info: watch::Receiver<Option<LeaderInfo>>,

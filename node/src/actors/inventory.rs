@@ -1,4 +1,5 @@
-//! The inventory actor, which drains a shard's inbox, runs its core and performs the resulting actions.
+//! The inventory actor, which drains a shard's inbox, passes the messages to the shard's decision logic
+//! ([`Core`]) and performs the resulting actions.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -63,9 +64,9 @@ pub(crate) struct InventoryActor {
     deps: InventoryDeps,
     actions: Vec<Action<ReplyTo>>,
     proposer: Proposer,
-    /// The `TICK` timer, which runs only while time-dependent work is pending.
+    /// The `FAST_TICK` timer, which runs only while time-dependent work is pending.
     fast_ticks: Option<SpawnHandle>,
-    /// Whether another call to `run` is already scheduled for the remaining requests.
+    /// Whether another call to `drain_inbox` is already scheduled for the remaining requests.
     is_run_scheduled: bool,
 }
 
@@ -112,7 +113,7 @@ impl InventoryActor {
         self.flush(ctx, ClockReading::now());
     }
 
-    /// Passes roughly the oldest `limit` requests to the core. Returns whether more are queued.
+    /// Passes the oldest requests to the core, roughly `limit` of them. Returns whether more are queued.
     fn admit(&mut self, limit: usize) -> bool {
         let (groups, has_more) = self.deps.inbox.take_requests(limit);
         for RequestGroup { arrived_at, is_confirmed, requests } in groups {

@@ -1,12 +1,5 @@
-//! The node's actix actors. Each feeds a synchronous core and performs the actions that the core returns.
-//!
-//! | Actor | Instances | Core | Job |
-//! |---|---|---|---|
-//! | `inventory` | One per shard | [`crate::shard::core::Core`] | Owns the stock, admits requests and applies the log |
-//! | [`expiry`] | One per shard | [`expiry::ExpiryCore`] | Makes the leader advance log time when a deadline is due |
-//! | [`payment_saga`] | One per node | [`payment::saga::SagaCore`] | Calls the payment provider and reports the results |
-//!
-//! Only the inventory actor has replicated state. The others change it by asking for a log entry.
+//! The node's actix actors. Each passes its inputs to a core (synchronous logic without I/O) and performs the
+//! actions that the core returns.
 
 pub mod expiry;
 pub(crate) mod inventory;

@@ -1,5 +1,5 @@
-//! The payment saga actor. It feeds the saga core with the tasks of the shards that this node leads, makes
-//! the provider calls that the core requests, and reports their results to the log.
+//! The payment saga actor. It passes the payment tasks of the shards that this node leads to [`SagaCore`],
+//! makes the provider calls that the core requests, and writes each result to the shard's log as a report.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +28,8 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// Number of finished operations that can be queued for the actor. Further ones wait.
 const COMPLETIONS_MAX: usize = 1_024;
 
-/// Returns this node's estimate of a shard's log time. Used only to measure delays and deadlines.
+/// Returns this node's estimate of a shard's log time (the clock that timestamps its log entries). Used only
+/// to measure delays and deadlines.
 pub type ShardClock = Arc<dyn Fn(ShardId) -> LogTime + Send + Sync>;
 
 /// Handles that the actor depends on.
@@ -47,7 +48,7 @@ pub struct SagaStats {
     pub reports: u64,
     /// Number of failed attempts to record a report.
     pub failed_reports: u64,
-    /// Number of alarms raised.
+    /// Number of alarms raised. An alarm means that a payment needs an operator's attention.
     pub alarms: u64,
     /// Number of pending tasks.
     pub tasks: usize,
@@ -133,7 +134,7 @@ struct SagaActor<J> {
     lifecycle: Lifecycle,
 }
 
-/// A finished operation.
+/// A finished operation: a wait for permission to start a payment, a provider call or a report.
 struct Completion(OperationId, Outcome);
 
 enum Outcome {

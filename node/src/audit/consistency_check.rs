@@ -27,8 +27,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of hashes per request. A peer normally requests at most 24.
 const INDEXES_MAX: usize = 64;
 
-/// Checks every shard until `stop` is cancelled. Makes one call per shard and peer each second, of a few
-/// hundred bytes each way.
+/// Checks every shard until `stop` is cancelled. Each second, it makes one call per shard and peer, with a
+/// few hundred bytes in each direction.
 pub(crate) async fn run(
     replicas: Arc<[Replica]>,
     peers: Peers,

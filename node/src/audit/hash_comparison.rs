@@ -92,7 +92,7 @@ fn compare_at(
     Some(Comparison { index, hashes, verdict })
 }
 
-/// Returns the hash shared by a quorum of `members`. Non-members do not count towards the quorum.
+/// Returns the hash shared by a quorum of `voters`. Other nodes do not count towards the quorum.
 fn quorum_hash(members: &BTreeSet<NodeId>, hashes: &BTreeMap<NodeId, u64>) -> Option<u64> {
     let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
     for (_, &hash) in hashes.iter().filter(|(node, _)| members.contains(node)) {

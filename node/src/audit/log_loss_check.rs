@@ -40,7 +40,8 @@ impl LogLoss {
     }
 }
 
-/// Checks every shard led by another node until `stop`, with one small call per shard each second.
+/// Checks every shard led by another node until `stop` is cancelled, with one small call per shard each
+/// second.
 pub(crate) async fn run(
     replicas: Arc<[Replica]>,
     peers: Peers,

@@ -1,5 +1,6 @@
-//! Paginates audit results that do not fit in one frame. The replica caches the full result while a peer
-//! fetches the pages, so the audit runs once and all pages reflect the same state.
+//! Paginates audit results (one recount of stock and payments per product) that do not fit in one peer frame.
+//! The replica caches the full result while a peer fetches the pages, so the audit runs once and all pages
+//! reflect the same state.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,4 +1,4 @@
-//! Replica status reports, with an optional audit of the state.
+//! Replica status reports, with an optional audit that recounts stock and payments from the records.
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
@@ -46,12 +46,12 @@ pub struct ReplicaReport {
 pub struct AuditResult {
     /// Log index of the audited state.
     pub index: u64,
-    /// State hashes at the most recent log indexes.
+    /// `(log index, state hash)` pairs for the most recent entries.
     pub hashes: Vec<(u64, u64)>,
     /// Whether the recomputed state hash matches the incrementally maintained one.
     pub hash_matches: bool,
     pub products: Vec<ProductAudit>,
-    /// Comparison of orders with charges, and the open alarms.
+    /// Mismatches between orders and charges, and the payments that need an operator's attention.
     pub payments: PaymentAudit,
 }
 

@@ -35,7 +35,7 @@ pub(crate) struct DiskSpaceMonitor {
 }
 
 impl DiskSpaceMonitor {
-    /// Publishes each shortage and transfers shards away while it lasts, until `stop` is cancelled.
+    /// Publishes each shortage and transfers leadership away while it lasts, until `stop` is cancelled.
     ///
     /// The node keeps leading if no caught-up peer has disk space. It also still takes part in elections,
     /// because it may be the only node with all acknowledged entries.

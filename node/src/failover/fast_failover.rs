@@ -2,8 +2,8 @@
 //!
 //! When a process exits, its host closes its connections and refuses new ones, which peers detect within one
 //! round trip. If the leader also misses more heartbeats than a live leader would, the followers release its
-//! lease and start elections in priority order. A host that is down or partitioned refuses nothing, so the
-//! normal election timeout applies.
+//! lease (the period in which they vote for no other node) and start elections in priority order. A host that
+//! is down or partitioned does not refuse connections, so the normal election timeout applies.
 //!
 //! Either signal alone can mislead: a firewall may refuse connections to a live leader, and a busy leader may
 //! be late. A false positive on a minority is harmless, because Pre-Vote changes nothing until a quorum has

@@ -126,7 +126,8 @@ pub struct GroupStatus {
     pub is_leader: bool,
 }
 
-/// Returns this node's status in a group. Leadership requires a quorum ack within `acked_within`.
+/// Returns this node's status in a group. It counts as the leader only if a quorum acknowledged it within the
+/// last `ack_age_max`.
 pub(crate) fn group_status(raft: &Raft, acked_within: Duration) -> GroupStatus {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();

@@ -3,8 +3,8 @@
 //!
 //! An empty node does not imply a new cluster: it may be about to replace a member of a running one, or its
 //! disk may not be mounted. A group is therefore bootstrapped only after every configured node reports that
-//! it has none. A quorum is not enough, because two empty nodes form one while the third node, which has all
-//! the data, restarts.
+//! it does not have the group. A quorum is not enough: two empty nodes would form one while the third node,
+//! which has all the data, restarts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -136,9 +136,9 @@ fn not_leader(node: NodeId) -> String {
     format!("node {node} is no longer the leader")
 }
 
-/// Returns the stage to report if the new node may have data from another cluster, judged by the leader's
-/// shard `secret`. Data from this cluster is allowed: the entry that added the node may have been lost in a
-/// leader change.
+/// Returns the stage to report if the new node may have data from another cluster, which is detected by
+/// comparing its shard secret with `secret`. Data from this cluster is allowed: the entry that added the node
+/// may have been lost in a leader change.
 pub(crate) fn check_prior_state(
     new: NodeId,
     prior_state: Option<PriorState>,
@@ -168,7 +168,8 @@ pub(crate) fn check_prior_state(
 enum ChangeStep {
     /// Nothing to do now; report this stage.
     Report(ReplaceStage),
-    /// A membership change, whether removed voters stay as learners, and the stage after it commits.
+    /// Apply a membership change. Holds the change, whether removed voters stay as learners, and the stage
+    /// after it commits.
     Change(ChangeMembers<NodeId, BasicNode>, bool, ReplaceStage),
     TransferLeadership,
 }

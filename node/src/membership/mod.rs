@@ -1,4 +1,5 @@
-//! Cluster membership: bootstrap, node replacement and activation of rules versions.
+//! Cluster membership: bootstrap, node replacement and activation of new versions of the state machine's
+//! logic.
 
 pub(crate) mod bootstrap;
 pub(crate) mod change;

@@ -1,4 +1,4 @@
-//! Collects member status before a replacement and decides which shards can proceed.
+//! Collects member status before a node replacement and decides which shards can proceed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

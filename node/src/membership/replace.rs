@@ -196,8 +196,8 @@ impl Node {
     /// Persists the replacement on the new node, then on each responding member in id order. Returns the
     /// reason to wait if a node fails to persist it.
     ///
-    /// The fixed order resolves conflicts between concurrent replacements: the winner is the first to reach
-    /// the new node if they share it, and otherwise the first to reach a member that both must update.
+    /// The fixed order resolves conflicts between concurrent replacements. If they add the same node, the
+    /// first to reach that node wins. Otherwise, the first to reach a member that both must update wins.
     async fn record_start(
         &self,
         replacement: &Replacement,
@@ -278,8 +278,8 @@ impl Node {
     }
 
     /// Notifies every member that the `outgoing` nodes are retired. Returns a reason to wait unless the new
-    /// node and a quorum of the other members have persisted that. It does not wait for all members, because
-    /// some may be lost and awaiting their own replacement.
+    /// node and enough existing members to form a quorum have persisted that. It does not wait for all
+    /// members, because some may be lost and awaiting their own replacement.
     async fn retire(
         &self,
         preflight: &ReplacementPreflight,

@@ -1,4 +1,5 @@
-//! Activates a new version of the state machine's rules in a shard once every member supports it.
+//! Activates a new rules version (a version of the state machine's logic) in a shard once every member
+//! supports it.
 //!
 //! A leader that supports a newer version queries the other members and commits the activation to the log.
 //! After that, older releases cannot continue, because their state would diverge.
@@ -88,7 +89,8 @@ async fn activate(replica: &Replica, version: u16) {
         op: ShardOp::Command(Command::ActivateRules(ActivateRules { version }), None),
         leader_term: leader_info.leader_term,
         sent_at: leader_info.clock.now(ClockReading::now()),
-        // Older releases exit when they reach this entry, so it must never expire without effect.
+        // Older releases exit when they reach this entry, even if it has expired. It therefore has no
+        // deadline: otherwise they could exit although the version was never activated.
         not_after: LogTime::NEVER,
     };
     let (reply, response) = ReplyTo::local();

@@ -21,7 +21,7 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Request for a node's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StatusRequest {
-    /// Whether to include each shard's secret, which costs one actor query per shard.
+    /// Whether to include each shard's secret, which costs one query to each shard's actor.
     pub(crate) include_secrets: bool,
 }
 

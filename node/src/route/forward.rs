@@ -29,7 +29,8 @@ const CALL_BYTES_MAX: usize = 7 << 20;
 const REPLY_BYTES_MAX: usize = 128 << 10;
 /// Typical encoded size of a reservation request or its reply, used to preallocate buffers.
 const TYPICAL_REQUEST_BYTES: usize = 128;
-/// Maximum number of concurrent calls. With only one, a refusal would wait for an unrelated request's fsync.
+/// Maximum number of concurrent calls. With only one, a request that the leader can refuse at once would wait
+/// for an unrelated request's fsync.
 const CALLS_MAX: usize = 8;
 /// Time allowed for the leader's response after the latest deadline in a call.
 const GRACE: Duration = Duration::from_millis(200);
@@ -41,7 +42,7 @@ pub struct ForwardRequest {
     /// Trace contexts of the sampled requests.
     pub traces: Vec<[u8; 24]>,
     /// Whether the sender's Raft vote was still for that leader term after it received the requests. If so,
-    /// the vote counts toward the leadership check ([`crate::shard::leadership_check`]).
+    /// the vote counts toward the quorum that confirms the leader ([`crate::shard::leadership_check`]).
     pub sender_votes_for_leader: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Cache of a shard leader's term, log time and secret, which are needed to address requests to it.
+//! Cache of a shard leader's term, log time (the clock that timestamps its log entries) and hashing secret,
+//! which are needed to address requests to it.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -20,8 +21,9 @@ const FETCH_TIMEOUT: Duration = Duration::from_millis(250);
 /// Time after a failed fetch during which the same node is not queried again.
 const FETCH_BACKOFF: Duration = Duration::from_millis(10);
 
-/// Lifetime of a cached entry. At this age, the log time estimate lags by 100 ms. More lag could date a new
-/// request before an earlier refusal of its idempotency key, and the leader would reject it as a duplicate.
+/// Lifetime of a cached entry. At this age, the log time estimate lags by 100 ms. With more lag, a new
+/// request could appear older than an earlier refusal of its idempotency key, and the leader would reject it
+/// as a delayed duplicate.
 const TTL_MS: u64 = 50_000;
 
 /// Leader info with a lower bound on the leader's log time.

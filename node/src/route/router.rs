@@ -23,8 +23,8 @@ const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(20);
 /// Extra time to wait after the deadline, so that the leader's own timeout reply can arrive.
 const GRACE: Duration = Duration::from_millis(200);
-/// Maximum wait for the rules version that a request needs. A new or restored shard activates the newest
-/// version just after it elects a leader.
+/// Maximum wait for the shard to activate the rules version (version of the state machine's logic) that a
+/// request needs. A new or restored shard activates the newest version just after it elects a leader.
 const ACTIVATION_WAIT_MS: u64 = 1_000;
 
 /// Handles needed to reach one shard.
@@ -54,7 +54,8 @@ enum SendOutcome {
     Definite(CommandResult),
     /// This send was not executed and can be retried.
     NotExecuted,
-    /// Neither this send nor any earlier one was executed.
+    /// The request is older than a possible refusal of its idempotency key. Neither this send nor any earlier
+    /// one was executed.
     Superseded,
     Overloaded,
     Unknown,
@@ -66,8 +67,8 @@ impl Router {
         Router { routes: routes.into(), pause_detector }
     }
 
-    /// Returns whether requests are being backdated after a process pause. A leader whose term started after
-    /// the pause began rejects such requests.
+    /// Returns whether requests are being backdated after a process pause (see [`PauseDetector`]). A leader
+    /// whose term started after the pause began rejects those that have an idempotency key.
     pub fn was_recently_paused(&self) -> bool {
         self.pause_detector.is_backdating(ClockReading::now())
     }

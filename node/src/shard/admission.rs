@@ -1,4 +1,9 @@
-//! Admission of requests on the leader, in arrival order.
+//! Admission of requests on the leader, in arrival order. Each is answered, refused, queued for the next
+//! batch or parked.
+//!
+//! A queued reservation request claims its units until it is committed ([`super::claims`]). A request that
+//! needs claimed units is parked until their outcome is known ([`super::parked`]). The key fence rejects
+//! delayed duplicates of refused requests ([`super::key_fence`]).
 
 use engine::{Command, Fingerprint, LogTime, PREFETCH_WINDOW, Proposal, Refusal, Shard};
 use smallvec::{SmallVec, smallvec};
@@ -29,8 +34,9 @@ impl<R> LeaderState<R> {
     ) {
         let (count, backlog_before) = (requests.len(), self.backlog());
         self.current_arrival = arrived_at;
-        // After a lost batch, ignore the confirmation: this node may have been deposed without knowing it,
-        // and it no longer tracks the idempotency keys of that batch, which may still commit.
+        // After a batch has failed to commit, ignore the confirmation: this node may have been deposed
+        // without knowing it, and it no longer tracks the idempotency keys of that batch, which may still
+        // commit.
         self.is_confirmed = is_confirmed && !self.is_backing_off;
         self.queued.reserve(count);
         let mut rest = requests.into_iter();
@@ -53,7 +59,8 @@ impl<R> LeaderState<R> {
         ctx.record_stage(Stage::Queue, arrived_at, decided);
     }
 
-    /// Returns the current log time if `request` is addressed to this ready leader and has not expired.
+    /// Returns the current log time if this leader is ready to serve, and `request` is addressed to its term
+    /// and has not expired.
     fn validate(&self, reading: ClockReading, request: &Request) -> Result<LogTime, NotExecutedReason> {
         let now = self.now(reading).filter(|_| request.leader_term == self.leader_term);
         let now = now.ok_or(NotExecutedReason::NotLeader)?;
@@ -192,7 +199,7 @@ impl<R> LeaderState<R> {
         None
     }
 
-    /// Rejects a delayed request whose idempotency key has, or may have, been refused since it was sent.
+    /// Rejects a delayed request whose idempotency key was, or may have been, refused since it was sent.
     ///
     /// If the state refuses the request anyway, that refusal is returned. `Superseded` promises that no
     /// request with the key has taken effect so far, so it needs the same leadership check and fencing as a

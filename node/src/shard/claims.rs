@@ -1,4 +1,5 @@
-//! Tracks the stock and buyer quota claimed by uncommitted reservations, so that no unit is claimed twice.
+//! Tracks claims: the units of stock and of buyer quota that uncommitted reservation requests will take. This
+//! keeps the leader from admitting two requests for the same unit.
 
 use std::collections::hash_map::Entry;
 

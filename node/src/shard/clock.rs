@@ -45,11 +45,11 @@ pub(super) fn boot_us() -> u64 {
 /// The times that a node reports to its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NodeTime {
-    /// Estimate of log time from the node's own term or a recent leader response. A new leader starts from
-    /// it.
+    /// Estimate of log time, from the node's own clock if it leads, or else from a recent response of the
+    /// leader. A new leader's clock starts from it.
     pub estimate: Option<LogTimeEstimate>,
-    /// The node's wall clock. The leader slews toward it, and starts from it if no node knows log time. It
-    /// cannot slew toward estimates: they always lag slightly, so the clock would drift without bound.
+    /// The node's wall clock. The leader slews toward it, and starts from it if no node knows log time. The
+    /// leader cannot slew toward estimates: they always lag slightly, so its clock would drift without bound.
     pub wall: LogTime,
 }
 
@@ -88,7 +88,8 @@ const CORRECTION_PERIOD_MS: i64 = 10_000;
 /// Beyond this, the wall clocks are assumed to be wrong.
 const LAG_MAX: LogDuration = LogDuration(5_000);
 
-/// A leader's clock. It never goes back or jumps.
+/// A leader's clock. It never goes back or jumps: it is corrected only by slewing (running slightly fast or
+/// slow).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogClock {
     anchor: LogTime,

@@ -1,4 +1,4 @@
-//! Polls other nodes for their wall clocks and estimates of log time.
+//! Polls other nodes for their wall clocks and their estimates of log time (see [`super::clock`]).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -38,8 +38,8 @@ impl ClockPoller {
         ClockPoller { peers, shard, local_id, membership }
     }
 
-    /// Returns the times of at least a quorum, including this node's `own_time` from `read_at`. Returns
-    /// `None` if no quorum responds in time.
+    /// Returns the times of at least a quorum, including this node's `own_time`, which was read at `read_at`.
+    /// Returns `None` if no quorum responds in time.
     pub async fn poll_quorum(&self, read_at: ClockReading, own_time: NodeTime) -> Option<Vec<NodeTime>> {
         let members = self.membership.get();
         let mut other_voters = members.all_voters();

@@ -1,4 +1,5 @@
-//! Replies to waiters when a batch is applied or lost.
+//! Replies to the waiting clients when a proposed batch is applied, or is lost because Raft did not confirm
+//! its commit.
 
 use std::hint::black_box;
 
@@ -23,7 +24,8 @@ impl<R> LeaderState<R> {
         outcomes: &[Outcome],
     ) {
         let proposals = &inflight.batch.batch.proposals;
-        // Release the claims in a separate pass, so that the CPU can overlap the cache misses.
+        // Release the units claimed by the batch in a separate pass, so that the CPU can overlap the cache
+        // misses.
         inflight.metas.iter().for_each(|meta| self.release_claim(meta));
         for (index, ((proposal, meta), outcome)) in
             proposals.iter().zip(inflight.metas).zip(outcomes).enumerate()
@@ -41,13 +43,14 @@ impl<R> LeaderState<R> {
             let (done, replayed) = match outcome {
                 Outcome::Done(done) => (done, false),
                 Outcome::Replayed(done) => (done, true),
-                // The command expired or needs newer rules. A waiter that joined later may still retry.
+                // The command expired or needs a newer rules version. The reply allows a retry, because a
+                // duplicate request that shares this result may have a later deadline.
                 Outcome::Refused(Refusal::TooLate | Refusal::NotReady) => {
                     let reply = Reply::NotExecuted(NotExecutedReason::Expired);
                     waiters.into_iter().for_each(|waiter| ctx.reply(waiter.reply, reply.clone()));
                     continue;
                 }
-                // The refusal is committed, so it needs no leadership check.
+                // The refusal is committed, so it can be sent without confirming that this node still leads.
                 Outcome::Refused(refusal) => {
                     if let (Some(key), Some(now)) = (&proposal.key, self.now(ctx.reading)) {
                         self.key_fence.record_refusal(key.scope, now);

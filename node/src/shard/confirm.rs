@@ -2,7 +2,10 @@
 //!
 //! They are decided from the applied state, which is stale on a leader that was deposed without knowing it.
 //! Each reply therefore waits for a round of the leadership check that starts after the decision. One round
-//! covers all replies waiting at its start. Requests that arrive already confirmed bypass this queue.
+//! covers all replies waiting at its start.
+//!
+//! A forwarded request skips this queue if the forwarding node still voted for this leader after receiving
+//! it, and the two nodes form a quorum.
 
 use engine::LogTime;
 

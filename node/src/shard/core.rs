@@ -1,4 +1,6 @@
 //! A shard's decision logic: a function of message, state and time that performs no I/O.
+//!
+//! Log time is the clock that timestamps the shard's log entries; see [`super::clock`].
 
 use std::sync::Arc;
 
@@ -50,7 +52,7 @@ pub struct Core<R> {
     payment_admission: SharedPaymentAdmission,
     clock_polled_at_ms: u64,
     timeouts_checked_at_ms: u64,
-    /// Whether applying entries collects their events for local watchers.
+    /// Whether applying entries collects their events for live update streams.
     collect_events: bool,
 }
 
@@ -351,7 +353,7 @@ impl<R> Core<R> {
         self.leader.as_ref().map_or(LogDuration(0), |leader| leader.clock_spread)
     }
 
-    /// Returns the number of queued or parked commands.
+    /// Returns the number of admitted commands that are not proposed yet.
     pub fn backlog(&self) -> usize {
         self.leader.as_ref().map_or(0, LeaderState::backlog)
     }

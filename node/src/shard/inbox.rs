@@ -65,7 +65,7 @@ pub struct Inbox {
 pub(crate) struct RequestGroup {
     /// Arrival time of the first request, as [`super::clock::ClockReading::boot_us`].
     pub(crate) arrived_at: u64,
-    /// Whether this node was confirmed as leader after the requests were made.
+    /// Whether a quorum confirmed this node as leader after the requests were made.
     pub(crate) is_confirmed: bool,
     pub(crate) requests: Vec<(Request, ReplyTo)>,
 }
@@ -134,8 +134,8 @@ impl Inbox {
         self.request_all(iter::once((request, reply)), false).next().map_or(Ok(()), |(_, reply)| Err(reply))
     }
 
-    /// Queues `requests` and returns those that do not fit. `is_confirmed` means that this node was confirmed
-    /// as their leader after they were made.
+    /// Queues `requests` and returns those that do not fit. `is_confirmed` means that a quorum confirmed this
+    /// node as leader after they were made.
     pub fn request_all<I>(&self, mut requests: I, is_confirmed: bool) -> I
     where
         I: ExactSizeIterator<Item = (Request, ReplyTo)>,

@@ -21,13 +21,14 @@ pub(super) struct PendingProposal<R> {
 /// Leader-local data attached to a proposal until it completes.
 #[derive(Debug)]
 pub(super) struct ProposalMeta<R> {
-    /// The waiter, if the command has no idempotency key. Waiters with a key are stored under that key.
+    /// The waiting client, if the command has no idempotency key. Waiters with a key are stored under that
+    /// key.
     pub(super) waiter: Option<Waiter<R>>,
-    /// Units claimed by the command, set when it is queued.
+    /// Stock and buyer quota set aside for the command until it commits. Set when the command is queued.
     pub(super) claim: Option<Claim>,
     /// Arrival time, as [`super::clock::ClockReading::boot_us`].
     pub(super) arrived_at: u64,
-    /// Whether payment admission reserved capacity for the command.
+    /// Whether capacity at the payment provider is reserved for the command.
     pub(super) has_payment_slot: bool,
 }
 

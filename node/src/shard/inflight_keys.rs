@@ -32,7 +32,7 @@ pub(super) enum JoinResult<R> {
     Full(Waiter<R>),
 }
 
-/// Idempotency keys of the commands that are queued, parked or proposed on this leader.
+/// Idempotency keys of the commands that this leader has admitted but not yet applied.
 #[derive(Debug)]
 pub(super) struct InflightKeys<R> {
     by_scope: PrehashedMap<[u8; 16], KeyEntry<R>>,

@@ -1,4 +1,4 @@
-//! Fences delayed duplicates of refused requests.
+//! Fences (rejects) delayed duplicates of refused requests.
 //!
 //! A client that gets no response retries, possibly through another node, and may be refused. If its first
 //! request were admitted afterwards, it would hold units that the client does not know about. The leader
@@ -30,7 +30,7 @@ pub(super) struct RefusedKeyFence {
 }
 
 impl RefusedKeyFence {
-    /// Records that `scope` was refused at `now`, which must never decrease.
+    /// Records that the idempotency key with hash `scope` was refused at `now`, which must never decrease.
     pub(super) fn record_refusal(&mut self, scope: [u8; 16], now: LogTime) {
         if self.current.len() >= KEYS_MAX || now.since(self.rotated_at) > SEND_LIFETIME {
             self.rotate(now);
@@ -53,7 +53,7 @@ impl RefusedKeyFence {
         (self.rotated_at, self.cutoff) = (now, now);
     }
 
-    /// Returns whether the key `scope` was, or may have been, refused at or after `sent_at`.
+    /// Returns whether the key with hash `scope` was, or may have been, refused at or after `sent_at`.
     pub(super) fn is_fenced(&self, scope: &[u8; 16], sent_at: LogTime) -> bool {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::DelayedDuplicate) {

@@ -1,4 +1,5 @@
-//! A follower's estimate of the leader's clock, extrapolated from polled samples.
+//! A follower's estimate of log time (the leader's clock for timestamping batches), extrapolated from polled
+//! samples.
 //!
 //! Network delay only makes a sample too early, so the sample that extrapolates to the latest time is the
 //! most accurate. Using the others would move log time back on one failover and forward on the next, which
@@ -45,7 +46,7 @@ impl LeaderClockEstimate {
         if self.leader_term.is_some_and(|current| leader_term < current) {
             return;
         }
-        // Discard all samples after a long gap, during which the leader may have been slewing down.
+        // Discard all samples after a long gap, during which the leader's clock may have been running slow.
         let is_stale = reading.boot_ms.saturating_sub(self.last_sample_ms) > WINDOW.0;
         if self.leader_term != Some(leader_term) || is_stale {
             *self = LeaderClockEstimate {

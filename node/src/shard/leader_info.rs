@@ -10,7 +10,7 @@ use super::request::{LeaderTerm, ShardSecret};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderInfo {
     pub leader_term: LeaderTerm,
-    /// The leader's log clock.
+    /// The leader's clock for log time, which timestamps log entries.
     pub clock: LogClock,
     /// The shard's hashing secret.
     pub secret: ShardSecret,

@@ -1,4 +1,7 @@
 //! Volatile state of a shard's leader, dropped when its term ends.
+//!
+//! For claims, parked requests and the key fence, see [`super::admission`]. For log time, see
+//! [`super::clock`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,12 +27,13 @@ pub(super) struct LeaderState<R> {
     pub(super) leader_term: LeaderTerm,
     /// Whether this term's first entry is applied. Until then the state may be stale.
     pub(super) is_ready: bool,
-    /// Clock that timestamps batches. `None` until it is anchored, which needs the times of a quorum.
+    /// Clock that timestamps batches. `None` until it is anchored (given its start time), which needs the
+    /// clock readings of a quorum.
     pub(super) clock: Option<LogClock>,
     /// Difference between the earliest and latest wall clock of the nodes at the last poll.
     pub(super) clock_spread: LogDuration,
-    /// Node times and when they were received. Held until the leader is ready, because the log's newest time
-    /// is unknown before then.
+    /// Clock readings of a quorum and when they were received. Held until the leader is ready, because the
+    /// timestamp of the newest log entry is unknown before then.
     node_times: Option<(ClockReading, Vec<NodeTime>)>,
     /// Commands waiting for the next batch.
     pub(super) queued: VecDeque<PendingProposal<R>>,
@@ -40,9 +44,9 @@ pub(super) struct LeaderState<R> {
     pub(super) unconfirmed: ConfirmQueue<R>,
     pub(super) key_fence: RefusedKeyFence,
     pub(super) payment_admission: SharedPaymentAdmission,
-    /// Arrival time of the requests being admitted.
+    /// Arrival time of the requests being admitted, as [`ClockReading::boot_us`].
     pub(super) current_arrival: u64,
-    /// Whether the requests being admitted are already covered by a leadership check.
+    /// Whether a quorum confirmed this node as leader after the requests being admitted were made.
     pub(super) is_confirmed: bool,
     /// Whether the next flush proposes a batch even if it has no commands.
     pub(super) should_advance_time: bool,
@@ -140,7 +144,7 @@ impl<R> LeaderState<R> {
         self.clock = Some(clock);
     }
 
-    /// Sends `reply` after the next successful leadership check, or now if already confirmed.
+    /// Sends `reply` after the next successful leadership check, or immediately if `is_confirmed` is set.
     pub(super) fn reply_when_confirmed(&mut self, ctx: &mut Context<'_, R>, waiter: Waiter<R>, reply: Reply) {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NoLeadershipCheck) {
@@ -202,8 +206,8 @@ impl<R> LeaderState<R> {
     }
 
     /// Releases the payment capacity reserved for `proposal`, if any. Do not call this for an unknown
-    /// outcome: the payment may still start, and payment admission itself limits the capacity left reserved
-    /// that way.
+    /// outcome, because the payment may still start. Payment admission itself limits how much capacity such
+    /// payments can leave reserved.
     pub(super) fn release_payment_slot(&self, proposal: &Proposal, meta: &ProposalMeta<R>) {
         if let Some(account) = proposal
             .command
@@ -291,7 +295,8 @@ impl<R> LeaderState<R> {
         let arrivals: Vec<u64> = metas.iter().map(|meta| meta.arrived_at).collect();
         ctx.record_dequeued(&arrivals);
         let commands = proposals.len();
-        // Use the active rules version. Other nodes may not support this node's newest one yet.
+        // Use the active rules version (version of the state machine's logic). Other nodes may not support
+        // this node's newest one yet.
         let batch =
             Arc::new(NumberedBatch { nonce, batch: Batch { now, rules: engine.active_rules(), proposals } });
         let payload = entry::to_payload(&batch);

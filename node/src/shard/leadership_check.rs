@@ -1,4 +1,5 @@
-//! Checks that a quorum still votes for this node's leader term, similar to Raft's ReadIndex.
+//! Checks that a quorum still votes for this node's leader term, similar to Raft's ReadIndex. One such check
+//! is a round.
 //!
 //! A node records a vote before announcing it. A node that still reports this term has therefore not helped
 //! elect a later leader, and if a quorum reports it, no later leader existed when the round started.
@@ -69,7 +70,8 @@ impl LeadershipCheck {
         is_vote_for(self.vote(), leader_term)
     }
 
-    /// Runs one round. Returns `true` if this node led `leader_term` at or after the start of the call.
+    /// Runs one round. Returns `true` if this node was the leader in `leader_term` at or after the start of
+    /// the call.
     pub async fn confirm(&self, leader_term: LeaderTerm) -> bool {
         let Some(members) = self.members(leader_term) else { return false };
         let should_query_all =

@@ -1,4 +1,6 @@
-//! Inputs and outputs of a shard's core.
+//! Inputs and outputs of a shard's decision logic, [`super::core::Core`].
+//!
+//! For log time, see [`super::clock`]. For the leadership check, see [`super::leadership_check`].
 
 use std::sync::Arc;
 
@@ -41,7 +43,7 @@ pub enum Message<R> {
         /// Whether a quorum confirmed this node as leader after the round started.
         is_leader: bool,
     },
-    /// Times reported by a quorum that includes this node. Empty if no quorum responded.
+    /// Clock readings of a quorum that includes this node. Empty if no quorum responded.
     NodeTimes(Vec<NodeTime>),
     /// The shard's leader reported its log time.
     LeaderTime {
@@ -81,7 +83,7 @@ pub enum Action<R> {
         /// The term to confirm.
         leader_term: LeaderTerm,
     },
-    /// Polls a quorum for their times.
+    /// Polls a quorum for their clock readings.
     PollNodeTimes,
     /// Polls the remote leader for its log time.
     PollLeaderTime(LeaderTerm),
@@ -119,7 +121,7 @@ impl<R> Context<'_, R> {
         self.actions.push(Action::Reply(reply_to, reply));
     }
 
-    /// Records that a number of `requests` completed `stage`, which they entered at `started_at`.
+    /// Records that `request_count` requests completed `stage`, which they entered at `started_at`.
     pub(super) fn record_stage(&mut self, stage: Stage, started_at: u64, requests: usize) {
         if requests > 0 {
             let micros = self.reading.boot_us.saturating_sub(started_at);

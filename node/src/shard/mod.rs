@@ -1,7 +1,8 @@
 //! The state and logic of one shard replica, which the inventory actor drives.
 //!
-//! [`core`] admits requests while this node leads and applies committed entries, synchronously and without
-//! threads, clocks or I/O. [`state_machine`] passes committed entries from openraft to the actor's [`inbox`].
+//! [`core`] admits requests while this node leads and applies committed entries. It is synchronous and uses
+//! no threads, clocks or I/O. [`state_machine`] passes committed entries from openraft to the actor's
+//! [`inbox`].
 
 mod admission;
 mod claims;

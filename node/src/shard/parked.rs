@@ -1,4 +1,5 @@
-//! Reservation requests that can succeed only if an uncommitted one fails. They wait in arrival order.
+//! Parked requests: reservation requests that can succeed only if an uncommitted one fails. They wait in
+//! arrival order.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use super::inflight::PendingProposal;
 /// Maximum number of parked requests per shard.
 pub(super) const PARKED_MAX: usize = 100_000;
 
-/// Per-product FIFO queues of parked requests, with a deadline index. Only heads are reevaluated.
+/// Per-product FIFO queues of parked requests, with a deadline index. Only the head of each queue is checked
+/// against the stock again.
 #[derive(Debug)]
 pub(super) struct ParkedAttempts<R> {
     /// Each queue is keyed by a sequence number, which increases with arrival order.

@@ -36,7 +36,8 @@ pub(crate) struct ProposerTask {
 }
 
 impl Proposer {
-    /// Creates a proposer that reports lost batches to `inbox`.
+    /// Creates a proposer that reports to `inbox` the batches that are lost: not committed, or not known to
+    /// be.
     pub(crate) fn new(raft: Arc<OnceLock<Raft>>, inbox: Arc<Inbox>) -> Proposer {
         let (queue, receiver) = mpsc::channel(4 * INFLIGHT_MAX);
         let task = ProposerTask { queue: receiver, raft, inbox: Arc::clone(&inbox) };

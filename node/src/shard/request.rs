@@ -1,4 +1,4 @@
-//! Requests to a shard's leader, and its replies.
+//! Requests to a shard's leader, and its replies. Their times are log time; see [`super::clock`].
 
 use bincode::{Decode, Encode};
 use engine::{Command, Fingerprint, IdempotencyScope, LogTime, Query, Refusal, ShardResponse};
@@ -46,7 +46,8 @@ impl ShardOp {
         }
     }
 
-    /// Returns the rules version that a leader needs to decode this operation.
+    /// Returns the rules version (version of the state machine's logic) that a leader needs to decode this
+    /// operation.
     pub fn required_rules(&self) -> u16 {
         match self {
             ShardOp::Command(command, _) => command.required_rules(),

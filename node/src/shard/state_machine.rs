@@ -106,8 +106,9 @@ impl ShardStateMachine {
         Ok((CommittedEntry { log_id, batch }, bytes))
     }
 
-    /// Exits the process if `batch` activates an unsupported rules version. The state would diverge from that
-    /// point on, and later entries might not decode.
+    /// Exits the process if `batch` activates a rules version (version of the state machine's logic) that
+    /// this node does not support. The state would diverge from that point on, and later entries might not
+    /// decode.
     fn check_rules_version(&self, log_id: LogId, batch: &Batch) {
         let (shard, max_rules) = (self.shard, self.max_rules);
         if let Some(version) = batch.activated_rules().filter(|&version| version > max_rules) {
@@ -223,8 +224,8 @@ impl RaftSnapshotBuilder<Types> for ShardSnapshotBuilder {
 }
 
 impl ShardSnapshotBuilder {
-    /// Builds a snapshot to replace `current`. On a full disk, returns `current` and reports a size of zero,
-    /// so that the actor retries after the minimum amount of log.
+    /// Builds a snapshot to replace `current`. On a full disk, returns `current` and reports a snapshot size
+    /// of zero, so that the actor retries after the minimum number of log bytes between snapshots.
     async fn build_next(&self, state: StateSnapshot, current: SnapshotFile) -> Result<Snapshot, io::Error> {
         match self.write(state).await? {
             Ok(snapshot) => Ok(snapshot),

@@ -1,4 +1,6 @@
 //! Per-shard metrics, stored in atomics so that readers do not block the actor.
+//!
+//! A rules version is a version of the state machine's logic.
 
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
@@ -30,7 +32,7 @@ pub enum Stage {
 pub struct ShardStats {
     /// Commands per batch.
     pub batch_commands: Histogram,
-    /// Duration of a leadership check.
+    /// Duration of a quorum check that this node is still the leader.
     pub leadership_check_us: Histogram,
     /// Time spent applying committed entries.
     pub apply_us: Histogram,
@@ -195,7 +197,7 @@ impl ShardStats {
         self.event_sequence.subscribe()
     }
 
-    /// Returns the number of queued or parked commands.
+    /// Returns the number of admitted commands that are not proposed yet.
     pub fn backlog(&self) -> u64 {
         self.backlog.load(Ordering::Relaxed)
     }

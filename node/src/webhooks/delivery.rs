@@ -39,7 +39,8 @@ pub(super) async fn run<O: Outbox>(worker: Arc<EndpointWorker<O>>, shard: ShardI
 }
 
 impl<O: Outbox> EndpointWorker<O> {
-    /// Delivers batches in order, starting after the `delivered` cursor.
+    /// Delivers batches in order, starting after the `delivered` cursor (the sequence number of the last
+    /// delivered event).
     async fn deliver(&self, shard: ShardId, delivered: &watch::Sender<u64>) -> Infallible {
         loop {
             let cursor = *delivered.borrow();
@@ -49,7 +50,7 @@ impl<O: Outbox> EndpointWorker<O> {
         }
     }
 
-    /// Persists the `delivered` cursor, at most once per acknowledge interval.
+    /// Persists the `delivered` cursor, at most once per [`DeliveryPolicy::acknowledge_interval`].
     async fn acknowledge(
         &self,
         shard: ShardId,

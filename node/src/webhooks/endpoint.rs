@@ -31,7 +31,7 @@ pub struct DeliveryPolicy {
     /// Delay before the first retry. It doubles with each failure.
     pub backoff_min: Duration,
     pub backoff_max: Duration,
-    /// Minimum interval between cursor updates, each of which costs a log entry.
+    /// Minimum interval between writes of the endpoint's delivery position, each of which costs a log entry.
     pub acknowledge_interval: Duration,
 }
 

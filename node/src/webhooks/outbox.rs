@@ -19,14 +19,16 @@ pub struct EventBatch {
 
 /// One endpoint's view of the events of all shards.
 pub trait Outbox: Send + Sync + 'static {
-    /// Waits until this node leads `shard`, and returns the endpoint's acknowledged cursor.
+    /// Waits until this node leads `shard`, and returns the endpoint's cursor: the sequence number of the
+    /// last event recorded as delivered.
     fn wait_until_leader(&self, shard: ShardId) -> impl Future<Output = u64> + Send;
 
     fn wait_until_not_leader(&self, shard: ShardId) -> impl Future<Output = ()> + Send;
 
-    /// Waits for events after `last` and returns the first batch of them. Must be cancel safe.
+    /// Waits for events after `cursor` and returns the first batch of them. Must be cancel safe.
     fn next_batch(&self, shard: ShardId, last: u64) -> impl Future<Output = EventBatch> + Send;
 
-    /// Records that all events up to `last` were delivered. Returns whether the record was definitely stored.
+    /// Records that all events up to `cursor` were delivered. Returns whether the record was definitely
+    /// stored.
     fn acknowledge(&self, shard: ShardId, last: u64) -> impl Future<Output = bool> + Send;
 }
