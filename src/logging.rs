@@ -81,8 +81,7 @@ impl Tracer for GlobalTracer {
 
 /// An event formatter that appends the current request id and trace id.
 ///
-/// A span per request would do the same, but would add a cost to every refused reservation request, even one
-/// that logs nothing.
+/// A span per request would do the same, but would slow down every request, even one that logs nothing.
 struct WithRequestIds<L> {
     inner: L,
     format: Format,

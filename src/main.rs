@@ -22,7 +22,7 @@ mod up;
 
 use std::process::ExitCode;
 
-/// Affects performance only; see the workspace's `Cargo.toml`.
+/// Chosen for performance: the system allocator pauses after large bursts of allocations.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

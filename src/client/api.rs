@@ -136,8 +136,8 @@ impl Api {
         Ok(endpoints)
     }
 
-    /// Tries each node until one gives a definite response. Retries while any node is reachable, because an
-    /// election may be in progress.
+    /// Tries each node until one gives a definite response, which is any status except 503 and 504. Retries
+    /// while any node is reachable, because an election may be in progress.
     pub(crate) async fn call(&self, call: Call) -> Result<Reply, Error> {
         let start = Instant::now();
         loop {
@@ -214,7 +214,8 @@ impl Api {
                 return Ok(Err(NodeFailure { reason: timeout_message(REQUEST_TIMEOUT), is_retryable: true }));
             }
         };
-        // 503 means not executed. 504 means unknown, and the idempotency key makes a retry safe.
+        // 503 means that the request was not executed. 504 means that its outcome is unknown, but every
+        // `Call` is safe to retry.
         if matches!(reply.status, 503 | 504) {
             return Ok(Err(NodeFailure { reason: reply.status_and_code(), is_retryable: true }));
         }

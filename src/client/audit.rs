@@ -65,8 +65,8 @@ fn format_nodes(ids: &[u64]) -> String {
     }
 }
 
-/// Formats per-product counts, currency totals and open alarms. Returns `None` if no product has provider
-/// payments.
+/// Formats per-product counts, currency totals and open alarms. Returns `None` if no product was paid for
+/// through the payment provider.
 fn format_payments(report: &AuditReport) -> Option<String> {
     let with_payments = || report.products.iter().filter(|product| has_payments(&product.payments));
     with_payments().next()?;

@@ -44,7 +44,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
     }
 }
 
-/// Prints the status, and fails if a shard has no quorum.
+/// Prints the status, and fails if a shard has no leader.
 async fn check(target: &Target) -> Result<(), Error> {
     let (json, status) = best_status(target).await?;
     let shards: Vec<String> = leaderless(&status).map(|shard| format!("shard {}", shard.id)).collect();

@@ -1,6 +1,6 @@
 //! URL paths of the API.
 
-/// Returns a product's path followed by `rest`.
+/// Returns a product's path followed by `suffix`.
 pub(crate) fn product_path(id: &str, rest: &str) -> String {
     format!("/v1/products/{}{rest}", segment(id))
 }

@@ -1,4 +1,5 @@
-//! Response bodies, limited to the fields that the CLI uses. Unknown fields are ignored.
+//! Response bodies of the HTTP API, limited to the fields that the CLI uses. The `gateway` crate documents
+//! the fields.
 
 pub(crate) use catalog::product::{Product, Stock};
 use serde::Deserialize;
@@ -124,7 +125,7 @@ pub(crate) struct ProductAudit {
     pub(crate) payments: PaymentCounts,
 }
 
-/// Audit results for provider payments.
+/// Audit results for payments made through the payment provider.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct PaymentAudit {
     #[serde(flatten)]
@@ -167,7 +168,7 @@ pub(crate) struct CurrencyTotals {
     pub(crate) refunding: u64,
 }
 
-/// Counts of open alarms by kind.
+/// Counts of open alarms by kind. An alarm marks a payment that needs an operator's attention.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct Alarms {
     pub(crate) unsettled: u64,

@@ -1,5 +1,5 @@
-//! The demo's arrival schedule: a slow warm-up, a ramp to the peak rate, and finally buyers from the
-//! waitlist.
+//! The demo's arrival schedule: a slow warm-up, a ramp to the peak rate, and finally the waitlist, which
+//! holds buyers who got no unit and will try again.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -62,7 +62,7 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
 /// Returns whether the warm-up continues.
 ///
 /// It lasts until the leader is killed, so that the kill happens with units available, holds active and
-/// payments in progress. It also ends after a timeout, or when the stock is nearly gone.
+/// payments in progress. It also ends after a timeout, or when only a fifth of the stock is available.
 fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant) -> bool {
     let timeout = if plan.kill_leader { WARM_UP_MAX } else { WARM_UP };
     let has_stock = generator.progress.available(generator.workload.stock) * 5 > i64::from(plan.stock);

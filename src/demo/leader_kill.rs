@@ -12,7 +12,7 @@ use crate::loadgen::{LoadProgress, Outage};
 use crate::up::LocalCluster;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// Timeout for each wait: for the kill conditions, and for the new leader.
+/// Timeout of each `wait_until` call.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Kills the leader while units are available, holds are active and payments are in progress, and restarts it

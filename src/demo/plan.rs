@@ -87,7 +87,8 @@ impl DemoPlan {
     pub(super) const CURRENCY: &'static str = "usd";
     /// The hold duration, short enough that abandoned units return during the sale.
     pub(super) const HOLD_DURATION: Duration = Duration::from_secs(3);
-    /// The provider's rate limits are raised so that one account can process all payments in this time.
+    /// The time in which one provider account must be able to process all payments. The simulator's rate
+    /// limits are raised to match.
     const PAYMENT_WINDOW_SECS: u32 = 60;
     /// Maximum reservation requests in flight across all nodes.
     const CONCURRENCY: usize = 192;

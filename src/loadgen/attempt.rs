@@ -10,7 +10,7 @@ use super::failover::{RetryOutcome, RetryTimeout};
 use super::generator::LoadGenerator;
 use super::workload::BuyerBehavior;
 
-/// Spawns a task that sends the visit's reservation request.
+/// Spawns a task that sends the reservation request for one visit of a buyer.
 pub(crate) fn spawn_attempt(generator: &Rc<LoadGenerator>, visit: Visit) {
     generator.task_started();
     let generator = Rc::clone(generator);
@@ -69,7 +69,8 @@ fn on_refused(generator: &LoadGenerator, code: &str) {
     generator.stats.borrow_mut().record_refusal(code);
 }
 
-/// Adds the buyer to the waitlist, unless the list is full or the buyer has used all repeat visits.
+/// Queues the buyer to try again when units become available, unless the waitlist is full or the buyer has no
+/// repeat visits left.
 fn join_waitlist(generator: &LoadGenerator, visit: Visit) {
     let capacity = usize::try_from(generator.workload.stock).unwrap_or(usize::MAX).saturating_mul(4);
     let mut waitlist = generator.waitlist.borrow_mut();

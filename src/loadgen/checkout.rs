@@ -1,4 +1,4 @@
-//! Follows a granted hold to its end: payment, cancellation or expiry.
+//! Follows a granted hold (an unpaid reservation) to its end: payment, cancellation or expiry.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use super::request::{RawRequest, RequestFactory};
 use super::stats::{HoldOutcome, HoldRecord};
 use super::workload::BuyerBehavior;
 
-/// Extra wait after an abandoned hold's duration, because the shard's clock can lag the wall clock.
+/// Extra wait for an abandoned hold to expire, because the cluster's clock can lag this machine's.
 const EXPIRY_MARGIN: Duration = Duration::from_millis(200);
 /// Interval between polls of the payment's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(60);

@@ -30,7 +30,6 @@ const CHECKOUT_QUEUE_MAX: usize = 200;
 pub(crate) struct LoadGenerator {
     pub(crate) workload: Workload,
     pub(super) requests: RequestFactory,
-    /// Clients for reservation requests.
     pub(crate) attempt_pool: ClientPool,
     /// Clients for paying, polling and cancelling holds.
     pub(super) checkout_pool: ClientPool,
@@ -42,7 +41,7 @@ pub(crate) struct LoadGenerator {
     pub(crate) waitlist: RefCell<VecDeque<Visit>>,
     /// The number of unfinished reservation requests and holds.
     in_flight: Cell<usize>,
-    /// Cancelled once all buyers have arrived.
+    /// Cancelled by the arrival schedule to signal that all buyers have arrived.
     pub(crate) arrivals_done: CancellationToken,
     pub(crate) stats: RefCell<ClientStats>,
 }

@@ -3,14 +3,14 @@
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-/// How long after the new leader's first response latencies are still excluded.
+/// How long after the new leader's first response requests are still excluded from the latency statistics.
 const WARM_UP: Duration = Duration::from_secs(1);
 
 /// The timestamps of an outage, each set once when it is observed.
 #[derive(Debug, Default)]
 pub(crate) struct Outage {
     killed_at: OnceLock<Instant>,
-    /// When the process had exited. It cannot have served any request sent after this.
+    /// When the killed process was seen to have exited. It cannot have served any request sent after this.
     exited_at: OnceLock<Instant>,
     recovered_at: OnceLock<Instant>,
 }

@@ -1,4 +1,6 @@
-//! The final report of a run. Its JSON field names are a stable interface.
+//! The final report of a load generator run. Its JSON field names are a stable interface.
+//!
+//! An attempt is one reservation request, including its retries.
 
 use std::collections::BTreeMap;
 use std::fmt;

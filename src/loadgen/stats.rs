@@ -1,4 +1,7 @@
-//! Results and latencies as observed by the clients.
+//! Results and latencies as observed by the load generator's clients.
+//!
+//! An attempt is one reservation request, including its retries. The outage starts when the demo kills the
+//! leader.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -122,7 +125,7 @@ pub(super) enum HoldOutcome {
     },
     /// The hold expired before the buyer could pay or cancel.
     TooLate,
-    /// The last request got no definite response.
+    /// A request or the payment timed out, or a request was unexpectedly refused.
     Unknown,
 }
 

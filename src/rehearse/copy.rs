@@ -1,4 +1,4 @@
-//! The temporary product of `rehearse --copy`.
+//! The temporary product that `rehearse --copy` sells instead of the real one.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,13 +8,14 @@ use super::Error;
 use crate::client::{self, Api, Call};
 use crate::output;
 
-/// How long after the planned end the copy closes, in case this process dies before it can archive it.
+/// How long after the test's planned end the copy's sale closes, in case this process dies before archiving
+/// it.
 const CLOSE_MARGIN: Duration = Duration::from_secs(600);
 
 /// A product that is on sale immediately, with the price, stock and limits of another.
 pub(super) struct ProductCopy {
-    /// The copy's id. It has no dot, so the copy is its own group and shares no buyer limit with the
-    /// original.
+    /// The copy's id. A product's group is the part of its id before the first dot, so the copy is in its own
+    /// group and shares no per-buyer limit with the original.
     pub(super) id: String,
     body: Value,
 }

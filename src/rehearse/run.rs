@@ -1,4 +1,4 @@
-//! The steps of a load test.
+//! The steps of a load test. An attempt is one reservation request, including its retries.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;

@@ -30,7 +30,6 @@ const FILES: [&str; 9] = [
 ];
 const LOCK: &str = "up.lock";
 pub(super) const WEBHOOK_KEY: &str = "webhook.key";
-/// The subdirectory for TLS certificates.
 pub(super) const CERTIFICATES: &str = "tls";
 
 /// A local cluster's directory, locked until this value is dropped.
@@ -73,7 +72,6 @@ impl ClusterDir {
         self.path.join(name)
     }
 
-    /// Returns the path of a node's log file.
     pub(crate) fn log(&self, node: u64) -> PathBuf {
         self.file(&format!("node-{node}.log"))
     }

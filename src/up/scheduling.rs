@@ -23,7 +23,8 @@ fn set_batch() -> Result<(), Error> {
     if thread_schedule_policy()? != DEFAULT_POLICY {
         return Ok(());
     }
-    // The crate also sets the nice value, on its own scale. Find the priority that leaves it unchanged.
+    // `thread_priority` also sets the nice value, from its own priority scale. Find the priority that leaves
+    // the nice value unchanged.
     let niceness = getpriority_process(None).map_err(|error| Error::OS(error.raw_os_error()))?;
     let values = (0..100_u8).filter_map(|value| ThreadPriorityValue::try_from(value).ok());
     let keeps_niceness =

@@ -11,7 +11,7 @@ use crate::client::reply::Reply;
 use crate::client::{Api, Call, Error, List, Order, path};
 
 const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(500);
-/// Enough to outlast a per-minute limit.
+/// Enough retries to outlast a per-minute rate limit.
 const RATE_LIMIT_RETRIES: u32 = 150;
 
 /// An order with the fields that fulfilment needs.

@@ -1,4 +1,4 @@
-//! Orders as CSV: the choice of columns, and cells that spreadsheets do not evaluate.
+//! Writes orders as CSV, escaping cells so that spreadsheets do not evaluate them as formulas.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -105,7 +105,8 @@ impl<W: Write> Sheet<W> {
             .delimiter(options.delimiter.unwrap_or(b','))
             .from_writer(out);
         let mut sheet = Sheet { writer, is_terminal, keys: options.metadata_keys, zone };
-        // The prefix keeps a buyer's key from being a formula or shadowing a column such as `sku`.
+        // Buyers choose the keys. The `metadata.` prefix keeps a key from being read as a formula or
+        // colliding with a column such as `sku`.
         let metadata = sheet.keys.iter().map(|key| escape_cell(&format!("metadata.{key}"), is_terminal));
         sheet.writer.write_record(COLUMNS.map(String::from).into_iter().chain(metadata))?;
         Ok(sheet)

@@ -1,4 +1,4 @@
-//! Products as text.
+//! Formats products as text.
 
 use crate::client::table::{self, Table};
 use crate::client::{List, Product, Stock};

@@ -135,7 +135,7 @@ async fn guard_show_output(args: &PutArgs, input: &Value, call: Call) -> Result<
 async fn find_product(api: &Api, id: &str) -> Result<Option<Value>, Error> {
     match api.call(Call::get(product_path(id, ""))).await {
         Ok(reply) => Ok(Some(reply.body)),
-        // Either the product is new, or the write fails too and reports the cause.
+        // Either the product does not exist yet, or the write that follows fails too and reports the cause.
         Err(Error::Refused { .. }) => Ok(None),
         Err(error) => Err(error),
     }

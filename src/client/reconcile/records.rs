@@ -8,8 +8,8 @@ use serde::Deserialize;
 
 use crate::client::{Api, Call, Error, List, Order, Refund};
 
-/// How long after its deadline an open payment counts as in progress rather than stuck. The saga retries at
-/// least once a minute.
+/// How long after its deadline an open payment counts as in progress rather than stuck. The cluster retries
+/// failed provider calls at least once a minute.
 const CANCEL_GRACE: Duration = Duration::from_secs(15 * 60);
 
 /// The payment-related fields of a reservation.
@@ -74,10 +74,11 @@ async fn get_optional<T: serde::de::DeserializeOwned>(api: &Api, path: String) -
     }
 }
 
-/// Lists the provider-paid orders created at or after `read_from`, newest first. Times are in Unix seconds.
+/// Lists the orders paid through the provider and created at or after `read_from`, newest first. Times are in
+/// Unix seconds.
 ///
-/// An order created before `check_from` may have a payment older than `read_from`, so that payment is allowed
-/// to be missing from the part of the ledger that is read.
+/// The ledger is also read from `read_from`. A payment precedes its order, so the payment of an order created
+/// before `check_from` may be too old to be read, and is not reported as missing.
 pub(super) async fn list_sales(api: &Api, read_from: u64, check_from: u64) -> Result<Vec<SaleRecord>, Error> {
     let (mut sales, mut after) = (Vec::new(), None);
     loop {
@@ -96,7 +97,8 @@ pub(super) async fn list_sales(api: &Api, read_from: u64, check_from: u64) -> Re
     }
 }
 
-/// Converts an order to a sale. Returns `None` if it was not paid through the provider.
+/// Converts an order to a sale, which is in the checked period if it was created at or after `check_from`.
+/// Returns `None` if the order was not paid through the provider.
 fn to_sale(order: &Order, check_from: u64) -> Option<SaleRecord> {
     let capture = match order.capture.as_str() {
         "pending" => CaptureState::Pending,

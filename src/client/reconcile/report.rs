@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::output::escape;
 
-/// Formats the result as text. `currencies` is keyed by payment id.
+/// Formats the result as text. `currencies` maps payment ids to currency codes.
 pub(super) fn to_text(result: &Reconciliation, currencies: &HashMap<String, String>) -> String {
     let mut lines: Vec<String> =
         result.differences.iter().map(|difference| escape(&describe(difference, currencies))).collect();

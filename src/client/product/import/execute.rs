@@ -1,4 +1,5 @@
-//! Sends a plan's requests. Each one is conditional or has an idempotency key, so a retry cannot apply twice.
+//! Sends the requests of an import plan. Each is conditional or has an idempotency key, so a retry cannot
+//! apply twice.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -13,7 +14,8 @@ use crate::client::reply::Reply;
 use crate::client::{Api, Call, Error, product_path};
 use crate::output;
 
-/// Enough for writes to share disk syncs, and well below the default limit on connections per address.
+/// Maximum requests in flight: enough for writes to share disk syncs, and well below the server's default
+/// limit on connections per address.
 const CONCURRENCY: usize = 32;
 /// The delays before each retry of a rate-limited request.
 const BACKOFF_MS: [u64; 8] = [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000];
@@ -57,7 +59,8 @@ pub(super) async fn run(api: &Api, steps: &[Step], outcome: &mut Outcome) -> Res
             outcome.record(step);
             continue;
         };
-        // Other errors, such as a lost quorum or a wrong token, would repeat for every remaining row.
+        // These statuses concern one row. Any other error, such as a lost quorum or a wrong token, would
+        // repeat for every remaining row.
         if !matches!(error, Error::Refused { status: 400 | 409 | 412 | 413 | 422, .. }) {
             is_stopped.set(true);
         }

@@ -125,7 +125,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     result
 }
 
-/// Reads at most one byte more than the limit, which is enough for the parser to reject the file.
+/// Reads at most one byte more than `FILE_BYTES_MAX`, which is enough for the parser to reject an oversized
+/// file.
 fn read(path: &Path) -> io::Result<Vec<u8>> {
     let source: Box<dyn Read> =
         if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
@@ -146,7 +147,8 @@ fn charge_limits(currency: &str) -> Option<ChargeLimits> {
     Some(ChargeLimits { min: amounts.min, max: amounts.max, step: amounts.step })
 }
 
-/// Lists all products. A stale list could miss a SKU, and the import would then create a duplicate.
+/// Lists all products with consistent reads. A stale list could miss a SKU, and the import would then create
+/// a duplicate.
 async fn list_products(api: &Api) -> Result<Vec<Product>, Error> {
     let list_call = Call::get("/v1/products").query("limit", Some("100")).query("consistent", Some("true"));
     let (mut products, mut after) = (Vec::new(), None::<String>);
