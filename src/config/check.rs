@@ -13,7 +13,7 @@ use super::settings::{Settings, mask, show};
 use super::{sources, warnings};
 use crate::tls::inspect::{self, CertificateSummary};
 
-/// Sections in which a difference would make nodes behave inconsistently.
+/// Key prefixes of the settings that must be the same on all nodes.
 const CLUSTER_SCOPE: [&str; 4] = ["cluster.", "auth.", "payment.", "webhook."];
 
 /// Output of `flashsale config check`.
@@ -69,7 +69,8 @@ pub(crate) fn report(path: &Path, node: Option<u64>) -> Result<ConfigReport, Err
     Ok(ConfigReport { ok: true, path: path.display().to_string(), warnings, settings: rows, certificates })
 }
 
-/// Returns the row of `setting`. If it belongs to a list, `item` is the item's name.
+/// Returns the row of `setting`. For a repeated section such as `[[node]]`, `item` is that section's name or
+/// id.
 fn row(setting: &Setting, item: &str, node: Option<&NodeSection>, settings: &Settings) -> SettingRow {
     let key = setting.key.replace('*', item);
     let (value, from) = match settings.entries.get(&key) {

@@ -43,7 +43,7 @@ pub(crate) struct LimitsConfig {
     /// Determines which reservation requests must pass a bot challenge.
     #[serde(skip)]
     pub(crate) challenges: ChallengeConfig,
-    /// External CAPTCHA service to use instead of the proof of work.
+    /// External CAPTCHA service to use instead of the built-in proof-of-work challenge.
     #[serde(skip)]
     pub(crate) verifier: Option<CaptchaConfig>,
 }
@@ -120,7 +120,7 @@ fn threads<'de, D: Deserializer<'de>>(input: D) -> Result<usize, D::Error> {
     })
 }
 
-/// Product ids or group names, which have the same syntax.
+/// Deserializes a list of product ids or product group names, which have the same syntax.
 fn products<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
     convert(input, |ids: Vec<String>| ids.iter().all(|id| engine::ProductId::new(id).is_ok()).then_some(ids))
 }
@@ -133,7 +133,7 @@ fn forwarded_header<'de, D: Deserializer<'de>>(input: D) -> Result<ForwardedHead
     })
 }
 
-/// Every call carries the secret, so plain HTTP is allowed only on loopback.
+/// Deserializes the CAPTCHA URL. Every call carries the secret, so plain HTTP is allowed only on loopback.
 fn verifier_url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
     let is_allowed = |url: &Uri| {
         matches!(

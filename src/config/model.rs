@@ -50,7 +50,8 @@ pub(crate) struct ClusterSection {
     /// Prevents a node from joining the wrong cluster.
     #[serde(deserialize_with = "cluster_name")]
     pub(crate) name: String,
-    /// Fixed at cluster creation, because a product's shard is a hash modulo this number.
+    /// Number of Raft groups. Fixed at cluster creation, because a product's shard is a hash modulo this
+    /// number.
     #[serde(deserialize_with = "number::<_, _, 1, 4_096>")]
     pub(crate) shards: u16,
     #[serde(deserialize_with = "duration::<_, 5, 10_000>")]
@@ -59,8 +60,8 @@ pub(crate) struct ClusterSection {
     pub(crate) election_timeout_min: Duration,
     #[serde(deserialize_with = "duration::<_, 20, 60_000>")]
     pub(crate) election_timeout_max: Duration,
-    /// Allows unauthenticated buyers, unencrypted peer traffic and a plain HTTP payment provider on
-    /// non-loopback addresses.
+    /// Allows what is otherwise limited to loopback: unauthenticated buyers, unencrypted peer traffic and
+    /// plain HTTP to the payment provider.
     pub(crate) insecure: bool,
     /// Retains recent events for `GET /v1/events`.
     pub(crate) keep_events: bool,

@@ -1,4 +1,4 @@
-//! The table of all settings: their keys, defaults and accepted values, which serde cannot enumerate.
+//! The table of all settings, with their keys, defaults and accepted values. Serde cannot enumerate these.
 
 use serde_json::Value as Json;
 
@@ -66,9 +66,9 @@ impl Kind {
 pub(super) enum DefaultValue {
     /// No default.
     Required,
-    /// Written as in an environment variable.
+    /// A fixed default, written as in an environment variable.
     Value(&'static str),
-    /// Derived from other settings, as the string describes.
+    /// No fixed default: the setting is optional or derived from others, as the string describes.
     Derived(&'static str),
 }
 
@@ -219,7 +219,7 @@ pub(super) fn find(key: &str) -> Option<&'static Setting> {
     SETTINGS.iter().find(|setting| setting.key == pattern)
 }
 
-/// Returns the accepted values of `key`.
+/// Returns the description of the values that `key` accepts.
 pub(super) fn expected(key: &str) -> &'static str {
     find(key).map_or("nothing", |setting| setting.expected)
 }

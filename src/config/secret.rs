@@ -42,7 +42,8 @@ impl Secret {
         Secret::new(&value)
     }
 
-    /// Checks that `text` is valid in an HTTP header. Drops a byte order mark and surrounding whitespace.
+    /// Creates a secret, which must be valid in an HTTP header. Drops a byte order mark and surrounding
+    /// whitespace.
     pub(crate) fn new(text: &str) -> Result<Secret, Error> {
         let text = text.trim_start_matches('\u{feff}').trim();
         match text {
@@ -66,7 +67,8 @@ impl Secret {
     }
 }
 
-/// Returns whether `text` names a file or variable. A URL after the prefix is a misplaced secret.
+/// Returns whether `text` is a `file:` or `env:` reference. Text that contains a URL with credentials is not:
+/// it is a secret pasted after the prefix by mistake.
 fn is_reference(text: &str) -> bool {
     (text.starts_with("file:") || text.starts_with("env:")) && !(text.contains("://") && text.contains('@'))
 }
@@ -77,7 +79,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Reads an environment variable, which may have been set with `$(cat FILE)`.
+/// Reads an environment variable with [`decode_env_value`], because it may have been set with `$(cat FILE)`.
 pub(crate) fn env_var(name: &str) -> Option<String> {
     std::env::var_os(name).as_deref().map(decode_env_value)
 }

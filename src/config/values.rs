@@ -31,7 +31,7 @@ pub(super) fn duration<'de, D: Deserializer<'de>, const MIN_MS: u64, const MAX_M
     convert(input, |text: String| humantime::parse_duration(&text).ok().filter(|time| range.contains(time)))
 }
 
-/// A rate, or `None` for "off".
+/// Deserializes a rate limit, or `None` for "off".
 pub(super) fn rate<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Rate>, D::Error> {
     convert(input, |text: String| if text == "off" { Some(None) } else { text.parse().ok().map(Some) })
 }

@@ -11,8 +11,8 @@ use super::secret::{self, Secret};
 use super::settings::Settings;
 use super::values::{convert, has_credentials};
 
-/// Maximum number of webhooks. Each uses one of a shard's event consumer slots, and one slot is reserved for
-/// `GET /v1/events`.
+/// Maximum number of webhooks. A shard tracks a limited number of event consumers: each webhook is one, and
+/// `GET /v1/events` is another.
 const COUNT_MAX: usize = engine::limits::CONSUMERS_MAX - 1;
 
 /// An outbound webhook.

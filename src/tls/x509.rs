@@ -20,7 +20,6 @@ pub(crate) struct CertificateInfo {
     pub(crate) names: Vec<String>,
     /// Expiry, as time since the Unix epoch.
     pub(crate) not_after: Duration,
-    /// Subject and authority key identifiers.
     subject_key_id: Option<Vec<u8>>,
     authority_key_id: Option<Vec<u8>>,
 }
@@ -52,8 +51,8 @@ impl CertificateInfo {
         })
     }
 
-    /// Returns whether the key identifiers show an issuer other than `ca`. Returns `false` if either is
-    /// missing.
+    /// Returns whether the key identifiers show an issuer other than `ca`. Returns `false` if either
+    /// identifier is missing.
     pub(crate) fn has_other_issuer(&self, ca: &CertificateInfo) -> bool {
         matches!((&self.authority_key_id, &ca.subject_key_id), (Some(authority_key_id), Some(ca_key_id)) if authority_key_id != ca_key_id)
     }

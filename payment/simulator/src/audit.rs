@@ -1,5 +1,5 @@
-//! A report of every intent, charge, refund and idempotency key in the ledger. Tests compare it with the
-//! client's own records.
+//! A report of every payment intent, charge, refund and idempotency key that the simulator stores. Tests
+//! compare it with the client's own records.
 
 use std::collections::HashMap;
 
@@ -96,7 +96,7 @@ pub struct AuditedRefund {
     pub amount: i64,
     pub status: RefundStatus,
     /// Time of the next scheduled status change, in milliseconds on the simulator's clock. Even a succeeded
-    /// refund can fail later, if the card's bank returns it.
+    /// refund can fail later, if the cardholder's bank returns it.
     pub changes_at: Option<i64>,
     /// Metadata set by the client.
     pub metadata: Metadata,

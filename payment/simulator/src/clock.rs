@@ -19,7 +19,7 @@ pub enum ClockMode {
     Virtual(Option<i64>),
 }
 
-/// A monotonic clock.
+/// A clock that reports Unix time and never goes backward.
 #[derive(Debug)]
 pub(crate) struct Clock {
     mode: ClockMode,
@@ -65,7 +65,7 @@ impl Clock {
         Some(before + by_ms)
     }
 
-    /// Waits until the clock reaches `deadline_ms`. With a virtual clock, also returns on any advance.
+    /// Waits until the clock reaches `deadline_ms` (`None` for no deadline) or a virtual clock is advanced.
     pub(crate) async fn sleep_until(&self, deadline_ms: Option<i64>) {
         let advanced = self.advanced.notified();
         match (self.mode, deadline_ms) {

@@ -1,4 +1,4 @@
-//! Stripe-style ids. Object ids are derived from the seed and a serial number stored in the ledger.
+//! Stripe-style ids. An object id is derived from the simulator's seed and the object's serial number.
 
 use sha2::{Digest, Sha256};
 

@@ -15,7 +15,7 @@ const RETENTION_MS: i64 = 24 * 60 * 60 * 1_000;
 /// Maximum key length in characters.
 pub(crate) const KEY_LENGTH_MAX: usize = 255;
 
-/// The response stored under an idempotency key.
+/// The record of an idempotency key: the request that first used it, and that request's response.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct StoredResponse {
     pub(crate) key: String,

@@ -50,8 +50,8 @@ impl InProcessSimulator {
         self.provider.audit()
     }
 
-    /// Returns the last serial number issued, a cheap way to detect changes between audits. It grows with
-    /// every new object, event and webhook delivery.
+    /// Returns a counter that grows with every new object, event and webhook delivery. It is a cheap way to
+    /// detect changes between audits.
     pub fn last_serial(&self) -> u64 {
         self.provider.lock().counters.serial
     }

@@ -1,4 +1,5 @@
-//! The core of the simulator: the state of all accounts behind one lock, plus the clock and the ledger.
+//! The core of the simulator: the state of all accounts behind one lock, plus the clock and the ledger (the
+//! write-ahead log).
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

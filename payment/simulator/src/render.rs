@@ -74,7 +74,8 @@ impl Renderer<'_> {
         })
     }
 
-    /// Points to the 3-D Secure page, if authentication is pending.
+    /// Renders `next_action`, which links to the 3-D Secure page. Returns `None` if no authentication is
+    /// pending.
     fn next_action(&self, intent: &Intent) -> Option<Value> {
         let NextAction { token, return_url } = intent.action.as_ref()?;
         let url =

@@ -6,7 +6,8 @@ use crate::object::ApiError;
 use crate::render::Renderer;
 use crate::store::Transaction;
 
-/// The intent that an operation concerns. Fault rules match on its sequence number, `order`.
+/// The payment intent that an operation concerns. Fault rules can select the operation by that intent's
+/// sequence number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TargetIntent {
     /// An intent that the operation creates and, if `confirms` is set, also confirms.
@@ -27,7 +28,8 @@ type ExecuteFn = Box<dyn FnOnce(&mut Transaction<'_>) -> Result<Value, ApiError>
 /// A parsed and validated API request.
 pub(crate) struct Operation {
     pub(crate) target: TargetIntent,
-    /// Changes are kept even if this returns an error: a decline, for example, records a failed charge.
+    /// Runs the operation. Its changes are kept even if it returns an error: a decline, for example, records
+    /// a failed charge.
     pub(crate) execute: ExecuteFn,
 }
 

@@ -104,8 +104,8 @@ fn refund_amount(charge: &Charge, requested: Option<i64>) -> Result<i64, ApiErro
     Ok(amount)
 }
 
-/// Returns the initial status of a refund and its scheduled status change, if any. A fault takes precedence
-/// over the test card's behavior.
+/// Returns the initial status of a refund and its scheduled status change, if any. An injected fault takes
+/// precedence over the test card's behavior.
 fn refund_outcome(txn: &Transaction<'_>, charge: &Charge) -> (RefundStatus, Option<ScheduledTransition>) {
     let transition_after = |delay_ms: i64, status| {
         Some(ScheduledTransition { at: txn.context.now.saturating_add(delay_ms), status })

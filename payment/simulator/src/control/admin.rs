@@ -50,7 +50,8 @@ fn clock_json(provider: &Provider) -> Value {
     json!({ "now_ms": provider.clock.now_ms(), "virtual": provider.clock.is_virtual() })
 }
 
-/// Rolls the secret of an endpoint. The old secret also keeps signing for the requested number of seconds.
+/// Replaces the signing secret of an endpoint. For the requested number of seconds, deliveries are signed
+/// with both the old and the new secret.
 pub(super) fn roll_secret(
     provider: &Provider,
     account: usize,

@@ -20,13 +20,14 @@ pub(crate) enum RequestFault {
     StallBefore(Duration),
     /// Executes the request, stalls, then resets the connection.
     StallAfter(Duration),
-    /// Returns 409 without executing the request.
+    /// Returns 409 (idempotency key in use) without executing the request.
     Conflict,
     /// Returns 429 without executing the request: a rate limit with this reason, or a lock timeout if `None`.
     TooManyRequests(Option<&'static str>),
     /// Returns 400, with an optional error code, without executing the request.
     Refused(Option<String>),
-    /// Returns and stores a 500 without executing the request. The value is the `Stripe-Should-Retry` header.
+    /// Returns a 500 without executing the request, and stores it under the idempotency key. The value is the
+    /// `Stripe-Should-Retry` header.
     ErrorBefore(Option<bool>),
     /// Like `ErrorBefore`, but executes the request first.
     ErrorAfter(Option<bool>),

@@ -1,4 +1,5 @@
-//! Fault rules and their matching.
+//! Fault rules and their matching. Here `order` is a payment intent's sequence number, and `step` is the kind
+//! of API call. `docs/simulator.md` describes each condition.
 
 use std::collections::HashMap;
 
@@ -154,7 +155,8 @@ impl FaultInjector {
         })
     }
 
-    /// Returns the fault of the first rule that fires for the delivery of an event to one endpoint.
+    /// Returns the fault of the first rule that fires when an event of type `kind` is scheduled for an
+    /// endpoint.
     pub(crate) fn webhook_fault(&mut self, account: &str, kind: &str, order: u64) -> Option<WebhookFault> {
         let seed = self.seed;
         (1..).zip(&mut self.rules).find_map(|(rule_number, rule)| {

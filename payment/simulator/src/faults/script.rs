@@ -16,7 +16,7 @@ const SECONDS_MAX: i64 = 31 * 24 * 60 * 60;
 const MILLISECONDS_MAX: u64 = 60 * 60 * 1_000;
 const COPIES_MAX: u32 = 100;
 const CODE_MAX: usize = 64;
-/// Default stall duration, equal to the default timeout of the official clients.
+/// Default stall duration, equal to the default timeout of Stripe's official clients.
 const STALL_DEFAULT_MS: u64 = 80_000;
 
 /// A validated fault script.
@@ -239,7 +239,7 @@ impl RawRule {
 
     fn take_should_retry(&mut self) -> Result<Option<bool>, String> {
         match self.should_retry.take().as_deref() {
-            // The official clients expect `false` on a 500, since a retry would only replay the error.
+            // Stripe's clients expect `false` on a 500, since a retry would only replay the error.
             None | Some("false") => Ok(Some(false)),
             Some("true") => Ok(Some(true)),
             Some("absent") => Ok(None),

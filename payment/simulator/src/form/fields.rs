@@ -1,4 +1,5 @@
-//! Typed access to form fields. Reading a field consumes it, and any field left at the end is unknown.
+//! Typed access to form fields. Reading a field consumes it, and [`Fields::finish`] rejects any that are
+//! left.
 
 use std::collections::BTreeMap;
 

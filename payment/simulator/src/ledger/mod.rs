@@ -1,8 +1,9 @@
 //! The ledger: a write-ahead log of all changes. Each change is synced before its response is sent, and
 //! replayed at startup.
 //!
-//! The ledger is one file of frames, with one frame per sync. A corrupt frame that precedes a valid one was
-//! therefore acknowledged, so startup fails. A corrupt last frame is treated as a torn write and truncated.
+//! The ledger is one file of frames, and each frame is synced before the next is written. A corrupt last
+//! frame is treated as a torn write and truncated. A corrupt frame before a valid one had been synced, so
+//! startup fails.
 
 mod error;
 mod file;

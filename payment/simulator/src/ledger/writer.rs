@@ -23,7 +23,7 @@ pub(crate) struct WriteFailed;
 #[derive(Debug, Default)]
 struct PendingEntries {
     lines: Vec<u8>,
-    /// Total number of entries appended.
+    /// Number of entries appended since the ledger was opened.
     appended: u64,
     closed: bool,
 }
@@ -45,7 +45,7 @@ impl WriteQueue {
 pub(crate) struct Ledger {
     /// `None` if the ledger discards its entries.
     queue: Option<Arc<WriteQueue>>,
-    /// Number of entries on disk, or `None` after a write failure.
+    /// Number of appended entries that are on disk, or `None` after a write failure.
     durable: watch::Receiver<Option<u64>>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
@@ -123,8 +123,8 @@ impl Writer {
             for payload in split_payloads(&lines) {
                 frame::encode(self.next_frame, payload, &mut frame);
                 self.next_frame += 1;
-                // Sync each frame before writing the next. Replay relies on this: a corrupt frame followed by
-                // a valid one must have been acknowledged.
+                // Sync each frame before writing the next. Replay relies on this: only the last frame can be
+                // torn.
                 let write_result = self.file.write_all(&frame).and_then(|()| self.file.sync_data());
                 frame.clear();
                 if let Err(error) = write_result {
@@ -137,7 +137,8 @@ impl Writer {
         }
     }
 
-    /// Blocks until entries are queued and takes them. Returns `None` once the queue is closed and empty.
+    /// Blocks until entries are queued, then returns them with the number of the last one. Returns `None`
+    /// once the queue is closed and empty.
     fn next_batch(&self) -> Option<(Vec<u8>, u64)> {
         let pending = self.queue.lock();
         let wait_result =

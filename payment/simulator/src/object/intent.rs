@@ -11,7 +11,7 @@ pub(crate) type Metadata = BTreeMap<String, String>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum IntentStatus {
-    /// No payment method is attached, or the last attempt failed.
+    /// No payment method is attached, or the last confirmation failed.
     RequiresPaymentMethod,
     /// Has a payment method and awaits confirmation.
     RequiresConfirmation,
@@ -110,7 +110,7 @@ pub(crate) struct Intent {
     pub(crate) failure: Option<LastPaymentError>,
     pub(crate) canceled_at: Option<i64>,
     pub(crate) cancellation_reason: Option<String>,
-    /// Authorization lifetime set by a fault, replacing the default of seven days.
+    /// Authorization lifetime set by an injected fault, replacing the default of seven days.
     pub(crate) hold_seconds: Option<i64>,
 }
 

@@ -11,7 +11,7 @@ pub enum RefundStatus {
     Pending,
     /// The cardholder has received the funds.
     Succeeded,
-    /// The bank returned the funds, so the amount counts as not refunded.
+    /// The cardholder's bank returned the funds, so the amount counts as not refunded.
     Failed,
 }
 

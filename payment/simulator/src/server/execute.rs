@@ -1,5 +1,6 @@
-//! Admits a request by its idempotency key, then executes it. Each phase runs atomically under the state
-//! lock.
+//! The two phases of an API request, [`admit`] and [`execute`]. Each runs atomically under the state lock.
+//!
+//! An order number is a payment intent's sequence number, by which fault rules select it.
 
 use std::sync::Arc;
 
@@ -43,8 +44,7 @@ impl Drop for InFlightGuard {
     }
 }
 
-/// Checks the idempotency key, reserves the order (sequence) number of a new intent and selects the fault to
-/// inject.
+/// Checks the idempotency key, reserves the order number of a new intent and selects the fault to inject.
 pub(super) fn admit(
     provider: &Arc<Provider>,
     parsed: ParsedRequest,

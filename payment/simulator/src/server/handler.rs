@@ -69,8 +69,7 @@ async fn execute_with_fault(
     }
     let is_replay = admitted.replay.is_some();
     let (record, entry_number) = execute(provider, admitted, meta);
-    // After a write failure it is unknown whether the change is on disk, so give the client no definite
-    // result.
+    // After a write failure the change may or may not be on disk, so give the client no definite result.
     if provider.ledger.wait_durable(entry_number).await.is_err() {
         return Reply::Reset;
     }

@@ -6,7 +6,7 @@ use crate::card::PaymentMethod;
 use crate::idempotency::StoredResponse;
 use crate::object::{Charge, Event, Intent, Refund, WebhookEndpoint};
 
-/// The new value of an object.
+/// A change to an account: the new value of an object, or the end of a webhook delivery.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Change {
@@ -36,7 +36,7 @@ pub(crate) struct LedgerEntry {
     pub(crate) changes: Vec<Change>,
 }
 
-/// An event that an endpoint has not acknowledged yet.
+/// An event that a webhook endpoint has not acknowledged yet.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct PendingDelivery {
     pub(crate) serial: u64,

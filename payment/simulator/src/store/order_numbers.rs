@@ -1,7 +1,7 @@
-//! Allocates order numbers, the sequence numbers by which fault scripts select intents.
+//! Allocates order numbers, the sequence numbers by which fault scripts select payment intents.
 //!
-//! A create request reserves its number on admission, so a fault for that number hits that request and not a
-//! concurrent one.
+//! A request that creates an intent reserves its number before it executes, so that a fault for that number
+//! applies to this request and not to a concurrent one.
 
 use std::collections::BTreeSet;
 

@@ -32,9 +32,9 @@ pub(crate) struct TransactionContext {
     /// Request id, if an API request started the transaction.
     pub(crate) request_id: Option<String>,
     pub(crate) idempotency_key: Option<String>,
-    /// Sequence number reserved for the intent that the request creates.
+    /// Order number (see [`OrderNumbers`]) reserved for the intent that the request creates.
     pub(crate) order: Option<u64>,
-    /// Outcome forced by a fault.
+    /// Outcome forced by an injected fault.
     pub(crate) outcome_override: Option<OutcomeOverride>,
     /// Prefix of the URLs that the simulator generates.
     pub(crate) base_url: String,

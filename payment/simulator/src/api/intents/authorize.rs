@@ -35,7 +35,7 @@ pub(super) fn authorize(
     let needs_authentication = match card.behavior {
         CardBehavior::RequiresAuthentication | CardBehavior::DeclinesAfterAuthentication(_) => true,
         CardBehavior::AuthenticationOptional => intent.request_three_d_secure != "automatic",
-        // A declining card declines before any authentication, even if a fault requests one.
+        // A declining card declines before any authentication, even if an injected fault requires one.
         CardBehavior::Declines(_) => false,
         _ => txn.context.outcome_override == Some(OutcomeOverride::Authenticate),
     };
@@ -179,8 +179,7 @@ pub(crate) fn complete_authentication(txn: &mut Transaction<'_>, intent: Intent,
     let behavior = txn.store.card(&method).map(|card| card.behavior);
     match behavior {
         _ if !succeeded => {
-            // The client learns of the failure from the intent's `last_payment_error`, not from this
-            // response.
+            // The client learns of the failure from the intent's `last_payment_error`.
             let _ = fail_payment(txn, intent, authentication_failure(method));
         }
         Some(CardBehavior::DeclinesAfterAuthentication(decline)) => {
