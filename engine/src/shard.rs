@@ -1,4 +1,7 @@
 //! The state machine of one shard.
+//!
+//! Log time is the clock that batches carry. The rules version fixes which commands exist and how they are
+//! applied, so that replicas agree during a rolling upgrade.
 
 mod admission;
 mod advance;
@@ -58,7 +61,7 @@ pub struct Shard {
     pub(crate) pending_tasks: PendingTaskIndex,
     pub(crate) outbox: Outbox,
     pub(crate) stats: StatsByProduct,
-    /// The sum of all object digests. Changed products are included once their digests are flushed.
+    /// The sum of all object digests. A changed product's digest is updated at the end of the batch.
     pub(crate) digest: DigestSum,
 }
 
@@ -106,12 +109,12 @@ impl Shard {
         self.rules
     }
 
-    /// Returns the key for hashes of client-controlled input, or `None` before initialization.
+    /// Returns the key used to hash client-controlled input, or `None` before initialization.
     pub fn secret(&self) -> Option<&[u8; 16]> {
         self.secret.as_ref()
     }
 
-    /// Returns the sequence of the newest event.
+    /// Returns the sequence number of the newest event.
     pub fn event_sequence(&self) -> u64 {
         self.event_sequence
     }
@@ -137,7 +140,8 @@ impl Shard {
     }
 
     /// Returns each product that changed since the last call, or all products after a snapshot load. The
-    /// change set is not replicated. Call this after each apply, or the set grows to one word per product.
+    /// change set is not replicated. Call this after each apply, or the set can grow to one entry per
+    /// product.
     pub fn take_changed_products(&mut self) -> Vec<ProductView> {
         let slots = self.products.take_changed();
         slots.into_iter().map(|slot| self.products.at(slot).view(self.now)).collect()

@@ -140,9 +140,9 @@ pub fn decode_bare<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
 /// Decodes with an allocation limit, so that a short input that claims a billion items fails before
 /// allocating.
 ///
-/// bincode's limit is a const parameter, so each size class has its own configuration. The limit is 32 times
-/// the longest input of the class, because a list of small commands needs that much more memory than its
-/// encoding. The last class assumes 16 MiB, which no real input reaches.
+/// bincode's limit is a const parameter, so each range of input lengths has its own configuration. The limit
+/// is 32 times the longest input in the range, because a list of small commands needs that much more memory
+/// than its encoding. The last range uses the limit for 16 MiB, which no real input reaches.
 fn decode_limited<T: Decode<()>>(bytes: &[u8]) -> Result<(T, usize), Error> {
     let decoded = match bytes.len() {
         0..0x400 => bincode::decode_from_slice(bytes, limited::<0x8000>()),

@@ -14,7 +14,7 @@ pub enum Bug {
     ReplyBeforeReady,
     /// A leader refuses requests without confirming its leadership with a quorum.
     NoLeadershipCheck,
-    /// A leader uses its wall clock as log time.
+    /// A leader stamps batches with its wall clock instead of log time, the replicated clock.
     WallClock,
     /// A delayed duplicate of a refused request is accepted.
     DelayedDuplicate,
@@ -26,8 +26,8 @@ pub enum Bug {
     NewestFirst,
     /// Every provider call uses a new idempotency key, including retries.
     NewKeyPerCall,
-    /// Creating an intent charges the card immediately, instead of capturing the recorded intent later, and
-    /// each retry after a timeout uses a new idempotency key.
+    /// Creating a payment intent charges the card immediately, instead of in a later capture. Also, each
+    /// retry after a timeout uses a new idempotency key.
     ChargeOnCreate,
 }
 

@@ -1,4 +1,4 @@
-//! Assignment of buyers to lanes.
+//! Assigns each buyer a home lane. A lane is one shard's share of a product's stock.
 
 use crate::state::hashing;
 use crate::types::{BuyerId, ProductId};
@@ -33,7 +33,7 @@ mod tests {
         assert_eq!(home_lanes("shoe.42", 16)[..12], RELEASED_LANES);
     }
 
-    /// The released assignment. Changing it would reset the limits of buyers with existing holds.
+    /// The assignment in released versions. Changing it would reset the limits of buyers with existing holds.
     const RELEASED_LANES: [u16; 12] = [2, 10, 2, 3, 3, 3, 9, 7, 4, 15, 12, 11];
 
     #[test]

@@ -1,4 +1,5 @@
-//! Moves units to a lane that has run out, or proves that the product is sold out.
+//! Moves units to a lane that has run out, or proves that the product is sold out. A lane is one shard's
+//! share of a product's stock, and the home lane is the one that needs the units.
 
 use super::totals::{self, StockCheck};
 use crate::types::command::Command;
@@ -10,13 +11,14 @@ use crate::types::{Outcome, ProductId};
 pub enum RebalanceAction {
     /// Read this lane linearizably and pass the view to [`Rebalancer::on_read`].
     Read(u16),
-    /// Propose the command at this lane until its outcome is known, then call [`Rebalancer::on_outcome`].
+    /// Propose the command on this lane's shard, retrying until its outcome is known. Then call
+    /// [`Rebalancer::on_outcome`].
     Propose(u16, Command),
     /// The home lane had enough units when it was last read: retry the reservation request.
     Available,
     /// Refuse the reservation request: at some instant since the rebalancer started, all lanes together had
-    /// too few units. The same is true for every request of at least this quantity that was waiting at the
-    /// start.
+    /// too few units. Requests of at least this quantity that were already waiting when it started can be
+    /// refused too.
     SoldOut {
         /// An upper bound on the units available at that instant.
         available: u64,
@@ -60,7 +62,7 @@ impl Rebalancer {
     /// Creates a rebalancer that looks for `quantity` units for lane `home`.
     ///
     /// # Panics
-    /// Panics if `home` is not less than `lanes`.
+    /// Panics if `home` is not less than `lane_count`.
     pub fn new(product: ProductId, lanes: u16, home: u16, quantity: u32) -> Rebalancer {
         assert!(home < lanes, "lane {home} is out of range for {lanes} lanes");
         Rebalancer { product, home, lanes, quantity, phase: Phase::collect(None) }
@@ -113,7 +115,7 @@ impl Rebalancer {
         self.phase = match step {
             TransferStep::Send if is_done => Phase::Transfer(transfer.clone(), TransferStep::Receive),
             TransferStep::Receive if is_done => Phase::Transfer(transfer.clone(), TransferStep::Settle),
-            // Settled, or another rebalancer took the units or sent the transfer first. Read again.
+            // The transfer is complete, or another rebalancer took the units or sent it first. Read again.
             _ => Phase::collect(None),
         };
     }
@@ -129,7 +131,7 @@ impl Rebalancer {
         }
         match previous.map(|previous| totals::check_sold_out(&previous, &views, self.quantity)) {
             Some(check @ StockCheck::SoldOut { .. }) => Phase::Finished(check),
-            // This round becomes the first of the next pair of reads.
+            // The sold-out check needs two rounds of reads. Keep this round and read another.
             _ => Phase::collect(Some(views)),
         }
     }

@@ -1,4 +1,4 @@
-//! Totals across all lanes, and the sold-out check.
+//! Totals across all lanes, and the sold-out check. A lane is one shard's share of a product's stock.
 
 use crate::types::lane::LaneView;
 

@@ -24,7 +24,7 @@ impl ListCursor {
 
 impl Shard {
     /// Returns a reservation's cursor in O(1). For a purged reservation it is approximated from the id's
-    /// timestamp, which comes from the gateway's clock and is close to log time.
+    /// timestamp, which comes from the gateway's clock and is close to the creation time.
     pub fn reservation_cursor(&self, id: ReservationId) -> ListCursor {
         let created_at = self.reservations.find(id).map(|slot| self.reservations.at(slot).created_at);
         ListCursor::new(created_at.unwrap_or(LogTime(id.millis())), id.random())

@@ -1,4 +1,4 @@
-//! Sorted indexes over the records of one kind.
+//! Sorted indexes over either reservations or orders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

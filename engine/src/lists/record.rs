@@ -72,7 +72,7 @@ impl Record for Order {
     }
 }
 
-/// Selects records for a list. `S` is the status type, and `None` matches every record.
+/// Selects records for a list. `S` is the status type. A field that is `None` matches every record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Filter<S> {
     /// Only records of this product.

@@ -78,9 +78,9 @@ pub struct Page<T> {
 /// change, so pagination neither repeats nor skips a record that existed at the first page, unless the filter
 /// has a status and the record's status changes.
 ///
-/// Cost: one lookup per status of the filtered product or buyer, plus one per item. Without either filter,
-/// one per status of every product that has records. With both, the buyer's records of other products are
-/// scanned and skipped.
+/// Cost: one index scan per status, plus one step per item. Without a product or buyer filter, the scans are
+/// repeated for every product that has records. With both, the buyer's records of other products are read and
+/// skipped.
 pub fn reservations<'a>(
     shards: impl IntoIterator<Item = &'a ShardLists>,
     filter: &Filter<ReservationStatus>,

@@ -1,4 +1,5 @@
-//! Read-only checks that the leader runs before proposing a command. They use the same code as apply.
+//! Read-only checks that the leader runs before proposing a command. They use the same code as apply. An
+//! [`Attempt`] is a reservation request, not a retry.
 
 use super::Shard;
 use super::commands::attempt::{self, Availability};
@@ -52,9 +53,9 @@ impl Shard {
         timer.into_iter().chain(window).min()
     }
 
-    /// Returns the latest time up to `now` to which the shard can advance without firing much more than `max`
-    /// timers of each kind. Timers with the same deadline always fire together. Cost: O(max), or O(1) if
-    /// nothing is due.
+    /// Returns the latest time up to `now` to which the shard can advance while firing about `max_timers`
+    /// timers of each kind at most. Timers with the same deadline always fire together, which can exceed the
+    /// limit. Cost: O(max_timers), or O(1) if nothing is due.
     pub fn capped_time(&self, now: LogTime, max: usize) -> LogTime {
         let is_due = |&(at, _): &(LogTime, usize)| at <= now;
         let holds = time_at_count(self.timers.deadline_counts().take_while(is_due), max);
@@ -89,7 +90,7 @@ impl Shard {
         }
     }
 
-    /// Returns whether the [target](crate::policy::Policy::target) of `command` does not exist.
+    /// Returns whether the reservation or order that `command` changes does not exist.
     pub fn is_target_missing(&self, command: &Command) -> bool {
         let query = match command.policy().target {
             Some(Target::Reservation(id)) => Query::Reservation(id, None),
@@ -99,7 +100,8 @@ impl Shard {
         matches!(self.query(&query), Err(Refusal::NotFound))
     }
 
-    /// Returns the account of the payment that `command` would start, and the time left to complete it.
+    /// Returns the provider account of the payment that `command` would start, and the time left to complete
+    /// it.
     ///
     /// Returns `None` for other commands, for purchases that would be refused and for reservations that are
     /// not held. These start no payment, so the leader skips its check of the provider's capacity.

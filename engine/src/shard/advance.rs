@@ -1,4 +1,5 @@
-//! Advancing log time: fires timers, opens and closes sales, and purges expired records.
+//! Advances log time, the clock that batches carry: fires timers, opens and closes sales, and purges expired
+//! records.
 
 use smallvec::SmallVec;
 
@@ -25,7 +26,8 @@ impl Shard {
         }
     }
 
-    /// Stops polling the succeeded refunds whose recheck period has ended.
+    /// Stops polling the succeeded refunds whose recheck period has ended. During that period they are polled
+    /// in case the bank returns them.
     fn expire_rechecks(&mut self) {
         while let Some(reservation) = self.pending_tasks.pop_expired(self.now) {
             if let Some(saga) = self.sagas.find(reservation) {
@@ -62,7 +64,7 @@ impl Shard {
         self.timers.retained().take(PREFETCH_WINDOW).take_while(is_due).collect()
     }
 
-    /// Removes a reservation, or retains it for another day if its saga still has a task.
+    /// Removes a reservation, or retains it for another day if its payment saga still has a pending task.
     fn purge_reservation(&mut self, slot: Slot) {
         let saga = self.sagas.find(self.reservations.at(slot).id);
         if saga.is_none_or(|saga| !saga.is_open(self.now)) {
@@ -75,7 +77,7 @@ impl Shard {
 }
 
 impl ApplyContext<'_> {
-    /// Times out the holds and payments due at `at`, in id order because slots differ between replicas.
+    /// Times out the holds and payments due at `due_at`, in id order because slots differ between replicas.
     fn fire_timers(&mut self, due_at: LogTime) {
         let id = |slot: Slot| self.shard.reservations.at(slot).id;
         let mut due = self.shard.timers.due_at(due_at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();

@@ -1,4 +1,4 @@
-//! Applying a batch.
+//! Applies a batch, the commands of one Raft log entry.
 
 use super::context::ApplyContext;
 use super::prefetch::PREFETCH_WINDOW;
@@ -12,8 +12,8 @@ impl Shard {
     /// This is deterministic and accepts any batch. It appends one outcome per proposal to `outcomes`, and
     /// the resulting events to `events`. Cost: O(proposals + due timers), about a microsecond each.
     ///
-    /// The caller must not pass a batch that [activates](Batch::activated_rules) a rules version that this
-    /// build does not support. The replica would refuse a command that the others execute, and diverge.
+    /// The caller must not pass a batch that activates a [rules version](crate::MAX_RULES) that this build
+    /// does not support. The replica would refuse a command that the others execute, and diverge.
     pub fn apply(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>, events: &mut Vec<Event>) {
         self.apply_batch(batch, outcomes, Some(events));
     }

@@ -130,9 +130,9 @@ impl<'a> ApplyContext<'a> {
         self.emit(|shard| EventPayload::Refund(Box::new(shard.refund_view(slot))));
     }
 
-    /// Stores the result under the command's idempotency key. A buyer at the key limit can still end or
-    /// confirm a hold, but the result is not stored. A retry then finds the reservation already in its new
-    /// state.
+    /// Stores the result under the command's idempotency key. If the buyer has reached the key limit, the
+    /// result is not stored. This only happens for commands that end or confirm a hold, and a retry of those
+    /// finds the reservation already in its new state.
     pub(crate) fn record_result(&mut self, done: &Done, target: CommandTarget) {
         let Some(key) = self.key else { return };
         let (owner, subject) = match target {
@@ -154,7 +154,8 @@ impl<'a> ApplyContext<'a> {
         self.shard.add_idempotency_record(record);
     }
 
-    /// Retains a final reservation for at least as long as an idempotency record created now.
+    /// Keeps an ended reservation for at least as long as an idempotency record created now. Does nothing for
+    /// a live one.
     pub(crate) fn extend_retention(&mut self, slot: Slot) {
         let retained_until = self.shard.now.after(RETENTION);
         let reservation = self.shard.reservations.at(slot);

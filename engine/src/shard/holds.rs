@@ -1,4 +1,5 @@
-//! Hold state transitions, and the stock movements that go with them.
+//! State transitions of holds, and the stock movements that go with them. A hold, or live reservation, is one
+//! whose status is `Held` or `Paying`.
 
 use super::context::ApplyContext;
 use crate::state::stock::Pool;
@@ -35,8 +36,8 @@ impl ApplyContext<'_> {
         self.move_units(slot, Pool::Sold)
     }
 
-    /// Puts an order's units back on sale and removes them from the buyer's usage. The caller must mark the
-    /// order as restocked.
+    /// Puts an order's units back on sale, and stops counting them against the buyer's limits. The caller
+    /// must mark the order as restocked.
     pub(crate) fn restock_units(&mut self, order: Slot) -> Result<(), InvariantViolation> {
         let order = self.shard.orders.at(order);
         let (product, buyer, quantity) = (order.product, order.buyer, order.quantity);

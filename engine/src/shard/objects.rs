@@ -12,7 +12,7 @@ use crate::state::{NO_SLOT, Slot, digest};
 use crate::types::{LogTime, ReservationId};
 
 impl Shard {
-    /// Returns the key under which a buyer's usage of `product` is counted.
+    /// Returns the key under which a buyer's units of `product` are counted against the per-buyer limits.
     pub(crate) fn usage_key(&self, product: Slot) -> UsageKey {
         UsageKey { group: self.products.at(product).group, product }
     }
@@ -66,7 +66,8 @@ impl Shard {
         }
     }
 
-    /// Updates the pending task index for a saga, including when to stop polling its succeeded refunds.
+    /// Updates the pending task index for a saga, including the times at which polling of its succeeded
+    /// refunds ends.
     fn schedule_saga(&mut self, reservation: ReservationId) {
         let Some(saga) = self.sagas.find(reservation) else { return };
         self.pending_tasks.update_saga(reservation, saga.is_open(self.now));

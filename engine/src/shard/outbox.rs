@@ -1,4 +1,5 @@
-//! Access to the outbox: unacknowledged events and consumer cursors.
+//! Access to the outbox: unacknowledged events and consumer cursors. A cursor is the sequence number of the
+//! last event that a consumer has processed.
 
 use super::Shard;
 use crate::types::{ConsumerName, Event};
@@ -8,14 +9,14 @@ use crate::types::{ConsumerName, Event};
 pub enum OutboxReadError {
     #[error("no consumer of that name: subscribe first")]
     UnknownConsumer,
-    /// Some events after the cursor were dropped. The consumer must resynchronize from the state and
-    /// acknowledge that state's sequence.
+    /// Some events after the cursor were dropped. The consumer must reread the current state, then
+    /// acknowledge the newest event at the time of that read.
     #[error("the cursor is older than the retained events; resynchronize from the current state")]
     Lagged,
 }
 
 impl Shard {
-    /// Returns the sequence of the last event that `consumer` acknowledged.
+    /// Returns the sequence number of the last event that `consumer` acknowledged.
     pub fn consumer_cursor(&self, consumer: &ConsumerName) -> Option<u64> {
         self.outbox.consumers().get(consumer).copied()
     }

@@ -7,7 +7,7 @@ use crate::types::view::{PaymentView, RefundStatus, RefundView, ReservationStatu
 use crate::types::{BuyerId, Done, LogTime, Query, RefundId, Refusal, ReservationId, ShardResponse};
 
 impl Shard {
-    /// Builds the original response to a command, regardless of later changes to the object.
+    /// Builds the response that a command had when it was executed, even if the object has changed since.
     pub fn response(&self, done: &Done) -> ShardResponse {
         let reservation = |id: &ReservationId, status| self.reservation_response(*id, status, |_, _| None);
         match done {

@@ -274,7 +274,7 @@ fn is_cancelling(tasks: &[Task]) -> bool {
 }
 
 /// Corrupts the stock and applies `command` at `now`. Asserts that the product freezes, the stock is
-/// unchanged, and the tasks of reservation `number` satisfy `expected`.
+/// unchanged, and the tasks of reservation `number` satisfy `is_expected`.
 fn assert_freezes_and_continues(
     now: LogTime,
     command: Option<Command>,

@@ -1,4 +1,5 @@
-//! Public views of the shard's records, lanes and pending transfers.
+//! Public views of the shard's records, lanes and pending transfers. A lane is one shard's share of a
+//! product's stock, and a transfer moves units between lanes.
 
 use super::Shard;
 use crate::state::Slot;
@@ -51,7 +52,8 @@ impl Shard {
         }
     }
 
-    /// Returns this shard's lane of a product in O(lanes), or `None` if it is unknown or has no lanes.
+    /// Returns this shard's lane of a product in O(lanes), or `None` if the product is unknown or not split
+    /// into lanes.
     pub fn lane(&self, product: &ProductId) -> Option<LaneView> {
         let slot = self.products.find(self.secret.as_ref()?, product)?;
         let product = self.products.at(slot);

@@ -143,7 +143,7 @@ fn sparse_sections<T, Row>(
     .map(section)
 }
 
-/// Returns `true` unless the bug that omits these records is injected.
+/// Returns `true`, unless a test has injected the bug that omits these records.
 fn includes_idempotency_records() -> bool {
     #[cfg(feature = "injected-bugs")]
     if crate::injected_bugs::is_active(crate::injected_bugs::Bug::KeysNotInSnapshot) {

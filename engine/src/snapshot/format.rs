@@ -65,7 +65,7 @@ pub(super) struct ProductRow {
     pub(super) archived: bool,
 }
 
-/// The lane state of the product with rank `product`.
+/// The product with rank `product` is split across shards, and `lane` is this shard's part.
 #[derive(Encode, Decode)]
 pub(super) struct LaneRow {
     pub(super) product: u32,
@@ -138,7 +138,7 @@ pub(super) struct IdempotencyRow {
     pub(super) kind: ResultKind,
 }
 
-/// The record counts and the state hash. Kinds added later are covered only by the hash.
+/// The record counts and the state hash. Record kinds missing from [`Counts`] are verified only by the hash.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct End {
     pub(super) counts: Counts,

@@ -11,11 +11,11 @@ use crate::types::view::ReservationStatus;
 /// Rebuilds a shard from snapshot chunks. Memory use is proportional to the input.
 pub struct Loader {
     pub(super) shard: Shard,
-    /// The position of the last section loaded.
+    /// The [`Section::position`] of the last section loaded.
     position: Option<u8>,
-    /// Live reservations with their creation sequence.
+    /// Live (held or paying) reservations, each with the sequence number of its creation event.
     pub(super) live: Vec<(u64, Slot)>,
-    /// Final reservations with the end of their retention.
+    /// Ended reservations, each with the time at which it will be purged.
     pub(super) finished: Vec<(u64, Slot)>,
     /// The number of loaded reservations that have a saga.
     pub(super) sagas_linked: usize,
@@ -133,7 +133,7 @@ impl Loader {
         }
     }
 
-    /// Returns whether every multi-lane product has lane state, and no other product does.
+    /// Returns whether exactly the products that are split across shards have lane state.
     fn are_lanes_complete(&self) -> bool {
         let mut products = self.shard.products.in_order();
         products.all(|product| (product.terms.lanes > 1) == product.lane.is_some())

@@ -1,6 +1,7 @@
 //! Converts snapshot rows to records and rebuilds the derived data.
 //!
-//! A new shard fills its pages from the front, so a record's rank equals its slot.
+//! Rows refer to each other by rank: their index among the rows of their kind. Records refer to each other by
+//! slot. A new shard assigns slots consecutively, so a record's rank equals its slot.
 
 use super::error::Error;
 use super::format::{

@@ -1,4 +1,5 @@
-//! Converts records to snapshot rows, replacing slots with ranks.
+//! Converts records to snapshot rows. Slots (in-memory indexes, which have gaps) are replaced with ranks
+//! (consecutive indexes).
 
 use super::format::{
     ChargeRow, IdempotencyRow, LaneRow, OrderRow, ProductRow, ProviderRefundRow, RefundRow, ReservationRow,

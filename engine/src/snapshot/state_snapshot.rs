@@ -68,7 +68,8 @@ impl StateSnapshot {
         self.hash
     }
 
-    /// Drops the data that lists do not need, so that the shard does not have to copy those pages on write.
+    /// Drops the data that [`crate::lists`] does not need, so that the shard does not have to copy those
+    /// pages on write.
     pub(crate) fn for_lists(self) -> StateSnapshot {
         let (refunds, idempotency_records, stored_results) =
             (PagesSnapshot::default(), PagesSnapshot::default(), PagesSnapshot::default());

@@ -3,7 +3,8 @@
 use super::digest::Mixer;
 use crate::types::{Metadata, Reference};
 
-/// One pointer wide, so that a record pays only for the annotations it has.
+/// An optional reference (the shop's own id) and metadata. One pointer wide, and allocates nothing if both
+/// are absent.
 #[derive(Clone, Default)]
 pub(crate) struct Annotations(Option<Box<Stored>>);
 

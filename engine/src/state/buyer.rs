@@ -1,4 +1,5 @@
-//! Buyers, with their usage per product and their number of idempotency records.
+//! Buyers, with their number of idempotency records and their usage per product: the units that count against
+//! limits, and the live (held or paying) reservations.
 
 use std::hint::black_box;
 
@@ -144,7 +145,8 @@ impl Buyers {
         self.live.iter_back(entry.map_or(NO_SLOT, |entry| entry.live_head))
     }
 
-    /// Iterates over the buyer's live reservations in a group, by product age and then newest first.
+    /// Iterates over the buyer's live reservations in a group: oldest product first, then newest reservation
+    /// first.
     pub(crate) fn live_of_group(&self, slot: Slot, group: u32) -> impl Iterator<Item = Slot> {
         /// Bounds the scan. Holds on further products are not listed.
         const PRODUCTS_SCANNED_MAX: usize = 1_000;

@@ -11,7 +11,8 @@ use super::Slot;
 
 /// Number of lookups, and therefore commands, prefetched together. Their data should fit in the L1 cache.
 pub const PREFETCH_WINDOW: usize = 32;
-/// Number of partitions. At ten million entries, growing one moves about five thousand.
+/// Number of partitions. With ten million entries in the index, growing one partition moves about five
+/// thousand.
 const PARTITIONS: usize = 1 << 11;
 /// Entries per bucket: as many as fit in a 64-byte cache line.
 const BUCKET_WIDTH: usize = 10;
@@ -45,8 +46,8 @@ impl HashIndex {
             count += 1;
         }
         while count > 0 {
-            // This loop only loads, so that the CPU overlaps the cache misses. It looks about 200
-            // instructions ahead.
+            // This loop does nothing but load, so that many cache misses fit in the CPU's out-of-order window
+            // of about 200 instructions and overlap.
             black_box(
                 runs[..count].iter().filter_map(|run| run.first()).fold(0, |all, bucket| all | bucket.len),
             );
@@ -183,7 +184,7 @@ impl Bucket {
             (0..BUCKET_WIDTH)
                 .fold(0_u32, |mask, position| mask | u32::from(self.tags[position] == tag) << position)
         };
-        // Fast path: a lookup of a new buyer, key or id matches no tag, which a few SIMD instructions detect.
+        // Fast path: a lookup of an absent key usually matches no tag, which a few SIMD instructions detect.
         let has_match = self.tags.iter().fold(false, |has_match, &other| has_match | (other == tag));
         let mut remaining = if has_match { match_mask() & ((1 << self.len) - 1) } else { 0 };
         std::iter::from_fn(move || {

@@ -18,7 +18,7 @@ pub(crate) fn of_random(random: u64) -> u64 {
     fold(random ^ 0x2d35_8dcc_aa6c_78a5, 0x9e37_79b9_7f4a_7c15)
 }
 
-/// Hashes an idempotency scope, which is already a keyed hash.
+/// Hashes an idempotency key's scope (principal, route and key), given as a keyed hash.
 pub(crate) fn of_scope(scope: &[u8; 16]) -> u64 {
     let [a, b, c, d, e, f, g, h, ..] = *scope;
     of_random(u64::from_le_bytes([a, b, c, d, e, f, g, h]))

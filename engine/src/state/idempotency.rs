@@ -1,4 +1,4 @@
-//! Idempotency records, retained for one day of log time.
+//! Idempotency records, retained for one day by the replicated clock ([`LogTime`]).
 
 use std::sync::Arc;
 
@@ -119,7 +119,7 @@ impl IdempotencyStore {
         self.index.prefetch(scopes.map(hashing::of_scope));
     }
 
-    /// Adds a record. Its scope must be new, and it must not be older than any stored record.
+    /// Adds a record. Its idempotency key must be new, and it must not be older than any stored record.
     pub(crate) fn add(&mut self, record: IdempotencyRecord) {
         let hash = hashing::of_scope(&record.key.scope);
         self.operator_count += u32::from(record.owner == NO_SLOT);

@@ -1,4 +1,4 @@
-//! The state of one lane of a multi-lane product.
+//! The state of one lane: one shard's share of the stock of a product that is split across shards.
 
 use bincode::{Decode, Encode};
 
@@ -13,7 +13,7 @@ pub(crate) struct Lane {
     pub(crate) index: u16,
     /// The number of times that units became available here.
     pub(crate) gain_count: u64,
-    /// The transfer state per lane. The lane's own entry is unused.
+    /// The state of transfers with each other lane, by index. This lane's own entry is unused.
     pub(crate) neighbours: Vec<Neighbour>,
 }
 
@@ -22,7 +22,7 @@ impl Lane {
         Lane { index, gain_count: 0, neighbours: vec![Neighbour::default(); usize::from(lanes)] }
     }
 
-    /// Returns the transfer state for lane `other`, or `None` if that is this lane or out of range.
+    /// Returns the transfer state for lane `peer`, or `None` if that is this lane or out of range.
     pub(crate) fn neighbour(&self, other: u16) -> Option<&Neighbour> {
         if other == self.index { None } else { self.neighbours.get(usize::from(other)) }
     }

@@ -48,7 +48,7 @@ pub(crate) struct Order {
     pub(crate) status: OrderStatus,
     /// Whether the units went back on sale.
     pub(crate) restocked: bool,
-    /// The provider payment. Boxed because other orders have none.
+    /// The provider payment. Boxed because free and externally paid orders have none.
     pub(crate) charge: Option<Box<Charge>>,
 }
 
@@ -63,8 +63,8 @@ impl Order {
         self.amount.saturating_sub(self.refunded).saturating_sub(refunding)
     }
 
-    /// Returns whether the units were restocked but the bank later returned a refund. The buyer then has
-    /// neither the goods nor the money.
+    /// Returns whether the units were restocked but a succeeded refund later failed at the bank. The buyer
+    /// then has neither the goods nor the money.
     pub(crate) fn has_returned_refund(&self) -> bool {
         let is_captured =
             self.charge.as_ref().is_some_and(|charge| charge.capture == CaptureStatus::Captured);

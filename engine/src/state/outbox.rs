@@ -15,7 +15,7 @@ use crate::types::limits::OUTBOX_BYTES_MAX;
 use crate::types::{ConsumerName, Event};
 
 /// The capacity of a page. Page boundaries are replicated state, so changing this or the next constant needs
-/// a new rules version.
+/// a new [rules version](crate::MAX_RULES).
 const PAGE_BYTES: usize = 32 << 10;
 /// The space reserved for a page's last event. A longer event, which is rare, doubles the page's allocation.
 const LAST_EVENT_BYTES: usize = 1 << 10;
@@ -38,7 +38,7 @@ impl Page {
         }
     }
 
-    /// Returns the sequence after the last event.
+    /// Returns the sequence number after the last event.
     fn end(&self) -> u64 {
         self.first_sequence.saturating_add(self.ends.len() as u64)
     }
@@ -79,7 +79,7 @@ struct HashedPage {
 pub(crate) struct Outbox {
     pages: VecDeque<HashedPage>,
     bytes: usize,
-    /// The last sequence that each consumer acknowledged.
+    /// Each consumer's cursor: the sequence number of the last event that it acknowledged.
     consumers: BTreeMap<ConsumerName, u64>,
 }
 

@@ -135,7 +135,7 @@ impl<T> PagesSnapshot<T> {
         })
     }
 
-    /// Returns a map from each occupied slot to its dense index.
+    /// Returns a map from each occupied slot to its rank: the number of occupied slots before it.
     pub(crate) fn ranks(&self) -> Ranks {
         let starts = self.pages.iter().scan(0, |start, page| {
             let page_start = *start;
@@ -146,7 +146,7 @@ impl<T> PagesSnapshot<T> {
     }
 }
 
-/// Dense indexes for the occupied slots of a [`PagesSnapshot`].
+/// The ranks of the occupied slots of a [`PagesSnapshot`]. Stores each page's first rank and occupancy mask.
 pub(crate) struct Ranks {
     starts: Vec<(u32, u32)>,
 }

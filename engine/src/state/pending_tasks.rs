@@ -1,4 +1,5 @@
-//! Index of the sagas and refunds with pending tasks. Derived from the records, and not in snapshots.
+//! Index of the payment sagas and refunds with pending tasks (calls to the payment provider). Derived from
+//! the records, and not in snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -43,7 +44,7 @@ impl PendingTaskIndex {
         self.changed.insert(reservation);
     }
 
-    /// Records that polling of a succeeded refund of `reservation` ends at `at`.
+    /// Records that polling of a succeeded refund of `reservation` ends at `expires_at`.
     pub(crate) fn add_expiry(&mut self, reservation: ReservationId, at: LogTime) {
         self.expiries.insert((at, reservation));
     }

@@ -1,4 +1,4 @@
-//! Product records, with their id index, groups and sale window timers.
+//! Product records, with their id index, groups and the timers that open and close their sales.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,7 @@ pub(crate) struct Product {
     pub(crate) hash: u64,
     /// The cached digest of the id, sale terms and details, which rarely change.
     pub(crate) catalog_digest: u64,
-    /// The lane state of a multi-lane product. Boxed because most products have none.
+    /// This shard's lane, if the product's stock is split across shards. Boxed because most products are not.
     pub(crate) lane: Option<Box<Lane>>,
     pub(crate) tracking: ChangeTracking,
 }
@@ -39,7 +39,8 @@ pub(crate) struct Product {
 /// Change tracking for a product. Not replicated.
 #[derive(Clone, Default)]
 pub(crate) struct ChangeTracking {
-    /// The product's current contribution to the state hash, or 0 before the first flush.
+    /// The product's current contribution to the state hash, or 0 before the first
+    /// [`Products::flush_digests`].
     flushed_digest: u64,
     /// Whether the product changed since the last flush.
     is_dirty: bool,
@@ -68,7 +69,7 @@ impl Product {
         }
     }
 
-    /// Creates one lane of a multi-lane product, with its share of the stock.
+    /// Creates one lane of a product that is split across shards, with its even share of the stock.
     pub(crate) fn of_lane(id: ProductId, terms: SaleTerms, lane: u16, now: LogTime) -> Product {
         let lanes = terms.lanes;
         let units = lane::share(terms.stock, lanes, lane);
@@ -169,7 +170,7 @@ pub(crate) struct Products {
     window_timers: BTreeSet<(LogTime, ProductId)>,
     dirty: Vec<Slot>,
     unreported: Vec<Slot>,
-    /// The product that changed last. During a flash sale, most lookups are for it.
+    /// The product that changed last. During a flash sale, most lookups are for this product.
     last_changed: Option<Slot>,
 }
 
@@ -265,7 +266,7 @@ impl Products {
         self.window_timers.iter().map(|&(at, _)| at)
     }
 
-    /// Removes the earliest window timer if it is due at `at`, and returns its product.
+    /// Removes the earliest opening or closing timer if it is due at `due_at`, and returns its product.
     pub(crate) fn pop_window(&mut self, at: LogTime) -> Option<Slot> {
         if self.next_window() != Some(at) {
             return None;

@@ -1,7 +1,8 @@
-//! Deduplicates the webhook events for a provider object, and tracks which of them a poll has covered.
+//! Deduplicates the webhook events for a payment intent or refund, and tracks which of them a poll has
+//! covered.
 //!
-//! A poll that started before an event may return stale state. Events are therefore numbered, and each report
-//! names the last one known when its request started. Later events stay pending.
+//! A poll that started before an event may return stale state. Events are therefore numbered, and each poll
+//! result names the last event known when the poll started. Later events stay pending.
 
 use bincode::{Decode, Encode};
 

@@ -53,7 +53,7 @@ pub(crate) struct Refund {
     pub(crate) amount: u64,
     pub(crate) order: Slot,
     pub(crate) restock: bool,
-    /// `None` for an external refund, which is complete when it is recorded.
+    /// `None` for a refund that the shop made itself, which is complete when it is recorded.
     pub(crate) provider: Option<Box<ProviderRefund>>,
 }
 
@@ -62,8 +62,9 @@ impl Refund {
         self.provider.as_ref().map_or(RefundStatus::Succeeded, |provider| provider.status)
     }
 
-    /// Returns the time until which the refund has a task, assuming that the payment is captured. It is
-    /// `NEVER` except for a succeeded refund, which is rechecked for a limited period.
+    /// Returns the time until which the refund needs provider calls, assuming that the payment is captured.
+    /// That is `NEVER` (no end) while it is pending or needs a poll. A succeeded refund is polled for a
+    /// limited period, in case the bank returns it. Returns `None` if no call is needed.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         let provider = self.provider.as_ref()?;
         match provider.status {

@@ -1,4 +1,5 @@
-//! Reservation records and their index.
+//! Reservation records and their index. A reservation is live while it is held or being paid, and final
+//! afterwards. A final one is retained for a day.
 
 use super::annotations::Annotations;
 use super::digest::{Kind, Mixer};
@@ -13,8 +14,8 @@ use crate::types::{BuyerId, Currency, LogDuration, LogTime, Money, OrderId, Prod
 #[derive(Clone)]
 pub(crate) struct Reservation {
     pub(crate) id: ReservationId,
-    /// While the reservation is live: the sequence of its creation event, which orders reservations created
-    /// at the same time. Once it is final: the end of its retention.
+    /// While the reservation is live: the sequence number of its creation event, which orders reservations
+    /// created at the same time. Once it is final: the time at which it will be purged.
     pub(crate) sequence_or_expiry: u64,
     pub(crate) created_at: LogTime,
     /// The total price, in minor units.
@@ -36,7 +37,8 @@ impl Reservation {
         self.created_at.after(LogDuration(u64::from(self.hold_ms)))
     }
 
-    /// Returns the deadline for confirming an external payment, regardless of when the payment started.
+    /// Returns the deadline for confirming a payment that the shop collects, regardless of when the payment
+    /// started.
     pub(crate) fn confirm_by(&self) -> LogTime {
         self.expires_at().after(EXTERNAL_GRACE)
     }

@@ -1,7 +1,8 @@
 //! Saga records: the state of each provider payment attempt of a reservation.
 //!
 //! Only reservations with a provider payment have a saga. It contains no slots, so snapshots encode it
-//! directly.
+//! directly. A task is a pending call to the provider, and `release_by` is the deadline at which the
+//! reservation's units are released regardless of the payment.
 
 use bincode::{Decode, Encode};
 
@@ -57,7 +58,7 @@ pub(crate) struct PaymentAttempt {
     /// The id of the order to create.
     pub(crate) order: OrderId,
     pub(crate) requested_at: LogTime,
-    /// The time just before the first request.
+    /// The time just before the first request to the provider.
     pub(crate) started_at: Option<LogTime>,
     /// The earliest time at which the provider may have seen the current operation. Once a compensating
     /// refund has succeeded, the time of that success.
@@ -110,8 +111,8 @@ impl PaymentAttempt {
         matches!(self.stage, Queued | Started | Created | Processing | RequiresAction(_))
     }
 
-    /// Returns the time until which the attempt has a task. It is `NEVER` except for a succeeded compensating
-    /// refund, which is rechecked for a limited period.
+    /// Returns the time until which the attempt has a task, or `None` if it has none. The time is `NEVER` (no
+    /// end), except that a succeeded compensating refund is polled for a limited period.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         match self.stage {
             Stage::Captured => None,

@@ -1,8 +1,8 @@
-//! Timers for hold and payment deadlines, and for the retention of final reservations.
+//! Timers for hold and payment deadlines, and for purging ended reservations.
 //!
-//! A reservation has at most one timer: its deadline while it is live, then its retention. Log time is
-//! monotonic and the retention period is constant, so retained reservations expire in insertion order and a
-//! list is enough.
+//! A reservation has at most one timer: its deadline while it is held or being paid, then the end of its
+//! retention period. The clock is monotonic and that period is constant, so retained reservations expire in
+//! insertion order and a list is enough.
 
 use std::collections::BTreeMap;
 

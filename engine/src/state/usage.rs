@@ -1,4 +1,4 @@
-//! A buyer's usage per product: units that count against limits, and live reservations.
+//! A buyer's usage per product: units that count against limits, and live (held or paying) reservations.
 
 use std::collections::BTreeMap;
 

@@ -17,10 +17,11 @@ pub const MAX_RULES: u16 = 2;
 /// The rules version of a new shard, until [`Command::ActivateRules`] raises it.
 pub const INITIAL_RULES: u16 = 1;
 
-/// The content of one log entry. An empty batch is a tick: it only advances log time.
+/// The content of one log entry. An empty batch only advances the clock.
 #[derive(Clone, Debug, PartialEq, Eq, Encode)]
 pub struct Batch {
-    /// Log time. If it is earlier than the previous batch's, the previous time is used.
+    /// The log time: the replicated clock's value for this batch. If it is earlier than the previous batch's,
+    /// the previous time is used.
     pub now: LogTime,
     /// The rules version that was active on the leader when it proposed the batch.
     pub rules: u16,

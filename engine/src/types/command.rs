@@ -1,4 +1,7 @@
 //! Commands that can be proposed to a shard. The caller supplies all new ids.
+//!
+//! A lane is one shard's share of a product's stock. The rules version fixes which commands exist and how
+//! they are applied.
 
 use bincode::{Decode, Encode};
 
@@ -51,13 +54,13 @@ pub enum Command {
     Pay(Box<Pay>),
     /// Holds units for a buyer and starts a provider payment.
     Purchase(Box<Purchase>),
-    /// Records the result of a payment task.
+    /// Records the result of a call to the payment provider.
     Report(TaskReport),
     /// Records a webhook event from the provider.
     ProviderEvent(ProviderEvent),
     /// Creates or updates one lane of a multi-lane product.
     PutLane(Box<PutLane>),
-    /// Removes the units of a transfer from the source lane.
+    /// Moves the units of a transfer from the source lane's stock into transit.
     SendUnits(Transfer),
     /// Adds the units to the destination lane. Propose it only after `SendUnits` succeeded.
     ReceiveUnits(Transfer),
@@ -94,7 +97,7 @@ impl<'a> From<&'a Reserve> for Attempt<'a> {
 /// Initializes an empty shard.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct InitShard {
-    /// The key for hashes of client input. Generated at random by the first leader, and replicated.
+    /// The key used to hash client input. Generated at random by the first leader, and replicated.
     pub secret: [u8; 16],
 }
 
@@ -241,7 +244,7 @@ impl Reserve {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Cancel {
     pub reservation: ReservationId,
-    /// The required owner, if any.
+    /// If set, the reservation must belong to this buyer.
     pub buyer: Option<BuyerId>,
 }
 
@@ -249,7 +252,7 @@ pub struct Cancel {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Checkout {
     pub reservation: ReservationId,
-    /// The required owner, if any.
+    /// If set, the reservation must belong to this buyer.
     pub buyer: Option<BuyerId>,
 }
 
@@ -257,7 +260,7 @@ pub struct Checkout {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Confirm {
     pub reservation: ReservationId,
-    /// The required owner, if any.
+    /// If set, the reservation must belong to this buyer.
     pub buyer: Option<BuyerId>,
     pub order: OrderId,
     /// The payment's id in the external system.
@@ -270,7 +273,7 @@ pub struct Confirm {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Release {
     pub reservation: ReservationId,
-    /// The required owner, if any.
+    /// If set, the reservation must belong to this buyer.
     pub buyer: Option<BuyerId>,
 }
 
@@ -291,7 +294,7 @@ pub struct Refund {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Pay {
     pub reservation: ReservationId,
-    /// The required owner, if any.
+    /// If set, the reservation must belong to this buyer.
     pub buyer: Option<BuyerId>,
     /// The id of the order to create.
     pub order: OrderId,
@@ -310,7 +313,7 @@ pub struct Purchase {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Acknowledge {
     pub consumer: ConsumerName,
-    /// The sequence of the last processed event.
+    /// The sequence number of the last processed event.
     pub sequence: u64,
 }
 

@@ -11,7 +11,7 @@ use super::view::{Adjustment, OrderView, ProductView, RefundView, ReservationVie
 pub struct Event {
     /// The position among the shard's events, starting at 1 and without gaps.
     pub sequence: u64,
-    /// The log time of the change.
+    /// The time of the change, by the replicated clock.
     pub occurred_at: LogTime,
     /// The changed object.
     pub payload: EventPayload,
@@ -28,7 +28,7 @@ impl Event {
 /// The state of an object after a change.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum EventPayload {
-    /// A product was created, changed, paused, resumed, archived or frozen.
+    /// A product was created, changed, paused, resumed, archived or frozen, or its sale opened or closed.
     Product(Box<ProductView>),
     /// A product's stock was adjusted.
     Adjustment(Box<Adjustment>),

@@ -14,8 +14,8 @@ use uuid::Uuid;
 use super::text::ProductId;
 
 impl ProductId {
-    /// Returns the shard that owns this product in a cluster of `shards` shards: 64-bit FNV-1a of its group,
-    /// modulo the count. The count is fixed at bootstrap, and this function must never change.
+    /// Returns the shard that owns this product: 64-bit FNV-1a of its group without the low 16 bits, modulo
+    /// `shard_count`. The count is fixed at bootstrap, and this function must never change.
     pub fn shard(&self, shards: u16) -> ShardId {
         let hash = self.group().bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)

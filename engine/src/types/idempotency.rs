@@ -18,8 +18,8 @@ pub struct IdempotencyScope {
     pub key: String,
 }
 
-/// The hashes of a scope and its request. They use 128-bit SipHash-2-4 keyed by the shard's secret, so
-/// clients cannot cause collisions or flood a hash bucket.
+/// The hashes of an [`IdempotencyScope`] and of the request sent with it. They use 128-bit SipHash-2-4 keyed
+/// by the shard's secret, so clients cannot cause collisions or flood a hash bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Fingerprint {
     /// Hash of the scope.

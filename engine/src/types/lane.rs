@@ -32,7 +32,8 @@ pub struct Transfer {
 pub struct Neighbour {
     /// The number of the last transfer sent to the other lane.
     pub last_sent: u64,
-    /// The units of that transfer, or 0 once it is settled. They count as available at the destination.
+    /// The units of that transfer, or 0 once it is settled. The destination can sell them after receiving
+    /// them.
     pub in_transit: u64,
     /// The number of the last transfer received from the other lane.
     pub last_received: u64,
@@ -48,6 +49,6 @@ pub struct LaneView {
     /// A counter that increases whenever units become available here (ended hold, refund, adjustment or
     /// transfer). While it is unchanged, available stock can only decrease.
     pub gain_count: u64,
-    /// The transfer state per lane, by index. The lane's own entry is unused.
+    /// The state of transfers with each other lane, by index. This lane's own entry is unused.
     pub neighbours: Vec<Neighbour>,
 }

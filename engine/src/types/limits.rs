@@ -10,7 +10,7 @@ pub const QUANTITY_MAX: u32 = 1_000_000;
 pub const AMOUNT_MAX: u64 = 5_000_000_000;
 /// Maximum hold duration.
 pub const HOLD_MAX: LogDuration = LogDuration::from_secs(86_400);
-/// Time after a hold expires during which an external payment in progress can still be confirmed.
+/// Time after a hold expires during which a payment that the shop is collecting can still be confirmed.
 pub const EXTERNAL_GRACE: LogDuration = LogDuration::from_secs(15 * 60);
 /// Time after a hold expires during which a provider payment can still complete. Then the units are released
 /// unconditionally.
@@ -25,14 +25,14 @@ pub const SEEN_EVENTS_MAX: usize = 16;
 /// Period during which a succeeded refund, including a compensating one, is still polled. A bank may return a
 /// refund weeks after it succeeded.
 pub const REFUND_RECHECK_PERIOD: LogDuration = LogDuration::from_secs(30 * 24 * 3600);
-/// Retention period of idempotency records and final reservations.
+/// Retention period of idempotency records and of paid, expired or cancelled reservations.
 pub const RETENTION: LogDuration = LogDuration::from_secs(24 * 3600);
 /// Maximum idempotency records per buyer. Records are never evicted early, so requests with further keys get
 /// `rate_limited`.
 pub const KEYS_PER_BUYER: u32 = 1_000;
 /// Maximum idempotency records per shard for all operators together.
 pub const OPERATOR_KEYS_PER_SHARD: u32 = 100_000;
-/// Maximum number of a buyer's live reservations listed in a refusal.
+/// Maximum number of a buyer's held or paying reservations listed in a refusal.
 pub const LIVE_LISTED_MAX: usize = 20;
 /// Maximum products per shard.
 pub const PRODUCTS_PER_SHARD: usize = 100_000;
@@ -49,7 +49,7 @@ pub const CONSUMERS_MAX: usize = 16;
 /// Maximum size of the unacknowledged events in a shard's outbox: a few hundred thousand events. A consumer
 /// that lags further must resynchronize from the state.
 pub const OUTBOX_BYTES_MAX: usize = 32 << 20;
-/// Maximum lanes per product.
+/// Maximum lanes per product. A lane is one shard's share of a product's stock.
 pub const LANES_MAX: u16 = 64;
 /// Maximum commands per batch.
 pub const COMMANDS_PER_BATCH: usize = 8_192;

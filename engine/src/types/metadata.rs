@@ -46,7 +46,7 @@ impl Metadata {
             {
                 return Err(InvalidMetadata::Key(key.chars().take(METADATA_KEY_CHARS_MAX).collect()));
             }
-            // Databases that receive orders cannot store NUL in text.
+            // Orders are exported to databases that cannot store NUL in text.
             if value.chars().count() > METADATA_VALUE_CHARS_MAX || value.contains('\0') {
                 return Err(InvalidMetadata::Value(key.clone()));
             }

@@ -1,4 +1,5 @@
-//! Per-command policy: the required rules version, admission, retries and idempotency fingerprints.
+//! Per-command policy: the required [rules version](crate::MAX_RULES), admission, retries and idempotency
+//! fingerprints.
 //!
 //! The matches are exhaustive, so the compiler lists each decision that a new command needs.
 #![deny(clippy::wildcard_enum_match_arm)]
@@ -130,7 +131,7 @@ impl Command {
         }
     }
 
-    /// Returns [`Policy::attempt`].
+    /// Returns the reservation request in this command, if any.
     #[inline]
     pub fn attempt(&self) -> Option<Attempt<'_>> {
         self.policy().attempt

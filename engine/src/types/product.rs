@@ -36,7 +36,7 @@ pub struct SaleTerms {
     /// The end of the sale. Existing holds stay valid.
     pub closes_at: Option<LogTime>,
     pub payment: PaymentMode,
-    /// The number of lanes that the stock is split into, each on its own shard.
+    /// The number of shards that the stock is split across. Each shard's share is called a lane.
     pub lanes: u16,
 }
 
@@ -53,7 +53,7 @@ pub struct Details {
     pub metadata: Metadata,
 }
 
-/// Selects products for a list. `None` matches every product.
+/// Selects products for a list. A field that is `None` matches every product.
 #[derive(Clone, Debug, Default)]
 pub struct ProductFilter {
     /// The exact SKU.

@@ -10,9 +10,7 @@ use super::view::{Adjustment, GroupSummary, OrderView, ProductView, RefundView, 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Query {
     Product(ProductId),
-    /// A reservation.
     Reservation(ReservationId, Option<BuyerId>),
-    /// An order.
     Order(OrderId, Option<BuyerId>),
     Refund(RefundId),
     /// A page of an order's refunds, newest first.
@@ -22,12 +20,13 @@ pub enum Query {
         after: Option<RefundId>,
         limit: u8,
     },
-    /// The sequence of the newest event. A replica that has reached it has every change acknowledged before the query.
+    /// The sequence number of the newest event. A replica that has applied that event has every change
+    /// acknowledged before the query.
     EventSequence,
 }
 
 impl Query {
-    /// Returns the rules version that a leader needs to decode this query.
+    /// Returns the [rules version](crate::MAX_RULES) that a leader needs to decode this query.
     pub fn required_rules(&self) -> u16 {
         match self {
             Query::Product(_) | Query::Refund(_) => 1,
@@ -50,6 +49,6 @@ pub enum ShardResponse {
     /// The result of a group change.
     Group(GroupSummary),
     Refunds(Vec<RefundView>),
-    /// The sequence of the newest event.
+    /// The sequence number of the newest event.
     EventSequence(u64),
 }

@@ -11,7 +11,7 @@ use super::view::{OrderStatus, ReservationStatus};
 /// several apply, the first is returned.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Refusal {
-    /// The shard is not initialized, or its rules version is too old for the command.
+    /// The shard is not initialized, or its [rules version](crate::MAX_RULES) is too old for the command.
     NotReady,
     /// The command's deadline passed before it was applied.
     TooLate,
@@ -38,7 +38,7 @@ pub enum Refusal {
     LimitReached {
         limit: u32,
         in_group: bool,
-        /// The buyer's live reservations that count against it, at most
+        /// The buyer's held or paying reservations that count against the limit, at most
         /// [`LIVE_LISTED_MAX`](super::limits::LIVE_LISTED_MAX).
         live: Vec<ReservationId>,
     },
@@ -78,7 +78,8 @@ pub enum ConflictState {
     PaymentAttemptsExhausted,
     /// The product's payment mode does not support the command.
     PaymentModeMismatch(ProductStatus, PaymentMode),
-    /// A different transfer between the two lanes is in flight, or the transfer number is out of sequence.
+    /// A different transfer between the two [lanes](super::lane) is in flight, or the transfer number is out
+    /// of sequence.
     TransferMismatch {
         /// The number of the last transfer known to this lane.
         newest: u64,
@@ -102,8 +103,8 @@ pub enum Field {
     HoldSeconds,
     /// The end of the sale: must be after its start.
     ClosesAt,
-    /// The lane count: 1, or 2 to 64 for a product created lane by lane. Lane indexes must be in range, and a
-    /// transfer needs two different lanes.
+    /// The number of [lanes](super::lane): 1, or 2 to 64 for a product that is split across shards. Lane
+    /// indexes must be in range, and a transfer needs two different lanes.
     Lanes,
     /// An adjustment or the units of a transfer: non-zero and within the stock limit.
     Delta,
@@ -124,7 +125,7 @@ pub enum Field {
     PaymentMethod,
     /// The limit on outbox consumers per shard.
     Consumers,
-    /// The acknowledged sequence: not beyond the newest event.
+    /// The acknowledged sequence number: not beyond the newest event.
     Sequence,
     /// An absolute stock quantity: the resulting total is at most 1,000,000,000.
     Total,

@@ -41,7 +41,8 @@ pub struct Task {
     /// The earliest time at which the provider may have seen this attempt or refund. The provider expires
     /// idempotency keys, so a key is not reused more than 23 hours after this time.
     pub step_started_at: LogTime,
-    /// The deadline. The earliest runs first, and [`LogTime::NEVER`] means retry indefinitely.
+    /// The deadline. The task with the earliest one runs first, and [`LogTime::NEVER`] means retry
+    /// indefinitely.
     pub due: LogTime,
     /// The number of the latest webhook event, if no poll has covered it yet. If set, poll the intent or
     /// refund immediately and return the number in [`TaskReport::last_seen_event`].
@@ -72,7 +73,7 @@ pub enum TaskStep {
     Poll { intent: IntentId },
     /// Capture the authorized amount for the order.
     Capture { intent: IntentId, order: OrderId },
-    /// Drive the intent to `canceled`.
+    /// Cancel the intent, retrying until its status is `canceled`.
     Cancel { intent: IntentId },
     /// Refund an intent that was captured although it should have been cancelled. Before creating a refund,
     /// check whether the provider already has one that did not fail. After a failed refund, the next task has

@@ -22,8 +22,8 @@ pub struct Revenue {
 }
 
 impl SalesStats {
-    /// Returns the number of reservations in `status`. Final ones are counted until they are purged after a
-    /// day.
+    /// Returns the number of reservations in `status`. Paid, expired and cancelled ones are counted until
+    /// they are purged after a day.
     pub fn reservations(&self, status: ReservationStatus) -> u64 {
         self.reservations[status as usize]
     }

@@ -310,15 +310,15 @@ impl GroupId {
     }
 }
 
-/// Returns the product id that equals the group id.
+/// Creates the product id with the same text as the group id.
 impl From<&GroupId> for ProductId {
     fn from(group: &GroupId) -> ProductId {
         ProductId(group.0.clone())
     }
 }
 
-/// Returns the rules version needed to decode a [`BuyerId`] or a [`Reference`]. Version 1 limits both to 64
-/// characters.
+/// Returns the [rules version](crate::MAX_RULES) needed to decode a [`BuyerId`] or a [`Reference`]. Version 1
+/// limits both to 64 characters.
 pub(super) fn rules_for_id(id: Option<&str>) -> u16 {
     if id.is_some_and(|id| id.len() > 64 && id.chars().count() > 64) { 2 } else { 1 }
 }

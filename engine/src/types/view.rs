@@ -210,7 +210,8 @@ pub struct Alarms {
     pub compensating: u64,
     /// Orders whose capture failed. Each is counted for a day.
     pub capture_failed: u64,
-    /// Restocked orders whose refund the bank later returned, with no replacement refund pending.
+    /// Restocked orders whose refund failed at the bank after it had succeeded, with no replacement refund
+    /// pending.
     pub refund_returned: u64,
 }
 

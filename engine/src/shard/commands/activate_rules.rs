@@ -1,4 +1,4 @@
-//! Raises the rules version for later batches.
+//! Raises the rules version, which fixes which commands exist and how later batches are applied.
 
 use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
 use crate::types::command::ActivateRules;
@@ -6,8 +6,8 @@ use crate::types::{Field, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ActivateRules) -> HandlerResult {
     ctx.check_operator_key_limit()?;
-    // Replicas with different maximum versions would diverge here, so a replica exits before it applies a
-    // version that it does not support.
+    // A replica that does not support the version would refuse here and diverge from the others. To prevent
+    // that, it exits before applying the batch.
     if !(ctx.shard.rules..=ctx.shard.max_rules).contains(&command.version) {
         return Err(Refusal::Invalid(Field::Rules));
     }

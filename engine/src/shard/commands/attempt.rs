@@ -1,4 +1,5 @@
-//! Admission rules for reservation requests, shared by apply and the leader's check before proposing.
+//! Admission checks for reservation requests ([`Attempt`]), shared by apply and the leader's check before
+//! proposing.
 
 use crate::shard::Shard;
 use crate::state::{Slot, hashing};
@@ -47,7 +48,7 @@ pub(in crate::shard) fn find_product(
     Ok(slot)
 }
 
-/// Runs the remaining checks and returns the available stock and quota.
+/// Runs the checks that follow [`find_product`], and returns the available stock and the buyer's allowances.
 pub(in crate::shard) fn admit(
     shard: &Shard,
     attempt: &Attempt<'_>,
@@ -83,7 +84,7 @@ fn check_sale_open(shard: &Shard, product: Slot) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Returns the buyer's remaining quota for the product, or refuses if the request exceeds it.
+/// Returns how many more units of the product the buyer may reserve, or refuses if the request exceeds that.
 fn allowance(shard: &Shard, command: &Reserve, product: Slot, buyer: BuyerLookup) -> Result<u64, Refusal> {
     let limit = shard.products.at(product).terms.max_per_buyer;
     let usage_key = shard.usage_key(product);
@@ -118,8 +119,9 @@ fn reservation_ids(shard: &Shard, live: impl Iterator<Item = Slot>) -> Vec<Reser
     live.take(LIVE_LISTED_MAX).map(|slot| shard.reservations.at(slot).id).collect()
 }
 
-/// Checks that the payment mode supports a purchase, and that the new ids are unused. A purchase needs a
-/// product without payment, or a payment method and a product that is paid through the provider.
+/// Checks that the new ids are unused and, if the request asks for an immediate order, that the product
+/// allows one. It does if it needs no payment, or if it is paid through the provider and the request has a
+/// payment method.
 fn check_conflicts(shard: &Shard, attempt: &Attempt<'_>, product: Slot) -> Result<(), Refusal> {
     let command = attempt.reserve;
     let product = shard.products.at(product);
@@ -137,7 +139,7 @@ fn check_conflicts(shard: &Shard, attempt: &Attempt<'_>, product: Slot) -> Resul
     if becomes_order { super::order::check_id_unused(shard, command.order) } else { Ok(()) }
 }
 
-/// The stock and quota left in the applied state, before the reservation request is counted.
+/// The stock and the buyer's allowances in the applied state, before the reservation request is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Availability {
     /// The available units of the product.
@@ -150,9 +152,11 @@ pub struct Availability {
     pub claim: Claim,
 }
 
-/// The units that a reservation request takes from the product's stock and from the buyer's quotas. The stock
-/// and each quota are identified by a hash, and clients cannot make the buyer hashes collide. The hashes are
-/// valid until the shard is reloaded from a snapshot.
+/// The units that a reservation request takes from the product's stock and from the buyer's allowances. The
+/// leader sums the claims of uncommitted requests, so that it does not admit more than fits.
+///
+/// The stock and each allowance are identified by a hash. Clients cannot make the buyer hashes collide. The
+/// hashes are valid until the shard is reloaded from a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
     pub units: u32,
@@ -160,9 +164,9 @@ pub struct Claim {
     pub product: u64,
     /// The hash of the product and the buyer.
     pub buyer: u64,
-    /// The hash of the group and the buyer, if the product has a group limit. Requests for products of the
-    /// group without that limit have no group claim but still count towards it, so a request that the leader
-    /// admitted may be refused when it is applied.
+    /// The hash of the group and the buyer, if the product has a group limit. A request for another product
+    /// of the group without such a limit has `None` here, although its units count towards the limit. So a
+    /// request that the leader admitted may still be refused when it is applied.
     pub group: Option<u64>,
 }
 

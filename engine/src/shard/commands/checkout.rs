@@ -1,4 +1,5 @@
-//! Starts an external payment. The deadline is fixed, so repeated checkouts cannot extend the hold.
+//! Starts an external payment, which the shop collects itself. The deadline is fixed, so repeated checkouts
+//! cannot extend the hold.
 
 use super::order;
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};

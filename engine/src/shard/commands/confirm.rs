@@ -1,4 +1,4 @@
-//! Confirms an external payment and turns the hold into an order.
+//! Confirms an external payment, which the shop collected itself, and turns the hold into an order.
 
 use super::order::{self, OrderPayment};
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};

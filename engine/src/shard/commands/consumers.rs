@@ -1,11 +1,12 @@
-//! Subscribes, acknowledges and unsubscribes outbox consumers.
+//! Manages the consumers of the event outbox. Each has a cursor: the sequence number of the last event that
+//! it acknowledged.
 
 use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
 use crate::types::command::Acknowledge;
 use crate::types::limits::CONSUMERS_MAX;
 use crate::types::{ConsumerName, Field, Refusal};
 
-/// Registers a consumer at the current sequence. An existing consumer keeps its cursor.
+/// Registers a consumer, which receives all later events. An existing consumer keeps its cursor.
 pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> HandlerResult {
     ctx.check_operator_key_limit()?;
     let is_new = ctx.shard.consumer_cursor(consumer).is_none();

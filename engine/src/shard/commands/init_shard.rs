@@ -3,8 +3,8 @@
 use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
 use crate::types::command::InitShard;
 
-/// Only the first secret is stored. A later leader may propose another, so leaders must read the secret from
-/// the state.
+/// Stores the secret that keys the shard's hashes, unless it already has one. A later leader may propose
+/// another, so leaders must read the secret from the state.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &InitShard) -> HandlerResult {
     ctx.check_operator_key_limit()?;
     ctx.check_key_unused()?;

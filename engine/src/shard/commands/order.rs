@@ -15,8 +15,8 @@ pub(in crate::shard) fn check_id_unused(shard: &Shard, id: OrderId) -> Result<()
     }
 }
 
-/// Refuses an external payment if a provider payment was attempted, or the reservation is held and its
-/// product is paid through the provider.
+/// Refuses a payment collected by the shop if a provider payment was attempted, or if the reservation is held
+/// and its product is paid through the provider.
 pub(super) fn check_external_payment(shard: &Shard, slot: Slot) -> Result<(), Refusal> {
     let reservation = shard.reservations.at(slot);
     let product = shard.products.at(reservation.product);

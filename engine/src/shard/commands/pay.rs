@@ -1,4 +1,5 @@
-//! Starts a provider payment. The final deadline is fixed, so further attempts cannot extend the hold.
+//! Starts a payment through the provider (Stripe). The final deadline is fixed, so further payment attempts
+//! cannot extend the hold.
 
 use super::order;
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};

@@ -1,4 +1,5 @@
-//! Records a provider webhook event. Each distinct event triggers a poll of the object that it names.
+//! Records a webhook event from the payment provider. Each distinct event triggers a poll of the payment
+//! intent or refund that it names.
 
 use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
 use crate::state::{Slot, hashing};

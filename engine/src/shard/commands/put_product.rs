@@ -1,4 +1,4 @@
-//! Creates or updates a product, or one lane of it.
+//! Creates or updates a product, or one lane of it. A lane is one shard's share of a product's stock.
 
 use super::product_edit::{self, done};
 use crate::shard::context::{ApplyContext, HandlerResult};
@@ -109,8 +109,8 @@ fn validate(terms: &SaleTerms, lane: Option<u16>) -> Result<(), Refusal> {
     }
 }
 
-/// A plain put (`lane` is `None`) requires exactly one lane. A put of one lane requires several, and an index
-/// in range.
+/// Without a `lane` index, the product must have exactly one lane. With one, it must have several, and the
+/// index must be in range.
 fn are_lanes_valid(lanes: u16, lane: Option<u16>) -> bool {
     match lane {
         None => lanes == 1,

@@ -1,4 +1,5 @@
-//! Abandons an external payment. The reservation is held again, or expires if its hold has run out.
+//! Abandons an external payment, which the shop collects itself. The reservation is held again, or expires if
+//! its hold has run out.
 
 use super::order;
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};

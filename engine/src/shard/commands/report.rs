@@ -1,4 +1,5 @@
-//! Applies the result of a payment task, or refuses it if it does not match the saga's state.
+//! Applies a report: the result of a call to the payment provider. Refuses it if it does not match the
+//! payment saga's state.
 
 use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
 use crate::types::saga::{ProviderResult, TaskReport};

@@ -45,8 +45,8 @@ pub(super) fn order_immediately(
     Ok((Done::Ordered(command.reservation), CommandTarget::Reservation(slot)))
 }
 
-/// Moves the units to `pool`, stores the reservation and adds it to the buyer's usage. The caller arms the
-/// timer.
+/// Moves the units to `pool`, stores the reservation and counts it against the buyer's limits. The caller
+/// arms the timer.
 pub(super) fn insert_reservation(
     ctx: &mut ApplyContext<'_>,
     command: &Reserve,

@@ -1,4 +1,5 @@
-//! Transfers units between lanes: send at the source, receive at the destination, settle at the source.
+//! Transfers units between lanes: send at the source, receive at the destination, settle at the source. A
+//! lane is one shard's share of a product's stock.
 //!
 //! The transfer number makes each step idempotent, so any node that finds a pending transfer can resume it.
 
@@ -9,7 +10,8 @@ use crate::types::lane::{Neighbour, Transfer};
 use crate::types::limits::STOCK_MAX;
 use crate::types::{ConflictState, Field, Refusal, Stock};
 
-/// Removes the units from the source lane. From now on they count as available at the destination.
+/// Moves the units from the source lane's stock into transit. The destination can sell them after
+/// [`receive`].
 pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> HandlerResult {
     let (slot, to) = find_neighbour(ctx, transfer, transfer.from, transfer.to)?;
     if transfer.number <= to.last_sent {
@@ -71,7 +73,8 @@ fn conflicts_with_pending(transfer: &Transfer, to: &Neighbour) -> bool {
     transfer.number == to.last_sent && to.in_transit > 0 && transfer.units != to.in_transit
 }
 
-/// Validates a transfer. Returns the product's slot and lane `local`'s transfer state with `peer`.
+/// Validates a transfer. Returns the product's slot, and the state that lane `local` keeps about its
+/// transfers with lane `peer`.
 fn find_neighbour(
     ctx: &ApplyContext<'_>,
     transfer: &Transfer,

@@ -1,4 +1,5 @@
-//! Handles an authorization, which turns the hold into an order in the same step.
+//! Handles a card authorization, which turns the hold into an order in the same step. `attempt` is the number
+//! of the reservation's payment attempt.
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::commands::order::{self, OrderPayment};

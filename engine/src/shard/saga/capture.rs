@@ -50,8 +50,8 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Cancels and restocks the order. Retains the reservation for another day, which keeps its
-    /// `capture_failed` alarm open.
+    /// Cancels and restocks the order. Retains the reservation for another day, so that operators still see
+    /// its `capture_failed` alarm.
     pub(super) fn fail_capture(&mut self, slot: Slot, attempt: u8, code: &DeclineCode, stage: Stage) {
         self.change_payment_attempt(slot, attempt, |payment| {
             payment.fail(stage, PaymentError::CaptureFailed(code.clone()))

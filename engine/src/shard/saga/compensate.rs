@@ -25,14 +25,14 @@ impl ApplyContext<'_> {
 
     /// Completes a compensation. The report has no refund id, so it may refer to an earlier refund that the
     /// bank has since returned. It is therefore accepted only once the current refund's id is recorded, so
-    /// that a recheck can verify that refund.
+    /// that later polls can verify that refund.
     pub(super) fn on_compensated(&mut self, slot: Slot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         match payment.stage {
             Stage::Compensating if payment.compensation.is_some() => {
                 let now = self.now();
                 self.change_payment_attempt(slot, attempt, |payment| {
-                    // The recheck period starts now, however long the refund took.
+                    // A succeeded refund is polled for a limited period, which starts now.
                     payment.step_started_at = now;
                     payment.set_stage(Stage::Closed);
                 });

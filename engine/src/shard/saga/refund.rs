@@ -12,7 +12,8 @@ use crate::types::view::{CaptureStatus, RefundStatus};
 use crate::types::{DeclineCode, ProviderRefundId};
 
 impl ApplyContext<'_> {
-    /// Applies a report to a provider refund. Reports are refused until the payment is captured.
+    /// Applies a report (the result of a provider call) to a refund. Reports are refused until the payment is
+    /// captured.
     pub(in crate::shard) fn apply_refund_report(
         &mut self,
         slot: Slot,

@@ -1,4 +1,5 @@
-//! Derives the pending payment tasks from the state.
+//! Derives the pending payment tasks (calls to the payment provider) from the state. A saga is open while it
+//! has a task.
 
 use crate::shard::Shard;
 use crate::state::Slot;
@@ -94,7 +95,7 @@ impl Shard {
         })
     }
 
-    /// Returns a refund's task, or `None` until the payment is captured.
+    /// Returns a refund's task, or `None` if it needs none or the payment is not captured yet.
     fn refund_task(&self, slot: Slot) -> Option<Task> {
         let refund = self.refunds.at(slot);
         let order = self.orders.at(refund.order);

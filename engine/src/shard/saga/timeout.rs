@@ -1,4 +1,5 @@
-//! Payment timeouts: `pay_by` cancels the payment, and `release_by` releases the units unconditionally.
+//! Payment timeouts. At the authorization deadline, `pay_by`, the payment is cancelled. At the final
+//! deadline, `release_by`, the units are released unconditionally.
 
 use crate::shard::context::ApplyContext;
 use crate::state::saga::{PaymentAttempt, Saga, Stage};
@@ -52,8 +53,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Moves an active or cancelling attempt to `cleanup_stage`, or an active one without an intent to `Closed`.
-/// A compensation continues unchanged.
+/// Moves a payment attempt that is active or cancelling to `cleanup_stage`. An active one without an intent
+/// has nothing to cancel and is closed instead. Other stages are unchanged.
 fn time_out(payment: &mut PaymentAttempt, cleanup_stage: Stage) {
     if payment.is_active() {
         let stage = if payment.intent.is_some() { cleanup_stage } else { Stage::Closed };

@@ -1,4 +1,5 @@
-//! Applies a report to a payment attempt. Each handler implements a column of the table in the parent module.
+//! Applies a report (the result of a provider call) to a payment attempt. Each handler implements a column of
+//! the table in the parent module.
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;

@@ -1,4 +1,4 @@
-//! Lists the individual open alarms for operators.
+//! Lists the open alarms: payments that need an operator's attention.
 
 use bincode::{Decode, Encode};
 
@@ -28,7 +28,7 @@ pub struct OpenAlarms {
     pub compensating: CappedList<OpenAlarm>,
     /// Orders whose capture failed.
     pub capture_failed: CappedList<OpenAlarm>,
-    /// Restocked orders whose refund the bank later returned.
+    /// Restocked orders whose refund failed at the bank after it had succeeded.
     pub refund_returned: CappedList<OpenAlarm>,
 }
 

@@ -8,7 +8,8 @@ use crate::state::refund::ProviderRefund;
 use crate::types::Currency;
 use crate::types::view::{Alarms, CaptureStatus, RefundStatus, ReservationStatus};
 
-/// Counts and totals of provider payments. External payments and their refunds are excluded.
+/// Counts and totals of provider payments. Payments that the shop collects itself, and their refunds, are
+/// excluded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PaymentStats {
     /// Orders that are authorized and await capture.

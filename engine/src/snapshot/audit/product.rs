@@ -12,7 +12,7 @@ pub struct ProductAudit {
     pub product: ProductId,
     /// The recorded stock counters.
     pub stock: Stock,
-    /// Units in live reservations.
+    /// Units in reservations that are held or being paid.
     pub counted_held: u64,
     /// Units in orders that were not restocked.
     pub counted_sold: u64,
@@ -23,7 +23,7 @@ pub struct ProductAudit {
 }
 
 impl ProductAudit {
-    /// Returns whether the counters add up, match the recount, and the product is not frozen.
+    /// Returns whether the product is not frozen and its counters add up and match the recount.
     pub fn is_consistent(&self) -> bool {
         crate::state::stock::check(&self.stock).is_ok()
             && self.counted_held == self.stock.held
