@@ -17,7 +17,7 @@ const LOCK_FILE: &str = "lock";
 /// Marks that the log was created. A node that has lost its log must not start a new one, because it may have
 /// acknowledged entries.
 const LOG_CREATED_FILE: &str = "log-begun";
-/// Marks that this node's state diverged, and holds the reason.
+/// Marks that this node's state diverged from the other replicas, and holds the reason.
 const DIVERGED_FILE: &str = "diverged";
 /// Maximum number of bytes read from the divergence marker.
 const REASON_BYTES_MAX: u64 = 4 << 10;
@@ -140,7 +140,8 @@ impl DataDir {
         Ok(DataDir { path: path.to_owned(), identity, disk: Arc::clone(disk), _lock: lock })
     }
 
-    /// Durably records that the log has a segment. Must be called before any entry is acknowledged.
+    /// Durably records that the write-ahead log has been created. Must be called before any entry is
+    /// acknowledged.
     ///
     /// # Errors
     /// Fails if the marker is corrupt or cannot be read or written.

@@ -11,7 +11,7 @@ use crate::peer::stream::{FrameReader, Hello, HelloRejection};
 use crate::peer::{Counters, Options, Refusal, wire};
 
 /// Splits `bytes` into peer frames, tries every decoder on each body and returns the number of successes.
-/// `count_calls` tries the decoders of the application's RPCs on one body.
+/// `count_rpc_decodings` does the same for one body with the application's RPC decoders.
 pub fn decode_stream(bytes: &[u8], count_calls: impl Fn(&[u8]) -> usize) -> usize {
     let bytes_max = Options::new("fuzzed", 1).frame_bytes_max;
     let mut reader = FrameReader::new(bytes, bytes_max, Arc::new(Counters::default()));

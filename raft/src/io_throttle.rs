@@ -8,10 +8,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Size of one background write, in whole blocks. Committing a log frame needs two disk operations (write and
-/// sync), and each may queue behind one background write (ADR 2).
+/// Size of one background write, in whole blocks. It is small because each write and each sync of the
+/// write-ahead log may queue behind one background write (ADR 2).
 pub(crate) const WRITE_CHUNK_BYTES: u32 = 64 << 10;
-/// Minimum amount of work between two pauses.
+/// Minimum working time between two pauses.
 const WORK_MIN: Duration = Duration::from_micros(100);
 /// Ratio of a pause to the work before it.
 const PAUSE_FACTOR: u32 = 3;

@@ -1,4 +1,5 @@
-//! Storage and transport for openraft. Log entries and snapshots are opaque bytes to this crate.
+//! Storage and transport for openraft. Each shard is one Raft group. Log entries and snapshots are opaque
+//! bytes to this crate.
 //!
 //! - [`disk`], [`log`], [`snapshot`], [`data_dir`]: durable storage.
 //! - [`peer`]: transport between nodes.

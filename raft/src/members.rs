@@ -87,7 +87,7 @@ impl Members {
     }
 }
 
-/// Returns whether `nodes` include a majority of each set in `voters`.
+/// Returns whether `nodes` include a majority of each of the `voter_sets`.
 pub fn is_quorum(voter_sets: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
     let has_majority = |set: &BTreeSet<NodeId>| set.intersection(nodes).count() * 2 > set.len();
     !voter_sets.is_empty() && voter_sets.iter().all(has_majority)

@@ -1,8 +1,8 @@
 //! Grow-only history of node replacements and retired node ids.
 //!
 //! Every node stores its copy durably, and copies are merged by set union. A node and its successive
-//! replacements form a *lineage*. Each shard has one voter from each lineage, so the node to remove from a
-//! shard is its member from the new node's lineage.
+//! replacements form a *lineage*. Each shard has one voter from each lineage, so a new node displaces the
+//! shard's member that is in the same lineage.
 
 use std::collections::BTreeSet;
 
@@ -113,7 +113,7 @@ impl ReplacementHistory {
         }
         let mut lineage = self.clone().merge(&ReplacementHistory::from_pair(old, new)).lineage(old);
         lineage.remove(&new);
-        // Any other node that has no successor has already replaced `old`, or is replacing it.
+        // A node other than `old` that has no successor has already replaced `old`, or is replacing it.
         let rival = lineage.iter().copied().find(|&node| node != old && self.successor(node).is_none());
         match rival {
             Some(by) if self.retired.contains(&old) => {

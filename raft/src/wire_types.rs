@@ -39,7 +39,7 @@ impl From<LogId> for types::LogId {
     }
 }
 
-/// A Raft vote.
+/// A vote for `node` as the leader of `term`. It is committed once a quorum has granted it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Vote {
     pub(crate) term: u64,
@@ -73,7 +73,7 @@ pub(crate) type RaftMembership = openraft::Membership<NodeId, BasicNode>;
 /// The voters of a group and the addresses of all members.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Membership {
-    /// There are two during joint consensus.
+    /// One set, or two during joint consensus.
     voter_sets: Vec<BTreeSet<NodeId>>,
     /// Addresses of voters and learners.
     addresses: BTreeMap<NodeId, String>,

@@ -1,4 +1,4 @@
-//! Creates segment files, by zero-filling or recycling, and removes freed ones.
+//! Creates the write-ahead log's segment files, by zero-filling or recycling, and removes freed ones.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -28,7 +28,8 @@ pub(super) struct SegmentAllocator {
     segment_bytes: u32,
     next_number: u64,
     high_water_mark: SegmentHighWaterMark,
-    /// A segment that has been created but not yet recorded in the high-water mark.
+    /// A segment that was created but is not yet in the high-water mark, the file that names the newest
+    /// segment.
     unrecorded: Option<Segment>,
     spare: Option<Arc<dyn File>>,
     throttle_bypass: ThrottleBypass,
@@ -80,8 +81,8 @@ impl SegmentAllocator {
             || !matches!(self.disk.available_space(&self.dir), Ok(Some(available)) if available < self.segment_bytes.into())
     }
 
-    /// Allocates the next segment and records it in the high-water mark, so that the write path only
-    /// overwrites existing blocks.
+    /// Allocates the next segment in full, so that log writes only overwrite existing blocks, and records it
+    /// in the high-water mark.
     pub(super) fn allocate(&mut self) -> Result<Segment, Error> {
         let segment = match self.unrecorded.take() {
             Some(segment) => segment,

@@ -1,5 +1,5 @@
-//! Per-shard checkpoints. The first frame of each segment contains them, so replay can start without older
-//! segments.
+//! Per-shard checkpoints of the write-ahead log. The first frame of each segment contains them, so replay can
+//! start without older segments.
 
 use bincode::{Decode, Encode};
 
@@ -7,8 +7,8 @@ use super::extent::Extent;
 use crate::types::LogId;
 use crate::wire_types;
 
-/// A shard's state at the start of a segment: the result of replaying all earlier records, without the
-/// entries themselves.
+/// The state of a shard's log at the start of a segment: the result of replaying all earlier records, without
+/// the entries themselves.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Checkpoint {
     vote: Option<wire_types::Vote>,

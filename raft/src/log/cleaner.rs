@@ -1,4 +1,5 @@
-//! Segment cleaning: copies live entries out of the oldest segment so that idle shards do not pin it forever.
+//! Segment cleaning: copies live entries (those not purged or truncated) from the oldest log segment into new
+//! frames, so that an idle shard cannot keep that segment from being freed.
 
 use std::sync::Arc;
 
@@ -53,7 +54,7 @@ impl Writer {
     /// Copies one entry into the frame. Returns `false` if it does not fit, is unreadable or is about to be
     /// removed.
     fn relocate(&mut self, shard: &Arc<Shard>, index: u64, segment: &Arc<Segment>) -> bool {
-        // If the entry is gone, a purge or truncation queued after this frame will free it.
+        // A removed entry needs no copy: the purge or truncation that releases its space is already queued.
         let Some(entry) = load_entry(shard, index, segment) else { return false };
         let Some((offset, bytes)) = self.add_record(shard.id, &Record::Relocated(entry)) else {
             return false;

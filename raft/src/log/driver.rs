@@ -1,4 +1,4 @@
-//! Runs the writer, either on a dedicated thread or on the caller's thread.
+//! Runs the write-ahead log's writer, either on a dedicated thread or on the caller's thread.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};

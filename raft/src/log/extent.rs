@@ -97,7 +97,7 @@ impl Extent {
         self.next.checked_sub(1).and_then(|index| self.log_id(index)).or(self.purged)
     }
 
-    /// Returns the last id of each leader among the entries `from..=to`.
+    /// Returns the id of each leader's last entry among the entries `from..=to`.
     pub(super) fn last_of_each_leader(&self, from: u64, to: u64) -> Vec<LogId> {
         let run_ends = self.leaders.iter().skip(1).map(|(start, _)| start - 1);
         let mut ids: Vec<LogId> = run_ends

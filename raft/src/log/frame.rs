@@ -1,5 +1,5 @@
-//! Frame format. A frame is the unit of one sync: a header, records from any shards, and zero padding to a
-//! page boundary.
+//! Frame format of the write-ahead log. A frame is the unit of one sync: a header, records from any shards,
+//! and zero padding to a page boundary.
 
 use super::segment::PAGE_BYTES;
 
@@ -56,7 +56,7 @@ impl Header {
     }
 }
 
-/// Returns the header checksum of a sealed frame. It also covers the body checksum.
+/// Returns the header checksum of a frame completed by [`seal`]. It also covers the body checksum.
 pub(super) fn checksum(frame: &[u8]) -> u32 {
     u32::from_le_bytes(frame[28..32].try_into().expect("four bytes"))
 }

@@ -1,4 +1,4 @@
-//! Builds the frame for one group commit in a reusable buffer.
+//! Builds a frame, the batch of log records that share one write and one sync, in a reusable buffer.
 
 use std::sync::Arc;
 
@@ -17,7 +17,8 @@ const RETAINED_BYTES_MAX: usize = 8 << 20;
 pub(super) struct FrameBuilder {
     buffer: Vec<u8>,
     pub(super) record_count: u32,
-    /// Whether the frame contains a queued record, as opposed to only checkpoints and relocated entries.
+    /// Whether the frame contains a record that a caller queued, not only records that the writer adds
+    /// itself.
     pub(super) has_requests: bool,
     /// Whether a segment may become unused once the frame is synced.
     pub(super) may_free_segments: bool,
@@ -29,7 +30,8 @@ pub(super) struct FrameBuilder {
 pub(super) struct Placement {
     pub(super) shard: Arc<Shard>,
     pub(super) index: u64,
-    /// For a new entry, the id returned by [`super::shard::State::append`]. `None` for a relocated entry.
+    /// For a new entry, the id returned by [`super::shard::State::append`]. `None` for an entry copied from
+    /// an older segment.
     pub(super) append_id: Option<u64>,
     pub(super) offset: u32,
     pub(super) bytes: u32,

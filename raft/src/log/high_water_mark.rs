@@ -58,8 +58,8 @@ impl Slot {
 }
 
 impl SegmentHighWaterMark {
-    /// Opens or creates the high-water mark. `newest_on_disk` is a segment number, or 0 if there are no
-    /// segments.
+    /// Opens or creates the high-water mark. `newest_on_disk` is the number of the newest segment file, or 0
+    /// if there is none.
     ///
     /// # Errors
     /// Fails if a recorded segment is missing, if the file is corrupt, or on an I/O error.

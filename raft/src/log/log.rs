@@ -70,7 +70,7 @@ impl Log {
             offset = segment::PAGE_BYTES;
         }
         let shared = Shared::new(options, replay.build_shards(dir)?);
-        // The marker must be gone before the first write, or it would be stale.
+        // Remove the shutdown marker before the first write, which moves the end of the log.
         marker.remove()?;
         let pool = SegmentPool::start(allocator, preallocated, Arc::clone(&shared))?;
         let sequence = replay.next_sequence.unwrap_or(1);

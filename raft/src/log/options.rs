@@ -19,7 +19,7 @@ pub struct Options {
     pub cache_bytes: usize,
     /// Capacity of the write queue, across all shards. `append` waits while it is full. Default: 64 MiB.
     pub queue_bytes: u32,
-    /// Size at which a frame stops accepting records. Default: 4 MiB.
+    /// Size at which a frame (the records that share one sync) stops accepting records. Default: 4 MiB.
     pub frame_bytes_max: u32,
     /// Where writes run. Default: [`WriteMode::Threads`].
     pub write_mode: WriteMode,
@@ -99,8 +99,8 @@ impl Options {
         Ok(())
     }
 
-    /// Returns the maximum encoded entry size. An entry of this size still fits in an empty segment after the
-    /// checkpoints.
+    /// Returns the maximum encoded entry size. Such an entry still fits in an empty segment after the
+    /// per-shard checkpoints that start it.
     pub(super) fn entry_bytes_max(&self) -> usize {
         self.segment_bytes as usize / 2 - 2 * PAGE_BYTES as usize
     }

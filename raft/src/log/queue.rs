@@ -1,4 +1,4 @@
-//! The FIFO queue of records waiting to be written, bounded by size in bytes.
+//! The FIFO queue of records waiting to be written to the write-ahead log, bounded by size in bytes.
 
 use std::collections::VecDeque;
 use std::io;
@@ -16,7 +16,7 @@ use crate::types::Types;
 pub(super) struct Request {
     pub(super) shard: Arc<Shard>,
     pub(super) record: Record,
-    /// For an entry, the id returned by [`super::shard::State::append`].
+    /// For an entry, the id returned by [`super::shard::State::append`]. Otherwise 0.
     pub(super) append_id: u64,
     pub(super) waiter: Option<Waiter>,
 }

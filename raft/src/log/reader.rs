@@ -34,7 +34,8 @@ impl ShardLog {
         blocking::run(move || read::load_entries(shard, sources)).await?
     }
 
-    /// Reads the next batch of a stream, which is empty at the end of `from..to` or of the log.
+    /// Reads the next batch of a stream, which is empty at the end of `from..to` or of the log. If the stream
+    /// `has_started`, fails instead of skipping removed entries.
     async fn next_batch(&self, from: u64, to: u64, has_started: bool) -> io::Result<Vec<Entry>> {
         let entries = self.read(from, to, READ_BYTES_MAX).await?;
         if has_started && entries.first().is_some_and(|first| first.log_id.index != from) {

@@ -1,8 +1,8 @@
-//! Log records and their encoding. Each record describes one change to one shard.
+//! Write-ahead log records and their encoding. Each record describes one change to one shard's log.
 //!
 //! Layout (little-endian): kind (1 byte), zero (1), shard (2), body length (4), checksum (4), body. The
-//! checksum covers the rest of the record and is seeded per segment, so a record can be verified without
-//! reading its frame.
+//! checksum covers the rest of the record and is seeded per segment file, so a record can be verified without
+//! reading the frame (the batch of records) that contains it.
 
 use bytes::Bytes;
 use openraft::EntryPayload;

@@ -1,4 +1,5 @@
-//! Finds the end of the log at startup. A torn final frame is discarded; any earlier corruption is an error.
+//! Finds the end of the write-ahead log at startup. Segment files hold frames, each written with one sync. A
+//! torn final frame is discarded; any earlier corruption is an error.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -22,10 +23,10 @@ pub(super) struct Recovered {
     pub(super) preallocated: VecDeque<Segment>,
     /// Offset of the next frame in the last of `segments`.
     pub(super) offset: u32,
-    /// The last frame, or `None` for a new log.
+    /// Position of the last intact frame, or `None` for a new log.
     pub(super) end: Option<LogEnd>,
-    /// Segment number and offset of a torn frame after `end`. It must be the last write, because any later
-    /// frame would have overwritten it or reused its sequence number.
+    /// Segment number and offset of a torn frame: its header follows `end` in sequence, but its body is
+    /// invalid. It must be the last write, because the writer gives any later frame the same sequence number.
     pub(super) torn_at: Option<(u64, u32)>,
 }
 

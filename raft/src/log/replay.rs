@@ -1,4 +1,4 @@
-//! Rebuilds the state of every shard by applying all records in order.
+//! Rebuilds every shard's log state at startup by applying all write-ahead log records in order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
@@ -23,7 +23,7 @@ pub(super) struct Replay {
     pub(super) next_sequence: Option<u64>,
 }
 
-/// Locations of the entries in one shard's extent. A location is `None` until replay finds the entry in a
+/// Locations of one shard's entries, in index order. A location is `None` until replay finds the entry in a
 /// segment.
 #[derive(Default)]
 struct EntryLocations {
@@ -139,8 +139,8 @@ impl Replay {
 }
 
 impl EntryLocations {
-    /// Creates an empty slot for each entry that precedes a checkpoint. Later records must relocate or remove
-    /// those entries.
+    /// Creates an unknown location for each entry that the oldest segment's checkpoint covers. Those entries
+    /// were in freed segments, so later records must copy or remove them.
     fn unlocated(view: &ShardView) -> EntryLocations {
         let mut entries = EntryLocations { first_index: view.extent.first, locations: VecDeque::new() };
         entries.resize_to(view);

@@ -1,4 +1,4 @@
-//! Segment files: a header page followed by frames.
+//! Segment files of the write-ahead log: a header page followed by frames (batches of records).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,8 +1,9 @@
-//! Provides the writer with its next segment, allocated either by a background thread or on demand.
+//! Provides the log's writer with its next segment file, allocated either by a background thread or on
+//! demand.
 //!
 //! The thread allocates the next segment while the current one is being written. If the disk is full, it
-//! publishes the error and keeps retrying. The node then has time to react until the current segment fills
-//! up.
+//! publishes the error and keeps retrying. The node can then hand over leadership before the current segment
+//! fills up.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -42,7 +43,7 @@ enum Source {
     },
 }
 
-/// A request to the allocator thread. The number of segments bounds the number of pending requests.
+/// A request to the allocator thread. The channel needs no bound, as each segment causes only a few requests.
 enum AllocatorRequest {
     Allocate,
     /// The writer is blocked on the requested segment and needs either the segment or the error.

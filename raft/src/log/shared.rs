@@ -1,4 +1,4 @@
-//! State shared by callers, the writer and the allocator thread.
+//! Write-ahead log state that is shared by callers, the writer and the segment allocator thread.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;

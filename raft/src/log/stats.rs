@@ -16,14 +16,14 @@ const SYNC_BUCKETS: Scale = Scale::micros(&[
 /// Counters since the log was opened, and current gauges. Reading them costs a few dozen atomic loads.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stats {
-    /// Frames written, each with one sync.
+    /// Frames written. A frame is a batch of records with one sync.
     pub frames: u64,
     /// Records written, including checkpoints and relocated entries. Divide by `frames` for the average batch
     /// size.
     pub records: u64,
     /// Bytes written, including padding.
     pub bytes: u64,
-    /// Entries copied by segment cleaning.
+    /// Entries copied out of old segments so that those could be freed.
     pub entries_relocated: u64,
     /// Entries read from segments because they were not cached.
     pub entries_reread: u64,

@@ -1,5 +1,5 @@
-//! A shard's state according to the records written so far. Recovery rebuilds it and the writer keeps it up
-//! to date.
+//! A shard's log state according to the write-ahead log records written so far. Recovery rebuilds it and the
+//! writer keeps it up to date.
 
 use std::collections::VecDeque;
 
@@ -53,7 +53,7 @@ impl ShardView {
         Checkpoint::new(self.vote.map(Into::into), self.committed, &self.extent)
     }
 
-    /// Applies `record`, which occupies `bytes` bytes in `segment`.
+    /// Applies `record`, which occupies `bytes` bytes in segment number `segment`.
     ///
     /// # Errors
     /// Fails if the record is inconsistent with the preceding ones.

@@ -1,4 +1,4 @@
-//! Writes queued records as frames, with one sync per frame.
+//! Writes queued records to the write-ahead log in batches called frames, with one sync per frame.
 //!
 //! Frame n + 1 is written only after the sync of frame n has returned. Every frame that has a successor is
 //! therefore durable, and only the last frame can be torn.
@@ -31,7 +31,7 @@ pub(super) struct Writer {
     /// Offset of the next frame in the last segment.
     offset: u32,
     sequence: u64,
-    /// The last frame. `None` if the log is empty or a torn frame has not been overwritten yet.
+    /// Position of the last frame. `None` if the log is empty or a torn frame has not been overwritten yet.
     end: Option<LogEnd>,
     marker: CleanShutdownMarker,
     pub(super) views: BTreeMap<ShardId, ShardView>,

@@ -59,7 +59,8 @@ impl Counters {
         self.frames[direction as usize][kind as usize].load(Ordering::Relaxed)
     }
 
-    /// Returns the number of calls of `kind`: sent on outgoing connections, received on incoming ones.
+    /// Returns the number of application-level RPCs of `kind`: sent on outgoing connections, received on
+    /// incoming ones.
     pub fn calls(&self, kind: CallKind) -> u64 {
         self.calls[usize::from(kind.0)].load(Ordering::Relaxed)
     }

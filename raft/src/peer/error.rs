@@ -87,7 +87,7 @@ pub enum Refusal {
     /// The node does not host the shard. Not executed.
     #[error("the node does not host the shard")]
     UnknownShard,
-    /// The node does not support this call kind. Not executed.
+    /// The node does not support this kind of application-level RPC. Not executed.
     #[error("unsupported call kind")]
     UnknownCallKind,
     /// The connection is at its in-flight limit. Not executed; retry later.

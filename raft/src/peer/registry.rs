@@ -26,8 +26,8 @@ const MAGIC: [u8; 8] = *b"FLASHMET";
 const FILE_NAME: &str = "acquaintances";
 /// Maximum number of registered peers. It exceeds any real cluster and keeps the file within its size limit.
 const PEERS_MAX: usize = 1_000;
-/// Maximum number of records in the replacement history. A replacement adds two: the pair when it starts and
-/// the retired id when it completes.
+/// Maximum number of records in the replacement history. A replacement adds two: its `(old, new)` pair when
+/// it starts, and the retired id when it completes.
 const HISTORY_MAX: usize = 2_000;
 
 /// This node's instance id, those of its peers, and the replacement history.
@@ -148,7 +148,7 @@ impl PeerRegistry {
         result.expect("the registration task does not panic and is not cancelled")
     }
 
-    /// Rechecks under the write lock, so that concurrent connections agree.
+    /// Verifies again under the write lock, because a concurrent connection may have registered the node.
     fn register_blocking(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
         let _guard = lock(&self.0.write_lock);
         let mut data = self.0.data.borrow().clone();
@@ -296,8 +296,8 @@ mod tests {
         registry.register(3, 30).await.expect("a node that is being replaced is not retired yet");
     }
 
-    /// Two replacements with the same new node start concurrently on different members. Each goes to the new
-    /// node first, so in every interleaving only the one that it accepts is recorded anywhere.
+    /// Two replacements with the same new node start concurrently on different members. Both are sent to the
+    /// new node first, so in every interleaving, only the one that the new node accepts is recorded anywhere.
     #[tokio::test]
     async fn race_for_one_new_node_has_one_winner() {
         for order in 0_u32..1 << 6 {

@@ -1,4 +1,4 @@
-//! The sample messages.
+//! Samples of every peer message, for the golden-file test of the wire format.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -91,7 +91,7 @@ impl Sample {
     }
 }
 
-/// Returns a header for `kind`. Responses and connection-level frames have no shard or timeout.
+/// Returns a header for `kind`. Responses and connection-level frames have no shard or deadline.
 fn header(kind: FrameKind) -> Header {
     match kind {
         FrameKind::Hello | FrameKind::Welcome | FrameKind::Reject => Header::bare(kind, 0),

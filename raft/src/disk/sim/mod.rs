@@ -20,8 +20,8 @@ use crate::blocking::lock;
 #[derive(Clone, Default)]
 pub struct SimDisk {
     shared: Arc<Shared>,
-    /// The value of the boot counter for which this handle is valid, or `None` if it stays valid across
-    /// reboots.
+    /// Number of crashes and kills before this handle was created; the next one invalidates it. `None` if the
+    /// handle is always valid.
     boot: Option<u64>,
 }
 

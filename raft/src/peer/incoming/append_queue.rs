@@ -1,5 +1,5 @@
-//! Feeds one shard's appends on one connection to openraft in arrival order, without waiting for each to be
-//! durable before the next.
+//! Feeds one shard's appends (`AppendEntries` requests) on one connection to openraft in arrival order,
+//! without waiting for each to be durable before the next.
 
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
@@ -14,8 +14,8 @@ use super::responder::Responder;
 use crate::peer::{Refusal, wire};
 use crate::types::Types;
 
-/// Maximum number of queued appends, and separately of appends submitted to openraft. Twice the in-flight
-/// limit of a replication stream.
+/// Maximum number of queued appends, and separately of appends submitted to openraft. Twice the default
+/// number that a leader keeps in flight per replication stream.
 const QUEUE_MAX: usize = 128;
 
 /// An append request with its responder.

@@ -1,4 +1,5 @@
-//! Heartbeats, votes, leadership transfers and calls. Each runs in its own task, in no particular order.
+//! Handles incoming heartbeats, votes, leadership transfers and calls (application-level RPCs). Each runs in
+//! its own task, in no particular order.
 
 use std::sync::Arc;
 use std::time::Duration;

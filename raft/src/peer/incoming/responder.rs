@@ -99,7 +99,8 @@ impl Drop for Responder {
     }
 }
 
-/// Sends the response to one call, which must fit in a frame. Dropping it refuses the call.
+/// Sends the response to one call (application-level RPC). The response must fit in a frame. Dropping the
+/// responder refuses the call.
 #[derive(Debug)]
 pub struct CallResponder {
     responder: Responder,

@@ -32,7 +32,7 @@ pub struct Server {
     accept_task: JoinHandle<()>,
 }
 
-/// An incoming connection that has completed the hello exchange.
+/// An incoming connection that has completed the hello exchange, in which both nodes identify themselves.
 type Accepted = Established<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
 
 /// State shared by the accept loop and its connections.
@@ -85,7 +85,7 @@ impl Server {
     }
 
     /// Closes the listener and all connections, and waits for their tasks. In-flight requests are dropped and
-    /// responses to inline calls are discarded, so their callers see a lost connection.
+    /// later responses from [`Handler::call_inline`] are discarded, so callers see a lost connection.
     pub async fn shutdown(self) {
         self.stop.cancel();
         if let Err(error) = self.accept_task.await {

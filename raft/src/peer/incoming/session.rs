@@ -46,7 +46,6 @@ pub(super) enum CloseReason {
 }
 
 impl CloseReason {
-    /// Returns whether the peer violated the protocol.
     pub(super) fn is_malformed(&self) -> bool {
         match self {
             Self::Read(error) => error.is_malformed(),
@@ -66,7 +65,7 @@ struct Session<H> {
     call_budget: InflightBudget,
     urgent_budget: InflightBudget,
     append_queues: HashMap<u16, AppendQueue>,
-    /// Transfers by the id of the request that started them.
+    /// Snapshot transfers by the id of the request that started them.
     snapshots: HashMap<u64, IncomingSnapshot>,
     /// All tasks of this connection except snapshot transfers. Aborted when the connection closes.
     tasks: JoinSet<()>,

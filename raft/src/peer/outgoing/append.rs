@@ -1,4 +1,4 @@
-//! Trims an append to the frame limit and validates the follower's response.
+//! Trims an append (`AppendEntries` request) to the frame size limit and validates the follower's response.
 
 use std::sync::Arc;
 
@@ -32,8 +32,8 @@ pub(super) struct Follower {
 }
 
 impl SentAppend {
-    /// Drops the entries of `append` that do not fit in a frame, which openraft allows. Also returns whether
-    /// all entries fit.
+    /// Drops the entries of `append` that do not fit in a frame, which openraft allows. Returns the
+    /// `SentAppend` for the remaining entries, and whether all entries fit.
     ///
     /// # Errors
     /// Returns [`Error::TooLarge`] if the first entry does not fit.

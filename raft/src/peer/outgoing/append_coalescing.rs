@@ -1,4 +1,4 @@
-//! Decides which appends can be delayed and coalesced (ADR 27).
+//! Decides which appends (`AppendEntries` requests) can be delayed and coalesced (ADR 27).
 
 use std::time::Duration;
 
@@ -35,8 +35,8 @@ pub(super) fn can_defer_commit(
 /// it has been sent all committed entries. openraft reads the log only when polled for the next append, so
 /// the delayed entries form one batch.
 ///
-/// The followers that come first in the failover order and form a quorum with the leader are never delayed,
-/// because a node that lacks entries cannot be elected.
+/// The preferred successors of the leader (see `Members::failover_order`), as many as a quorum needs, are
+/// never delayed, because a node that lacks entries cannot be elected.
 pub(super) fn can_delay_entries(append: &AppendEntriesRequest<Types>, follower: &Follower) -> bool {
     let leader = append.vote.leader_id;
     let Some((acked, committed)) = follower.match_index.get(leader).zip(append.leader_commit) else {

@@ -154,9 +154,10 @@ where
     /// covers it.
     ///
     /// openraft matches responses by last log id only (0.10.0-alpha.37, `InflightAppendQueue::drain_acked`),
-    /// and an append without entries has the same id as its predecessor. openraft would conclude that the
-    /// follower confirmed the leader when the later append was sent, so a partitioned leader would keep
-    /// sending heartbeats. For a deferred append, that error is negligible; see [`can_defer_commit`].
+    /// and an append without entries has the same id as its predecessor. openraft would wrongly conclude that
+    /// the follower was still reachable when the later append was sent, so a partitioned leader would keep
+    /// sending heartbeats. For a deferred append, the time difference is negligible; see
+    /// [`can_defer_commit`].
     fn would_also_ack_next(&self, response: &AppendResult) -> bool {
         let Ok(Ok(matching)) = response else { return false };
         let next = self.in_flight.front().map(|next| next.append.last);

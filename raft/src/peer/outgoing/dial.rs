@@ -1,4 +1,4 @@
-//! Opens a peer connection: connect, TLS handshake, then hello exchange.
+//! Opens a peer connection: connect, TLS handshake, then the hello exchange, which identifies both nodes.
 
 use std::sync::Arc;
 

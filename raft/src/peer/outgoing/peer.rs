@@ -23,17 +23,17 @@ const BACKOFF_MIN: Duration = Duration::from_millis(10);
 /// A connection that closes sooner than this does not reset the backoff.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
 
-/// Time of the last refused connection for each node. A refusal indicates that the process is gone: a
-/// partitioned or paused node does not refuse connections. A listed node may have restarted since.
+/// Time at which each node last refused a connection. That indicates that its process is gone: a partitioned
+/// or paused node does not refuse connections. A listed node may have restarted since.
 pub type RefusedDialTimes = BTreeMap<NodeId, Instant>;
 
 /// Connection state.
 #[derive(Debug, Clone)]
 enum Status {
-    /// Not dialled yet, or the first attempt is in progress. Requests wait for the result.
+    /// Before or during the first dial, or redialling after a stable connection closed. Requests wait.
     Connecting,
     Up(Arc<Link>),
-    /// The last attempt failed. Requests fail immediately while reconnection continues.
+    /// The last dial or connection failed. Requests fail immediately while reconnection continues.
     Down(Arc<str>),
 }
 
@@ -91,7 +91,7 @@ impl Peer {
         matches!(&*self.status.borrow(), Status::Up(link) if link.is_open())
     }
 
-    /// Returns the connection, waiting until `deadline` if the first attempt is in progress.
+    /// Returns the connection, waiting until `deadline` while the status is `Connecting`.
     ///
     /// # Errors
     /// Fails immediately if the peer is known to be down.

@@ -106,7 +106,7 @@ impl Peers {
     }
 
     /// Checks that `node` is at `address` by connecting and disconnecting. The only lasting effect is that
-    /// the node's instance id is registered.
+    /// both nodes record the id of each other's data directory.
     ///
     /// # Errors
     /// Fails if the address is unreachable or the handshake fails, for example because a different node is

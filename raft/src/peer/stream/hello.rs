@@ -31,7 +31,7 @@ pub(crate) struct Hello {
     pub(crate) cluster: String,
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
-    /// Data directory instance id of `from`.
+    /// Random id of the data directory of node `from`.
     pub(crate) instance: u128,
 }
 
@@ -39,7 +39,8 @@ pub(crate) struct Hello {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct HelloRejection {
     pub(crate) reason: String,
-    /// Whether the dialler must exit, because it is retired or registered with a different data directory.
+    /// Whether the dialler must exit, because it was replaced or is registered with a different data
+    /// directory.
     pub(crate) is_permanent: bool,
 }
 
@@ -194,7 +195,7 @@ fn decode_welcome(response: &Frame, hello: &Hello) -> Result<Hello, HelloError> 
     Err(HelloError::Mismatch(format!("sent {hello:?} but received {welcome:?}")))
 }
 
-/// Converts a rejection into an error, and evicts this node if the rejection is permanent.
+/// Converts a rejection into an error. If it is permanent, also marks this node as evicted from the cluster.
 fn handle_rejection(response: &Frame, options: &Options) -> HelloError {
     match codec::decode::<HelloRejection>(&response.body) {
         Ok(HelloRejection { reason, is_permanent }) => {

@@ -30,7 +30,7 @@ pub(crate) enum ReadError {
 }
 
 impl ReadError {
-    /// Returns whether the peer violated the protocol, as opposed to the connection breaking.
+    /// Returns `false` if the connection merely broke.
     pub(crate) fn is_malformed(&self) -> bool {
         !matches!(self, Self::Io(_) | Self::Truncated)
     }

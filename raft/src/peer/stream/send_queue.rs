@@ -8,7 +8,7 @@ use super::OutgoingFrame;
 /// Priority of a frame. Urgent frames are written first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Priority {
-    /// Small, latency-critical frames: votes, heartbeats, their responses, and pings.
+    /// Small, latency-critical frames, such as votes, heartbeats, pings and all responses to Raft requests.
     Urgent,
     /// All other frames, in order.
     Bulk,
