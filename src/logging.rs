@@ -62,8 +62,10 @@ where
         .with_tracked_inactivity(false);
     // Each layer has its own filter: `RUST_LOG` does not affect the export, and exported spans are not
     // logged. The level hints let `tracing` skip a disabled log statement with one cheap check.
-    let only_spans = filter_fn(|site| site.target() == traces::TARGET).with_max_level_hint(Level::INFO);
-    let except_spans = filter_fn(|site| site.target() != traces::TARGET).with_max_level_hint(Level::TRACE);
+    let only_spans =
+        filter_fn(|metadata| metadata.target() == traces::TARGET).with_max_level_hint(Level::INFO);
+    let except_spans =
+        filter_fn(|metadata| metadata.target() != traces::TARGET).with_max_level_hint(Level::TRACE);
     let logs = logs.with_filter(filter.and(except_spans));
     tracing_subscriber::registry().with(logs).with(spans.with_filter(only_spans)).into()
 }
@@ -210,8 +212,11 @@ mod tests {
             };
             let traced = async { traces::in_span(Span::for_forwarded(parent, "lead"), work).await };
             let lines = capture(filter, Format::Text, traced).await;
-            let end = format!(" INFO {}: sold trace_id={}", module_path!(), parent.trace_id());
-            assert!(lines.len() == line_count && lines.iter().all(|line| line.ends_with(&end)), "{lines:?}");
+            let expected_suffix = format!(" INFO {}: sold trace_id={}", module_path!(), parent.trace_id());
+            assert!(
+                lines.len() == line_count && lines.iter().all(|line| line.ends_with(&expected_suffix)),
+                "{lines:?}"
+            );
             let span = exported.try_recv().expect("the span is exported").remove(0);
             assert_eq!(
                 (&*span.name, span.span_kind, span.status),

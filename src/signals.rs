@@ -58,7 +58,7 @@ pub(crate) fn terminate_with_parent() {
     std::thread::spawn(|| {
         let mut stdin = io::stdin().lock();
         let mut ignored = [0; 64];
-        while matches!(stdin.read(&mut ignored), Ok(read) if read > 0) {}
+        while matches!(stdin.read(&mut ignored), Ok(bytes_read) if bytes_read > 0) {}
         tracing::info!("parent process exited; stopping");
         if let Err(error) = kill_process(getpid(), Signal::TERM) {
             tracing::error!(%error, "cannot send SIGTERM to this process");

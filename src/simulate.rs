@@ -107,17 +107,17 @@ fn parse_time(text: &str) -> Result<SystemTime, String> {
 }
 
 fn read_script(path: &Path) -> Result<FaultScript, ScriptError> {
-    let unreadable = |source| ScriptError::Read { path: path.to_owned(), source };
-    FaultScript::parse(&catalog::text::read(path).map_err(unreadable)?)
+    let read_error = |source| ScriptError::Read { path: path.to_owned(), source };
+    FaultScript::parse(&catalog::text::read(path).map_err(read_error)?)
 }
 
 /// Copies the certificates in `path` to a temporary file as plain ASCII, the only encoding that the simulator
 /// reads.
 fn normalized_ca(path: &Path) -> Result<NamedTempFile, simulator::Error> {
-    let failed = |reason| simulator::Error::Ca { path: path.to_owned(), reason };
-    let text = pem::encode(&pem::certificates(path).map_err(|error| failed(error.to_string()))?);
+    let ca_error = |reason| simulator::Error::Ca { path: path.to_owned(), reason };
+    let text = pem::encode(&pem::certificates(path).map_err(|error| ca_error(error.to_string()))?);
     let file = NamedTempFile::new().and_then(|file| std::fs::write(&file, text).map(|()| file));
-    file.map_err(|error| failed(error.to_string()))
+    file.map_err(|error| ca_error(error.to_string()))
 }
 
 /// Returns milliseconds since the Unix epoch. `parse_time` rejects earlier times.

@@ -65,7 +65,7 @@ impl PriceText {
         let decimals = money::exponent(currency)
             .ok_or_else(|| format!("{code} is not an ISO 4217 currency; add a currency column"))?;
         let amount = number::parse(&self.number, decimals, self.separator)?;
-        if let Some(symbol) = self.symbols.iter().find(|symbol| !money::has_symbol(currency, symbol)) {
+        if let Some(symbol) = self.symbols.iter().find(|symbol| !money::accepts_symbol(currency, symbol)) {
             return Err(format!(
                 "{symbol:?} does not match the currency {code}; remove it or correct the currency"
             ));
@@ -79,11 +79,11 @@ impl PriceText {
 
 impl Item {
     /// Parses the product in `record`. `option_values` (such as size and color) are appended to its name.
-    pub(crate) fn read(record: &Record<'_>, id: String, options: &[&str]) -> Result<Item, FieldError> {
-        let count = |field, range| {
+    pub(crate) fn read(record: &Record<'_>, id: String, option_values: &[&str]) -> Result<Item, FieldError> {
+        let read_count = |field, range| {
             record.parse(field, |text| check_range(number::parse(text, 0, record.separator(field))?, range))
         };
-        let limit = |field| count(field, 1..=u32::MAX.into());
+        let read_limit = |field| read_count(field, 1..=u32::MAX.into());
         let time = |field| {
             // A header such as `opens_at (UTC)` overrides --timezone.
             let zone = Some(record.unit(field))
@@ -94,7 +94,7 @@ impl Item {
                 api_time(time.map_err(|error| error.to_string())?)
             })
         };
-        let hold = record.parse("hold_seconds", |text| {
+        let hold_seconds = record.parse("hold_seconds", |text| {
             let seconds = number::parse(text, 0, record.separator("hold_seconds")).or_else(|error| {
                 if text.contains(char::is_alphabetic) {
                     time::parse_seconds(text).map_err(|error| error.to_string())
@@ -105,7 +105,7 @@ impl Item {
             check_range(seconds?, 1..=limits::HOLD_MAX.0 / 1_000)
         })?;
         let name = record.parse("name", |name| {
-            let variant = options.join(" / ");
+            let variant = option_values.join(" / ");
             let name = if variant.is_empty() || variant == name {
                 name.to_owned()
             } else {
@@ -130,12 +130,12 @@ impl Item {
             ("payment", json!(record.parse("payment", parse_payment_mode)?)),
             ("opens_at", json!(time("opens_at")?)),
             ("closes_at", json!(time("closes_at")?)),
-            ("hold_seconds", json!(hold)),
-            ("max_per_buyer", json!(limit("max_per_buyer")?)),
-            ("max_per_buyer_in_group", json!(limit("max_per_buyer_in_group")?)),
+            ("hold_seconds", json!(hold_seconds)),
+            ("max_per_buyer", json!(read_limit("max_per_buyer")?)),
+            ("max_per_buyer_in_group", json!(read_limit("max_per_buyer_in_group")?)),
         ];
         let is_cleared =
-            |field: &str| CLEARABLE.contains(&field) && record.kind(field) == Some(CellKind::Null);
+            |field: &str| CLEARABLE_FIELDS.contains(&field) && record.kind(field) == Some(CellKind::Null);
         Ok(Item {
             row: record.row.number,
             id,
@@ -147,8 +147,8 @@ impl Item {
                 .collect(),
             price: PriceText::read(record, "price"),
             currency: record.parse("currency", money::parse_currency)?,
-            stock: count("stock", 0..=limits::STOCK_MAX)?,
-            expected_sold: count("expected_sold", 0..=limits::STOCK_MAX)?,
+            stock: read_count("stock", 0..=limits::STOCK_MAX)?,
+            expected_sold: read_count("expected_sold", 0..=limits::STOCK_MAX)?,
             paused: read_paused(record)?.max(read_paused(&record.article())?),
             metadata: read_metadata(record)?,
             warnings,
@@ -157,7 +157,8 @@ impl Item {
 }
 
 /// The fields that a JSON `null` clears.
-const CLEARABLE: [&str; 5] = ["description", "image_url", "opens_at", "closes_at", "max_per_buyer_in_group"];
+const CLEARABLE_FIELDS: [&str; 5] =
+    ["description", "image_url", "opens_at", "closes_at", "max_per_buyer_in_group"];
 
 /// Validates text with the type that the server uses for it.
 pub(crate) fn validate_as<T: FromStr<Err: Display>>(text: &str) -> Result<String, String> {

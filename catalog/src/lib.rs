@@ -63,7 +63,7 @@ pub struct Options {
     /// The time zone for times without a UTC offset.
     pub timezone: Option<TimeZone>,
     /// The meaning of the stock column for existing products. `None` leaves their stock unchanged.
-    pub stock_is: Option<StockMeaning>,
+    pub stock_meaning: Option<StockMeaning>,
     /// `.` or `,`; needed only if a number is ambiguous.
     pub decimal_separator: Option<char>,
     /// The label of a legacy text encoding; detected if `None`.
@@ -84,10 +84,18 @@ pub struct Catalog {
 impl Catalog {
     /// Parses CSV, XLSX or JSON Lines. Invalid rows do not fail the parse; the plan's report lists them.
     pub fn parse(bytes: &[u8], mut options: Options, now: Timestamp) -> Result<Catalog, Error> {
-        options.currency =
-            options.currency.as_deref().map(money::parse_currency).transpose().map_err(Error::Option)?;
-        options.payment =
-            options.payment.as_deref().map(item::parse_payment_mode).transpose().map_err(Error::Option)?;
+        options.currency = options
+            .currency
+            .as_deref()
+            .map(money::parse_currency)
+            .transpose()
+            .map_err(Error::InvalidOption)?;
+        options.payment = options
+            .payment
+            .as_deref()
+            .map(item::parse_payment_mode)
+            .transpose()
+            .map_err(Error::InvalidOption)?;
         let mut report = Report::default();
         let sheet = sheet::read(bytes, &options, &mut report)?;
         let items = shops::read(&sheet, &options, now, &mut report)?;

@@ -54,7 +54,7 @@ pub(crate) fn currency_of(symbol: &str) -> Option<String> {
 }
 
 /// Whether a price in `currency` can be written with `symbol`.
-pub(crate) fn has_symbol(currency: &str, symbol: &str) -> bool {
+pub(crate) fn accepts_symbol(currency: &str, symbol: &str) -> bool {
     let symbol = symbol.trim_end_matches('.');
     let iso_symbol = find_iso(currency).map(|currency| currency.symbol().symbol).unwrap_or_default();
     currency_of(symbol).as_deref() == Some(currency)
@@ -95,13 +95,13 @@ mod tests {
     #[test]
     fn amounts_use_stripes_exponents() {
         assert_eq!(display(99, "eur"), "0.99 EUR");
-        for (codes, shown) in [
+        for (codes, expected) in [
             ("bif clp djf gnf jpy kmf krw mga pyg rwf vnd vuv xaf xof xpf", "500"),
             ("usd isk ugx huf twd eru", "5.00"),
             ("bhd jod kwd omr tnd", "0.500"),
         ] {
             for code in codes.split(' ') {
-                assert_eq!(major_units(500, code), shown, "{code}");
+                assert_eq!(major_units(500, code), expected, "{code}");
             }
         }
     }

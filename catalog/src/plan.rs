@@ -47,7 +47,7 @@ impl Catalog {
                     1;
             }
         }
-        let mut products = Vec::new();
+        let mut steps = Vec::new();
         for (mut item, matched) in items.into_iter().zip(matches) {
             let step = matched.and_then(|existing| {
                 let id = existing.map_or(&item.id, |product| &product.id).clone();
@@ -63,13 +63,13 @@ impl Catalog {
             match step {
                 Ok(step) => {
                     item.warnings.iter().for_each(|warning| report.warn(item.row, warning));
-                    products.push(step);
+                    steps.push(step);
                 }
                 Err(error) => report.reject(item.row, error),
             }
         }
         report.invalid.sort_by_key(|issue| issue.row);
-        Plan { report, products }
+        Plan { report, products: steps }
     }
 }
 
@@ -229,7 +229,7 @@ impl<'a> Planner<'a> {
         });
         let mut new = old.clone();
         changes.iter().for_each(|change| new[&change.field] = change.to.clone());
-        let adjustment = self.adjustment(item, product, &mut changes)?;
+        let adjustment = self.stock_adjustment(item, product, &mut changes)?;
         if changes.is_empty() {
             return Ok(Action::Unchanged);
         }
@@ -316,19 +316,19 @@ impl<'a> Planner<'a> {
         }))
     }
 
-    fn adjustment(
+    fn stock_adjustment(
         &self,
         item: &mut Item,
         product: &Product,
         changes: &mut Vec<Change>,
     ) -> Result<Option<Value>, FieldError> {
         let stock = &product.current_stock;
-        let (Some(units), Some(meaning)) = (item.stock, self.options.stock_is) else {
+        let (Some(units), Some(meaning)) = (item.stock, self.options.stock_meaning) else {
             if item.stock.is_some() {
                 item.warnings.push(
                     "existing stock is left unchanged; pass --stock-is total or --stock-is on-hand to set it",
                 );
-            } else if self.options.stock.is_some() || self.options.stock_is.is_some() {
+            } else if self.options.stock.is_some() || self.options.stock_meaning.is_some() {
                 item.warnings.push("existing stock is left unchanged because the file gives no quantity");
             }
             return Ok(None);
@@ -390,9 +390,9 @@ impl<'a> Planner<'a> {
         let ChargeLimits { min, max, step } = charge_limits(currency).ok_or_else(|| {
             ("currency", "the payment provider does not support it; use --payment external".to_owned())
         })?;
-        let show = |amount| money::display(amount, currency);
+        let format_amount = |amount| money::display(amount, currency);
         if !(min..=max).contains(&amount) || !amount.is_multiple_of(step) {
-            let [amount, min, max, step] = [amount, min, max, step].map(show);
+            let [amount, min, max, step] = [amount, min, max, step].map(format_amount);
             let message = format!(
                 "the payment provider cannot charge {amount}, only {min} to {max} in steps of {step}; change the price or the payment mode"
             );
@@ -405,7 +405,7 @@ impl<'a> Planner<'a> {
             let message = format!(
                 "must be at most {} because the payment provider charges at most {}",
                 max / amount,
-                show(max)
+                format_amount(max)
             );
             return Err(("max_per_buyer", message));
         }

@@ -13,7 +13,7 @@ use crate::{Error, Layout, Options, Report};
 pub(crate) struct Columns<'a> {
     pub(crate) headers: BTreeMap<&'static str, &'a Cell>,
     /// The `KEY` of each `metadata.KEY` column, by column index.
-    metadata: BTreeMap<usize, &'a str>,
+    metadata_keys: BTreeMap<usize, &'a str>,
 }
 
 impl<'a> Columns<'a> {
@@ -24,7 +24,7 @@ impl<'a> Columns<'a> {
         let mut candidates = Vec::new();
         for cell in &sheet.header.cells {
             match metadata_key(&cell.text) {
-                Some(key) => drop(columns.metadata.insert(cell.column, key)),
+                Some(key) => drop(columns.metadata_keys.insert(cell.column, key)),
                 None => {
                     candidates.push((cell, [normalize(&cell.text), normalize(split_suffix(&cell.text).0)]))
                 }
@@ -47,18 +47,19 @@ impl<'a> Columns<'a> {
                 break;
             }
         }
-        report.ignored_columns = columns.ignored(sheet);
+        report.ignored_columns = columns.ignored_headers(sheet);
         Ok(columns)
     }
 
-    fn ignored(&self, sheet: &Sheet) -> Vec<String> {
+    fn ignored_headers(&self, sheet: &Sheet) -> Vec<String> {
         let mut filled = BTreeMap::new();
         filled.extend(sheet.rows.iter().flat_map(|row| &row.cells).map(|cell| (cell.column, None)));
         for header in &sheet.header.cells {
             filled.entry(header.column).and_modify(|name| *name = Some(header.text.to_string()));
         }
-        for used in self.headers.values().map(|header| &header.column).chain(self.metadata.keys()) {
-            filled.remove(used);
+        for used_column in self.headers.values().map(|header| &header.column).chain(self.metadata_keys.keys())
+        {
+            filled.remove(used_column);
         }
         filled
             .into_iter()
@@ -84,7 +85,7 @@ impl<'a> Columns<'a> {
 }
 
 /// Fields that a variant inherits from the row of its article (parent product) if its own cell is empty.
-const INHERITED: [&str; 11] = [
+const INHERITED_FIELDS: [&str; 11] = [
     "name",
     "description",
     "summary",
@@ -117,7 +118,7 @@ impl<'a> Record<'a> {
 
     fn source_row(&self, field: &str) -> &'a Row {
         self.article
-            .filter(|_| INHERITED.contains(&field) && self.columns.text(self.row, field).is_none())
+            .filter(|_| INHERITED_FIELDS.contains(&field) && self.columns.text(self.row, field).is_none())
             .unwrap_or(self.row)
     }
 
@@ -151,7 +152,7 @@ impl<'a> Record<'a> {
         self.row
             .cells
             .iter()
-            .filter_map(|cell| Some((*self.columns.metadata.get(&cell.column)?, &*cell.text)))
+            .filter_map(|cell| Some((*self.columns.metadata_keys.get(&cell.column)?, &*cell.text)))
     }
 
     pub(crate) fn check_formulas(&self) -> Result<(), FieldError> {

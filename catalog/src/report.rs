@@ -29,7 +29,7 @@ pub enum Error {
     Unreadable(String),
     /// An import option is invalid or missing.
     #[error("{0}")]
-    Option(String),
+    InvalidOption(String),
 }
 
 /// Why a row is invalid.

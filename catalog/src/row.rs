@@ -25,7 +25,7 @@ pub(crate) struct Row {
     /// Only the filled cells, so that memory does not depend on a sheet's dimensions.
     pub(crate) cells: Vec<Cell>,
     /// The error message, if the row is malformed.
-    pub(crate) defect: Option<String>,
+    pub(crate) parse_error: Option<String>,
 }
 
 impl Row {

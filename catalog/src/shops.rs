@@ -49,13 +49,13 @@ pub(crate) fn read(
     for record in &records {
         let row = record.row.number;
         let article = record.article().row;
-        let article_defect = || {
+        let article_error = || {
             article
-                .defect
+                .parse_error
                 .as_ref()
                 .map(|_| format!("the article's row {} is malformed; fix it first", article.number))
         };
-        if let Some(message) = record.row.defect.clone().or_else(article_defect) {
+        if let Some(message) = record.row.parse_error.clone().or_else(article_error) {
             report.invalid.push(Issue { row, column: None, message });
             continue;
         }
@@ -90,7 +90,7 @@ fn check_inherited_size(records: &[Record<'_>]) -> Result<(), Error> {
 /// Points each variant at the row that describes its article.
 fn link_articles(records: &mut [Record<'_>]) {
     let mut articles = HashMap::new();
-    let mut previous = None;
+    let mut last_named_row = None;
     for record in records.iter_mut() {
         let is_named = record.text("name").is_some();
         let keys = match record.layout {
@@ -98,8 +98,8 @@ fn link_articles(records: &mut [Record<'_>]) {
             Layout::WooCommerce if is_parent(record) => woocommerce_keys(record),
             // A row without a name continues the article above it.
             Layout::Vendure => {
-                previous = if is_named { Some(record.row) } else { previous };
-                record.article = previous;
+                last_named_row = if is_named { Some(record.row) } else { last_named_row };
+                record.article = last_named_row;
                 continue;
             }
             _ => continue,
@@ -131,7 +131,7 @@ fn read_item(record: &Record<'_>, now: Timestamp, report: &mut Report) -> Result
     }
 }
 
-fn missing(field: &'static str) -> FieldError {
+fn missing_identifier(field: &'static str) -> FieldError {
     (field, "missing; it is needed to identify the product".to_owned())
 }
 
@@ -149,13 +149,13 @@ fn read_plain(record: &Record<'_>) -> Result<Item, FieldError> {
         (Some(id), ..) => id.to_owned(),
         (None, Some(group), Some(sku)) => id::derive(group, &[sku]),
         (None, None, Some(sku)) => id::derive(sku, &[]),
-        (None, _, None) => return Err(missing("sku")),
+        (None, _, None) => return Err(missing_identifier("sku")),
     };
     Item::read(record, id, &[])
 }
 
 fn read_shopify(record: &Record<'_>) -> Result<Option<Item>, FieldError> {
-    let handle = record.text("group").ok_or_else(|| missing("group"))?;
+    let handle = record.text("group").ok_or_else(|| missing_identifier("group"))?;
     let mut options: Vec<_> =
         ["option1", "option2", "option3"].iter().filter_map(|field| record.text(field)).collect();
     // Shopify exports each additional image as a row without product data.
@@ -180,7 +180,8 @@ fn read_shopify(record: &Record<'_>) -> Result<Option<Item>, FieldError> {
 }
 
 fn read_vendure(record: &Record<'_>) -> Result<Item, FieldError> {
-    let article = record.article().text("group").or(record.text("name")).ok_or_else(|| missing("name"))?;
+    let article =
+        record.article().text("group").or(record.text("name")).ok_or_else(|| missing_identifier("name"))?;
     let options: Vec<_> =
         record.text("options").into_iter().flat_map(|values| values.split('|')).map(str::trim).collect();
     Item::read(record, id::derive(article, &options), &options)
@@ -204,7 +205,7 @@ fn woocommerce_keys(record: &Record<'_>) -> [Option<String>; 2] {
 
 fn read_woocommerce(record: &Record<'_>, now: Timestamp) -> Result<Item, FieldError> {
     let key = |record: &Record<'_>| {
-        woocommerce_keys(record).into_iter().flatten().next().ok_or_else(|| missing("sku"))
+        woocommerce_keys(record).into_iter().flatten().next().ok_or_else(|| missing_identifier("sku"))
     };
     let id = match record.text("group") {
         Some(_) if record.article.is_some() => id::derive(&key(&record.article())?, &[&key(record)?]),

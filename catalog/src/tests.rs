@@ -13,7 +13,7 @@ use crate::{Catalog, ChargeLimits, Cluster, Error, Options};
 
 const SHOPIFY: &str = include_str!("../../examples/shopify-products.csv");
 
-fn euros() -> Options {
+fn euro_options() -> Options {
     Options {
         currency: Some("EUR".to_owned()),
         timezone: crate::time::parse_zone("Europe/Berlin").ok(),
@@ -30,7 +30,7 @@ fn try_plan(file: impl AsRef<[u8]>, options: Options, products: &[Product]) -> R
 }
 
 fn plan(file: impl AsRef<[u8]>) -> Value {
-    try_plan(file, euros(), &[]).expect("a readable file")
+    try_plan(file, euro_options(), &[]).expect("a readable file")
 }
 
 /// Collects the value at the JSON `pointer` from each step of the plan.

@@ -11,7 +11,7 @@ pub enum Error {
     #[error("{0:?} is not a valid time; write it like 2030-11-27T10:00:00+01:00 or 2030-11-27 10:00")]
     Invalid(String),
     #[error("{0:?} is ambiguous: the day or the month could be first; write the date as YYYY-MM-DD")]
-    DayOrMonth(String),
+    AmbiguousDate(String),
     #[error("{0:?} has no UTC offset; add one (Z, +01:00) or pass --timezone, such as Europe/Berlin")]
     NoZone(String),
     #[error("{0:?} does not exist in this time zone because the clocks go forward; choose another time")]
@@ -19,9 +19,9 @@ pub enum Error {
     #[error("{0:?} occurs twice in this time zone because the clocks go back; add the offset {1} or {2}")]
     Fold(String, Offset, Offset),
     #[error("unknown time zone {0:?}; use an IANA name such as Europe/Berlin or UTC")]
-    Zone(String),
+    UnknownZone(String),
     #[error("{0:?} is not a duration in whole seconds; write it like 600, 10m or 1h 30m")]
-    Duration(String),
+    InvalidDuration(String),
 }
 
 /// Every format is tried, so `01/02/2030` matches twice and is reported as ambiguous.
@@ -33,7 +33,7 @@ const TIME_FORMATS: [&str; 6] = ["", " %H:%M", " %H:%M:%S", " %I:%M %p", " %I:%M
 
 /// Looks up a time zone by its IANA name.
 pub fn parse_zone(name: &str) -> Result<TimeZone, Error> {
-    TimeZone::get(name.trim()).map_err(|_| Error::Zone(name.to_owned()))
+    TimeZone::get(name.trim()).map_err(|_| Error::UnknownZone(name.to_owned()))
 }
 
 /// Parses a time with a UTC offset, or a local time in `zone`. A date alone means the start of that day.
@@ -73,7 +73,11 @@ fn parse_local(text: &str) -> Result<DateTime, Error> {
         // `%Y` also matches two digits. Reject such years, because the digits could be the day.
         .filter(|time| time.year() >= 1000);
     let first = candidates.next().ok_or_else(|| Error::Invalid(text.to_owned()))?;
-    if candidates.any(|other| other != first) { Err(Error::DayOrMonth(text.to_owned())) } else { Ok(first) }
+    if candidates.any(|other| other != first) {
+        Err(Error::AmbiguousDate(text.to_owned()))
+    } else {
+        Ok(first)
+    }
 }
 
 /// Parses a number of seconds (`600`) or a duration with units (`10m`, `1h 30m`).
@@ -81,7 +85,7 @@ pub fn parse_seconds(text: &str) -> Result<u64, Error> {
     let text = text.trim();
     text.parse().or_else(|_| match humantime::parse_duration(text) {
         Ok(duration) if duration.subsec_nanos() == 0 => Ok(duration.as_secs()),
-        _ => Err(Error::Duration(text.to_owned())),
+        _ => Err(Error::InvalidDuration(text.to_owned())),
     })
 }
 
@@ -89,7 +93,7 @@ pub fn parse_seconds(text: &str) -> Result<u64, Error> {
 mod tests {
     use super::*;
 
-    fn berlin(text: &str) -> Result<String, Error> {
+    fn parse_in_berlin(text: &str) -> Result<String, Error> {
         parse(text, Some(&parse_zone("europe/berlin")?)).map(|time| time.to_string())
     }
 
@@ -106,18 +110,18 @@ mod tests {
             "1/31/2030 3:00 PM",
             "January 31, 2030, 3pm",
         ] {
-            assert_eq!(berlin(text).as_deref(), Ok("2030-01-31T14:00:00Z"), "{text}");
+            assert_eq!(parse_in_berlin(text).as_deref(), Ok("2030-01-31T14:00:00Z"), "{text}");
         }
-        assert_eq!(berlin("1.7.2030").as_deref(), Ok("2030-06-30T22:00:00Z"));
+        assert_eq!(parse_in_berlin("1.7.2030").as_deref(), Ok("2030-06-30T22:00:00Z"));
     }
 
     #[test]
     fn ambiguous_times_are_errors() {
-        assert!(matches!(berlin("01/02/2030"), Err(Error::DayOrMonth(_))));
-        assert!(matches!(berlin("13/01/30"), Err(Error::Invalid(_))));
-        assert!(matches!(berlin("2030-01-01T10:00[Asia/Tokyo]"), Err(Error::Invalid(_))));
-        assert!(matches!(berlin("2030-03-31 02:30"), Err(Error::Gap(_))));
-        assert!(matches!(berlin("2030-10-27 02:30"), Err(Error::Fold(..))));
+        assert!(matches!(parse_in_berlin("01/02/2030"), Err(Error::AmbiguousDate(_))));
+        assert!(matches!(parse_in_berlin("13/01/30"), Err(Error::Invalid(_))));
+        assert!(matches!(parse_in_berlin("2030-01-01T10:00[Asia/Tokyo]"), Err(Error::Invalid(_))));
+        assert!(matches!(parse_in_berlin("2030-03-31 02:30"), Err(Error::Gap(_))));
+        assert!(matches!(parse_in_berlin("2030-10-27 02:30"), Err(Error::Fold(..))));
         assert!(matches!(parse("2030-01-01 10:00", None), Err(Error::NoZone(_))));
     }
 

@@ -45,7 +45,7 @@ use crate::types::{INITIAL_RULES, LogTime, MAX_RULES, ProductId, SalesStats, Sha
 pub struct Shard {
     pub(crate) id: ShardId,
     pub(crate) now: LogTime,
-    pub(crate) rules: u16,
+    pub(crate) rules_version: u16,
     /// The newest rules version that this replica supports. Not replicated.
     pub(crate) max_rules: u16,
     pub(crate) secret: Option<[u8; 16]>,
@@ -71,7 +71,7 @@ impl Shard {
         Shard {
             id,
             now: LogTime::default(),
-            rules: INITIAL_RULES,
+            rules_version: INITIAL_RULES,
             max_rules: MAX_RULES,
             secret: None,
             event_sequence: 0,
@@ -105,8 +105,8 @@ impl Shard {
         self.now
     }
 
-    pub fn active_rules(&self) -> u16 {
-        self.rules
+    pub fn rules_version(&self) -> u16 {
+        self.rules_version
     }
 
     /// Returns the key used to hash client-controlled input, or `None` before initialization.
@@ -121,7 +121,8 @@ impl Shard {
 
     /// Returns the state hash in O(1). It depends only on the content and is maintained incrementally.
     pub fn hash(&self) -> u64 {
-        scalars_digest(self.now, self.rules, self.secret, self.event_sequence).wrapping_add(self.digest.sum())
+        scalars_digest(self.now, self.rules_version, self.secret, self.event_sequence)
+            .wrapping_add(self.digest.sum())
     }
 
     /// Recomputes the state hash from every object, for tests and audits. Cost: O(state size).
@@ -156,7 +157,12 @@ impl Shard {
 }
 
 /// Returns the contribution of the shard's scalar fields to the state hash.
-pub(crate) fn scalars_digest(now: LogTime, rules: u16, secret: Option<[u8; 16]>, sequence: u64) -> u64 {
-    let mix = Mixer::new(Kind::Scalars).word(now.0).word(u64::from(rules)).word(sequence);
+pub(crate) fn scalars_digest(
+    now: LogTime,
+    rules_version: u16,
+    secret: Option<[u8; 16]>,
+    event_sequence: u64,
+) -> u64 {
+    let mix = Mixer::new(Kind::Scalars).word(now.0).word(u64::from(rules_version)).word(event_sequence);
     secret.map_or(mix, |secret| mix.id(secret)).finish()
 }

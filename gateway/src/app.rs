@@ -48,7 +48,7 @@ pub(crate) struct AppState {
     pub(crate) in_flight: Gauge,
     pub(crate) in_flight_max: i64,
     pub(crate) backoff: AdaptiveBackoff,
-    pub(crate) drain: DrainFlag,
+    pub(crate) drain_flag: DrainFlag,
     pub(crate) cors: Cors,
     pub(crate) connection_config: ConnectionConfig,
     pub(crate) stream_publisher: Arc<dyn StreamPublisher>,
@@ -67,8 +67,8 @@ impl App {
         &self.0.connection_config
     }
 
-    pub(crate) fn drain(&self) -> &DrainFlag {
-        &self.0.drain
+    pub(crate) fn drain_flag(&self) -> &DrainFlag {
+        &self.0.drain_flag
     }
 
     pub(crate) fn metrics(&self) -> &Metrics {
@@ -157,7 +157,7 @@ impl App {
     fn with_rate_limits(self, peer: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
         async move {
             let path = request.uri().path();
-            let admitted = match self.0.limiter.as_ref().filter(|_| !is_probe(path)) {
+            let admitted = match self.0.limiter.as_ref().filter(|_| !is_monitoring(path)) {
                 // A monitoring endpoint or the admin listener. Trusted callers may request tracing, which is
                 // safe here: monitoring is never traced, and only operators use that listener.
                 None => Ok(Admitted { is_trusted: true, ..Admitted::default() }),
@@ -191,7 +191,7 @@ impl App {
         async move {
             let Some((_slot, future)) = admitted else {
                 self.0.metrics.shed.inc();
-                let secs = self.0.backoff.reject();
+                let secs = self.0.backoff.record_rejection();
                 return Problem::from(SubmitError::Overloaded).retry_after(secs).into_response();
             };
             let response = AssertUnwindSafe(future).catch_unwind().await.unwrap_or_else(|panic| {
@@ -226,7 +226,7 @@ impl App {
         let slot = InFlightSlot(self.0.in_flight.clone());
         let in_flight_before = slot.0.inc();
         let is_admitted = in_flight_before < self.0.in_flight_max
-            || is_probe(path)
+            || is_monitoring(path)
             || (in_flight_before < self.0.in_flight_max + OPERATOR_HEADROOM && self.is_operator(request));
         is_admitted.then_some(slot)
     }
@@ -257,7 +257,7 @@ fn trim_trailing_slash(uri: &mut http::Uri) {
 }
 
 /// Returns whether `path` is a health probe or the metrics endpoint.
-fn is_probe(path: &str) -> bool {
+fn is_monitoring(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz" | "/metrics")
 }
 
@@ -270,7 +270,7 @@ fn is_provider_webhook(path: &str) -> bool {
 /// Starts the request's span if it is sampled. Runs after rate limiting, because a trusted caller can ask for
 /// all its requests to be traced.
 fn start_span(request: &Request, is_trusted: bool) -> Option<Span> {
-    if is_probe(request.uri().path()) {
+    if is_monitoring(request.uri().path()) {
         return None;
     }
     let parent = || request.headers().get("traceparent").and_then(|parent| parent.to_str().ok());

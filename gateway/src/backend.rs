@@ -2,48 +2,48 @@
 
 use std::sync::Arc;
 
-use crate::port::{Lists, Operations, Payments, Sale};
+use crate::port::{ClusterAdmin, Inventory, Lists, Payments};
 
 /// Access to each backend trait implementation.
 pub(crate) trait Ports: Send + Sync + 'static {
-    type Sale: Sale;
+    type Inventory: Inventory;
     type Lists: Lists;
-    type Operations: Operations;
+    type ClusterAdmin: ClusterAdmin;
     type Payments: Payments;
 
-    fn sale(&self) -> &Self::Sale;
+    fn inventory(&self) -> &Self::Inventory;
     fn lists(&self) -> &Self::Lists;
-    fn operations(&self) -> &Self::Operations;
+    fn cluster_admin(&self) -> &Self::ClusterAdmin;
     fn payments(&self) -> &Self::Payments;
 }
 
 /// The backend implementations that a gateway calls.
-pub struct Backend<S, L, O, P> {
+pub struct Backend<I, L, C, P> {
     /// Commands and queries.
-    pub sale: Arc<S>,
+    pub inventory: Arc<I>,
     /// Reservation and order lists.
     pub lists: Arc<L>,
-    pub operations: Arc<O>,
+    pub cluster_admin: Arc<C>,
     /// The payment provider.
     pub payments: Arc<P>,
 }
 
-impl<S: Sale, L: Lists, O: Operations, P: Payments> Ports for Backend<S, L, O, P> {
-    type Sale = S;
+impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Ports for Backend<I, L, C, P> {
+    type Inventory = I;
     type Lists = L;
-    type Operations = O;
+    type ClusterAdmin = C;
     type Payments = P;
 
-    fn sale(&self) -> &S {
-        &self.sale
+    fn inventory(&self) -> &I {
+        &self.inventory
     }
 
     fn lists(&self) -> &L {
         &self.lists
     }
 
-    fn operations(&self) -> &O {
-        &self.operations
+    fn cluster_admin(&self) -> &C {
+        &self.cluster_admin
     }
 
     fn payments(&self) -> &P {

@@ -29,7 +29,7 @@ pub(crate) struct Call {
 impl Call {
     pub(crate) fn new<P>(context: &Context<P>, client: Option<IpAddr>, request: Request) -> Call {
         let (head, body) = request.into_parts();
-        let deadline = Instant::now() + context.request_deadline;
+        let deadline = Instant::now() + context.request_timeout;
         Call {
             headers: head.headers,
             deadline,

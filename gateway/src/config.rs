@@ -17,7 +17,7 @@ pub struct Config {
     /// API tokens and their roles.
     pub tokens: Tokens,
     /// Maximum time from receiving a request's headers to its response.
-    pub request_deadline: Duration,
+    pub request_timeout: Duration,
     /// Maximum number of concurrent requests. Further requests are shed.
     pub in_flight_max: usize,
     /// Maximum number of open event streams. Further streams are refused.
@@ -40,7 +40,7 @@ impl Default for Config {
             cluster_name: String::new(),
             buyer_auth: BuyerAuth::Service,
             tokens: Tokens::default(),
-            request_deadline: Duration::from_secs(5),
+            request_timeout: Duration::from_secs(5),
             in_flight_max: 20_000,
             streams_max: 10_000,
             body_bytes_max: 16 * 1024,

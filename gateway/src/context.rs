@@ -17,7 +17,7 @@ use crate::challenge::Challenger;
 use crate::identity::{Authenticator, Role};
 use crate::limits::Limiter;
 use crate::metrics::Metrics;
-use crate::port::{CommandResult, Sale, Submission, SubmitError};
+use crate::port::{CommandResult, Inventory, Submission, SubmitError};
 use crate::problem::Problem;
 use crate::streams::StreamHub;
 use crate::ticket::{TicketKeys, UrlSigner};
@@ -39,10 +39,10 @@ pub(crate) struct Shared<P> {
     pub(crate) challenger: Challenger,
     pub(crate) metrics: Metrics,
     pub(crate) registry: Arc<Mutex<Registry>>,
-    pub(crate) drain: DrainFlag,
+    pub(crate) drain_flag: DrainFlag,
     pub(crate) streams: StreamHub,
     pub(crate) ticket_keys: TicketKeys,
-    pub(crate) request_deadline: Duration,
+    pub(crate) request_timeout: Duration,
     pub(crate) body_bytes_max: usize,
     /// Limits concurrent payment provider webhooks, whose bodies are large and are read before the sender is
     /// authenticated.
@@ -92,12 +92,12 @@ impl<P> Deref for Context<P> {
 
 impl<P: Ports> Context<P> {
     pub(crate) fn shard_of(&self, product: &ProductId) -> ShardId {
-        product.shard(self.ports.sale().shards())
+        product.shard(self.ports.inventory().shard_count())
     }
 
     /// Checks that a shard number taken from an id exists. Returns `not_found` otherwise.
     pub(crate) fn check_shard(&self, shard: ShardId) -> Result<ShardId, Problem> {
-        if shard.0 < self.ports.sale().shards() { Ok(shard) } else { Err(Problem::not_found()) }
+        if shard.0 < self.ports.inventory().shard_count() { Ok(shard) } else { Err(Problem::not_found()) }
     }
 
     /// Submits a command and waits for its result.
@@ -111,15 +111,17 @@ impl<P: Ports> Context<P> {
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
         // The deadline was set to the arrival time plus `request_timeout`.
-        let arrived_at = deadline.checked_sub(self.request_deadline).unwrap_or(deadline);
+        let arrived_at = deadline.checked_sub(self.request_timeout).unwrap_or(deadline);
         let submission = Submission { shard, command, scope, arrived_at, deadline };
-        with_deadline(deadline, self.ports.sale().submit(submission)).then(async move |result| match result {
-            None => Err(SubmitError::OutcomeUnknown.into()),
-            Some(Err(error)) => Err(self.limiter.submit_error(shard, error)),
-            Some(Ok(CommandResult::Refused(refusal))) => Err(refusal.into()),
-            Some(Ok(CommandResult::Done { response, replayed })) => {
-                self.load_ticket_key(shard).await;
-                Ok(CommandOutput { response, replayed })
+        with_deadline(deadline, self.ports.inventory().submit(submission)).then(async move |result| {
+            match result {
+                None => Err(SubmitError::OutcomeUnknown.into()),
+                Some(Err(error)) => Err(self.limiter.submit_error(shard, error)),
+                Some(Ok(CommandResult::Refused(refusal))) => Err(refusal.into()),
+                Some(Ok(CommandResult::Done { response, replayed })) => {
+                    self.load_ticket_key(shard).await;
+                    Ok(CommandOutput { response, replayed })
+                }
             }
         })
     }
@@ -131,7 +133,7 @@ impl<P: Ports> Context<P> {
         query: Query,
         deadline: Instant,
     ) -> Result<ShardResponse, Problem> {
-        match with_deadline(deadline, self.ports.sale().query(shard, query, deadline)).await {
+        match with_deadline(deadline, self.ports.inventory().query(shard, query, deadline)).await {
             None | Some(Err(SubmitError::OutcomeUnknown)) => Err(SubmitError::Unavailable.into()),
             Some(Err(error)) => Err(self.limiter.submit_error(shard, error)),
             Some(Ok(Err(refusal))) => Err(refusal.into()),
@@ -151,14 +153,15 @@ impl<P: Ports> Context<P> {
         deadline: Instant,
     ) -> Result<(), Problem> {
         self.authenticator.authorize_operator(headers, Role::Viewer)?;
-        let (sale, only_shard) = (self.ports.sale(), product.map(|product| self.shard_of(&product)));
-        let shards = only_shard.map_or(0..sale.shards(), |shard| shard.0..shard.0 + 1);
+        let (inventory, only_shard) =
+            (self.ports.inventory(), product.map(|product| self.shard_of(&product)));
+        let shards = only_shard.map_or(0..inventory.shard_count(), |shard| shard.0..shard.0 + 1);
         let barriers = shards.map(ShardId).map(|shard| async move {
             let response = self.query(shard, Query::EventSequence, deadline).await?;
             let ShardResponse::EventSequence(sequence) = response else {
                 return Err(Problem::unexpected(&response));
             };
-            let caught_up = with_deadline(deadline, sale.catch_up(shard, sequence)).await.flatten();
+            let caught_up = with_deadline(deadline, inventory.catch_up(shard, sequence)).await.flatten();
             caught_up.ok_or_else(|| SubmitError::Unavailable.into())
         });
         try_join_all(barriers).await.map(drop)
@@ -174,7 +177,7 @@ impl<P: Ports> Context<P> {
         if self.ticket_keys.has_key(shard) {
             return true;
         }
-        match with_deadline(Instant::now(), self.ports.sale().ticket_key(shard)).await.flatten() {
+        match with_deadline(Instant::now(), self.ports.inventory().ticket_key(shard)).await.flatten() {
             Some(key) => self.ticket_keys.set_key(shard, &key),
             None => return false,
         }

@@ -14,40 +14,40 @@ use crate::cors::Cors;
 use crate::identity::{Authenticator, BuyerAuth};
 use crate::limits::{AdaptiveBackoff, Limiter};
 use crate::metrics::Metrics;
-use crate::port::{Lists, Operations, Payments, Sale};
+use crate::port::{ClusterAdmin, Inventory, Lists, Payments};
 use crate::routes::{CONCURRENT_WEBHOOKS_MAX, RouteSet, fast_path, router};
 use crate::server::ConnectionConfig;
 use crate::streams::StreamHub;
 use crate::ticket::TicketKeys;
 
 /// The HTTP API of a node.
-pub struct Gateway<S, L, O, P> {
-    context: Context<Backend<S, L, O, P>>,
+pub struct Gateway<I, L, C, P> {
+    context: Context<Backend<I, L, C, P>>,
     operator_routes: OperatorRoutes,
     in_flight_max: usize,
     cors: Cors,
     connection_config: ConnectionConfig,
 }
 
-impl<S: Sale, L: Lists, O: Operations, P: Payments> Gateway<S, L, O, P> {
+impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Gateway<I, L, C, P> {
     /// Creates a gateway and registers its metrics. `/metrics` reads the registry on each request, so other
     /// components can register theirs before or after this call.
     pub fn new(
         config: Config,
-        backend: Backend<S, L, O, P>,
+        backend: Backend<I, L, C, P>,
         registry: Arc<Mutex<Registry>>,
-    ) -> Gateway<S, L, O, P> {
+    ) -> Gateway<I, L, C, P> {
         let metrics = Metrics::register(&mut registry.lock().unwrap_or_else(PoisonError::into_inner));
         let limiter = Arc::new(Limiter::new(
             config.limits,
             config.challenges.suspicious_rate,
             config.tokens.clone(),
-            backend.sale.shards(),
+            backend.inventory.shard_count(),
             &metrics,
         ));
         let context = Context::new(Shared {
             cluster_name: config.cluster_name,
-            ticket_keys: TicketKeys::new(backend.sale.shards()),
+            ticket_keys: TicketKeys::new(backend.inventory.shard_count()),
             streams: StreamHub::new(config.streams_max, metrics.streams.clone()),
             ports: backend,
             limiter,
@@ -55,8 +55,8 @@ impl<S: Sale, L: Lists, O: Operations, P: Payments> Gateway<S, L, O, P> {
             authenticator: Authenticator::new(config.buyer_auth, config.tokens),
             metrics,
             registry,
-            drain: DrainFlag::default(),
-            request_deadline: config.request_deadline,
+            drain_flag: DrainFlag::default(),
+            request_timeout: config.request_timeout,
             body_bytes_max: config.body_bytes_max,
             webhook_permits: Semaphore::new(CONCURRENT_WEBHOOKS_MAX),
         });
@@ -79,8 +79,8 @@ impl<S: Sale, L: Lists, O: Operations, P: Payments> Gateway<S, L, O, P> {
 
     /// Returns the flag that makes `/readyz` fail. [`serve`](crate::serve) sets it on the shutdown signal; a
     /// node with earlier shutdown steps sets it itself.
-    pub fn drain(&self) -> DrainFlag {
-        self.context.drain.clone()
+    pub fn drain_flag(&self) -> DrainFlag {
+        self.context.drain_flag.clone()
     }
 
     /// Returns the buyer authentication mode, including the JWT verifier if one is configured.
@@ -88,17 +88,17 @@ impl<S: Sale, L: Lists, O: Operations, P: Payments> Gateway<S, L, O, P> {
         self.context.authenticator.buyer_auth()
     }
 
-    fn app_for(&self, routes: RouteSet, listener: &'static str, cors: Cors) -> App {
-        let is_public = routes != RouteSet::Admin;
+    fn app_for(&self, route_set: RouteSet, listener: &'static str, cors: Cors) -> App {
+        let is_public = route_set != RouteSet::Admin;
         App::new(AppState {
-            router: router(&self.context, routes),
+            router: router(&self.context, route_set),
             fast_path: is_public.then(|| fast_path(self.context.clone())),
             limiter: is_public.then(|| Arc::clone(&self.context.limiter)),
             metrics: self.context.metrics.clone(),
             in_flight: self.context.metrics.in_flight(listener),
             in_flight_max: i64::try_from(self.in_flight_max).unwrap_or(i64::MAX),
             backoff: AdaptiveBackoff::strict(),
-            drain: self.context.drain.clone(),
+            drain_flag: self.context.drain_flag.clone(),
             cors,
             connection_config: self.connection_config.clone(),
             stream_publisher: Arc::new(self.context.clone()),

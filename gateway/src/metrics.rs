@@ -21,7 +21,7 @@ type LatencyFamily = Family<RequestLabels, Histogram, fn() -> Histogram>;
 /// The gateway's metrics. All label values come from fixed sets, which bounds cardinality.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
-    attempts: OutcomeCounters,
+    reservations: OutcomeCounters,
     webhooks: Family<OutcomeLabels, Counter>,
     challenges: Family<OutcomeLabels, Counter>,
     latency: LatencyFamily,
@@ -77,7 +77,7 @@ impl Metrics {
         let streams = StreamMetrics::register(registry);
         let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
         registry.register("build", "Version of this binary", build);
-        let attempts = add(registry, "attempts", "Reservation and purchase attempts, by outcome");
+        let reservations = add(registry, "attempts", "Reservation and purchase attempts, by outcome");
         let webhooks =
             add(registry, "webhooks", "Webhook events received from the payment provider, by outcome");
         let challenges = add(registry, "challenges", "Challenges issued and verified, by outcome");
@@ -86,7 +86,7 @@ impl Metrics {
         let help = "Time from receiving a request's headers to its response";
         http.register_with_unit("request_duration", help, Unit::Seconds, latency.clone());
         let metrics = Metrics {
-            attempts: OutcomeCounters::new(&attempts),
+            reservations: OutcomeCounters::new(&reservations),
             webhooks,
             challenges,
             latency,
@@ -129,13 +129,13 @@ impl Metrics {
 
     /// Counts a successful reservation request or its replay.
     pub(crate) fn record_granted(&self, replayed: bool) {
-        let counter = if replayed { &self.attempts.replayed } else { &self.attempts.granted };
+        let counter = if replayed { &self.reservations.replayed } else { &self.reservations.granted };
         counter.inc();
     }
 
     /// Counts a refused or failed reservation request.
     pub(crate) fn record_refused(&self, code: Code) {
-        self.attempts.refused(code).inc();
+        self.reservations.refused(code).inc();
     }
 
     pub(crate) fn record_handshake_failure(&self, reason: &'static str) {

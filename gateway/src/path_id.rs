@@ -17,9 +17,9 @@ pub(crate) trait PathParam: FromStr {
     const EXPECTED: &'static str;
 }
 
-pub(crate) type NodeNumber = NonZeroU32;
+pub(crate) type NodeId = NonZeroU32;
 
-impl PathParam for NodeNumber {
+impl PathParam for NodeId {
     const NAME: &'static str = "node id";
     const EXPECTED: &'static str = "an integer from 1 to 4294967295";
 }
@@ -31,7 +31,7 @@ impl PathParam for ShardNumber {
     const EXPECTED: &'static str = "an integer from 0 to 65535";
 }
 
-const UUID: &str = "a UUID, like 0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f";
+const EXPECTED_UUID: &str = "a UUID, like 0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f";
 
 impl PathParam for ProductId {
     const NAME: &'static str = "product id";
@@ -45,17 +45,17 @@ impl PathParam for GroupId {
 
 impl PathParam for ReservationId {
     const NAME: &'static str = "reservation id";
-    const EXPECTED: &'static str = UUID;
+    const EXPECTED: &'static str = EXPECTED_UUID;
 }
 
 impl PathParam for OrderId {
     const NAME: &'static str = "order id";
-    const EXPECTED: &'static str = UUID;
+    const EXPECTED: &'static str = EXPECTED_UUID;
 }
 
 impl PathParam for RefundId {
     const NAME: &'static str = "refund id";
-    const EXPECTED: &'static str = UUID;
+    const EXPECTED: &'static str = EXPECTED_UUID;
 }
 
 /// Extracts a route's only path parameter.

@@ -192,7 +192,7 @@ pub(crate) fn ticket() -> Object {
 }
 
 /// The encoded solution of an anti-bot challenge.
-pub(crate) fn solution() -> Object {
+pub(crate) fn challenge_solution() -> Object {
     string().build()
 }
 
@@ -206,7 +206,7 @@ pub(crate) fn star() -> Object {
     string().enum_values(Some(["*"])).build()
 }
 
-pub(crate) fn signature() -> Object {
+pub(crate) fn stripe_signature() -> Object {
     string().examples(["t=1764262800,v1=5257a869..."]).build()
 }
 

@@ -71,9 +71,9 @@ impl TicketKeys {
 
     /// Returns an id for this cluster's event history, or `None` until the key of shard 0 is known. The id
     /// differs for a re-created cluster (new key) and for one restored from a backup (new name).
-    pub(crate) fn history_id(&self, cluster: &str) -> Option<HistoryId> {
+    pub(crate) fn history_id(&self, cluster_name: &str) -> Option<HistoryId> {
         let key = self.key(ShardId(0))?.clone();
-        let mac = key.chain_update("history ").chain_update(cluster).finalize().into_bytes();
+        let mac = key.chain_update("history ").chain_update(cluster_name).finalize().into_bytes();
         mac.first_chunk().copied()
     }
 

@@ -65,8 +65,8 @@ impl Config {
             .expect("the configuration lists at least one node")
     }
 
-    pub(crate) fn raft(&self) -> openraft::Config {
-        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    pub(crate) fn raft_config(&self) -> openraft::Config {
+        let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         openraft::Config {
             cluster_name: self.cluster.clone(),
             heartbeat_interval: millis(self.timing.heartbeat),

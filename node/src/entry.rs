@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     /// Returns maximum-size commands with long text fields or metadata.
-    fn longest_with_texts() -> [Command; 8] {
+    fn longest_text_commands() -> [Command; 8] {
         let text = |length| "x".repeat(length);
         let refund_id = RefundId([255; 16]);
         let [_, Command::Reserve(reserve), ..] = longest_commands() else {
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn weight_bounds_encoded_size() {
-        for command in longest_commands().into_iter().chain(longest_with_texts()) {
+        for command in longest_commands().into_iter().chain(longest_text_commands()) {
             let key = Some(Fingerprint { scope: [255; 16], request: [255; 16] });
             let proposal = Proposal { command, key, not_after: LogTime(u64::MAX) };
             let batch = Batch { now: LogTime(u64::MAX), rules: u16::MAX, proposals: vec![proposal] };

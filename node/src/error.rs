@@ -27,7 +27,7 @@ pub enum Error {
     State(#[source] io::Error),
     /// The log has purged entries that no snapshot covers.
     #[error(
-        "the log of shard {shard} starts after entry {purged}, but no snapshot in {path} covers that entry: \
+        "the log of shard {shard} starts after entry {purged_index}, but no snapshot in {path} covers that entry: \
          a snapshot file is missing; {remedy}",
         path = .path.display(),
         remedy = remedy::MISSING
@@ -35,22 +35,22 @@ pub enum Error {
     MissingSnapshot {
         shard: ShardId,
         /// Index of the last purged entry.
-        purged: u64,
+        purged_index: u64,
         path: PathBuf,
     },
     /// The configuration has a different number of nodes than the stored membership.
     #[error(
-        "{path} belongs to a {size}-node cluster (ids {stored:?}), but the configuration lists {configured}; start it with \
+        "{path} belongs to a {size}-node cluster (ids {stored_voters:?}), but the configuration lists {configured}; start it with \
          the previous [[node]] sections; {remedy}",
         path = .path.display(),
-        size = .stored.len(),
+        size = .stored_voters.len(),
         remedy = remedy::RESIZE
     )]
     ClusterSizeMismatch {
         /// The data directory.
         path: PathBuf,
         /// The voters in the stored membership.
-        stored: Vec<NodeId>,
+        stored_voters: Vec<NodeId>,
         /// The number of configured nodes.
         configured: usize,
     },

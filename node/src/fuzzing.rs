@@ -82,7 +82,7 @@ mod tests {
     }
 
     /// Decodes mutated samples, checking the memory bound and that some but not all of them are rejected.
-    fn run(samples: &[Vec<u8>], decodes: impl Fn(&[u8]) -> bool) {
+    fn fuzz_decoder(samples: &[Vec<u8>], decodes: impl Fn(&[u8]) -> bool) {
         samples.iter().for_each(|sample| assert!(decodes(sample), "unmodified sample must decode"));
         let mut rejected = 0;
         for seed in 0..CASES {
@@ -105,7 +105,7 @@ mod tests {
         let samples: Vec<Vec<u8>> =
             samples::frames().into_iter().filter(|frame| decode_peer_stream(frame) > 0).collect();
         assert!(samples.len() > 20, "{} samples", samples.len());
-        run(&samples, |bytes| decode_peer_stream(bytes) > 0);
+        fuzz_decoder(&samples, |bytes| decode_peer_stream(bytes) > 0);
     }
 
     #[test]
@@ -114,6 +114,6 @@ mod tests {
         let init = Proposal::new(Command::InitShard(InitShard { secret: [5; 16] }));
         let entries = [batch(Vec::new()), batch(vec![init.clone()]), batch(vec![init; 20])];
         let entries: Vec<Vec<u8>> = entries.iter().map(|batch| entry::encode(7, batch).to_vec()).collect();
-        run(&entries, decodes_as_log);
+        fuzz_decoder(&entries, decodes_as_log);
     }
 }

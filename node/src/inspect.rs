@@ -51,10 +51,10 @@ impl Node {
 
     /// Returns this node's term and leadership in each shard.
     pub fn group_statuses(&self) -> impl Iterator<Item = (ShardId, GroupStatus)> {
-        let acked_within = self.config.timing.election_max * 2;
+        let ack_age_max = self.config.timing.election_max * 2;
         self.replicas
             .iter()
-            .map(move |replica| (replica.shard, leadership::group_status(&replica.raft, acked_within)))
+            .map(move |replica| (replica.shard, leadership::group_status(&replica.raft, ack_age_max)))
     }
 
     /// Records the time from a command's arrival at this node until its submission to `shard`.

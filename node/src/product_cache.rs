@@ -132,12 +132,12 @@ impl ProductCache {
         let mut products = self.products.write().unwrap_or_else(PoisonError::into_inner);
         let mut sales_stats = self.sales_stats.write().unwrap_or_else(PoisonError::into_inner);
         products.retain(|id, (owner, view)| {
-            let keep = *owner != shard;
-            if !keep {
+            let should_keep = *owner != shard;
+            if !should_keep {
                 sales_stats.remove(id);
                 self.reindex_sku(id, view.details.sku.as_ref(), None);
             }
-            keep
+            should_keep
         });
         for (id, (_, view)) in &entries {
             self.reindex_sku(id, None, view.details.sku.as_ref());

@@ -69,7 +69,7 @@ impl Replica {
             purged.filter(|purged| snapshot_end.is_none_or(|snapshot_end| snapshot_end < *purged))
         {
             let path = deps.snapshots.dir().to_owned();
-            return Err(Error::MissingSnapshot { shard, purged: purged.index, path });
+            return Err(Error::MissingSnapshot { shard, purged_index: purged.index, path });
         }
         let core = load_core(shard, snapshot, deps.config.max_rules)
             .await?

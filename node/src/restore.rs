@@ -144,10 +144,13 @@ fn copy_snapshot(
 
 /// Returns the metadata of a new cluster's initial snapshot, which has term 0 and no leader.
 fn initial_meta(index: u64, members: &BTreeMap<NodeId, String>) -> SnapshotMeta {
-    let last = LogId::new(LeaderId { term: 0, node_id: 0 }, index);
+    let last_log_id = LogId::new(LeaderId { term: 0, node_id: 0 }, index);
     let nodes: BTreeMap<NodeId, BasicNode> =
         members.iter().map(|(&node, address)| (node, BasicNode::new(address))).collect();
     let voters = vec![members.keys().copied().collect()];
     let membership = openraft::Membership::new(voters, nodes).expect("every voter has a node");
-    SnapshotMeta { last_log_id: Some(last), last_membership: StoredMembership::new(Some(last), membership) }
+    SnapshotMeta {
+        last_log_id: Some(last_log_id),
+        last_membership: StoredMembership::new(Some(last_log_id), membership),
+    }
 }

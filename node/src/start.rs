@@ -40,7 +40,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a report without an audit. Well below a client's timeout, so that the client sees a hung peer
 /// as unreachable instead of timing out.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running node.
 pub struct Node {
@@ -136,7 +136,7 @@ impl Node {
         let peers = Peers::new(peer_options.clone(), peer_addresses(&config, &registry));
         let deps = ReplicaDeps {
             config: &config,
-            raft_config: Arc::new(config.raft().validate()?),
+            raft_config: Arc::new(config.raft_config().validate()?),
             log: &log,
             snapshots: &snapshots,
             peers: &peers,
@@ -155,8 +155,10 @@ impl Node {
             return Err(error);
         }
         let replicas: Arc<[Replica]> = replicas.into();
-        let disk_monitor =
-            DiskSpaceMonitor { log_shortage: log.allocation_error(), published: watch::Sender::new(None) };
+        let disk_monitor = DiskSpaceMonitor {
+            log_shortage: log.watch_allocation_error(),
+            published: watch::Sender::new(None),
+        };
         let disk_shortage = disk_monitor.published.subscribe();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let draining = stop.child_token();
@@ -346,7 +348,7 @@ impl Node {
         product: Option<engine::ProductId>,
     ) -> Vec<ReplicaReport> {
         let request = ReportRequest { include_audit, product };
-        let deadline = Instant::now() + if include_audit { AUDIT_TIMEOUT } else { STATUS_TIMEOUT };
+        let deadline = Instant::now() + if include_audit { AUDIT_TIMEOUT } else { REPORT_TIMEOUT };
         let Some(replica) = self.replicas.get(usize::from(shard.0)) else { return Vec::new() };
         let own_id = self.config.node;
         let peer_ids: Vec<NodeId> = replica.membership.get().nodes().filter(|&node| node != own_id).collect();

@@ -11,8 +11,8 @@ pub(crate) struct WindowedMin([AtomicU64; 2]);
 
 impl WindowedMin {
     /// Records a sample taken at `now_us`, which may come from any monotonic clock.
-    pub(crate) fn record(&self, now: u64, value: u64) {
-        let window = now / WINDOW_US;
+    pub(crate) fn record(&self, now_us: u64, value: u64) {
+        let window = now_us / WINDOW_US;
         let sample = pack(window, value);
         // A value from an earlier window is always overwritten.
         let keep_min = |stored: u64| (unpack(stored, window).is_none() || sample < stored).then_some(sample);
@@ -21,8 +21,8 @@ impl WindowedMin {
     }
 
     /// Returns the minimum, or `None` if neither window has a sample.
-    pub(crate) fn min(&self, now: u64) -> Option<u64> {
-        let window = now / WINDOW_US;
+    pub(crate) fn min(&self, now_us: u64) -> Option<u64> {
+        let window = now_us / WINDOW_US;
         let load = |window| unpack(self.slot(window).load(Ordering::Relaxed), window);
         [Some(window), window.checked_sub(1)].into_iter().flatten().filter_map(load).min()
     }
@@ -50,8 +50,8 @@ mod tests {
     fn minimum_expires_after_two_windows() {
         let windowed = WindowedMin::default();
         assert_eq!(windowed.min(0), None);
-        for (now, value) in [(10, 70), (20, 30), (30, 50)] {
-            windowed.record(now, value);
+        for (now_us, value) in [(10, 70), (20, 30), (30, 50)] {
+            windowed.record(now_us, value);
         }
         assert_eq!(windowed.min(40), Some(30));
         windowed.record(WINDOW_US, 90);

@@ -44,8 +44,8 @@ const MINIMUMS: &[(&str, u64)] = &[
 ];
 
 /// Maximum charge: eight digits, or twelve for IDR.
-const MAXIMUM: u64 = 99_999_999;
-const MAXIMUM_IDR: u64 = 999_999_999_999;
+const AMOUNT_MAX: u64 = 99_999_999;
+const IDR_AMOUNT_MAX: u64 = 999_999_999_999;
 
 /// Currencies whose amounts must be round: three-decimal currencies to 10, and zero-decimal currencies that
 /// the provider still counts in hundredths to 100.
@@ -74,7 +74,7 @@ impl AmountLimits {
             _ => 1,
         };
         let min = MINIMUMS.iter().find(|(listed, _)| *listed == code).map_or(step, |(_, min)| *min);
-        Some(AmountLimits { min, max: if code == "idr" { MAXIMUM_IDR } else { MAXIMUM }, step })
+        Some(AmountLimits { min, max: if code == "idr" { IDR_AMOUNT_MAX } else { AMOUNT_MAX }, step })
     }
 }
 

@@ -54,7 +54,7 @@ pub struct MetricsSnapshot {
 impl MetricsSnapshot {
     /// Returns the number of calls with the given `result`, summed over all endpoints.
     pub fn calls_with_result(&self, result: &str) -> u64 {
-        self.calls.iter().filter(|((_, name), _)| *name == result).map(|(_, count)| count).sum()
+        self.calls.iter().filter(|((_, label), _)| *label == result).map(|(_, count)| count).sum()
     }
 }
 
@@ -104,9 +104,9 @@ mod tests {
     #[test]
     fn calls_are_counted_by_endpoint_and_result() {
         let metrics = Metrics::default();
-        let busy = CallOutcome::retry(RetryReason::KeyInUse);
-        metrics.record_call(Endpoint::ConfirmIntent, &busy, Duration::from_millis(10));
-        metrics.record_call(Endpoint::ConfirmIntent, &busy, Duration::from_millis(11));
+        let key_in_use = CallOutcome::retry(RetryReason::KeyInUse);
+        metrics.record_call(Endpoint::ConfirmIntent, &key_in_use, Duration::from_millis(10));
+        metrics.record_call(Endpoint::ConfirmIntent, &key_in_use, Duration::from_millis(11));
         metrics.record_call(
             Endpoint::CancelIntent,
             &CallOutcome::KeyExhausted { status: 500 },

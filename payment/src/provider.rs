@@ -86,7 +86,7 @@ impl Provider {
 
     pub fn metrics(&self) -> MetricsSnapshot {
         let waiting = self.accounts.iter().map(|account| account.name.clone());
-        let waiting = waiting.map(|name| (name.clone(), self.limiter.waiting(&name))).collect();
+        let waiting = waiting.map(|name| (name.clone(), self.limiter.waiter_count(&name))).collect();
         MetricsSnapshot { waiting, ..self.metrics.snapshot() }
     }
 

@@ -12,13 +12,13 @@ use crate::peer::{Counters, Options, Refusal, wire};
 
 /// Splits `bytes` into peer frames, tries every decoder on each body and returns the number of successes.
 /// `count_rpc_decodings` does the same for one body with the application's RPC decoders.
-pub fn decode_stream(bytes: &[u8], count_calls: impl Fn(&[u8]) -> usize) -> usize {
+pub fn decode_stream(bytes: &[u8], count_rpc_decodings: impl Fn(&[u8]) -> usize) -> usize {
     let bytes_max = Options::new("fuzzed", 1).frame_bytes_max;
     let mut reader = FrameReader::new(bytes, bytes_max, Arc::new(Counters::default()));
     let mut decodings = 0;
     // Reading from a slice is always ready.
     while let Some(Ok(Some(frame))) = reader.next().now_or_never() {
-        decodings += count_decodings(&frame.body) + count_calls(&frame.body);
+        decodings += count_decodings(&frame.body) + count_rpc_decodings(&frame.body);
     }
     decodings
 }

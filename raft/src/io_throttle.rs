@@ -71,8 +71,8 @@ impl IoThrottle {
         self.bypass.0.load(Relaxed) == 0
     }
 
-    fn pause_after(&self, work: Duration) -> Option<Duration> {
-        (self.is_active() && work >= WORK_MIN).then(|| (work * PAUSE_FACTOR).min(PAUSE_MAX))
+    fn pause_after(&self, work_time: Duration) -> Option<Duration> {
+        (self.is_active() && work_time >= WORK_MIN).then(|| (work_time * PAUSE_FACTOR).min(PAUSE_MAX))
     }
 }
 

@@ -44,7 +44,7 @@ impl From<LogId> for types::LogId {
 pub(crate) struct Vote {
     pub(crate) term: u64,
     pub(crate) node: NodeId,
-    pub(crate) committed: bool,
+    pub(crate) is_committed: bool,
 }
 
 impl Vote {
@@ -56,14 +56,14 @@ impl Vote {
 
 impl From<types::Vote> for Vote {
     fn from(vote: types::Vote) -> Vote {
-        Vote { term: vote.leader_id.term, node: vote.leader_id.node_id, committed: vote.committed }
+        Vote { term: vote.leader_id.term, node: vote.leader_id.node_id, is_committed: vote.committed }
     }
 }
 
 impl From<Vote> for types::Vote {
     fn from(vote: Vote) -> types::Vote {
         let leader_id = LeaderId { term: vote.term, node_id: vote.node };
-        types::Vote { leader_id, committed: vote.committed }
+        types::Vote { leader_id, committed: vote.is_committed }
     }
 }
 

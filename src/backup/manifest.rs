@@ -65,8 +65,8 @@ impl Manifest {
     ) -> Result<Manifest, Error> {
         let shards = (0..shard_count).map(|number| {
             let file = shard_file_name(number);
-            let checked = restore::verify_snapshot(&dir.join(&file), ShardId(number))?;
-            Ok(Shard { file, bytes: checked.bytes, crc32c: checked.crc32c, log_index: checked.log_index })
+            let verified = restore::verify_snapshot(&dir.join(&file), ShardId(number))?;
+            Ok(Shard { file, bytes: verified.bytes, crc32c: verified.crc32c, log_index: verified.log_index })
         });
         let taken_at = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
         let version = env!("CARGO_PKG_VERSION").to_owned();
@@ -125,10 +125,10 @@ impl Manifest {
         let mut files = Vec::new();
         for (number, shard) in (0..).zip(&manifest.shards) {
             let file = dir.join(shard_file_name(number));
-            let checked = restore::verify_snapshot(&file, ShardId(number))?;
-            let actual = (checked.bytes, checked.crc32c, checked.log_index);
+            let verified = restore::verify_snapshot(&file, ShardId(number))?;
+            let actual = (verified.bytes, verified.crc32c, verified.log_index);
             if actual != (shard.bytes, shard.crc32c, shard.log_index) {
-                let reason = format!("its size, checksum or log index ({}) differs", checked.log_index);
+                let reason = format!("its size, checksum or log index ({}) differs", verified.log_index);
                 return Err(Error::Mismatch { path: file, reason });
             }
             files.push(file);

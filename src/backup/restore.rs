@@ -57,15 +57,15 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     for node in &nodes {
         let owner =
             Owner { cluster: config.cluster.name.clone(), node: node.id, shards: config.cluster.shards };
-        node::restore::restore(&node.data, &owner, &members, &files)?;
+        node::restore::restore(&node.data_dir, &owner, &members, &files)?;
         if !args.json {
-            output::line(format!("node {}: {}", node.id, node.data.display()));
+            output::line(format!("node {}: {}", node.id, node.data_dir.display()));
         }
     }
     if args.json {
         let restored: Vec<_> = nodes
             .iter()
-            .map(|node| json!({ "node": node.id, "data": node.data.display().to_string() }))
+            .map(|node| json!({ "node": node.id, "data": node.data_dir.display().to_string() }))
             .collect();
         output::json(&json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": restored }));
     } else {

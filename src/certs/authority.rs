@@ -86,7 +86,7 @@ impl CertificateAuthority {
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key_pair = KeyPair::generate().map_err(ca_error)?;
         let signing_certificate = params.self_signed(&key_pair).map_err(ca_error)?.der().clone();
-        let key = key_pair.serialize_pem();
+        let key_pem = key_pair.serialize_pem();
         let authority = CertificateAuthority {
             paths: paths.clone(),
             issuer: Issuer::new(params, key_pair),
@@ -94,15 +94,15 @@ impl CertificateAuthority {
             signing_certificate,
         };
         // Write the bundle first: after a crash in between, the old key still matches a certificate in it.
-        authority.write_certificates()?;
-        write_atomically(&paths.key, &key, KEY_MODE)?;
+        authority.write_bundle()?;
+        write_atomically(&paths.key, &key_pem, KEY_MODE)?;
         Ok(authority)
     }
 
     /// Removes all certificates except the signing CA's from the bundle. Blocks.
     pub(super) fn remove_old_cas(&mut self) -> Result<(), Error> {
         self.trusted = vec![self.signing_certificate.clone()];
-        self.write_certificates()
+        self.write_bundle()
     }
 
     /// Generates a key and signs a certificate valid for `lifetime`. Returns the certificate and the key in
@@ -119,16 +119,16 @@ impl CertificateAuthority {
         Ok((certificate.pem(), key_pair.serialize_pem()))
     }
 
-    fn write_certificates(&self) -> Result<(), Error> {
+    fn write_bundle(&self) -> Result<(), Error> {
         write_atomically(&self.paths.certificates, &pem::encode(&self.trusted), CERTIFICATE_MODE)
     }
 }
 
 /// Returns a distinguished name with only a common name.
 pub(super) fn common_name(name: &str) -> DistinguishedName {
-    let mut names = DistinguishedName::new();
-    names.push(DnType::CommonName, name);
-    names
+    let mut distinguished_name = DistinguishedName::new();
+    distinguished_name.push(DnType::CommonName, name);
+    distinguished_name
 }
 
 fn validity_period(lifetime: Duration) -> (OffsetDateTime, OffsetDateTime) {

@@ -34,7 +34,7 @@ pub(crate) enum Error {
         "cannot create the certificate of node {node}: {source}; --name and `advertise` must be host names \
          or IP addresses"
     )]
-    Node { node: u64, source: rcgen::Error },
+    NodeCertificate { node: u64, source: rcgen::Error },
 }
 
 impl Error {
@@ -50,7 +50,7 @@ impl Error {
             | Error::IncompleteCa { .. }
             | Error::NotRenewed { .. }
             | Error::MissingName { .. }
-            | Error::Node { .. } => true,
+            | Error::NodeCertificate { .. } => true,
             Error::Pem(_) | Error::Io { .. } | Error::KeyMismatch { .. } | Error::Ca { .. } => false,
         }
     }

@@ -94,8 +94,8 @@ fn check_renewed(
     bundle: &Path,
 ) -> Result<(), Error> {
     let ca = CertificateInfo::parse(&authority.signing_certificate, bundle)?;
-    let certificates = request.nodes.iter().map(|node| request.tls.paths(node.id).peer.certificate);
-    for path in certificates.filter(|path| path.exists()) {
+    let certificate_paths = request.nodes.iter().map(|node| request.tls.paths(node.id).peer.certificate);
+    for path in certificate_paths.filter(|path| path.exists()) {
         if read_certificate(&path)?.has_other_issuer(&ca) {
             return Err(Error::NotRenewed { path });
         }
@@ -112,9 +112,9 @@ fn issue_for_node(
     let pair = paths.peer;
     let is_new = request.mode == IssueMode::Renew || !(pair.certificate.exists() && pair.key.exists());
     if is_new {
-        let failed = |source| Error::Node { node: node.id, source };
-        let params = certificate_params(request, node).map_err(failed)?;
-        let (certificate, key) = authority.sign(params, request.lifetime).map_err(failed)?;
+        let node_error = |source| Error::NodeCertificate { node: node.id, source };
+        let params = certificate_params(request, node).map_err(node_error)?;
+        let (certificate, key) = authority.sign(params, request.lifetime).map_err(node_error)?;
         write_atomically(&pair.key, &key, KEY_MODE)?;
         write_atomically(&pair.certificate, &certificate, CERTIFICATE_MODE)?;
     }

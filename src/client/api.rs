@@ -40,7 +40,7 @@ pub(crate) struct Api {
     nodes: Vec<Uri>,
     /// Index of the node that responded last. Calls start there, so that a hung node delays only the first
     /// call of a series.
-    preferred: AtomicUsize,
+    preferred_node: AtomicUsize,
     auth_header: Option<HeaderValue>,
     tls: Arc<ClientConfig>,
     http: reqwest::Client,
@@ -122,7 +122,7 @@ impl Api {
         let tls = connect::tls_config(&nodes, ca)?;
         let http =
             outbound::base_builder(tls.clone()).build().expect("the TLS configuration is a rustls one");
-        Ok(Api { nodes, preferred: AtomicUsize::new(0), auth_header, tls: Arc::new(tls), http })
+        Ok(Api { nodes, preferred_node: AtomicUsize::new(0), auth_header, tls: Arc::new(tls), http })
     }
 
     /// Resolves the nodes' addresses, for callers that open their own connections.
@@ -143,11 +143,11 @@ impl Api {
         loop {
             let mut reasons = Vec::new();
             let mut is_retryable = false;
-            let first = self.preferred.load(Ordering::Relaxed);
+            let first = self.preferred_node.load(Ordering::Relaxed);
             for (index, node) in self.nodes.iter().enumerate().cycle().skip(first).take(self.nodes.len()) {
                 match self.call_node(node, &call).await? {
                     Ok(reply) => {
-                        self.preferred.store(index, Ordering::Relaxed);
+                        self.preferred_node.store(index, Ordering::Relaxed);
                         return reply.error_for_status(&call.resource());
                     }
                     Err(failure) => {
@@ -182,7 +182,7 @@ impl Api {
     }
 
     async fn download_from(&self, node: &Uri, call: &Call, path: &Path) -> Result<Result<(), String>, Error> {
-        let request = self.http.execute(self.request(node, call)?);
+        let request = self.http.execute(self.build_request(node, call)?);
         let response = match timeout(DOWNLOAD_START_TIMEOUT, request).await {
             Ok(Ok(response)) => response,
             Ok(Err(error)) => return Ok(Err(root_cause(&error))),
@@ -199,14 +199,14 @@ impl Api {
             }
             return reply.error_for_status(&call.resource()).map(|_| Ok(()));
         }
-        match timeout(DOWNLOAD_TIMEOUT, save(response, path)).await {
+        match timeout(DOWNLOAD_TIMEOUT, save_body(response, path)).await {
             Ok(saved) => saved,
             Err(_) => Ok(Err(format!("took longer than {} s", DOWNLOAD_TIMEOUT.as_secs()))),
         }
     }
 
     async fn call_node(&self, node: &Uri, call: &Call) -> Result<Result<Reply, NodeFailure>, Error> {
-        let request = self.request(node, call)?;
+        let request = self.build_request(node, call)?;
         let reply = match timeout(REQUEST_TIMEOUT, self.send(node, request)).await {
             Ok(Ok(reply)) => reply,
             Ok(Err(failure)) => return Ok(Err(failure)),
@@ -229,7 +229,7 @@ impl Api {
         Reply::receive(node, response).await.map_err(|reason| NodeFailure { reason, is_retryable: true })
     }
 
-    fn request(&self, node: &Uri, call: &Call) -> Result<Request, Error> {
+    fn build_request(&self, node: &Uri, call: &Call) -> Result<Request, Error> {
         let mut url = format!("{}{}", base_url(node), call.path);
         if !call.query.is_empty() {
             url.push('?');
@@ -259,7 +259,7 @@ impl Api {
 
 /// Streams a response body to a file. The outer error is a local I/O failure; the inner one is a failed
 /// transfer.
-async fn save(mut response: Response, path: &Path) -> Result<Result<(), String>, Error> {
+async fn save_body(mut response: Response, path: &Path) -> Result<Result<(), String>, Error> {
     let mut file = backup::private::create_file(path).map_err(backup::Error::io("create", path))?;
     loop {
         match timeout(DOWNLOAD_IDLE_TIMEOUT, response.chunk()).await {
@@ -312,7 +312,7 @@ mod tests {
     #[test]
     fn dot_segments_are_refused() {
         let api = Api::new(&["http://127.0.0.1:1".to_owned()], None, None).expect("a valid URL");
-        let request = |path: &str| api.request(&api.nodes[0], &Call::get(path));
+        let request = |path: &str| api.build_request(&api.nodes[0], &Call::get(path));
         assert!(matches!(request("/v1/products/../orders"), Err(Error::Usage(_))));
         assert!(request("/v1/products/a..b/orders").is_ok());
     }

@@ -36,20 +36,20 @@ fn format_report(report: &AuditReport) -> String {
         table.row([product_id, node, total, available, held, sold, orders]);
     }
     let payments = format_payments(report).map(|section| section + "\n").unwrap_or_default();
-    format!("{}\n{payments}{}", table.render(), summary(report))
+    format!("{}\n{payments}{}", table.render(), format_summary(report))
 }
 
-fn summary(report: &AuditReport) -> String {
+fn format_summary(report: &AuditReport) -> String {
     let mut lines = report.violations.clone();
-    let (reached, missing) = (format_nodes(&report.reached), format_nodes(&report.not_reached));
+    let (reached, not_reached) = (format_nodes(&report.reached), format_nodes(&report.not_reached));
     match (report.ok, report.not_reached.is_empty()) {
         (true, true) => lines.push("audit passed".to_owned()),
         (true, false) => {
             let verb = if report.reached.len() == 1 { "is" } else { "are" };
-            lines.push(format!("{reached} {verb} consistent; {missing} could not be reached"));
+            lines.push(format!("{reached} {verb} consistent; {not_reached} could not be reached"));
         }
         (false, true) => {}
-        (false, false) => lines.push(format!("{missing} could not be reached")),
+        (false, false) => lines.push(format!("{not_reached} could not be reached")),
     }
     lines.extend(alarm_summary(&report.payments));
     lines.join("\n")
@@ -130,14 +130,14 @@ fn totals(totals: &CurrencyTotals) -> String {
 
 /// Formats the listed alarms and the number of unlisted ones.
 fn format_alarms(payments: &PaymentAudit) -> Option<String> {
-    let open = &payments.open_alarms;
+    let listed = &payments.open_alarms;
     let mut table = Table::new(["ALARM", "reservation", "product", "try", "payment"]);
-    for OpenAlarm { alarm, reservation_id, product_id, attempt, payment_id } in open {
+    for OpenAlarm { alarm, reservation_id, product_id, attempt, payment_id } in listed {
         table.row([alarm, reservation_id, product_id, attempt, &payment_id.as_deref().unwrap_or_default()]);
     }
     let table = table.render();
-    let unlisted = alarm_count(&payments.counts.alarms).saturating_sub(open.len() as u64);
-    match (open.is_empty(), unlisted) {
+    let unlisted = alarm_count(&payments.counts.alarms).saturating_sub(listed.len() as u64);
+    match (listed.is_empty(), unlisted) {
         (true, _) => None,
         (false, 0) => Some(format!("\n{table}")),
         (false, unlisted) => Some(format!("\n{table}\nand {unlisted} more")),
@@ -163,12 +163,12 @@ mod tests {
 
     #[test]
     fn summary_names_unreachable_nodes() {
-        assert_eq!(summary(&report(true, &[], &[1, 2, 3], &[])), "audit passed");
+        assert_eq!(format_summary(&report(true, &[], &[1, 2, 3], &[])), "audit passed");
         let two = report(true, &[], &[1, 3], &[2]);
-        assert_eq!(summary(&two), "nodes 1 and 3 are consistent; node 2 could not be reached");
+        assert_eq!(format_summary(&two), "nodes 1 and 3 are consistent; node 2 could not be reached");
         let one = report(false, &["shard 0: it does not"], &[1], &[2, 3]);
-        assert_eq!(summary(&one), "shard 0: it does not\nnodes 2 and 3 could not be reached");
-        assert_eq!(summary(&report(false, &["it does not"], &[1, 2, 3], &[])), "it does not");
+        assert_eq!(format_summary(&one), "shard 0: it does not\nnodes 2 and 3 could not be reached");
+        assert_eq!(format_summary(&report(false, &["it does not"], &[1, 2, 3], &[])), "it does not");
     }
 
     #[test]
@@ -176,9 +176,9 @@ mod tests {
         let mut passed = report(true, &[], &[1, 2, 3], &[]);
         passed.payments.counts.alarms.unsettled = 1;
         let one = "1 payment alarm is open: not a violation, but it needs attention";
-        assert_eq!(summary(&passed), format!("audit passed\n{one}"));
+        assert_eq!(format_summary(&passed), format!("audit passed\n{one}"));
         passed.payments.counts.alarms.capture_failed = 6;
-        assert!(summary(&passed).starts_with("audit passed\n7 payment alarms are open"));
+        assert!(format_summary(&passed).starts_with("audit passed\n7 payment alarms are open"));
     }
 
     fn payment_report(unsettled: u64) -> AuditReport {

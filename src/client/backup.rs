@@ -30,21 +30,21 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let api = target.api()?;
     let status: ClusterStatus = api.call(Call::get("/v1/cluster")).await?.json()?;
     prepare_dir(&out)?;
-    let shards = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
-    for shard in 0..shards {
+    let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
+    for shard in 0..shard_count {
         let call = Call::get(format!("/v1/cluster/shards/{shard}/snapshot"));
         api.download(&call, &out.join(manifest::shard_file_name(shard))).await?;
-        output::note(format!("downloaded shard {shard} of {shards}"));
+        output::note(format!("downloaded shard {shard} of {shard_count}"));
     }
     let nodes = status.nodes.iter().map(|node| manifest::Node { id: node.id, http: node.http.clone() });
-    let manifest = Manifest::from_dir(&out, status.name, nodes.collect(), shards)?;
+    let manifest = Manifest::from_dir(&out, status.name, nodes.collect(), shard_count)?;
     manifest.clone().write(&out)?;
     if target.json {
         output::json(&json!({ "out": out.display().to_string(), "manifest": manifest }));
     } else {
         let bytes: u64 = manifest.shards.iter().map(|shard| shard.bytes).sum();
         let (out, taken_at) = (out.display(), manifest.taken_at);
-        output::line(format!("{out} has {shards} shards, {bytes} bytes, taken at {taken_at}"));
+        output::line(format!("{out} has {shard_count} shards, {bytes} bytes, taken at {taken_at}"));
     }
     Ok(())
 }

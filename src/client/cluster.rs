@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::responses::{ClusterStatus, Member, Replica, Shard};
 use super::table::Table;
 use super::{Api, Call, Error, Target, replace};
-use crate::config::NO_FAILOVER;
+use crate::config::NO_FAILOVER_WARNING;
 use crate::output;
 
 /// How long `--check` waits for an election in a shard whose quorum is reachable.
@@ -55,22 +55,22 @@ async fn check(target: &Target) -> Result<(), Error> {
 /// Queries all nodes and prefers a status in which every shard has a leader. An isolated node sees no
 /// leaders, even while the others are serving requests.
 async fn best_status(target: &Target) -> Result<(String, ClusterStatus), Error> {
-    let nodes = target.nodes()?;
+    let nodes = target.node_apis()?;
     let mut views: FuturesUnordered<_> = nodes
         .iter()
         .map(|(url, api)| async move { (url, timeout(CHECK_TIMEOUT, node_status(api)).await) })
         .collect();
-    let (mut degraded, mut refusal, mut failures) = (None, None, Vec::new());
+    let (mut degraded, mut last_error, mut failures) = (None, None, Vec::new());
     while let Some((url, view)) = views.next().await {
         match view {
             Ok(Ok(view)) if leaderless(&view.1).next().is_none() => return Ok(view),
             Ok(Ok(view)) => degraded = Some(view),
             Ok(Err(Error::NoResponse { reasons })) => failures.push(reasons),
-            Ok(Err(error)) => refusal = Some(error),
+            Ok(Err(error)) => last_error = Some(error),
             Err(_) => failures.push(format!("{url}: no response within {} s", CHECK_TIMEOUT.as_secs())),
         }
     }
-    degraded.ok_or_else(|| refusal.unwrap_or(Error::NoResponse { reasons: failures.join("; ") }))
+    degraded.ok_or_else(|| last_error.unwrap_or(Error::NoResponse { reasons: failures.join("; ") }))
 }
 
 /// Returns one node's status, raw and parsed, after waiting for any election in progress.
@@ -79,7 +79,7 @@ async fn node_status(api: &Api) -> Result<(String, ClusterStatus), Error> {
     loop {
         let reply = api.call(Call::get("/v1/cluster")).await?;
         let (json, status) = (reply.text.clone(), reply.json()?);
-        if !leaderless(&status).any(has_quorum) || Instant::now() >= deadline {
+        if !leaderless(&status).any(has_reachable_quorum) || Instant::now() >= deadline {
             return Ok((json, status));
         }
         sleep(POLL_INTERVAL).await;
@@ -92,7 +92,7 @@ fn leaderless(status: &ClusterStatus) -> impl Iterator<Item = &Shard> {
     status.shards.iter().filter(|shard| shard.leader.is_none())
 }
 
-fn has_quorum(shard: &Shard) -> bool {
+fn has_reachable_quorum(shard: &Shard) -> bool {
     let voters = || shard.members.iter().filter(|member| member.role != "learner");
     let is_reached = |member: &&Member| shard.replicas.iter().any(|replica| replica.node == member.node);
     voters().filter(is_reached).count() * 2 > voters().count()
@@ -100,7 +100,7 @@ fn has_quorum(shard: &Shard) -> bool {
 
 fn format_status(cluster: ClusterStatus) -> String {
     let warning =
-        if cluster.nodes.len() == 1 { format!("\n\nwarning: {NO_FAILOVER}") } else { String::new() };
+        if cluster.nodes.len() == 1 { format!("\n\nwarning: {NO_FAILOVER_WARNING}") } else { String::new() };
     let mut nodes = Table::new(["node", "", "http", "peer"]);
     for node in &cluster.nodes {
         let reachable = if node.reachable { "reachable" } else { "not reachable" };
@@ -108,14 +108,20 @@ fn format_status(cluster: ClusterStatus) -> String {
     }
     let mut shards = Table::new(["shard", "members", "leader", "term", "applied by node"]);
     for shard in &cluster.shards {
-        shards.row([&shard.id, &members(shard), &leader(shard), &shard.term, &replicas(shard)]);
+        shards.row([
+            &shard.id,
+            &format_members(shard),
+            &format_leader(shard),
+            &shard.term,
+            &format_replicas(shard),
+        ]);
     }
     let heading = format!("cluster {}, as seen by node {}", cluster.name, cluster.answered_by);
     format!("{heading}\n\n{}\n\n{}{warning}", nodes.render(), shards.render())
 }
 
 /// Formats a shard's members, with the role of each one that is not a plain voter.
-fn members(shard: &Shard) -> String {
+fn format_members(shard: &Shard) -> String {
     let member = |Member { node, role }: &Member| match role.as_str() {
         "voter" => node.to_string(),
         role => format!("{node} ({role})"),
@@ -124,15 +130,15 @@ fn members(shard: &Shard) -> String {
 }
 
 /// Formats a shard's leader, or the reason why it has none.
-fn leader(shard: &Shard) -> String {
+fn format_leader(shard: &Shard) -> String {
     match shard.leader {
         Some(leader) => leader.to_string(),
-        None if !has_quorum(shard) => "no quorum".to_owned(),
+        None if !has_reachable_quorum(shard) => "no quorum".to_owned(),
         None => "none".to_owned(),
     }
 }
 
-fn replicas(shard: &Shard) -> String {
+fn format_replicas(shard: &Shard) -> String {
     let replica = |replica: &Replica| match replica.lag {
         0 => format!("{}: {}", replica.node, replica.applied_index),
         lag => format!("{}: {} ({lag} behind)", replica.node, replica.applied_index),
@@ -157,20 +163,20 @@ mod tests {
 
     #[test]
     fn leaderless_shard_shows_reason() {
-        assert_eq!(leader(&shard(Some(2), &[0, 0])), "2");
-        assert_eq!(leader(&shard(None, &[0, 0])), "none");
-        assert_eq!(leader(&shard(None, &[0])), "no quorum");
+        assert_eq!(format_leader(&shard(Some(2), &[0, 0])), "2");
+        assert_eq!(format_leader(&shard(None, &[0, 0])), "none");
+        assert_eq!(format_leader(&shard(None, &[0])), "no quorum");
     }
 
     #[test]
     fn non_voter_shows_role() {
         let mut shard = shard(Some(1), &[0, 0]);
         shard.members.push(member(4, "learner"));
-        assert_eq!(members(&shard), "1, 2, 3, 4 (learner)");
+        assert_eq!(format_members(&shard), "1, 2, 3, 4 (learner)");
     }
 
     #[test]
     fn lag_is_shown_only_when_nonzero() {
-        assert_eq!(replicas(&shard(Some(1), &[0, 2])), "1: 40, 2: 38 (2 behind)");
+        assert_eq!(format_replicas(&shard(Some(1), &[0, 2])), "1: 40, 2: 38 (2 behind)");
     }
 }

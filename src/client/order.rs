@@ -61,14 +61,14 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::List { filter, limit, after, target } => {
             let call =
-                filter.call().query("limit", limit.map(|limit| limit.to_string())).query("after", after);
+                filter.list_call().query("limit", limit.map(|limit| limit.to_string())).query("after", after);
             target.call_and_print(call, format_list).await
         }
         Command::Show { id, target } => show(&id, &target).await,
         Command::Export(args) => export::run(args).await,
         Command::Refund { id, amount, restock, target } => {
             let body = json!({"amount": amount, "restock": restock});
-            let call = Call::post(format!("/v1/orders/{}/refunds", path::segment(&id)), Some(body));
+            let call = Call::post(format!("/v1/orders/{}/refunds", path::encode_segment(&id)), Some(body));
             target.call_and_print(call, refund).await
         }
     }
@@ -102,7 +102,7 @@ struct RefundDetails {
 }
 
 async fn show(id: &str, target: &Target) -> Result<(), Error> {
-    let (api, path) = (target.api()?, format!("/v1/orders/{}", path::segment(id)));
+    let (api, path) = (target.api()?, format!("/v1/orders/{}", path::encode_segment(id)));
     let reply = api.call(Call::get(&path)).await?;
     let mut json = reply.body.clone();
     let order = reply.json()?;
@@ -116,7 +116,7 @@ async fn show(id: &str, target: &Target) -> Result<(), Error> {
         output::json(&json);
     } else {
         output::line(format_details(order));
-        output::line(format_args!("\n{}", refund_table(refunds)));
+        output::line(format_args!("\n{}", format_refunds(refunds)));
     }
     Ok(())
 }
@@ -143,7 +143,7 @@ fn format_details(OrderDetails { order, product_id, sku, reference, metadata }: 
     table.render()
 }
 
-fn refund_table(refunds: Vec<RefundDetails>) -> String {
+fn format_refunds(refunds: Vec<RefundDetails>) -> String {
     if refunds.is_empty() {
         return "no refunds".to_owned();
     }

@@ -1,15 +1,15 @@
 //! URL paths of the API.
 
 /// Returns a product's path followed by `suffix`.
-pub(crate) fn product_path(id: &str, rest: &str) -> String {
-    format!("/v1/products/{}{rest}", segment(id))
+pub(crate) fn product_path(id: &str, suffix: &str) -> String {
+    format!("/v1/products/{}{suffix}", encode_segment(id))
 }
 
 /// Percent-encodes `id`, so that an invalid id with a slash reaches the server as one segment and gets a
 /// useful error.
-pub(super) fn segment(id: &str) -> String {
+pub(super) fn encode_segment(id: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-');
-    let escaped =
+    let encode_byte =
         |byte: u8| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") };
-    id.bytes().map(escaped).collect()
+    id.bytes().map(encode_byte).collect()
 }

@@ -6,13 +6,13 @@ pub(super) mod fields;
 mod import;
 
 use clap::{ArgGroup, Subcommand};
-use display::{list, show};
+use display::{format_list, format_product};
 use edit::{Precondition, PutArgs, UpdateArgs};
 use fields::{Schedule, sparse_object};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::path::{product_path as path, segment};
+use super::path::{encode_segment, product_path as path};
 use super::responses::Adjustment;
 use super::{Call, Error, Target};
 
@@ -139,14 +139,17 @@ impl Selection {
                         "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
                     )
                 };
-                let call = Call::post(format!("/v1/groups/{}{action}", segment(&group)), body);
+                let call = Call::post(format!("/v1/groups/{}{action}", encode_segment(&group)), body);
                 target.call_and_print(call, render).await
             }
             (None, Some(body)) => {
-                edit::write(&target, &id, precondition.apply(Call::patch(path(&id, ""), body))).await
+                edit::write_and_print(&target, &id, precondition.apply(Call::patch(path(&id, ""), body)))
+                    .await
             }
             (None, None) => {
-                target.call_and_print(precondition.apply(Call::post(path(&id, action), None)), show).await
+                target
+                    .call_and_print(precondition.apply(Call::post(path(&id, action), None)), format_product)
+                    .await
             }
         }
     }
@@ -165,9 +168,9 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             };
             let call = Call::get("/v1/products").query("limit", limit.map(|limit| limit.to_string()));
             let call = call.query("after", after).query("sku", sku).query("group", group);
-            target.call_and_print(call, list).await
+            target.call_and_print(call, format_list).await
         }
-        Command::Show { id, target } => target.call_and_print(Call::get(path(&id, "")), show).await,
+        Command::Show { id, target } => target.call_and_print(Call::get(path(&id, "")), format_product).await,
         Command::Adjust { id, delta, total, on_hand, expected_sold, reason, precondition, target } => {
             let body = sparse_object([
                 ("delta", json!(delta)),
@@ -190,7 +193,9 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             selection.send("/schedule", Some(body)).await
         }
         Command::Archive { id, precondition, target } => {
-            target.call_and_print(precondition.apply(Call::post(path(&id, "/archive"), None)), show).await
+            target
+                .call_and_print(precondition.apply(Call::post(path(&id, "/archive"), None)), format_product)
+                .await
         }
     }
 }
@@ -202,6 +207,6 @@ async fn stored_sku(target: &Target, sku: String) -> Result<String, Error> {
     if normalized == sku {
         return Ok(sku);
     }
-    let exact = target.api()?.call(Call::get("/v1/products").query("sku", Some(sku.clone()))).await?;
-    Ok(if exact.body["data"][0].is_null() { normalized } else { sku })
+    let exact_matches = target.api()?.call(Call::get("/v1/products").query("sku", Some(sku.clone()))).await?;
+    Ok(if exact_matches.body["data"][0].is_null() { normalized } else { sku })
 }

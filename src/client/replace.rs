@@ -75,8 +75,8 @@ fn format_progress(progress: &Replacement) -> String {
         (progress.shards.iter().filter(|shard| is_done(shard)).count(), progress.shards.len());
     let detail =
         progress.waiting.clone().or_else(|| progress.shards.iter().find(|s| !is_done(s)).map(describe_stage));
-    let shards = format!("{done} of {total} shards done");
-    detail.map_or_else(|| shards.clone(), |detail| format!("{shards}; {detail}"))
+    let summary = format!("{done} of {total} shards done");
+    detail.map_or_else(|| summary.clone(), |detail| format!("{summary}; {detail}"))
 }
 
 fn is_done(shard: &ReplacementShard) -> bool {

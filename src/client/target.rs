@@ -38,7 +38,7 @@ impl Target {
     }
 
     /// Returns each node's URL with a client for that node alone.
-    pub(crate) fn nodes(&self) -> Result<Vec<(String, Api)>, Error> {
+    pub(crate) fn node_apis(&self) -> Result<Vec<(String, Api)>, Error> {
         let node = |url: String| Ok((url.clone(), self.api_at(&[url])?));
         split_urls(&self.urls).into_iter().map(node).collect()
     }

@@ -92,7 +92,7 @@ fn row(setting: &Setting, item: &str, node: Option<&NodeSection>, settings: &Set
 /// Returns the value of a derived setting for `node`.
 fn derived_value(setting: &Setting, node: &NodeSection) -> Option<String> {
     let listener = match setting.key {
-        "node.*.data" => return Some(node.data.display().to_string()),
+        "node.*.data" => return Some(node.data_dir.display().to_string()),
         "node.*.http.advertise" => &node.http,
         "node.*.peer.advertise" => node.peer.as_ref()?,
         "node.*.admin.advertise" => node.admin.as_ref()?,

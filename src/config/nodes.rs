@@ -19,7 +19,7 @@ pub(crate) struct NodeSection {
     pub(crate) peer: Option<ListenerConfig>,
     /// Separate listener for operator routes and metrics. If `None`, they are served on `http`.
     pub(crate) admin: Option<ListenerConfig>,
-    pub(crate) data: PathBuf,
+    pub(crate) data_dir: PathBuf,
 }
 
 /// Listen address and advertised address of a listener.
@@ -71,7 +71,7 @@ fn read_node(settings: &Settings, id: u64, has_peers: bool) -> Result<NodeSectio
         http: read_listener(settings, &http)?,
         peer: has_peers.then(|| read_listener(settings, &peer)).transpose()?,
         admin: settings.is_set(&admin).then(|| read_listener(settings, &admin)).transpose()?,
-        data: match settings.is_set(&data) {
+        data_dir: match settings.is_set(&data) {
             true => settings.path(&data)?,
             false => settings.path("storage.data")?.join(format!("node-{id}")),
         },

@@ -58,7 +58,7 @@ pub(super) fn read(settings: &Settings, insecure: bool) -> Result<Option<Config>
                 account: account.requests_per_second.into(),
                 endpoint: account.requests_per_second_per_endpoint.into(),
             },
-            retired: account.retired,
+            is_retired: account.retired,
         });
     }
     let accounts =

@@ -73,9 +73,9 @@ pub(super) enum DefaultValue {
 }
 
 const EMPTY: DefaultValue = Value("");
-pub(super) const TLS_CA: &str = "ca.crt";
-pub(super) const TLS_CERTIFICATE: &str = "node-{node}.crt";
-pub(super) const TLS_KEY: &str = "node-{node}.key";
+pub(super) const DEFAULT_CA: &str = "ca.crt";
+pub(super) const DEFAULT_CERTIFICATE: &str = "node-{node}.crt";
+pub(super) const DEFAULT_KEY: &str = "node-{node}.key";
 
 /// TOML array of tables whose items are identified by one of their settings.
 pub(super) struct SectionList {
@@ -113,20 +113,21 @@ impl SectionList {
     }
 }
 
-const LISTEN: &str = "an IP address and a port from 1 to 65535, like \"127.0.0.1:8080\"";
-const ADVERTISE: &str = "a host and a port from 1 to 65535, like \"node-1.example.net:8080\"";
-const AS_LISTEN: &str = "same as `listen`, unless that is a wildcard";
-const PEM_FILE: &str = "a PEM file, relative to `tls.directory`; {node} is replaced with the node id";
-const SECRET: &str = "a secret: plain, \"file:PATH\" or \"env:NAME\"";
-const PROVIDER_WEBHOOK_SECRETS: &str =
+const EXPECTED_LISTEN: &str = "an IP address and a port from 1 to 65535, like \"127.0.0.1:8080\"";
+const EXPECTED_ADVERTISE: &str = "a host and a port from 1 to 65535, like \"node-1.example.net:8080\"";
+const SAME_AS_LISTEN: &str = "same as `listen`, unless that is a wildcard";
+const EXPECTED_PEM_FILE: &str =
+    "a PEM file, relative to `tls.directory`; {node} is replaced with the node id";
+const EXPECTED_SECRET: &str = "a secret: plain, \"file:PATH\" or \"env:NAME\"";
+const EXPECTED_PROVIDER_SECRETS: &str =
     "a list of webhook signing secrets (whsec_..., no API keys), each plain, \"file:PATH\" or \"env:NAME\"";
-const WEBHOOK_SECRETS: &str = "a list of signing secrets (`whsec_` followed by 24 to 64 bytes in base64), each plain, \"file:PATH\" \
+const EXPECTED_WEBHOOK_SECRETS: &str = "a list of signing secrets (`whsec_` followed by 24 to 64 bytes in base64), each plain, \"file:PATH\" \
      or \"env:NAME\"";
-const TOKENS: &str = "a list of secrets, each plain, \"file:PATH\" or \"env:NAME\"";
+const EXPECTED_TOKENS: &str = "a list of secrets, each plain, \"file:PATH\" or \"env:NAME\"";
 
-const RATE: &str =
+const EXPECTED_RATE: &str =
     "a rate like \"10/s\", \"100/m\" or \"10/s burst 20\", each number from 1 to 1000000, or \"off\"";
-const NETWORKS: &str = "a list of IP addresses or networks like \"10.0.0.0/8\"";
+const EXPECTED_NETWORKS: &str = "a list of IP addresses or networks like \"10.0.0.0/8\"";
 
 const fn setting(key: &'static str, kind: Kind, default: DefaultValue, expected: &'static str) -> Setting {
     Setting { key, kind, default, expected }
@@ -143,12 +144,12 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("cluster.insecure", Flag, Value("false"), "true or false"),
     setting("cluster.keep_events", Flag, Value("true"), "true or false"),
     setting("node.*.id", Integer, Required, "a number from 1 to 4294967295"),
-    setting("node.*.http.listen", Text, Required, LISTEN),
-    setting("node.*.http.advertise", Text, Derived(AS_LISTEN), ADVERTISE),
-    setting("node.*.peer.listen", Text, Required, LISTEN),
-    setting("node.*.peer.advertise", Text, Derived(AS_LISTEN), ADVERTISE),
-    setting("node.*.admin.listen", Text, Derived("none: operator routes use `http.listen`"), LISTEN),
-    setting("node.*.admin.advertise", Text, Derived(AS_LISTEN), ADVERTISE),
+    setting("node.*.http.listen", Text, Required, EXPECTED_LISTEN),
+    setting("node.*.http.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISE),
+    setting("node.*.peer.listen", Text, Required, EXPECTED_LISTEN),
+    setting("node.*.peer.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISE),
+    setting("node.*.admin.listen", Text, Derived("none: operator routes use `http.listen`"), EXPECTED_LISTEN),
+    setting("node.*.admin.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISE),
     setting("node.*.data", Text, Derived("node-ID in `storage.data`"), "a directory"),
     setting("storage.data", Text, Required, "a directory, relative to the configuration file"),
     setting("storage.segment_bytes", Integer, Value("67108864"), "a multiple of 4096 bytes from 1048576 to 1073741824"),
@@ -157,15 +158,15 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("storage.prefault_bytes", Integer, Value("0"), "a number of bytes from 0 to 68719476736"),
     setting("auth.buyers", Text, Value("service"), "\"service\", \"jwt\" or \"open\""),
     setting("tls.directory", Text, Derived("none: TLS is disabled"), "a directory, relative to the configuration file"),
-    setting("tls.ca", Text, Value(TLS_CA), PEM_FILE),
-    setting("tls.certificate", Text, Value(TLS_CERTIFICATE), PEM_FILE),
-    setting("tls.key", Text, Value(TLS_KEY), PEM_FILE),
+    setting("tls.ca", Text, Value(DEFAULT_CA), EXPECTED_PEM_FILE),
+    setting("tls.certificate", Text, Value(DEFAULT_CERTIFICATE), EXPECTED_PEM_FILE),
+    setting("tls.key", Text, Value(DEFAULT_KEY), EXPECTED_PEM_FILE),
     setting("tls.http", Flag, Value("true"), "true or false"),
-    setting("tls.http_certificate", Text, Derived("same as `tls.certificate`"), PEM_FILE),
-    setting("tls.http_key", Text, Derived("same as `tls.key`"), PEM_FILE),
-    setting("auth.tokens.viewer", Secrets, EMPTY, TOKENS),
-    setting("auth.tokens.service", Secrets, EMPTY, TOKENS),
-    setting("auth.tokens.admin", Secrets, EMPTY, TOKENS),
+    setting("tls.http_certificate", Text, Derived("same as `tls.certificate`"), EXPECTED_PEM_FILE),
+    setting("tls.http_key", Text, Derived("same as `tls.key`"), EXPECTED_PEM_FILE),
+    setting("auth.tokens.viewer", Secrets, EMPTY, EXPECTED_TOKENS),
+    setting("auth.tokens.service", Secrets, EMPTY, EXPECTED_TOKENS),
+    setting("auth.tokens.admin", Secrets, EMPTY, EXPECTED_TOKENS),
     setting("auth.jwt.keys", Text, Derived("none"), "a JWKS or PEM file of public keys, relative to the configuration file"),
     setting("auth.jwt.secrets", Secrets, EMPTY, "a list of secrets of 32 characters or more, each plain, \"file:PATH\" or \"env:NAME\""),
     setting("auth.jwt.issuers", Texts, EMPTY, "a list of accepted `iss` values"),
@@ -180,36 +181,36 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("limits.threads", Integer, Value("0"), "a number from 1 to 1024, or 0 for one per CPU"),
     setting("limits.drain_notice", Text, Value("0s"), "a duration from \"0s\" to \"5m\""),
     setting("limits.client_timeout", Text, Value("30s"), "a duration from \"1s\" to \"10m\""),
-    setting("limits.per_ip", Text, Value("10/s burst 20"), RATE),
-    setting("limits.per_buyer", Text, Value("5/s burst 10"), RATE),
-    setting("limits.global", Text, Value("off"), RATE),
+    setting("limits.per_ip", Text, Value("10/s burst 20"), EXPECTED_RATE),
+    setting("limits.per_buyer", Text, Value("5/s burst 10"), EXPECTED_RATE),
+    setting("limits.global", Text, Value("off"), EXPECTED_RATE),
     setting("limits.connections_per_ip", Integer, Value("256"), "a number from 1 to 1000000"),
     setting("limits.queue_delay", Text, Value("500ms"), "a duration from \"10ms\" to \"60s\""),
-    setting("limits.suspicious", Text, Value("100/m"), RATE),
+    setting("limits.suspicious", Text, Value("100/m"), EXPECTED_RATE),
     setting("limits.challenge_always", Texts, EMPTY, "a list of product ids or group names"),
     setting("limits.verifier.url", Url, Derived("none: browsers solve a proof of work"), "the https:// URL of a `siteverify` endpoint"),
     setting("limits.verifier.site_key", PublicKey, Required, "1 to 256 visible ASCII characters"),
-    setting("limits.verifier.secret", Secret, Required, SECRET),
-    setting("limits.unlimited", Texts, EMPTY, NETWORKS),
-    setting("limits.trusted_proxies", Texts, EMPTY, NETWORKS),
+    setting("limits.verifier.secret", Secret, Required, EXPECTED_SECRET),
+    setting("limits.unlimited", Texts, EMPTY, EXPECTED_NETWORKS),
+    setting("limits.trusted_proxies", Texts, EMPTY, EXPECTED_NETWORKS),
     setting("limits.forwarded_by", Text, Value("x-forwarded-for"), "\"x-forwarded-for\" or \"forwarded\""),
     setting("traces.collector", Url, Derived("none: tracing is disabled"), "http://HOST:PORT of an OTLP/HTTP collector"),
     setting("traces.one_in", Integer, Value("1000"), "a number from 1 to 1000000000"),
     setting("outbound.proxy", Secret, Derived("none: calls are direct"), "the http:// or https:// URL of a proxy, with a valid port, no path, and special characters in the password percent-encoded; plain, \"file:PATH\" or \"env:NAME\""),
     setting("outbound.no_proxy", Texts, EMPTY, "a list of hosts, domains or networks like \"10.0.0.0/8\", without ports or wildcards"),
     setting("payment.base_url", Url, Value("https://api.stripe.com"), "https://HOST, or http:// on loopback, with an optional port"),
-    setting("payment.webhook_secrets", Secrets, EMPTY, PROVIDER_WEBHOOK_SECRETS),
+    setting("payment.webhook_secrets", Secrets, EMPTY, EXPECTED_PROVIDER_SECRETS),
     setting("payment.refund_recheck", Text, Value("24h"), "a duration from \"1s\" to \"7d\""),
     setting("payment.account.*.name", Text, Required, "1 to 64 characters of a-z 0-9 _ -"),
-    setting("payment.account.*.secret_key", Secret, Required, SECRET),
+    setting("payment.account.*.secret_key", Secret, Required, EXPECTED_SECRET),
     setting("payment.account.*.publishable_key", PublicKey, Required, "1 to 256 visible ASCII characters"),
-    setting("payment.account.*.webhook_secrets", Secrets, EMPTY, PROVIDER_WEBHOOK_SECRETS),
+    setting("payment.account.*.webhook_secrets", Secrets, EMPTY, EXPECTED_PROVIDER_SECRETS),
     setting("payment.account.*.requests_per_second", Integer, Value("100"), "a number from 1 to 100000"),
     setting("payment.account.*.requests_per_second_per_endpoint", Integer, Value("25"), "a number from 1 to 100000"),
     setting("payment.account.*.retired", Flag, Value("false"), "true or false"),
     setting("webhook.*.name", Text, Required, "1 to 48 characters of a-z 0-9 _ -"),
     setting("webhook.*.url", Url, Required, "an https:// or http:// URL"),
-    setting("webhook.*.secrets", Secrets, Required, WEBHOOK_SECRETS),
+    setting("webhook.*.secrets", Secrets, Required, EXPECTED_WEBHOOK_SECRETS),
     setting("webhook.*.events", Texts, EMPTY, "a list of \"product\", \"adjustment\", \"reservation\", \"order\" and \"refund\"; empty means all"),
 ];
 

@@ -88,9 +88,9 @@ pub(crate) fn env_var(name: &str) -> Option<String> {
 /// leaves in it. Shells drop NUL bytes, so ASCII text from a UTF-16 file arrives as plain ASCII after the
 /// mark.
 pub(super) fn decode_env_value(value: &OsStr) -> String {
-    const MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
+    const BYTE_ORDER_MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
     let bytes = value.as_encoded_bytes();
-    let bytes = MARKS.into_iter().find_map(|mark| bytes.strip_prefix(mark)).unwrap_or(bytes);
+    let bytes = BYTE_ORDER_MARKS.into_iter().find_map(|mark| bytes.strip_prefix(mark)).unwrap_or(bytes);
     String::from_utf8_lossy(bytes).trim_end_matches(['\r', '\n']).to_owned()
 }
 

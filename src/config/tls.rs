@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 
 use super::error::Error;
-use super::schema::{TLS_CA, TLS_CERTIFICATE, TLS_KEY};
+use super::schema::{DEFAULT_CA, DEFAULT_CERTIFICATE, DEFAULT_KEY};
 use super::settings::Settings;
 
 /// TLS settings. The files have not been read or checked yet. In their names, `{node}` stands for the node id.
@@ -56,7 +56,7 @@ pub(super) fn read(settings: &Settings) -> Result<Option<TlsConfig>, Error> {
 impl Default for TlsConfig {
     /// Uses the default file names in the current directory.
     fn default() -> TlsConfig {
-        let [ca, certificate, key] = [TLS_CA, TLS_CERTIFICATE, TLS_KEY].map(str::to_owned);
+        let [ca, certificate, key] = [DEFAULT_CA, DEFAULT_CERTIFICATE, DEFAULT_KEY].map(str::to_owned);
         let directory = PathBuf::new();
         TlsConfig { directory, ca, certificate, key, http: true, http_certificate: None, http_key: None }
     }

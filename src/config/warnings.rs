@@ -7,7 +7,7 @@ use super::tls::TlsConfig;
 use super::validate::{TOKEN_LENGTH_MIN, short_tokens, tokens};
 
 /// Shown wherever a single node is configured, started or inspected.
-pub(crate) const NO_FAILOVER: &str = "a single node has no failover: sales stop while it is down, and its disk holds the \
+pub(crate) const NO_FAILOVER_WARNING: &str = "a single node has no failover: sales stop while it is down, and its disk holds the \
                                       only copy of the data; run `flashsale backup` regularly";
 
 impl Config {
@@ -19,12 +19,16 @@ impl Config {
 
 /// Returns the warnings for `config` that apply to `nodes`.
 pub(super) fn collect(config: &Config, nodes: &[&NodeSection]) -> Vec<String> {
-    let short = short_tokens(config).map(|(key, length)| short_token(key, length));
+    let token_warnings = short_tokens(config).map(|(key, length)| short_token(key, length));
     let has_tokens = tokens(config).next().is_some();
     let is_plain_http = !config.tls.as_ref().is_some_and(TlsConfig::is_https_enabled);
-    let exposed =
+    let listener_warnings =
         nodes.iter().filter(|_| has_tokens && is_plain_http).flat_map(|node| plaintext_listeners(node));
-    short.chain(exposed).chain(unchecked_audience(config)).chain(single_node(config)).collect()
+    token_warnings
+        .chain(listener_warnings)
+        .chain(unchecked_audience(config))
+        .chain(single_node(config))
+        .collect()
 }
 
 fn single_node(config: &Config) -> Vec<String> {
@@ -32,10 +36,10 @@ fn single_node(config: &Config) -> Vec<String> {
     // A single node has no peers from which to learn of an existing cluster, so if its id changes, it
     // silently starts empty. Look for another node's data directory next to its own.
     let siblings =
-        node.data.parent().and_then(|parent| parent.read_dir().ok()).into_iter().flatten().flatten();
+        node.data_dir.parent().and_then(|parent| parent.read_dir().ok()).into_iter().flatten().flatten();
     let unused = siblings
         .map(|entry| entry.path())
-        .filter(|path| *path != node.data && path.join("identity").is_file());
+        .filter(|path| *path != node.data_dir && path.join("identity").is_file());
     let unused = unused.min().map(|path| {
         format!(
             "{} holds another node's data, which node {} does not use; if you need it, start it with its previous \
@@ -44,7 +48,7 @@ fn single_node(config: &Config) -> Vec<String> {
             node.id
         )
     });
-    [NO_FAILOVER.to_owned()].into_iter().chain(unused).collect()
+    [NO_FAILOVER_WARNING.to_owned()].into_iter().chain(unused).collect()
 }
 
 fn short_token(key: &str, length: usize) -> String {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::plan::DemoPlan;
-use crate::loadgen::{LoadGenerator, Visit, spawn_attempt};
+use crate::loadgen::{LoadGenerator, Visit, spawn_reservation};
 
 /// Interval between batches of arrivals.
 const TICK: Duration = Duration::from_millis(1);
@@ -29,7 +29,7 @@ const QUEUE_MAX: usize = 256;
 pub(super) async fn drive(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
     let started_at = generator.stats.borrow().started_at;
     send_new_buyers(&plan, generator, started_at).await;
-    while generator.attempt_pool.waiting() > 0 {
+    while generator.reservation_pool.waiter_count() > 0 {
         tokio::time::sleep(TICK).await;
     }
     generator.stats.borrow_mut().end_arrival_phase();
@@ -39,9 +39,9 @@ pub(super) async fn drive(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
 async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started_at: Instant) {
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut rate, mut last_tick, mut buyer) = (ArrivalRate::new(plan.stock), started_at, 0);
+    let (mut rate, mut last_tick, mut next_buyer) = (ArrivalRate::new(plan.stock), started_at, 0);
     let mut warming_up = true;
-    while buyer < plan.buyers {
+    while next_buyer < plan.buyers {
         ticks.tick().await;
         let now = Instant::now();
         warming_up = warming_up && is_warming_up(plan, generator, started_at);
@@ -50,10 +50,10 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
         let due = rate.arrivals_in(now - last_tick, warming_up).min(slots);
         last_tick = now;
         for _ in 0..due {
-            if buyer < plan.buyers {
+            if next_buyer < plan.buyers {
                 generator.progress.arrived.add(1);
-                spawn_attempt(generator, Visit::first(buyer.into()));
-                buyer += 1;
+                spawn_reservation(generator, Visit::first(next_buyer.into()));
+                next_buyer += 1;
             }
         }
     }
@@ -64,9 +64,9 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
 /// It lasts until the leader is killed, so that the kill happens with units available, holds active and
 /// payments in progress. It also ends after a timeout, or when only a fifth of the stock is available.
 fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant) -> bool {
-    let timeout = if plan.kill_leader { WARM_UP_MAX } else { WARM_UP };
-    let has_stock = generator.progress.available(generator.workload.stock) * 5 > i64::from(plan.stock);
-    has_stock && !generator.outage.has_started() && started_at.elapsed() < timeout
+    let timeout = if plan.kills_leader { WARM_UP_MAX } else { WARM_UP };
+    let has_enough_stock = generator.progress.available(generator.workload.stock) * 5 > i64::from(plan.stock);
+    has_enough_stock && !generator.outage.has_started() && started_at.elapsed() < timeout
 }
 
 /// Sends buyers from the waitlist, two for each available unit.
@@ -85,13 +85,13 @@ async fn send_returning_buyers(generator: &Rc<LoadGenerator>, started_at: Instan
             let count = limit.min(waitlist.len());
             waitlist.drain(..count).collect()
         };
-        returning.into_iter().for_each(|visit| spawn_attempt(generator, visit));
+        returning.into_iter().for_each(|visit| spawn_reservation(generator, visit));
     }
 }
 
 /// Returns the number of free slots in the queue of reservation requests.
 fn free_slots(generator: &LoadGenerator) -> usize {
-    QUEUE_MAX.saturating_sub(generator.attempt_pool.waiting())
+    QUEUE_MAX.saturating_sub(generator.reservation_pool.waiter_count())
 }
 
 /// Converts elapsed time into a number of arrivals.
@@ -131,11 +131,11 @@ mod tests {
     #[test]
     fn rate_ramps_from_warm_up_to_peak() {
         let mut rate = ArrivalRate::new(100);
-        let second = |rate: &mut ArrivalRate, warming_up| {
+        let one_second_total = |rate: &mut ArrivalRate, warming_up| {
             (0..1_000).map(|_| rate.arrivals_in(TICK, warming_up)).sum::<usize>()
         };
-        assert!((199..=201).contains(&second(&mut rate, true)));
-        assert!((30_000..40_000).contains(&second(&mut rate, false)));
-        assert!((59_000..=60_000).contains(&second(&mut rate, false)));
+        assert!((199..=201).contains(&one_second_total(&mut rate, true)));
+        assert!((30_000..40_000).contains(&one_second_total(&mut rate, false)));
+        assert!((59_000..=60_000).contains(&one_second_total(&mut rate, false)));
     }
 }

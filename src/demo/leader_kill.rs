@@ -26,7 +26,7 @@ pub(super) async fn kill_and_restart(
     outage: &Outage,
 ) -> Result<Option<u64>, Error> {
     let api = cluster.api()?;
-    if !plan.kill_leader || !wait_until(|| progress.granted.get() > 0).await {
+    if !plan.kills_leader || !wait_until(|| progress.granted.get() > 0).await {
         return Ok(None);
     }
     let Some(leader) = find_leader(&api).await? else { return Ok(None) };
@@ -70,7 +70,7 @@ async fn wait_until(condition: impl Fn() -> bool) -> bool {
 async fn find_leader(api: &Api) -> Result<Option<u64>, Error> {
     let status: ClusterStatus = api.call(Call::get("/v1/cluster")).await?.json()?;
     let product = ProductId::new(DemoPlan::PRODUCT).expect("the product id is valid");
-    let shards = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
-    let shard = product.shard(shards);
+    let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
+    let shard = product.shard(shard_count);
     Ok(status.shards.iter().find(|status| status.id == shard.0).and_then(|status| status.leader))
 }

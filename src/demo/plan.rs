@@ -76,7 +76,7 @@ pub(crate) struct Args {
 pub(super) struct DemoPlan {
     pub(super) stock: u32,
     pub(super) buyers: u32,
-    pub(super) kill_leader: bool,
+    pub(super) kills_leader: bool,
     pub(super) seed: u64,
 }
 
@@ -103,7 +103,7 @@ impl DemoPlan {
         }
         // Six digits, so that the seed is easy to retype.
         let seed = args.seed.unwrap_or_else(|| RandomState::new().hash_one(args.buyers) % 1_000_000);
-        Ok(DemoPlan { stock: args.stock, buyers: args.buyers, kill_leader: !args.no_kill_leader, seed })
+        Ok(DemoPlan { stock: args.stock, buyers: args.buyers, kills_leader: !args.no_kill_leader, seed })
     }
 
     pub(super) fn workload(&self) -> Workload {
@@ -126,8 +126,12 @@ impl DemoPlan {
         let faults = FaultScript::parse(&format!("seed = {}\n{FAULTS}", self.seed));
         let defaults = SimulatorOptions::default();
         let needed_rate = self.stock / DemoPlan::PAYMENT_WINDOW_SECS;
-        let per_endpoint = defaults.per_endpoint.max(needed_rate);
+        let endpoint_rate = defaults.endpoint_rate.max(needed_rate);
         let faults = faults.map_err(|source| Error::Faults { source })?;
-        Ok(SimulatorOptions { faults, per_endpoint, per_second: defaults.per_second.max(per_endpoint * 4) })
+        Ok(SimulatorOptions {
+            faults,
+            endpoint_rate,
+            account_rate: defaults.account_rate.max(endpoint_rate * 4),
+        })
     }
 }

@@ -55,7 +55,7 @@ async fn sell_and_verify(
     let ledger = ledger::verify(&cluster.provider, &cluster.api()?).await?;
     cluster.wait_ready().await?;
     let workload = plan.workload();
-    let verification = loadgen::verify(&workload, &nodes(cluster)?, &stats, true).await?;
+    let verification = loadgen::verify(&workload, &nodes_to_verify(cluster)?, &stats, true).await?;
     let unreachable = verification.unreachable.clone();
     let verification = verification.with_violations(&ledger.violations).with_violations(&unreachable);
     let sold = loadgen::fetch_stock(&cluster.api()?, DemoPlan::PRODUCT).await?.sold;
@@ -73,16 +73,16 @@ async fn sell_and_verify(
     if sold != workload.stock {
         violations.push(format!("{sold} of {} units were sold", workload.stock));
     }
-    if plan.kill_leader && killed_node.is_none() {
+    if plan.kills_leader && killed_node.is_none() {
         violations.push("no leader was killed".to_owned());
     }
-    if plan.kill_leader && !report.has_grants_around_kill() {
+    if plan.kills_leader && !report.has_grants_around_kill() {
         violations.push("holds were not granted both before and after the kill".to_owned());
     }
     Ok(violations)
 }
 
-fn nodes(cluster: &LocalCluster) -> Result<Vec<NodeToVerify>, Error> {
+fn nodes_to_verify(cluster: &LocalCluster) -> Result<Vec<NodeToVerify>, Error> {
     let nodes = cluster.nodes.iter();
     let nodes = nodes.map(|node| {
         Ok(NodeToVerify { name: format!("node {}", node.id), api: Arc::new(cluster.api_at(node)?) })

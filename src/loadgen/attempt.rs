@@ -11,13 +11,13 @@ use super::generator::LoadGenerator;
 use super::workload::BuyerBehavior;
 
 /// Spawns a task that sends the reservation request for one visit of a buyer.
-pub(crate) fn spawn_attempt(generator: &Rc<LoadGenerator>, visit: Visit) {
+pub(crate) fn spawn_reservation(generator: &Rc<LoadGenerator>, visit: Visit) {
     generator.task_started();
     let generator = Rc::clone(generator);
     tokio::task::spawn_local(async move {
-        let request = || generator.requests.reserve(visit, &visit.id(&generator.workload));
+        let request = || generator.requests.reserve(visit, &visit.buyer_id(&generator.workload));
         let retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;
-        let result = generator.attempt_pool.send(request, retry_rejected).await;
+        let result = generator.reservation_pool.send(request, retry_rejected).await;
         record_result(&generator, visit, &result);
         generator.task_finished();
     });
@@ -25,14 +25,14 @@ pub(crate) fn spawn_attempt(generator: &Rc<LoadGenerator>, visit: Visit) {
 
 /// Records a reservation request that the load generator dropped because its own queue was full.
 pub(crate) fn record_not_sent(generator: &LoadGenerator) {
-    generator.progress.attempts.add(1);
+    generator.progress.completed.add(1);
     generator.stats.borrow_mut().attempts += 1;
     on_refused(generator, "not_sent");
 }
 
 fn record_result(generator: &Rc<LoadGenerator>, visit: Visit, result: &RetryOutcome) {
     let done_at = Instant::now();
-    generator.progress.attempts.add(1);
+    generator.progress.completed.add(1);
     let sent_at = visit.scheduled_at.unwrap_or(result.first_sent_at);
     generator.stats.borrow_mut().record_attempt(sent_at, done_at, &generator.outage);
     match &result.response {

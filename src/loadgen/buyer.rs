@@ -68,7 +68,7 @@ impl Visit {
         }
     }
 
-    pub(super) fn id(self, workload: &Workload) -> String {
+    pub(super) fn buyer_id(self, workload: &Workload) -> String {
         format!("{}-{}", workload.buyer_prefix, self.buyer)
     }
 

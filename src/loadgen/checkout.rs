@@ -22,7 +22,7 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Performs the buyer's action on a hold and records the outcome.
 pub(super) async fn run(generator: Rc<LoadGenerator>, visit: Visit, reservation: String) {
-    let buyer = visit.id(&generator.workload);
+    let buyer = visit.buyer_id(&generator.workload);
     let active = ActiveHold { generator: &generator, visit, buyer: &buyer, reservation: &reservation };
     let outcome = match visit.hold_action(generator.workload.behavior, generator.workload.seed) {
         HoldAction::Abandon => {
@@ -69,10 +69,10 @@ impl ActiveHold<'_> {
     async fn pay(&self, wallet: Wallet, auth_time: Duration) -> HoldOutcome {
         for (try_number, card) in (1..).zip(wallet) {
             self.generator.progress.paying.add(1);
-            let pay = |requests: &RequestFactory| {
+            let build_request = |requests: &RequestFactory| {
                 requests.pay(self.visit, self.buyer, self.reservation, try_number, card)
             };
-            let outcome = match self.send(pay).await {
+            let outcome = match self.send(build_request).await {
                 Some(response) if response.status == 202 => self.await_payment(card, auth_time).await,
                 response => Some(outcome_of_failure(response)),
             };

@@ -16,7 +16,7 @@ use crate::client::{Endpoint, Stream};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 const HEADERS_MAX: usize = 32;
 /// Larger than any expected response.
-const READ_BYTES: usize = 4_096;
+const READ_BUFFER_BYTES: usize = 4_096;
 
 /// A connection to a node. It must not be reused after an error.
 #[derive(Debug)]
@@ -55,15 +55,15 @@ impl Connection {
         request.write(&self.host, &mut self.send_buffer);
         self.stream.write_all(&self.send_buffer).await.map_err(|_| NoResponse)?;
         loop {
-            self.received.reserve(READ_BYTES);
-            let read = self.stream.read_buf(&mut self.received).await.map_err(|_| NoResponse)?;
+            self.received.reserve(READ_BUFFER_BYTES);
+            let bytes_read = self.stream.read_buf(&mut self.received).await.map_err(|_| NoResponse)?;
             if let Some((response, length)) = RawResponse::parse(&self.received)? {
                 // Requests are not pipelined, so trailing bytes are a protocol error.
                 let is_exact = length == self.received.len();
                 self.received.clear();
                 return if is_exact { Ok(response) } else { Err(NoResponse) };
             }
-            if read == 0 {
+            if bytes_read == 0 {
                 return Err(NoResponse);
             }
         }

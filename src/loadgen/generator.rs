@@ -30,7 +30,7 @@ const CHECKOUT_QUEUE_MAX: usize = 200;
 pub(crate) struct LoadGenerator {
     pub(crate) workload: Workload,
     pub(super) requests: RequestFactory,
-    pub(crate) attempt_pool: ClientPool,
+    pub(crate) reservation_pool: ClientPool,
     /// Clients for paying, polling and cancelling holds.
     pub(super) checkout_pool: ClientPool,
     /// Client for the provider's card authentication pages.
@@ -69,7 +69,7 @@ where
     let (sender, receiver) = oneshot::channel();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|source| Error::Runtime { source })?;
-    let thread = std::thread::Builder::new().name("crowd".to_owned());
+    let thread = std::thread::Builder::new().name("loadgen".to_owned());
     let spawned = thread.spawn(move || {
         let stats = LocalSet::new().block_on(&runtime, run(config, drive));
         // The receiver is gone only if the command was interrupted.
@@ -87,7 +87,7 @@ async fn run(config: LoadConfig, drive: impl AsyncFnOnce(&Rc<LoadGenerator>)) ->
     let auth_client = auth_client.map_err(|error| Error::Thread { reason: error.to_string() })?;
     let generator = Rc::new(LoadGenerator {
         requests: RequestFactory::new(&workload),
-        attempt_pool: ClientPool::new(Rc::clone(&nodes), workload.concurrency),
+        reservation_pool: ClientPool::new(Rc::clone(&nodes), workload.concurrency),
         checkout_pool: ClientPool::new(nodes, CHECKOUT_CONCURRENCY),
         workload,
         auth_client,
@@ -123,6 +123,6 @@ impl LoadGenerator {
 
     /// Returns whether the checkout queue is so long that holds could expire in it.
     pub(crate) fn is_backlogged(&self) -> bool {
-        self.checkout_pool.waiting() > CHECKOUT_QUEUE_MAX
+        self.checkout_pool.waiter_count() > CHECKOUT_QUEUE_MAX
     }
 }

@@ -22,7 +22,7 @@ mod stats;
 mod verification;
 mod workload;
 
-pub(crate) use attempt::{record_not_sent, spawn_attempt};
+pub(crate) use attempt::{record_not_sent, spawn_reservation};
 pub(crate) use buyer::Visit;
 pub(crate) use error::Error;
 pub(crate) use generator::{LoadConfig, LoadGenerator, spawn};

@@ -52,8 +52,9 @@ impl Outage {
 
     /// Returns whether a request overlapped the outage or the `WARM_UP` period after it.
     pub(crate) fn overlaps(&self, sent_at: Instant, done_at: Instant) -> bool {
-        let is_after = self.recovered_at.get().is_some_and(|recovered_at| sent_at > *recovered_at + WARM_UP);
-        self.started_before(done_at) && !is_after
+        let is_after_warm_up =
+            self.recovered_at.get().is_some_and(|recovered_at| sent_at > *recovered_at + WARM_UP);
+        self.started_before(done_at) && !is_after_warm_up
     }
 
     /// Returns the time from the kill to the new leader's first definite response.

@@ -48,7 +48,7 @@ impl ClientPool {
         outcome
     }
 
-    pub(crate) fn waiting(&self) -> usize {
+    pub(crate) fn waiter_count(&self) -> usize {
         self.waiters.get()
     }
 

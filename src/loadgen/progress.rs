@@ -14,7 +14,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Debug, Default)]
 pub(crate) struct LoadProgress {
     /// Completed reservation requests.
-    pub(crate) attempts: SharedCounter,
+    pub(crate) completed: SharedCounter,
     pub(crate) refused: SharedCounter,
     pub(crate) granted: SharedCounter,
     /// Units in active holds, including those being paid for.
@@ -60,18 +60,18 @@ pub(crate) async fn show_progress(total: u64, progress: &LoadProgress, outage: &
     let bar = ProgressBar::new(total);
     let style = ProgressStyle::with_template("{bar:32} {pos}/{len} buyers  {msg}");
     bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
-    let (mut last_tick, mut last_attempts) = (Instant::now(), 0);
+    let (mut last_tick, mut last_completed) = (Instant::now(), 0);
     loop {
         tokio::time::sleep(REFRESH_INTERVAL).await;
-        let attempts = progress.attempts.get();
-        let rate = per_second(attempts.abs_diff(last_attempts), last_tick.elapsed());
-        (last_tick, last_attempts) = (Instant::now(), attempts);
+        let completed = progress.completed.get();
+        let rate = per_second(completed.abs_diff(last_completed), last_tick.elapsed());
+        (last_tick, last_completed) = (Instant::now(), completed);
         bar.set_position(progress.arrived.get().unsigned_abs());
-        bar.set_message(message(progress, outage, rate));
+        bar.set_message(format_message(progress, outage, rate));
     }
 }
 
-fn message(progress: &LoadProgress, outage: &Outage, rate: u64) -> String {
+fn format_message(progress: &LoadProgress, outage: &Outage, rate: u64) -> String {
     let outage_note = match (outage.has_started(), outage.duration()) {
         (false, _) => String::new(),
         (true, None) => "  leader killed".to_owned(),

@@ -86,9 +86,15 @@ struct Latency {
 
 impl Latency {
     fn from_histogram(micros: &Histogram<u64>) -> Latency {
-        let at = |quantile| millis(Duration::from_micros(micros.value_at_quantile(quantile)));
+        let millis_at = |quantile| millis(Duration::from_micros(micros.value_at_quantile(quantile)));
         let max = millis(Duration::from_micros(micros.max()));
-        Latency { p50: at(0.5), p90: at(0.9), p99: at(0.99), p999: at(0.999), max }
+        Latency {
+            p50: millis_at(0.5),
+            p90: millis_at(0.9),
+            p99: millis_at(0.99),
+            p999: millis_at(0.999),
+            max,
+        }
     }
 }
 
@@ -99,7 +105,7 @@ impl LoadReport {
         stats: &ClientStats,
         outage: &Outage,
         totals: SalesTotals,
-        audit: VerificationReport,
+        verification: VerificationReport,
     ) -> LoadReport {
         let (arrival_attempts, arrival_time) = stats.arrival_phase();
         let whole_millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
@@ -125,7 +131,7 @@ impl LoadReport {
             latency_ms: Latency::from_histogram(&stats.latency),
             measured: stats.latency.len(),
             excluded: stats.excluded_latencies,
-            audit,
+            audit: verification,
         }
     }
 

@@ -69,8 +69,9 @@ impl RequestFactory {
     ) -> RawRequest {
         let headers =
             format!("idempotency-key: pay-{}-{try_number}\r\n{JSON_CONTENT_TYPE}", visit.idempotency_key());
-        let method = card.payment_method();
-        let body = format!("{{\"payment_method\":\"{method}\",\"return_url\":\"http://localhost/thanks\"}}");
+        let payment_method = card.payment_method();
+        let body =
+            format!("{{\"payment_method\":\"{payment_method}\",\"return_url\":\"http://localhost/thanks\"}}");
         self.build("POST", &format!("/v1/reservations/{reservation}/payment"), buyer, &headers, &body)
     }
 

@@ -58,7 +58,7 @@ impl ClientStats {
     /// Counts a completed reservation request, and records its latency unless it overlapped the outage.
     pub(super) fn record_attempt(&mut self, sent_at: Instant, done_at: Instant, outage: &Outage) {
         self.attempts += 1;
-        self.add_to_second(done_at);
+        self.count_by_second(done_at);
         if outage.overlaps(sent_at, done_at) {
             self.excluded_latencies += 1;
         } else {
@@ -67,7 +67,7 @@ impl ClientStats {
         }
     }
 
-    fn add_to_second(&mut self, done_at: Instant) {
+    fn count_by_second(&mut self, done_at: Instant) {
         let second = usize::try_from((done_at - self.started_at).as_secs()).unwrap_or(usize::MAX);
         self.attempts_by_second.resize(self.attempts_by_second.len().max(second + 1), 0);
         self.attempts_by_second[second] += 1;
@@ -100,8 +100,8 @@ impl ClientStats {
     /// Returns the number of reservation requests and the duration of the arrival phase. Later requests by
     /// returning buyers are excluded.
     pub(super) fn arrival_phase(&self) -> (u64, Duration) {
-        let (attempts, finished_at) = self.arrivals_end.unwrap_or((self.attempts, self.finished_at));
-        (attempts, finished_at - self.started_at)
+        let (attempts, ended_at) = self.arrivals_end.unwrap_or((self.attempts, self.finished_at));
+        (attempts, ended_at - self.started_at)
     }
 }
 

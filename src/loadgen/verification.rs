@@ -62,7 +62,7 @@ pub(crate) async fn verify(
     let mut report = VerificationReport { holds: holds.len(), ..VerificationReport::default() };
     let mut reachable = Vec::new();
     for node in nodes {
-        match retry_check(CATCH_UP_TIMEOUT, async || audit(&node.api, workload).await).await {
+        match retry_check(CATCH_UP_TIMEOUT, async || audit_violations(&node.api, workload).await).await {
             Err(Error::Client(client::Error::NoResponse { reasons })) => report.unreachable.push(reasons),
             violations => {
                 let name = &node.name;
@@ -111,7 +111,7 @@ pub(crate) async fn retry_check(
     }
 }
 
-async fn audit(api: &Api, workload: &Workload) -> Result<Vec<String>, Error> {
+async fn audit_violations(api: &Api, workload: &Workload) -> Result<Vec<String>, Error> {
     let call = Call::get("/v1/audit").query("product_id", Some(workload.product.as_str()));
     let report: AuditReport = api.call(call).await?.json()?;
     match report.ok {
@@ -133,8 +133,8 @@ async fn check_holds(nodes: &[NodeToVerify], holds: &[HoldRecord]) -> Result<Vec
             let (api, hold) = (Arc::clone(&nodes[index % nodes.len()].api), hold.clone());
             checks.spawn(async move { check_hold(&api, &hold).await });
         }
-        for checked in checks.join_all().await {
-            violations.extend(checked?);
+        for result in checks.join_all().await {
+            violations.extend(result?);
         }
     }
     Ok(violations)

@@ -22,7 +22,7 @@ pub(super) struct ProductCopy {
 
 impl ProductCopy {
     /// Reads the original product and prepares the copy without creating it.
-    pub(super) async fn plan(
+    pub(super) async fn prepare(
         api: &Api,
         product: &str,
         duration: Duration,

@@ -24,7 +24,7 @@ pub(crate) enum Error {
     #[error("interrupted")]
     Interrupted,
     #[error("interrupted before all holds were cancelled; the rest expire within {} s", .hold.as_secs())]
-    HoldsAbandoned { hold: Duration },
+    HoldsAbandoned { hold_duration: Duration },
     #[error(transparent)]
     Client(#[from] client::Error),
     #[error(transparent)]

@@ -80,7 +80,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
         return rehearse(args, &args.product, &api, &mut signals).await;
     }
     let copy = tokio::select! {
-        copy = ProductCopy::plan(&api, &args.product, Duration::from_secs(args.duration), args.pay) => copy?,
+        copy = ProductCopy::prepare(&api, &args.product, Duration::from_secs(args.duration), args.pay) => copy?,
         () = signals.recv() => return Err(Error::Interrupted),
     };
     // Do not cancel this request on a signal: it could still take effect after the request that archives the
@@ -115,7 +115,7 @@ async fn rehearse(args: &Args, product: &str, api: &Api, signals: &mut Signals) 
         "{} units of {}, {} attempts per second for {} s by {buyers} buyers",
         workload.stock, workload.product, args.rate, args.duration
     ));
-    let stats = sell(&workload, &buyer_api, schedule, signals).await?;
+    let stats = run_load(&workload, &buyer_api, schedule, signals).await?;
     tokio::select! {
         result = verify_and_report(args, &workload, api, &stats, buyers) => result,
         () = signals.recv() => Err(Error::Interrupted),
@@ -157,15 +157,16 @@ async fn verify_and_report(
     stats: &ClientStats,
     buyers: u64,
 ) -> Result<(), Error> {
-    let nodes = args.target.nodes()?.into_iter().map(|(name, api)| NodeToVerify { name, api: Arc::new(api) });
+    let nodes =
+        args.target.node_apis()?.into_iter().map(|(name, api)| NodeToVerify { name, api: Arc::new(api) });
     let nodes: Vec<_> = nodes.collect();
-    let audit = loadgen::verify(workload, &nodes, stats, false).await?;
-    for failure in &audit.unreachable {
+    let verification = loadgen::verify(workload, &nodes, stats, false).await?;
+    for failure in &verification.unreachable {
         output::note(format_args!("unreachable node excluded from the audit: {failure}"));
     }
     let totals = sales_totals(workload, api).await?;
     let conditions = RunConditions { buyers, ..RunConditions::default() };
-    let report = LoadReport::new(workload, conditions, stats, &Outage::default(), totals, audit);
+    let report = LoadReport::new(workload, conditions, stats, &Outage::default(), totals, verification);
     output::report(&report, args.target.json);
     match report.violations() {
         violations if violations.is_empty() => Ok(()),
@@ -191,7 +192,7 @@ fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
 
 /// Runs the load generator on its own thread and the progress bar on this one. The first signal stops
 /// arrivals; the second aborts.
-async fn sell(
+async fn run_load(
     workload: &Workload,
     buyer_api: &Api,
     schedule: Schedule,
@@ -214,7 +215,7 @@ async fn sell(
     let stats = tokio::select! {
         stats = stats => stats?,
         never = loadgen::show_progress(attempts, &progress, &outage) => match never {},
-        () = interrupted => return Err(Error::HoldsAbandoned { hold: workload.hold_duration }),
+        () = interrupted => return Err(Error::HoldsAbandoned { hold_duration: workload.hold_duration }),
     };
     let lag_ms = progress.lag_ms_max.get();
     if lag_ms > LAG_WARNING_MS {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use crate::loadgen::{LoadGenerator, Visit, record_not_sent, spawn_attempt};
+use crate::loadgen::{LoadGenerator, Visit, record_not_sent, spawn_reservation};
 
 /// Interval between batches of arrivals.
 const TICK: Duration = Duration::from_millis(1);
@@ -30,7 +30,7 @@ impl Schedule {
     /// Sends all attempts, then waits until every hold has ended.
     pub(super) async fn drive(self, generator: &Rc<LoadGenerator>) {
         self.send_attempts(generator).await;
-        while generator.progress.attempts.get() < generator.progress.arrived.get() {
+        while generator.progress.completed.get() < generator.progress.arrived.get() {
             tokio::time::sleep(TICK).await;
         }
         generator.stats.borrow_mut().end_arrival_phase();
@@ -55,8 +55,8 @@ impl Schedule {
             generator.progress.lag_ms_max.set_max(i64::try_from(lag.as_millis()).unwrap_or(i64::MAX));
             while sent < self.attempts && self.scheduled_at(started_at, sent) <= now {
                 generator.progress.arrived.add(1);
-                match generator.attempt_pool.waiting() < WAITING_MAX {
-                    true => spawn_attempt(generator, self.visit(started_at, sent)),
+                match generator.reservation_pool.waiter_count() < WAITING_MAX {
+                    true => spawn_reservation(generator, self.visit(started_at, sent)),
                     false => record_not_sent(generator),
                 }
                 sent += 1;
@@ -64,12 +64,12 @@ impl Schedule {
         }
     }
 
-    fn scheduled_at(&self, started_at: Instant, number: u64) -> Instant {
-        started_at + Duration::from_nanos(number.saturating_mul(1_000_000_000) / self.rate)
+    fn scheduled_at(&self, started_at: Instant, index: u64) -> Instant {
+        started_at + Duration::from_nanos(index.saturating_mul(1_000_000_000) / self.rate)
     }
 
-    fn visit(&self, started_at: Instant, number: u64) -> Visit {
-        Visit::scheduled_at(number % self.buyers, number / self.buyers, self.scheduled_at(started_at, number))
+    fn visit(&self, started_at: Instant, index: u64) -> Visit {
+        Visit::scheduled_at(index % self.buyers, index / self.buyers, self.scheduled_at(started_at, index))
     }
 }
 

@@ -50,14 +50,14 @@ pub(super) fn build_report(nodes: &BTreeSet<u64>, reports: &[(ShardId, Vec<Repli
 
 /// Sums payments and alarms over the shards, using each shard's replica with the highest applied index.
 fn sum_payments(reports: &[(ShardId, Vec<ReplicaReport>)]) -> PaymentAudit {
-    let (mut counts, mut alarms) = (PaymentStats::default(), OpenAlarms::default());
+    let (mut totals, mut alarms) = (PaymentStats::default(), OpenAlarms::default());
     for (_, reports) in reports {
         if let Some(latest) = reports.iter().filter_map(audit_result).max_by_key(|audit| audit.index) {
-            latest.products.iter().for_each(|product| counts.add(&product.payments));
+            latest.products.iter().for_each(|product| totals.add(&product.payments));
             alarms.append(latest.payments.alarms.clone());
         }
     }
-    PaymentAudit::new(&counts, alarms)
+    PaymentAudit::new(&totals, alarms)
 }
 
 fn has_report(node: u64, (_, reports): &(ShardId, Vec<ReplicaReport>)) -> bool {

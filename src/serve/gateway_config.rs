@@ -31,7 +31,7 @@ pub(super) fn build(
             config::BuyerAuthConfig::Jwt(settings) => BuyerAuth::Jwt(jwt_keys::build_verifier(settings)),
         },
         tokens: tokens(config),
-        request_deadline: config.limits.request_timeout,
+        request_timeout: config.limits.request_timeout,
         in_flight_max: config.limits.in_flight,
         streams_max: config.limits.streams,
         body_bytes_max: config.limits.body_bytes,

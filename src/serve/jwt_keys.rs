@@ -22,15 +22,15 @@ pub(super) fn build_verifier(settings: &config::JwtConfig) -> JwtVerifier {
 }
 
 /// Reloads the key file, if one is configured, until `stop` is cancelled.
-pub(super) async fn watch(config: &Config, buyers: &BuyerAuth, stop: CancellationToken) {
-    if let (config::BuyerAuthConfig::Jwt(settings), BuyerAuth::Jwt(jwt)) = (&config.auth.buyers, buyers) {
+pub(super) async fn watch(config: &Config, buyer_auth: &BuyerAuth, stop: CancellationToken) {
+    if let (config::BuyerAuthConfig::Jwt(settings), BuyerAuth::Jwt(jwt)) = (&config.auth.buyers, buyer_auth) {
         poll_key_file(settings, jwt, POLL_INTERVAL, stop).await;
     }
 }
 
 async fn poll_key_file(
     settings: &config::JwtConfig,
-    jwt: &JwtVerifier,
+    verifier: &JwtVerifier,
     interval: Duration,
     stop: CancellationToken,
 ) {
@@ -44,15 +44,15 @@ async fn poll_key_file(
         let update;
         (file, update) = read.await.expect("reading the key file does not panic");
         if let Some(update) = update {
-            apply_update(update, &settings.secrets, jwt);
+            apply_update(update, &settings.secrets, verifier);
         }
     }
 }
 
-fn apply_update(update: Result<KeySet, KeyFileError>, secrets: &KeySet, jwt: &JwtVerifier) {
+fn apply_update(update: Result<KeySet, KeyFileError>, secrets: &KeySet, verifier: &JwtVerifier) {
     match update {
         Ok(keys) => {
-            jwt.replace_keys(secrets.merge(&keys));
+            verifier.replace_keys(secrets.merge(&keys));
             info!("reloaded the `auth.jwt.keys` file");
         }
         Err(error) => warn!(%error, "cannot reload the `auth.jwt.keys` file; keeping the previous keys"),
@@ -83,12 +83,12 @@ mod tests {
         let file = Some(KeyFile::open(&path).expect("keys"));
         let settings =
             config::JwtConfig { policy: ClaimsPolicy::default(), secrets: KeySet::default(), key_file: file };
-        let jwt = build_verifier(&settings);
-        let is_valid = || jwt.verify(TOKEN.as_bytes(), LogTime(1_790_000_000_000)).is_ok();
+        let verifier = build_verifier(&settings);
+        let is_valid = || verifier.verify(TOKEN.as_bytes(), LogTime(1_790_000_000_000)).is_ok();
         assert!(!is_valid());
         write(KEYS);
         let stop = CancellationToken::new();
-        let polling = poll_key_file(&settings, &jwt, Duration::from_millis(1), stop.clone());
+        let polling = poll_key_file(&settings, &verifier, Duration::from_millis(1), stop.clone());
         let reloaded = async {
             while !is_valid() {
                 tokio::task::yield_now().await;
@@ -99,7 +99,7 @@ mod tests {
         tokio::time::timeout(Duration::from_secs(20), both).await.expect("the new key is loaded");
         write("broken");
         let (mut file, _) = settings.key_file.clone().expect("a file");
-        apply_update(file.reload().expect("the file has changed"), &settings.secrets, &jwt);
+        apply_update(file.reload().expect("the file has changed"), &settings.secrets, &verifier);
         assert!(is_valid());
     }
 }

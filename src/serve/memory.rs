@@ -18,7 +18,7 @@ use crate::config::StorageConfig;
 
 /// The environment variable that, when set to [`NEVER`], stops mimalloc from returning memory to the OS.
 /// mimalloc reads it before `main`; changing the option later requires unsafe code.
-const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
+const PURGE_DELAY_VAR: &str = "MIMALLOC_PURGE_DELAY";
 const NEVER: &str = "-1";
 /// One block size per mimalloc size class (small, medium, large, huge). Each class allocates from its own
 /// regions and fills the current one first. If only one size were prefaulted, a sale's first reservations
@@ -33,10 +33,10 @@ const ADDRESS_HEADROOM: u64 = 1 << 30;
 ///
 /// Call this before consuming any input that can be read only once, such as a secret in a pipe. Configuration
 /// errors are ignored here and reported when the whole configuration is loaded.
-pub(crate) fn prepare_prefault(config: &Path) {
+pub(crate) fn prepare_prefault(path: &Path) {
     let is_enabled =
-        || config.is_file() && StorageConfig::load(config).is_ok_and(|storage| storage.prefault_bytes > 0);
-    if env::var_os(PURGE_DELAY).is_none() && is_enabled() {
+        || path.is_file() && StorageConfig::load(path).is_ok_and(|storage| storage.prefault_bytes > 0);
+    if env::var_os(PURGE_DELAY_VAR).is_none() && is_enabled() {
         let Err(error) = reexec();
         warn!(%error, "cannot re-execute the process");
     }
@@ -51,7 +51,7 @@ fn reexec() -> io::Result<Infallible> {
     // A bare name would be resolved through `PATH`.
     let program = Path::new(".").join(OsStr::from_bytes(rustix::param::linux_execfn().to_bytes()));
     let name = args.next().unwrap_or_default();
-    Err(Command::new(program).arg0(name).args(args).env(PURGE_DELAY, NEVER).exec())
+    Err(Command::new(program).arg0(name).args(args).env(PURGE_DELAY_VAR, NEVER).exec())
 }
 
 /// Allocates and touches about `requested` bytes, subject to the memory limit, and then frees them for the
@@ -60,10 +60,10 @@ pub(super) async fn prefault(requested: u64) {
     if requested == 0 {
         return;
     }
-    if env::var_os(PURGE_DELAY).is_none_or(|delay| delay != NEVER) {
+    if env::var_os(PURGE_DELAY_VAR).is_none_or(|delay| delay != NEVER) {
         return warn!(
             "`storage.prefault_bytes` has no effect because freed memory is returned to the OS; start the \
-             node with {PURGE_DELAY}={NEVER}"
+             node with {PURGE_DELAY_VAR}={NEVER}"
         );
     }
     let (bytes, started_at) = (cap_to_limit(requested, memory_limit()), Instant::now());

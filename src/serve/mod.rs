@@ -1,18 +1,18 @@
 //! `flashsale serve`: wires up one node, runs it and shuts it down.
 
 mod audit;
+mod cluster_admin;
 mod error;
 mod events;
 mod gateway_config;
+mod inventory;
 mod jwt_keys;
 mod lists;
 pub(crate) mod memory;
 mod metrics;
 mod node_config;
 mod open_files;
-mod operations;
 mod payments;
-mod sale;
 #[cfg(test)]
 mod test_node;
 mod threads;
@@ -98,9 +98,9 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let (lists, list_worker) = NodeLists::start(&node);
     let draining = Arc::new(AtomicBool::new(false));
     let payment_worker = provider.map(|provider| Arc::new(PaymentWorker::start(provider, &node)));
-    let mut registry = registry(&node, payment_worker.as_ref(), certificates.as_ref());
-    let runtime = workers.first().cloned().unwrap_or_else(Handle::current);
-    let feed = EventFeed::start(config, &node, &mut registry, runtime, webhook_client);
+    let mut registry = build_registry(&node, payment_worker.as_ref(), certificates.as_ref());
+    let webhook_runtime = workers.first().cloned().unwrap_or_else(Handle::current);
+    let feed = EventFeed::start(config, &node, &mut registry, webhook_runtime, webhook_client);
     let (tls, has_admin_listener) =
         (certificates.as_ref().and_then(NodeCertificates::http), settings.admin.is_some());
     let gateway_settings = gateway_config::build(config, has_admin_listener, tls, workers, verifier);
@@ -161,7 +161,7 @@ async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {
 }
 
 /// Builds the metrics registry for the node, the payment saga and the certificates.
-fn registry(
+fn build_registry(
     node: &Arc<Node>,
     payment_worker: Option<&Arc<PaymentWorker>>,
     certificates: Option<&NodeCertificates>,
@@ -177,7 +177,8 @@ fn registry(
     registry
 }
 
-type NodeGateway = Gateway<sale::NodeSale, NodeLists, operations::NodeOperations, payments::NodePayments>;
+type NodeGateway =
+    Gateway<inventory::NodeInventory, NodeLists, cluster_admin::NodeClusterAdmin, payments::NodePayments>;
 
 fn build_gateway(
     registry: Registry,
@@ -190,7 +191,7 @@ fn build_gateway(
 ) -> NodeGateway {
     let http_addresses: BTreeMap<u64, String> =
         config.nodes.iter().map(|node| (node.id, node.http.advertise.clone())).collect();
-    let operations = operations::NodeOperations {
+    let cluster_admin = cluster_admin::NodeClusterAdmin {
         node: Arc::clone(node),
         http_addresses,
         audit_permit: Semaphore::new(1),
@@ -198,9 +199,9 @@ fn build_gateway(
         was_ready: AtomicBool::new(false),
     };
     let backend = Backend {
-        sale: Arc::new(sale::NodeSale { node: Arc::clone(node), lists: lists.clone() }),
+        inventory: Arc::new(inventory::NodeInventory { node: Arc::clone(node), lists: lists.clone() }),
         lists: Arc::new(lists),
-        operations: Arc::new(operations),
+        cluster_admin: Arc::new(cluster_admin),
         payments: Arc::new(payments::NodePayments {
             node: Arc::clone(node),
             provider_handle: payment_worker.map(|worker| worker.provider_handle.clone()),

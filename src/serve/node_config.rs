@@ -11,7 +11,7 @@ pub(super) fn build(config: &Config, node: &NodeSection) -> NodeConfig {
         http: node.http.advertise.clone(),
         members: config.members(),
         shards: config.cluster.shards,
-        data_dir: node.data.clone(),
+        data_dir: node.data_dir.clone(),
         timing: Timing {
             heartbeat: config.cluster.heartbeat,
             election_min: config.cluster.election_timeout_min,

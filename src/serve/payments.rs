@@ -81,10 +81,10 @@ impl Payments for NodePayments {
         let event = provider_handle
             .verifier
             .verify(signature, &body, telemetry::wall_clock::now().as_secs())
-            .map_err(|rejected| {
+            .map_err(|rejection| {
                 // Any client can send invalid events, so log them only at debug level. A metric counts them.
-                debug!("rejected a provider event: {rejected}");
-                ProviderWebhookError::Invalid { reason: rejected.to_string() }
+                debug!("rejected a provider event: {rejection}");
+                ProviderWebhookError::Invalid { reason: rejection.to_string() }
             })?;
         match event.kind {
             ProviderEventKind::Intent | ProviderEventKind::Refund => self.record_event(event, deadline).await,

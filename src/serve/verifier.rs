@@ -134,13 +134,13 @@ mod tests {
             None,
         );
         let verifier = verifier.expect("plain HTTP needs no root certificates");
-        let [one, other] = [1, 2].map(Uuid::from_u128);
-        assert_eq!(verifier.verify("good & well", one).await, Some(true));
-        assert_eq!(verifier.verify("good & well", one).await, Some(true), "retry");
-        assert_eq!(verifier.verify("good & well", other).await, Some(false), "different idempotency key");
-        assert_eq!(verifier.verify("bad", one).await, Some(false));
+        let [key, other_key] = [1, 2].map(Uuid::from_u128);
+        assert_eq!(verifier.verify("good & well", key).await, Some(true));
+        assert_eq!(verifier.verify("good & well", key).await, Some(true), "retry");
+        assert_eq!(verifier.verify("good & well", other_key).await, Some(false), "different idempotency key");
+        assert_eq!(verifier.verify("bad", key).await, Some(false));
         server.abort();
         drop(server.await);
-        assert_eq!(verifier.verify("good & well", one).await, None, "server is down");
+        assert_eq!(verifier.verify("good & well", key).await, None, "server is down");
     }
 }

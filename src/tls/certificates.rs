@@ -83,12 +83,12 @@ impl NodeCertificates {
 
     /// Reloads changed files and logs expiry warnings until `stop` is cancelled.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
-        let mut polls = tokio::time::interval(POLL_INTERVAL);
-        let mut warnings = tokio::time::interval(WARN_INTERVAL);
+        let mut poll_timer = tokio::time::interval(POLL_INTERVAL);
+        let mut warning_timer = tokio::time::interval(WARN_INTERVAL);
         loop {
             tokio::select! {
-                _ = polls.tick() => {}
-                _ = warnings.tick() => {
+                _ = poll_timer.tick() => {}
+                _ = warning_timer.tick() => {
                     self.expiry.warn();
                     continue;
                 }

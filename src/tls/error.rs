@@ -9,7 +9,7 @@ pub(crate) enum Error {
     #[error("{path}: {source}; create it with `flashsale certs`")]
     Unreadable { path: PathBuf, source: io::Error },
     #[error("{path}: larger than {max} bytes, which is too large for a certificate or key")]
-    TooLong { path: PathBuf, max: u64 },
+    TooLarge { path: PathBuf, max: u64 },
     #[error("{path}: no PEM {expected} found")]
     Missing { path: PathBuf, expected: &'static str },
     #[error("{path}: {source}")]

@@ -39,7 +39,7 @@ pub(crate) fn certificates(
         }
         let separate_http = paths.http.as_ref().filter(|&http| Some(http) != peer);
         let mut add = |shown_to, path: &Path, certificate: CertificateInfo| {
-            warnings.extend(warning(&certificate, path));
+            warnings.extend(expiry_warning(&certificate, path));
             let (file, expires) = (path.display().to_string(), certificate.expiry_date());
             summaries.push(CertificateSummary {
                 node: node.id,
@@ -67,7 +67,7 @@ pub(crate) fn certificates(
     Ok((summaries, warnings))
 }
 
-fn warning(certificate: &CertificateInfo, path: &Path) -> Option<String> {
+fn expiry_warning(certificate: &CertificateInfo, path: &Path) -> Option<String> {
     let path = path.display();
     match certificate.days_left() {
         None => Some(format!("{path} has expired and is no longer trusted")),

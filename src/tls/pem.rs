@@ -48,7 +48,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Error> {
     let mut text = Vec::new();
     File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut text)).map_err(unreadable)?;
     if text.len() as u64 > BYTES_MAX {
-        return Err(Error::TooLong { path: path.to_owned(), max: BYTES_MAX });
+        return Err(Error::TooLarge { path: path.to_owned(), max: BYTES_MAX });
     }
     Ok(KeyFile::decode(&text))
 }

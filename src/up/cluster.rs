@@ -44,15 +44,16 @@ impl LocalCluster {
         if options.webhook.is_some() {
             settings::ensure_webhook_key(&directory)?;
         }
-        let tls = options.uses_tls;
-        let ca = tls.then(|| settings::issue_certificates(&directory)).transpose()?;
+        let uses_tls = options.uses_tls;
+        let ca = uses_tls.then(|| settings::issue_certificates(&directory)).transpose()?;
         let provider = provider::start(&directory, ports, &provider_options, ca.clone()).await?;
-        let admin_token = directory.token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
-        directory.token("service.token", None)?;
+        let admin_token = directory.ensure_token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
+        directory.ensure_token("service.token", None)?;
         // Report invalid environment overrides once here, instead of in every node's log.
-        Config::load(&directory.config()).map_err(Box::new)?;
+        Config::load(&directory.config_path()).map_err(Box::new)?;
         scheduling::use_batch_policy();
-        let nodes = (1..=ports.node_count).map(|id| NodeProcess::start(&directory, id, ports.http(id), tls));
+        let nodes =
+            (1..=ports.node_count).map(|id| NodeProcess::start(&directory, id, ports.http(id), uses_tls));
         let nodes = nodes.collect::<Result<_, _>>()?;
         Ok(LocalCluster { directory, ports, nodes, admin_token, provider, ca })
     }

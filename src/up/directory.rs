@@ -14,7 +14,7 @@ pub(crate) const DEFAULT_NODES: u64 = 3;
 
 /// `DIRS`, `LOGS` and `FILES` list every top-level entry that `up` writes. Nothing else is ever deleted.
 const DIRS: [&str; 9] =
-    ["node-1", "node-2", "node-3", "node-4", "node-5", "node-6", "node-7", "provider", CERTIFICATES];
+    ["node-1", "node-2", "node-3", "node-4", "node-5", "node-6", "node-7", "provider", CERTIFICATES_DIR];
 const LOGS: [&str; 7] =
     ["node-1.log", "node-2.log", "node-3.log", "node-4.log", "node-5.log", "node-6.log", "node-7.log"];
 const FILES: [&str; 9] = [
@@ -25,12 +25,12 @@ const FILES: [&str; 9] = [
     "webhook-2.secret",
     "webhook-3.secret",
     "webhook-4.secret",
-    WEBHOOK_KEY,
-    LOCK,
+    WEBHOOK_KEY_FILE,
+    LOCK_FILE,
 ];
-const LOCK: &str = "up.lock";
-pub(super) const WEBHOOK_KEY: &str = "webhook.key";
-pub(super) const CERTIFICATES: &str = "tls";
+const LOCK_FILE: &str = "up.lock";
+pub(super) const WEBHOOK_KEY_FILE: &str = "webhook.key";
+pub(super) const CERTIFICATES_DIR: &str = "tls";
 
 /// A local cluster's directory, locked until this value is dropped.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ impl ClusterDir {
 
     /// Returns the number of nodes to run. If the directory has node data, `requested` must match it.
     pub(super) fn node_count(&self, requested: Option<u64>) -> Result<u64, Error> {
-        let highest = (1..=LOGS.len() as u64).rfind(|node| self.file(&format!("node-{node}")).exists());
+        let highest = (1..=LOGS.len() as u64).rfind(|node| self.file_path(&format!("node-{node}")).exists());
         let stored = highest.and_then(|highest| CLUSTER_SIZES.into_iter().find(|&size| size >= highest));
         match (stored, requested) {
             (Some(stored), Some(requested)) if stored != requested => {
@@ -68,28 +68,28 @@ impl ClusterDir {
         }
     }
 
-    pub(crate) fn file(&self, name: &str) -> PathBuf {
+    pub(crate) fn file_path(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
-    pub(crate) fn log(&self, node: u64) -> PathBuf {
-        self.file(&format!("node-{node}.log"))
+    pub(crate) fn log_path(&self, node: u64) -> PathBuf {
+        self.file_path(&format!("node-{node}.log"))
     }
 
-    pub(crate) fn config(&self) -> PathBuf {
-        self.file("cluster.toml")
+    pub(crate) fn config_path(&self) -> PathBuf {
+        self.file_path("cluster.toml")
     }
 
     /// Writes a file that only its owner can read.
     pub(crate) fn write(&self, name: &str, text: &str) -> Result<(), Error> {
-        let path = self.file(name);
+        let path = self.file_path(name);
         let written = private::create_file(&path).and_then(|mut file| file.write_all(text.as_bytes()));
         written.map_err(Error::file(&path))
     }
 
     /// Stores and returns the token in file `name`: `given` if set, otherwise the stored token or a new one.
-    pub(crate) fn token(&self, name: &str, given: Option<String>) -> Result<Secret, Error> {
-        let path = self.file(name);
+    pub(crate) fn ensure_token(&self, name: &str, given: Option<String>) -> Result<Secret, Error> {
+        let path = self.file_path(name);
         let existing = match given {
             None if path.exists() => Some(catalog::text::read(&path).map_err(Error::file(&path))?),
             given => given,
@@ -104,8 +104,8 @@ impl ClusterDir {
     }
 
     fn clear(&self) -> Result<(), Error> {
-        for name in entries().filter(|&name| name != LOCK) {
-            let path = self.file(name);
+        for name in managed_entries().filter(|&name| name != LOCK_FILE) {
+            let path = self.file_path(name);
             let remove = if DIRS.contains(&name) { std::fs::remove_dir_all } else { std::fs::remove_file };
             if let Err(source) = remove(&path)
                 && source.kind() != std::io::ErrorKind::NotFound
@@ -117,7 +117,7 @@ impl ClusterDir {
     }
 }
 
-fn entries() -> impl Iterator<Item = &'static str> {
+fn managed_entries() -> impl Iterator<Item = &'static str> {
     DIRS.into_iter().chain(LOGS).chain(FILES)
 }
 
@@ -126,9 +126,9 @@ fn check_managed(path: &Path) -> Result<(), Error> {
     let names: Vec<String> = std::fs::read_dir(path)
         .and_then(|dir| dir.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect())
         .map_err(Error::file(path))?;
-    let unknown = names.iter().find(|name| !entries().any(|known| known == name.as_str()));
+    let unknown = names.iter().find(|name| !managed_entries().any(|known| known == name.as_str()));
     // Known file names without the lock file indicate a cluster that `up` does not manage.
-    let unmanaged = names.first().filter(|_| !names.iter().any(|name| name == LOCK));
+    let unmanaged = names.first().filter(|_| !names.iter().any(|name| name == LOCK_FILE));
     match unknown.or(unmanaged) {
         Some(entry) => Err(Error::ForeignDirectory { path: path.to_owned(), entry: entry.clone() }),
         None => Ok(()),
@@ -136,7 +136,7 @@ fn check_managed(path: &Path) -> Result<(), Error> {
 }
 
 fn lock(path: &Path) -> Result<File, Error> {
-    let lock_path = path.join(LOCK);
+    let lock_path = path.join(LOCK_FILE);
     let file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&lock_path);
     let file = file.map_err(Error::file(&lock_path))?;
     match file.try_lock() {
@@ -179,13 +179,13 @@ mod tests {
     fn token_persists_until_overridden() {
         let dir = tempfile::tempdir().expect("a directory");
         let directory = ClusterDir::open(dir.path(), false).expect("opened");
-        let first = directory.token("admin.token", None).expect("a token");
+        let first = directory.ensure_token("admin.token", None).expect("a token");
         assert_eq!(first.expose().len(), 64);
-        assert_eq!(directory.token("admin.token", None).expect("a token"), first);
-        let given = directory.token("admin.token", Some("mine".to_owned())).expect("a token");
+        assert_eq!(directory.ensure_token("admin.token", None).expect("a token"), first);
+        let given = directory.ensure_token("admin.token", Some("mine".to_owned())).expect("a token");
         assert_eq!(given.expose(), "mine");
-        assert_eq!(directory.token("admin.token", None).expect("a token"), given);
-        std::fs::write(directory.file("admin.token"), b"\xff\xfeo\0k\0\r\0\n\0").expect("written");
-        assert_eq!(directory.token("admin.token", None).expect("UTF-16 is read").expose(), "ok");
+        assert_eq!(directory.ensure_token("admin.token", None).expect("a token"), given);
+        std::fs::write(directory.file_path("admin.token"), b"\xff\xfeo\0k\0\r\0\n\0").expect("written");
+        assert_eq!(directory.ensure_token("admin.token", None).expect("UTF-16 is read").expose(), "ok");
     }
 }

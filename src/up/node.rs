@@ -15,7 +15,7 @@ use super::{ClusterDir, Error};
 pub(crate) struct NodeProcess {
     pub(crate) id: u64,
     pub(crate) http: SocketAddr,
-    pub(crate) log: PathBuf,
+    pub(crate) log_path: PathBuf,
     uses_tls: bool,
     child: Child,
     /// The node's stdin. The node stops when it is closed.
@@ -30,14 +30,14 @@ impl NodeProcess {
         http: SocketAddr,
         uses_tls: bool,
     ) -> Result<NodeProcess, Error> {
-        let failed = |source| Error::Spawn { node: id, source };
-        let log = directory.log(id);
-        let stderr = OpenOptions::new().create(true).append(true).open(&log);
-        let stderr = stderr.map_err(Error::file(&log))?;
-        let mut child = Command::new(std::env::current_exe().map_err(failed)?)
+        let spawn_error = |source| Error::Spawn { node: id, source };
+        let log_path = directory.log_path(id);
+        let stderr = OpenOptions::new().create(true).append(true).open(&log_path);
+        let stderr = stderr.map_err(Error::file(&log_path))?;
+        let mut child = Command::new(std::env::current_exe().map_err(spawn_error)?)
             .arg("serve")
             .arg("--config")
-            .arg(directory.config())
+            .arg(directory.config_path())
             .args(["--leashed", "--node", &id.to_string()])
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -47,9 +47,9 @@ impl NodeProcess {
             .process_group(0)
             .kill_on_drop(true)
             .spawn()
-            .map_err(failed)?;
+            .map_err(spawn_error)?;
         let stdin = child.stdin.take();
-        Ok(NodeProcess { id, http, log, uses_tls, child, _stdin: stdin })
+        Ok(NodeProcess { id, http, log_path, uses_tls, child, _stdin: stdin })
     }
 
     /// Returns the process id, or `None` once the process has been reaped.
@@ -68,9 +68,9 @@ impl NodeProcess {
 
     /// Returns the error at the end of the node's log, or the log's path if there is none.
     pub(crate) fn last_error(&self) -> String {
-        let text = std::fs::read_to_string(&self.log).unwrap_or_default();
+        let text = std::fs::read_to_string(&self.log_path).unwrap_or_default();
         let message = text.lines().rev().take(10).find_map(|line| line.strip_prefix("flashsale: "));
-        message.map_or_else(|| format!("see {}", self.log.display()), str::to_owned)
+        message.map_or_else(|| format!("see {}", self.log_path.display()), str::to_owned)
     }
 
     pub(crate) fn signal(&self, signal: Signal) {

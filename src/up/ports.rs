@@ -82,8 +82,8 @@ mod tests {
     fn error_names_port_in_use() {
         let ports = Ports::pick_free(7).expect("free ports");
         let _taken = TcpListener::bind(ports.peer(7)).expect("bound");
-        let refused = Ports::starting_at(ports.http(1).port(), 7).expect_err("a port is in use");
-        assert!(refused.to_string().contains(&ports.peer(7).port().to_string()), "{refused}");
+        let error = Ports::starting_at(ports.http(1).port(), 7).expect_err("a port is in use");
+        assert!(error.to_string().contains(&ports.peer(7).port().to_string()), "{error}");
     }
 
     #[test]

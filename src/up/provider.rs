@@ -14,15 +14,15 @@ const ACCOUNT_COUNT: u16 = 4;
 pub(crate) struct SimulatorOptions {
     pub(crate) faults: FaultScript,
     /// Requests per second per account.
-    pub(crate) per_second: u32,
+    pub(crate) account_rate: u32,
     /// Requests per second per account and endpoint.
-    pub(crate) per_endpoint: u32,
+    pub(crate) endpoint_rate: u32,
 }
 
 impl Default for SimulatorOptions {
     /// Returns no faults and the real provider's rate limits.
     fn default() -> SimulatorOptions {
-        SimulatorOptions { faults: FaultScript::default(), per_second: 100, per_endpoint: 25 }
+        SimulatorOptions { faults: FaultScript::default(), account_rate: 100, endpoint_rate: 25 }
     }
 }
 
@@ -39,12 +39,12 @@ pub(super) async fn start(
         listen: ports.provider(),
         faults: provider_options.faults.clone(),
         rates: ApiRateLimits {
-            account: Some(provider_options.per_second),
-            endpoint: Some(provider_options.per_endpoint),
+            account: Some(provider_options.account_rate),
+            endpoint: Some(provider_options.endpoint_rate),
         },
         accounts: (1..=ACCOUNT_COUNT).map(Account::numbered).collect(),
         ca,
-        ..Options::new(directory.file("provider"))
+        ..Options::new(directory.file_path("provider"))
     };
     let running = Simulator::start(options).await.map_err(|source| Error::Provider { source })?;
     for (number, account) in (1..).zip(running.accounts()) {
@@ -58,7 +58,7 @@ pub(super) async fn start(
 
 /// Returns the `[payment]` section of the nodes' configuration.
 pub(super) fn config_section(ports: Ports, provider_options: &SimulatorOptions) -> String {
-    let SimulatorOptions { per_second, per_endpoint, .. } = provider_options;
+    let SimulatorOptions { account_rate, endpoint_rate, .. } = provider_options;
     let mut text = format!("\n[payment]\nbase_url = \"http://{}\"\n", ports.provider());
     for number in 1..=ACCOUNT_COUNT {
         let account = Account::numbered(number);
@@ -66,7 +66,7 @@ pub(super) fn config_section(ports: Ports, provider_options: &SimulatorOptions) 
         text += &format!(
             "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
              publishable_key = \"{publishable}\"\nwebhook_secrets = [\"file:{file}\"]\n\
-             requests_per_second = {per_second}\nrequests_per_second_per_endpoint = {per_endpoint}\n"
+             requests_per_second = {account_rate}\nrequests_per_second_per_endpoint = {endpoint_rate}\n"
         );
     }
     text

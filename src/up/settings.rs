@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use http::Uri;
 use uuid::Uuid;
 
-use super::directory::{CERTIFICATES, WEBHOOK_KEY};
+use super::directory::{CERTIFICATES_DIR, WEBHOOK_KEY_FILE};
 use super::{ClusterDir, Error, Ports, SimulatorOptions, provider};
 use crate::certs::{self, IssueMode, IssueRequest};
 use crate::config::Topology;
@@ -18,7 +18,7 @@ const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
 /// `[limits]` settings that lift the default limits, because local clients share one address and may be
 /// numerous, and load generators retry immediately.
-const UNLIMITED: &str = "connections = 1000000
+const RELAXED_LIMITS: &str = "connections = 1000000
 streams = 1000000
 unlimited = [\"127.0.0.0/8\", \"::1\"]
 per_buyer = \"off\"
@@ -41,11 +41,14 @@ pub(super) fn render(
     provider_options: &SimulatorOptions,
     options: &LocalClusterOptions,
 ) -> String {
-    let limits = if options.applies_limits { "" } else { UNLIMITED };
+    let limits = if options.applies_limits { "" } else { RELAXED_LIMITS };
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = (processors as u64 / ports.node_count).max(1);
-    let tls =
-        if options.uses_tls { format!("\n[tls]\ndirectory = \"{CERTIFICATES}\"\n") } else { String::new() };
+    let tls = if options.uses_tls {
+        format!("\n[tls]\ndirectory = \"{CERTIFICATES_DIR}\"\n")
+    } else {
+        String::new()
+    };
     let webhook = options.webhook.as_ref().map(webhook_section).unwrap_or_default();
     let nodes: String = (1..=ports.node_count).map(|node| node_section(ports, node)).collect();
     format!(
@@ -69,22 +72,22 @@ fn node_section(ports: Ports, node: u64) -> String {
 
 fn webhook_section(url: &Uri) -> String {
     let url = toml::Value::from(url.to_string());
-    format!("\n[[webhook]]\nname = \"local\"\nurl = {url}\nsecrets = [\"file:{WEBHOOK_KEY}\"]\n")
+    format!("\n[[webhook]]\nname = \"local\"\nurl = {url}\nsecrets = [\"file:{WEBHOOK_KEY_FILE}\"]\n")
 }
 
 /// Generates the webhook signing key unless it exists.
 pub(super) fn ensure_webhook_key(directory: &ClusterDir) -> Result<(), Error> {
-    if directory.file(WEBHOOK_KEY).exists() {
+    if directory.file_path(WEBHOOK_KEY_FILE).exists() {
         return Ok(());
     }
     let bytes = [Uuid::new_v4().into_bytes(), Uuid::new_v4().into_bytes()].concat();
-    directory.write(WEBHOOK_KEY, &format!("whsec_{}\n", STANDARD.encode(bytes)))
+    directory.write(WEBHOOK_KEY_FILE, &format!("whsec_{}\n", STANDARD.encode(bytes)))
 }
 
 /// Issues certificates for the configured nodes, creating the CA if needed, and returns the CA certificate's
 /// path. Blocks briefly.
 pub(super) fn issue_certificates(directory: &ClusterDir) -> Result<PathBuf, Error> {
-    let topology = Topology::load(&directory.config()).map_err(certs::Error::from)?;
+    let topology = Topology::load(&directory.config_path()).map_err(certs::Error::from)?;
     let tls = topology.tls.clone().expect("the generated configuration has a [tls] section");
     let request = IssueRequest {
         cluster: &topology.cluster,

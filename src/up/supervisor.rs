@@ -8,7 +8,7 @@ use serde_json::json;
 use super::node::NodeProcess;
 use super::{ClusterDir, Error, LocalCluster, LocalClusterOptions, Ports, SimulatorOptions};
 use crate::client::{self, Call};
-use crate::config::{CLUSTER_SIZES, NO_FAILOVER};
+use crate::config::{CLUSTER_SIZES, NO_FAILOVER_WARNING};
 use crate::output;
 use crate::signals::Signals;
 
@@ -67,7 +67,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let directory = ClusterDir::open(&args.data, args.fresh)?;
     let ports = Ports::starting_at(args.http_port, directory.node_count(args.nodes)?)?;
     if ports.node_count == 1 {
-        output::note(format_args!("warning: {NO_FAILOVER}"));
+        output::note(format_args!("warning: {NO_FAILOVER_WARNING}"));
     }
     let options = LocalClusterOptions {
         applies_limits: args.limits,
@@ -120,9 +120,9 @@ fn sample_curl(cluster: &LocalCluster) -> String {
 
 /// Prints the nodes, token and sample product, followed by the `ready` line.
 fn print_ready(cluster: &LocalCluster, as_json: bool) {
-    let (token_path, curl) = (cluster.directory.file("admin.token"), sample_curl(cluster));
+    let (token_path, curl) = (cluster.directory.file_path("admin.token"), sample_curl(cluster));
     if as_json {
-        let node = |node: &NodeProcess| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log});
+        let node = |node: &NodeProcess| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log_path});
         let nodes: Vec<_> = cluster.nodes.iter().map(node).collect();
         return output::json(&json!({
             "nodes": nodes, "product": SAMPLE_ID, "curl": curl, "admin_token": token_path, "ca": cluster.ca, "ready": true,
@@ -130,7 +130,12 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
     }
     for node in &cluster.nodes {
         let pid = node.pid().unwrap_or_default();
-        output::line(format_args!("node {}  {}  pid {pid}  log {}", node.id, node.url(), node.log.display()));
+        output::line(format_args!(
+            "node {}  {}  pid {pid}  log {}",
+            node.id,
+            node.url(),
+            node.log_path.display()
+        ));
     }
     output::line(format_args!("admin token in {0}: export FLASHSALE_TOKEN=$(cat {0})", token_path.display()));
     if let Some(ca) = &cluster.ca {
@@ -143,7 +148,7 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
 /// Removes a node that has exited from the cluster, and prints how to restart it.
 fn remove_exited(cluster: &mut LocalCluster, node: u64, status: &str) {
     let program = std::env::current_exe().unwrap_or_else(|_| env!("CARGO_PKG_NAME").into());
-    let config = cluster.directory.config();
+    let config = cluster.directory.config_path();
     let last_error = cluster.node(node).map(|node| node.last_error()).unwrap_or_default();
     cluster.nodes.retain(|other| other.id != node);
     output::note(format_args!(

@@ -39,9 +39,9 @@ fn sample_next_request() -> bool {
 }
 
 /// Returns whether an id with these `random_bits` is sampled. Nodes with the same interval agree.
-fn is_id_sampled(random: u64) -> bool {
+fn is_id_sampled(random_bits: u64) -> bool {
     let interval = SAMPLE_INTERVAL.load(Ordering::Relaxed);
-    interval != 0 && random.is_multiple_of(interval)
+    interval != 0 && random_bits.is_multiple_of(interval)
 }
 
 /// A trace span. It ends when its last clone is dropped.
@@ -73,11 +73,11 @@ impl Span {
     /// be random.
     pub fn for_entity(id: [u8; 16], name: &'static str) -> Option<Span> {
         let [.., a, b, c, d, e, f, g, h] = id;
-        let random = [a, b, c, d, e, f, g, h];
+        let random_bits = [a, b, c, d, e, f, g, h];
         let mut parent = [0; 24];
         parent[..16].copy_from_slice(&id);
-        parent[16..].copy_from_slice(&random);
-        let is_sampled = is_id_sampled(u64::from_be_bytes(random));
+        parent[16..].copy_from_slice(&random_bits);
+        let is_sampled = is_id_sampled(u64::from_be_bytes(random_bits));
         is_sampled.then(|| Span::start(Some(TraceParent(parent)), name, "client"))
     }
 

@@ -40,24 +40,26 @@ fn parse(bytes: &[u8], separator: u8) -> Result<Option<Sheet>, Error> {
         }
     }
     let Some(mut sheet) = builder.take_sheet() else { return Ok(None) };
-    let expected = widths[&sheet.header.number];
+    let header_width = widths[&sheet.header.number];
     // Tolerate programs that add a trailing separator to every row except the header, or omit trailing empty
     // cells.
-    let all_wider = sheet.rows.iter().all(|row| widths[&row.number] > expected);
-    let narrow_rows = sheet.rows.iter().filter(|row| widths[&row.number] < expected).count();
+    let all_wider = sheet.rows.iter().all(|row| widths[&row.number] > header_width);
+    let narrow_row_count = sheet.rows.iter().filter(|row| widths[&row.number] < header_width).count();
     let truncated_row =
-        sheet.rows.last().map(|row| row.number).filter(|_| narrow_rows == 1 && !bytes.ends_with(b"\n"));
+        sheet.rows.last().map(|row| row.number).filter(|_| narrow_row_count == 1 && !bytes.ends_with(b"\n"));
     for row in &mut sheet.rows {
         let width = widths[&row.number];
-        let remedy =
-            if width > expected && (!all_wider || row.cells.iter().any(|cell| cell.column >= expected)) {
-                "put quotes around values that contain the separator"
-            } else if width < expected && truncated_row == Some(row.number) {
-                "check whether the file was cut off"
-            } else {
-                continue;
-            };
-        row.defect = Some(format!("the row has {width} cells but the header has {expected}; {remedy}"));
+        let remedy = if width > header_width
+            && (!all_wider || row.cells.iter().any(|cell| cell.column >= header_width))
+        {
+            "put quotes around values that contain the separator"
+        } else if width < header_width && truncated_row == Some(row.number) {
+            "check whether the file was cut off"
+        } else {
+            continue;
+        };
+        row.parse_error =
+            Some(format!("the row has {width} cells but the header has {header_width}; {remedy}"));
     }
     Ok(Some(sheet))
 }
@@ -72,31 +74,31 @@ fn parse(bytes: &[u8], separator: u8) -> Result<Option<Sheet>, Error> {
 fn normalize(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
     #[derive(Clone, Copy, PartialEq)]
     enum State {
-        Start,
+        FieldStart,
         Unquoted,
         Quoted,
-        Closed,
+        AfterQuote,
     }
     let mut bytes = Vec::with_capacity(text.len());
-    let (mut state, mut row, mut is_multiline, mut unclosed_row) = (State::Start, 1, false, None);
+    let (mut state, mut row, mut is_multiline, mut unclosed_row) = (State::FieldStart, 1, false, None);
     for byte in text.bytes() {
         state = match (state, byte) {
-            (State::Quoted, b'"') => State::Closed,
-            (State::Quoted, _) | (State::Start | State::Closed, b'"') => State::Quoted,
+            (State::Quoted, b'"') => State::AfterQuote,
+            (State::Quoted, _) | (State::FieldStart | State::AfterQuote, b'"') => State::Quoted,
             (_, b'\n') => {
                 bytes.push(b' ');
                 row += 1;
-                State::Start
+                State::FieldStart
             }
-            _ if byte == separator => State::Start,
-            (State::Start, b' ' | b'\t') => continue,
-            (State::Closed, _) if is_multiline && byte != b' ' => {
+            _ if byte == separator => State::FieldStart,
+            (State::FieldStart, b' ' | b'\t') => continue,
+            (State::AfterQuote, _) if is_multiline && byte != b' ' => {
                 unclosed_row.get_or_insert(row);
                 State::Unquoted
             }
             _ => State::Unquoted,
         };
-        is_multiline = state != State::Start && (is_multiline || byte == b'\n');
+        is_multiline = state != State::FieldStart && (is_multiline || byte == b'\n');
         bytes.push(byte);
     }
     (bytes, unclosed_row.or((state == State::Quoted).then_some(row)))

@@ -29,9 +29,9 @@ pub(super) fn read(text: &str) -> Result<Sheet, Error> {
             match serde_json::from_str(line) {
                 Ok(object) => add_row(&mut builder, &mut columns, number, object)?,
                 Err(error) => {
-                    let defect =
+                    let message =
                         format!("invalid JSON at character {}; write one object per line", error.column());
-                    builder.row(number)?.defect = Some(defect);
+                    builder.row(number)?.parse_error = Some(message);
                 }
             }
         }

@@ -53,8 +53,8 @@ fn is_padding(c: char) -> bool {
 #[derive(Default)]
 struct Builder {
     rows: Vec<Row>,
-    cells: usize,
-    bytes: usize,
+    cell_count: usize,
+    byte_count: usize,
 }
 
 impl Builder {
@@ -67,13 +67,13 @@ impl Builder {
     }
 
     fn push(&mut self, row: usize, column: usize, kind: CellKind, text: &str) -> Result<(), Error> {
-        self.bytes += text.len();
+        self.byte_count += text.len();
         let text = text.trim_matches(is_padding);
-        if self.bytes > EXPANDED_BYTES_MAX || self.cells >= CELLS_MAX {
+        if self.byte_count > EXPANDED_BYTES_MAX || self.cell_count >= CELLS_MAX {
             return Err(Error::TooLarge);
         }
         if !text.is_empty() || kind != CellKind::Text {
-            self.cells += 1;
+            self.cell_count += 1;
             self.row(row)?.cells.push(Cell { column, kind, text: text::nfc(text).into() });
         }
         Ok(())
@@ -97,7 +97,7 @@ impl Builder {
 fn decode<'a>(bytes: &'a [u8], label: Option<&str>) -> Result<(Cow<'a, str>, &'static str), Error> {
     let encoding = match label {
         Some(label) => Encoding::for_label(label.as_bytes()).ok_or_else(|| {
-            Error::Option(format!("unknown encoding {label:?}; use a name such as windows-1252"))
+            Error::InvalidOption(format!("unknown encoding {label:?}; use a name such as windows-1252"))
         })?,
         None => detect_encoding(bytes),
     };

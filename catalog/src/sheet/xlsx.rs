@@ -19,7 +19,7 @@ pub(super) fn read(bytes: &[u8], wanted: Option<&str>) -> Result<Sheet, Error> {
         None => sheet.visible == SheetVisible::Visible && sheet.typ == SheetType::WorkSheet,
     });
     if candidates.is_empty() {
-        return Err(Error::Option(format!(
+        return Err(Error::InvalidOption(format!(
             "no such worksheet; pass --sheet with one of {:?}",
             workbook.sheet_names()
         )));
@@ -32,14 +32,14 @@ pub(super) fn read(bytes: &[u8], wanted: Option<&str>) -> Result<Sheet, Error> {
         while let Some(cell) = cells.next_cell_with_formula().map_err(unreadable)? {
             let (kind, text) = match (cell.value, cell.formula) {
                 (DataRef::Empty, Some(formula)) => (CellKind::Error, format!("={formula}")),
-                (value, _) => convert(value),
+                (value, _) => kind_and_text(value),
             };
             builder.push(cell.pos.0 as usize + 1, cell.pos.1 as usize, kind, &text)?;
         }
         if let Some(sheet) = builder.take_sheet()
             && let Some((previous, _)) = selected.replace((name, sheet))
         {
-            return Err(Error::Option(format!(
+            return Err(Error::InvalidOption(format!(
                 "the worksheets {previous:?} and {name:?} both have products; choose one with --sheet"
             )));
         }
@@ -59,7 +59,7 @@ fn check_size(bytes: &[u8], mut budget: u64) -> Result<(), Error> {
     Ok(())
 }
 
-fn convert(value: DataRef<'_>) -> (CellKind, String) {
+fn kind_and_text(value: DataRef<'_>) -> (CellKind, String) {
     match value {
         DataRef::Empty => (CellKind::Text, String::new()),
         DataRef::Int(number) => (CellKind::Number, number.to_string()),

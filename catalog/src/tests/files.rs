@@ -56,7 +56,7 @@ fn shopify_variants_inherit_from_their_article() {
 
 #[test]
 fn woocommerce_imports_simple_products_and_variations() {
-    let plan = try_plan(WOOCOMMERCE, Options { stock: Some(9), ..euros() }, &[]).expect("a plan");
+    let plan = try_plan(WOOCOMMERCE, Options { stock: Some(9), ..euro_options() }, &[]).expect("a plan");
     assert_eq!(pluck(&plan, "/id"), json!(["cap.cap-red", "cap.cap-blue", "song"]));
     assert_eq!(pluck(&plan, "/product/price/amount"), json!([800, 1000, 200]));
     assert_eq!(pluck(&plan, "/product/stock"), json!([4, 0, 9]));
@@ -107,9 +107,9 @@ fn workbooks_have_typed_cells() {
     assert_invalid(&plan, 5, "price", "formula");
 
     let two_sheets = workbook(&[&rows, &rows]);
-    assert!(matches!(try_plan(&two_sheets, euros(), &[]), Err(Error::Option(_))));
+    assert!(matches!(try_plan(&two_sheets, euro_options(), &[]), Err(Error::InvalidOption(_))));
     assert_eq!(
-        try_plan(&two_sheets, Options { sheet: Some("S1".to_owned()), ..euros() }, &[]).ok(),
+        try_plan(&two_sheets, Options { sheet: Some("S1".to_owned()), ..euro_options() }, &[]).ok(),
         Some(plan)
     );
 }
@@ -191,7 +191,8 @@ fn prices_are_exact_or_rejected() {
 #[test]
 fn other_prices_or_option_resolve_ambiguous_separator() {
     let file = "sku;name;price;stock\na;A;1.299;1.000\n";
-    let explicit = try_plan(file, Options { decimal_separator: Some(','), ..euros() }, &[]).expect("a plan");
+    let explicit =
+        try_plan(file, Options { decimal_separator: Some(','), ..euro_options() }, &[]).expect("a plan");
     for plan in [explicit, plan(format!("{file}b;B;9,50;1"))] {
         assert_eq!(pluck(&plan, "/product/price/amount")[0], 129_900);
         assert_eq!(pluck(&plan, "/product/stock")[0], 1000);
@@ -214,7 +215,7 @@ fn damaged_files_are_not_misread() {
         (b"sku,price,Price\na,1,2".to_vec(), "same field"),
         (b"a,b\n1,2".to_vec(), "no header"),
     ] {
-        let error = try_plan(bytes, euros(), &[]).expect_err(fragment).to_string();
+        let error = try_plan(bytes, euro_options(), &[]).expect_err(fragment).to_string();
         assert!(error.contains(fragment), "{error}");
     }
 }
@@ -237,7 +238,7 @@ proptest! {
             let offset = offset % (bytes.len() - removed);
             bytes.splice(offset..offset + removed, text.bytes());
         }
-        let _ = try_plan(bytes, euros(), &[]);
+        let _ = try_plan(bytes, euro_options(), &[]);
     }
 
     #[test]

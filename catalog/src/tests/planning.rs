@@ -61,7 +61,7 @@ fn rows_that_the_server_would_reject_are_invalid() {
 fn full_shard_rejects_new_products() {
     let products: Vec<_> =
         (1..engine::limits::PRODUCTS_PER_SHARD).map(|n| existing(&n.to_string(), "open")).collect();
-    let plan = try_plan("sku,name,price,stock\nb,B,1,1\nc,C,1,1", euros(), &products).expect("a plan");
+    let plan = try_plan("sku,name,price,stock\nb,B,1,1\nc,C,1,1", euro_options(), &products).expect("a plan");
     assert_invalid(&plan, 3, "id", "full");
 }
 
@@ -77,22 +77,25 @@ fn only_filled_cells_change_and_stock_is_kept() {
 
 #[test]
 fn a_reimport_never_starts_a_sale() {
-    let plan = reimport("sku,published\na,true", "paused", euros());
+    let plan = reimport("sku,published\na,true", "paused", euro_options());
     assert_eq!(pluck(&plan, "/action"), json!(["unchanged"]));
     assert_warns(&plan, "stays paused");
 
-    let options = Options { opens_at: "2030-01-01T00:00Z".parse().ok(), ..euros() };
+    let options = Options { opens_at: "2030-01-01T00:00Z".parse().ok(), ..euro_options() };
     let plan = reimport("sku,opens_at\na,", "scheduled", options);
     assert_eq!(pluck(&plan, "/action"), json!(["unchanged"]));
     assert_warns(&plan, "only to new products");
 
     for file in ["sku,opens_at\na,2030-01-01", "\n{\"sku\": \"a\", \"opens_at\": null}"] {
-        assert_invalid(&reimport(file, "scheduled", euros()), 2, "opens_at", "would open the sale");
+        assert_invalid(&reimport(file, "scheduled", euro_options()), 2, "opens_at", "would open the sale");
     }
-    assert_warns(&reimport("sku,opens_at\na,2032-01-01", "scheduled", euros()), "rescheduled");
+    assert_warns(&reimport("sku,opens_at\na,2032-01-01", "scheduled", euro_options()), "rescheduled");
 
     let variant = |status| {
-        pluck(&reimport("group,sku,name,price,stock\nshoe,b,B,1,1", status, euros()), "/product/paused")
+        pluck(
+            &reimport("group,sku,name,price,stock\nshoe,b,B,1,1", status, euro_options()),
+            "/product/paused",
+        )
     };
     assert_eq!(["scheduled", "open"].map(variant), [json!([true]), json!([null])]);
 }
@@ -100,7 +103,7 @@ fn a_reimport_never_starts_a_sale() {
 #[test]
 fn stock_cannot_be_set_below_held_and_sold_units() {
     let set_stock = |cells: &str, meaning| {
-        let options = Options { stock_is: Some(meaning), ..euros() };
+        let options = Options { stock_meaning: Some(meaning), ..euro_options() };
         reimport(&format!("sku,stock,expected_sold\na,{cells}"), "open", options)
     };
     assert_eq!(pluck(&set_stock("5,", StockMeaning::Total), "/adjustment/total"), json!([5]));
@@ -116,8 +119,8 @@ fn stock_cannot_be_set_below_held_and_sold_units() {
 fn a_row_cannot_change_the_wrong_product() {
     let file = "sku,price\na,600";
     assert_invalid(&reimport(file, "archived", Options::default()), 2, "sku", "archived");
-    assert_invalid(&reimport(file, "open", euros()), 2, "currency", "priced in JPY");
-    assert_invalid(&reimport("id,sku\nshoe.a,b", "open", euros()), 2, "sku", "has the SKU");
+    assert_invalid(&reimport(file, "open", euro_options()), 2, "currency", "priced in JPY");
+    assert_invalid(&reimport("id,sku\nshoe.a,b", "open", euro_options()), 2, "sku", "has the SKU");
     let with_second = |status| {
         try_plan(file, Options::default(), &[existing("x", status), existing("y", "open")]).expect("a plan")
     };

@@ -145,19 +145,19 @@ pub fn decode_bare<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
 /// than its encoding. The last range uses the limit for 16 MiB, which no real input reaches.
 fn decode_limited<T: Decode<()>>(bytes: &[u8]) -> Result<(T, usize), Error> {
     let decoded = match bytes.len() {
-        0..0x400 => bincode::decode_from_slice(bytes, limited::<0x8000>()),
-        0x400..0x1000 => bincode::decode_from_slice(bytes, limited::<0x2_0000>()),
-        0x1000..0x4000 => bincode::decode_from_slice(bytes, limited::<0x8_0000>()),
-        0x4000..0x1_0000 => bincode::decode_from_slice(bytes, limited::<0x20_0000>()),
-        0x1_0000..0x4_0000 => bincode::decode_from_slice(bytes, limited::<0x80_0000>()),
-        0x4_0000..0x10_0000 => bincode::decode_from_slice(bytes, limited::<0x200_0000>()),
-        0x10_0000..0x40_0000 => bincode::decode_from_slice(bytes, limited::<0x800_0000>()),
-        _ => bincode::decode_from_slice(bytes, limited::<0x2000_0000>()),
+        0..0x400 => bincode::decode_from_slice(bytes, config_with_limit::<0x8000>()),
+        0x400..0x1000 => bincode::decode_from_slice(bytes, config_with_limit::<0x2_0000>()),
+        0x1000..0x4000 => bincode::decode_from_slice(bytes, config_with_limit::<0x8_0000>()),
+        0x4000..0x1_0000 => bincode::decode_from_slice(bytes, config_with_limit::<0x20_0000>()),
+        0x1_0000..0x4_0000 => bincode::decode_from_slice(bytes, config_with_limit::<0x80_0000>()),
+        0x4_0000..0x10_0000 => bincode::decode_from_slice(bytes, config_with_limit::<0x200_0000>()),
+        0x10_0000..0x40_0000 => bincode::decode_from_slice(bytes, config_with_limit::<0x800_0000>()),
+        _ => bincode::decode_from_slice(bytes, config_with_limit::<0x2000_0000>()),
     };
     decoded.map_err(|error| Error::Malformed { bytes: bytes.len(), reason: error.to_string() })
 }
 
-fn limited<const BYTES: usize>() -> Configuration<LittleEndian, Varint, Limit<BYTES>> {
+fn config_with_limit<const BYTES: usize>() -> Configuration<LittleEndian, Varint, Limit<BYTES>> {
     config::standard().with_limit::<BYTES>()
 }
 

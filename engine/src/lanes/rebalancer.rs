@@ -36,7 +36,7 @@ pub enum RebalanceAction {
 pub struct Rebalancer {
     product: ProductId,
     home: u16,
-    lanes: u16,
+    lane_count: u16,
     quantity: u32,
     phase: Phase,
 }
@@ -63,9 +63,9 @@ impl Rebalancer {
     ///
     /// # Panics
     /// Panics if `home` is not less than `lane_count`.
-    pub fn new(product: ProductId, lanes: u16, home: u16, quantity: u32) -> Rebalancer {
-        assert!(home < lanes, "lane {home} is out of range for {lanes} lanes");
-        Rebalancer { product, home, lanes, quantity, phase: Phase::collect(None) }
+    pub fn new(product: ProductId, lane_count: u16, home: u16, quantity: u32) -> Rebalancer {
+        assert!(home < lane_count, "lane {home} is out of range for {lane_count} lanes");
+        Rebalancer { product, home, lane_count, quantity, phase: Phase::collect(None) }
     }
 
     /// Returns the next action without changing any state.
@@ -102,7 +102,7 @@ impl Rebalancer {
         }
         let Phase::Collect { views, previous } = &mut self.phase else { return };
         views.push(view);
-        if views.len() == usize::from(self.lanes) {
+        if views.len() == usize::from(self.lane_count) {
             let (previous, views) = (previous.take(), std::mem::take(views));
             self.phase = self.decide(previous, views);
         }

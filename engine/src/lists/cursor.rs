@@ -43,7 +43,7 @@ mod tests {
 
     #[test]
     fn newest_sorts_first() {
-        let cursor = |at, random| ListCursor::new(LogTime(at), random);
+        let cursor = |millis, random| ListCursor::new(LogTime(millis), random);
         assert!(
             [ListCursor::FIRST, cursor(300, 1), cursor(200, 3), cursor(200, 9), cursor(0, 0)].is_sorted()
         );

@@ -107,11 +107,11 @@ fn replace(entries: &mut BTreeSet<Entry>, (old, new): (Option<Entry>, Option<Ent
 }
 
 fn scan(entries: &BTreeSet<Entry>, bucket: Bucket, after: Option<ListCursor>) -> impl Iterator<Item = Entry> {
-    let from = match after {
+    let start = match after {
         Some(cursor) => Bound::Excluded(Entry { bucket, cursor, slot: Slot::MAX }),
         None => Bound::Included(Entry { bucket, cursor: ListCursor::FIRST, slot: 0 }),
     };
-    entries.range((from, Bound::Unbounded)).copied().take_while(move |entry| entry.bucket == bucket)
+    entries.range((start, Bound::Unbounded)).copied().take_while(move |entry| entry.bucket == bucket)
 }
 
 /// Truncates a hash to 32 bits.

@@ -49,22 +49,26 @@ impl Shard {
     /// retention period is not a deadline: the next batch purges expired records, so an idle shard need not
     /// wake up.
     pub fn next_deadline(&self) -> Option<LogTime> {
-        let (timer, window) = (self.timers.next_deadline(), self.products.next_window());
+        let (timer, window) = (self.timers.next_deadline(), self.products.next_scheduled_time());
         timer.into_iter().chain(window).min()
     }
 
     /// Returns the latest time up to `now` to which the shard can advance while firing about `max_timers`
     /// timers of each kind at most. Timers with the same deadline always fire together, which can exceed the
     /// limit. Cost: O(max_timers), or O(1) if nothing is due.
-    pub fn capped_time(&self, now: LogTime, max: usize) -> LogTime {
-        let is_due = |&(at, _): &(LogTime, usize)| at <= now;
-        let holds = time_at_count(self.timers.deadline_counts().take_while(is_due), max);
-        let windows = time_at_count(self.products.windows().map(|at| (at, 1)).take_while(is_due), max);
+    pub fn capped_time(&self, now: LogTime, max_timers: usize) -> LogTime {
+        let is_due = |&(time, _): &(LogTime, usize)| time <= now;
+        let holds = time_at_count(self.timers.deadline_counts().take_while(is_due), max_timers);
+        let windows = time_at_count(
+            self.products.scheduled_times().map(|time| (time, 1)).take_while(is_due),
+            max_timers,
+        );
         let retained = self.timers.retained().map(|slot| (self.reservations.at(slot).retained_until(), 1));
-        let retained = time_at_count(retained.take_while(is_due), max);
-        let records = self.idempotency.nth_expiry(max.saturating_sub(1));
-        let rechecks = time_at_count(self.pending_tasks.expiries().map(|at| (at, 1)).take_while(is_due), max);
-        [holds, windows, retained, records, rechecks].into_iter().flatten().fold(now, LogTime::min)
+        let retained = time_at_count(retained.take_while(is_due), max_timers);
+        let idempotency_keys = self.idempotency.nth_expiry(max_timers.saturating_sub(1));
+        let rechecks =
+            time_at_count(self.pending_tasks.expiries().map(|time| (time, 1)).take_while(is_due), max_timers);
+        [holds, windows, retained, idempotency_keys, rechecks].into_iter().flatten().fold(now, LogTime::min)
     }
 
     fn replay(&self, record: &IdempotencyRecord) -> Done {
@@ -134,8 +138,8 @@ impl Shard {
 fn time_at_count(instants: impl Iterator<Item = (LogTime, usize)>, max: usize) -> Option<LogTime> {
     let mut total = 0_usize;
     let mut instants = instants.take(max.max(1));
-    instants.find_map(|(at, count)| {
+    instants.find_map(|(time, count)| {
         total = total.saturating_add(count);
-        (total >= max).then_some(at)
+        (total >= max).then_some(time)
     })
 }

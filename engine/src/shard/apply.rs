@@ -33,9 +33,9 @@ impl Shard {
         outcomes.reserve(batch.proposals.len());
         for proposals in batch.proposals.chunks(PREFETCH_WINDOW) {
             let commands = proposals.iter().map(|proposal| (&proposal.command, proposal.key.as_ref()));
-            let hashes = self.prefetch_commands(commands);
+            let buyer_hashes = self.prefetch_commands(commands);
             let execute = |(proposal, hash)| self.execute(proposal, hash, batch.rules, events.as_deref_mut());
-            outcomes.extend(proposals.iter().zip(hashes).map(execute));
+            outcomes.extend(proposals.iter().zip(buyer_hashes).map(execute));
         }
         self.products.flush_digests(&mut self.digest);
     }
@@ -44,10 +44,10 @@ impl Shard {
         &mut self,
         proposal: &Proposal,
         buyer_hash: Option<u64>,
-        batch_rules: u16,
+        batch_version: u16,
         events: Option<&mut Vec<Event>>,
     ) -> Outcome {
-        if !self.is_ready(&proposal.command, batch_rules) {
+        if !self.is_ready(&proposal.command, batch_version) {
             return Outcome::Refused(Refusal::NotReady);
         }
         let recorded = proposal.key.as_ref().and_then(|key| self.lookup_key(key));
@@ -69,8 +69,8 @@ impl Shard {
         }
     }
 
-    fn is_ready(&self, command: &Command, batch_rules: u16) -> bool {
+    fn is_ready(&self, command: &Command, batch_version: u16) -> bool {
         let is_initialized = self.secret.is_some() || matches!(command, Command::InitShard(_));
-        is_initialized && (command.required_rules()..=self.rules).contains(&batch_rules)
+        is_initialized && (command.required_rules()..=self.rules_version).contains(&batch_version)
     }
 }

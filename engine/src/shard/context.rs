@@ -35,7 +35,7 @@ pub(crate) enum CommandTarget {
 pub(crate) type HandlerResult = Result<(Done, CommandTarget), Refusal>;
 
 /// The result of a successful command that has no response.
-pub(crate) const DONE_INTERNAL: HandlerResult = Ok((Done::Internal, CommandTarget::Admin));
+pub(crate) const OK_NO_RESPONSE: HandlerResult = Ok((Done::Internal, CommandTarget::Admin));
 
 impl<'a> ApplyContext<'a> {
     pub(crate) fn new(shard: &'a mut Shard, events: Option<&'a mut Vec<Event>>) -> ApplyContext<'a> {
@@ -81,7 +81,7 @@ impl<'a> ApplyContext<'a> {
 
     /// Refuses a new key if the operators have reached their shared key limit.
     pub(crate) fn check_operator_key_limit(&self) -> Result<(), Refusal> {
-        let is_full = self.shard.idempotency.operator_count() >= OPERATOR_KEYS_PER_SHARD;
+        let is_full = self.shard.idempotency.operator_key_count() >= OPERATOR_KEYS_PER_SHARD;
         if self.key.is_some() && is_full { Err(Refusal::TooManyKeys) } else { Ok(()) }
     }
 

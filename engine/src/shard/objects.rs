@@ -41,7 +41,7 @@ impl Shard {
         } else {
             self.add_saga(Saga { reservation, attempts: vec![payment], seen_events: SeenEvents::default() });
         }
-        self.sagas.find(reservation).map_or(0, Saga::last_attempt)
+        self.sagas.find(reservation).map_or(0, Saga::last_attempt_number)
     }
 
     pub(crate) fn add_saga(&mut self, saga: Saga) {

@@ -42,7 +42,7 @@ impl Shard {
 
     /// Returns the oldest cursor that is still readable, or the newest sequence if the outbox is empty.
     pub fn oldest_cursor(&self) -> u64 {
-        self.outbox.oldest().map_or(self.event_sequence, |first| first.saturating_sub(1))
+        self.outbox.oldest_sequence().map_or(self.event_sequence, |first| first.saturating_sub(1))
     }
 
     /// Returns the starting cursor for a reader that wants the whole history. If the outbox is nearly full,

@@ -34,17 +34,17 @@ impl Shard {
         &self,
         commands: impl Iterator<Item = (&'a Command, Option<&'a Fingerprint>)> + Clone,
     ) -> BuyerHashes {
-        let mut hashes = [None; PREFETCH_WINDOW];
+        let mut buyer_hashes = [None; PREFETCH_WINDOW];
         let Some(secret) = self.secret.as_ref().filter(|_| self.buyers.len() >= PREFETCH_BUYERS_MIN) else {
-            return hashes;
+            return buyer_hashes;
         };
         let scopes = commands.clone().filter_map(|(_, key)| Some(&key?.scope));
         let commands = commands.take(PREFETCH_WINDOW).map(|(command, _)| command);
-        for (hash, command) in hashes.iter_mut().zip(commands.clone()) {
+        for (hash, command) in buyer_hashes.iter_mut().zip(commands.clone()) {
             *hash = command.attempt().map(|attempt| hashing::of_text(secret, &attempt.reserve.buyer));
         }
         // Each pass consists almost entirely of memory loads, so the CPU can overlap many cache misses.
-        let buyers = hashes.iter().flatten().copied();
+        let buyers = buyer_hashes.iter().flatten().copied();
         self.buyers.prefetch(buyers.clone());
         self.reservations.prefetch(
             commands
@@ -58,7 +58,7 @@ impl Shard {
             .collect();
         buyers.iter().for_each(|&buyer| self.buyers.prefetch_referenced(buyer));
         reservations.iter().for_each(|&slot| self.prefetch_referenced(slot));
-        hashes
+        buyer_hashes
     }
 
     /// Prefetches the responses to up to [`PREFETCH_WINDOW`] outcomes. After a large batch, their records are

@@ -38,7 +38,7 @@ fn order(number: u64) -> OrderId {
     OrderId::new(ShardId(0), 0, number)
 }
 
-fn put() -> Command {
+fn put_product() -> Command {
     let price = Money { amount: 100, currency: text("usd") };
     let terms = SaleTerms {
         name: text("Thing"),
@@ -121,7 +121,8 @@ fn slot_of(shard: &Shard, number: u64) -> Slot {
 fn shard() -> Shard {
     let mut shard = Shard::new(ShardId(0));
     let init = Command::InitShard(InitShard { secret: [1; 16] });
-    let commands = vec![init, put(), reserve(1), reserve(2), reserve(3), reserve(4), checkout(3), confirm(4)];
+    let commands =
+        vec![init, put_product(), reserve(1), reserve(2), reserve(3), reserve(4), checkout(3), confirm(4)];
     apply_all(&mut shard, START, commands);
     shard
 }
@@ -235,7 +236,9 @@ fn frozen_product_can_only_be_archived() {
         assert_eq!(outcomes, [Outcome::Refused(Refusal::SalePaused)]);
     }
     let frozen = Refusal::Conflict(ConflictState::Product(ProductStatus::Frozen));
-    for command in [Command::PauseProduct(product()), Command::ResumeProduct(product()), adjust(1), put()] {
+    for command in
+        [Command::PauseProduct(product()), Command::ResumeProduct(product()), adjust(1), put_product()]
+    {
         let (outcomes, _) = apply(&mut shard, START, vec![command]);
         assert_eq!(outcomes, [Outcome::Refused(frozen.clone())]);
     }
@@ -248,7 +251,7 @@ fn frozen_product_can_only_be_archived() {
 /// an order awaiting capture, and 4 is an order with a pending refund.
 fn provider_shard() -> Shard {
     let mut shard = Shard::new(ShardId(0));
-    let Command::PutProduct(mut put) = put() else { panic!("expected PutProduct") };
+    let Command::PutProduct(mut put) = put_product() else { panic!("expected PutProduct") };
     put.terms.payment = PaymentMode::Provider;
     let mut commands = vec![Command::InitShard(InitShard { secret: [1; 16] }), Command::PutProduct(put)];
     for number in 1..=4 {
@@ -279,7 +282,7 @@ fn assert_freezes_and_continues(
     now: LogTime,
     command: Option<Command>,
     number: u64,
-    expected: fn(&[Task]) -> bool,
+    is_expected: fn(&[Task]) -> bool,
 ) {
     let mut shard = provider_shard();
     stock_mut(&mut shard).total += 1;
@@ -289,7 +292,7 @@ fn assert_freezes_and_continues(
     assert_eq!(status(&shard), ProductStatus::Frozen);
     assert_eq!(Stock { version: 0, ..before }, Stock { version: 0, ..*stock_mut(&mut shard) });
     let tasks = shard.tasks_of(reservation(number)).tasks;
-    assert!(expected(&tasks), "{tasks:?}");
+    assert!(is_expected(&tasks), "{tasks:?}");
 }
 
 #[test]

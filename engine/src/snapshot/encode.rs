@@ -77,9 +77,9 @@ impl StateSnapshot {
         Header {
             shard: self.id,
             now: self.now,
-            rules: self.rules,
+            rules_version: self.rules_version,
             secret: self.secret,
-            sequence: self.sequence,
+            event_sequence: self.event_sequence,
         }
     }
 

@@ -47,9 +47,9 @@ pub(super) enum Section {
 pub(super) struct Header {
     pub(super) shard: ShardId,
     pub(super) now: LogTime,
-    pub(super) rules: u16,
+    pub(super) rules_version: u16,
     pub(super) secret: Option<[u8; 16]>,
-    pub(super) sequence: u64,
+    pub(super) event_sequence: u64,
 }
 
 #[derive(Encode, Decode)]

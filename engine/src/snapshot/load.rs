@@ -12,7 +12,7 @@ use crate::types::view::ReservationStatus;
 pub struct Loader {
     pub(super) shard: Shard,
     /// The [`Section::position`] of the last section loaded.
-    position: Option<u8>,
+    last_position: Option<u8>,
     /// Live (held or paying) reservations, each with the sequence number of its creation event.
     pub(super) live: Vec<(u64, Slot)>,
     /// Ended reservations, each with the time at which it will be purged.
@@ -26,7 +26,7 @@ impl Loader {
     pub fn new(shard: ShardId) -> Loader {
         Loader {
             shard: Shard::new(shard),
-            position: None,
+            last_position: None,
             live: Vec::new(),
             finished: Vec::new(),
             sagas_linked: 0,
@@ -46,7 +46,7 @@ impl Loader {
     /// Returns an [`Error`] if `chunk` is not a valid next chunk for this shard.
     pub fn feed(&mut self, chunk: &[u8]) -> Result<(), Error> {
         let section = codec::decode::<Section>(chunk)?;
-        self.advance(section.position())?;
+        self.check_section_order(section.position())?;
         match section {
             Section::Header(header) => self.load_header(&header),
             Section::Products(rows) => rows.into_iter().try_for_each(|row| self.product(row)),
@@ -94,15 +94,15 @@ impl Loader {
     }
 
     /// Enforces the section order: one header first, one end last, and the other kinds in order between them.
-    fn advance(&mut self, position: u8) -> Result<(), Error> {
-        let is_in_order = match self.position {
+    fn check_section_order(&mut self, position: u8) -> Result<(), Error> {
+        let is_in_order = match self.last_position {
             None => position == 0,
             Some(previous) => position > 0 && position >= previous && self.end.is_none(),
         };
         if !is_in_order {
             return Err(Error::OutOfOrder);
         }
-        self.position = Some(position);
+        self.last_position = Some(position);
         Ok(())
     }
 
@@ -111,13 +111,13 @@ impl Loader {
             return Err(Error::WrongShard { found: header.shard, expected: self.shard.id });
         }
         let max_rules = self.shard.max_rules;
-        if !(1..=max_rules).contains(&header.rules) {
-            return Err(Error::UnknownRules { found: header.rules, known: max_rules });
+        if !(1..=max_rules).contains(&header.rules_version) {
+            return Err(Error::UnknownRules { found: header.rules_version, known: max_rules });
         }
         self.shard.now = header.now;
-        self.shard.rules = header.rules;
+        self.shard.rules_version = header.rules_version;
         self.shard.secret = header.secret;
-        self.shard.event_sequence = header.sequence;
+        self.shard.event_sequence = header.event_sequence;
         Ok(())
     }
 

@@ -182,8 +182,8 @@ impl Loader {
         {
             return Err(Error::DanglingReference);
         }
-        self.shard.digest.add(self.shard.outbox.restore(page));
-        if self.shard.outbox.newest().is_some_and(|newest| newest > self.shard.event_sequence) {
+        self.shard.digest.add(self.shard.outbox.restore_page(page));
+        if self.shard.outbox.newest_sequence().is_some_and(|newest| newest > self.shard.event_sequence) {
             return Err(Error::DanglingReference);
         }
         Ok(())
@@ -202,7 +202,7 @@ impl Loader {
         if self.shard.idempotency.find(&row.key.scope).is_some() {
             return Err(Error::Duplicate);
         }
-        if self.shard.idempotency.newest_time().is_some_and(|newest| newest > row.created_at) {
+        if self.shard.idempotency.newest_created_at().is_some_and(|newest| newest > row.created_at) {
             return Err(Error::Unordered);
         }
         let owner = row.owner.unwrap_or(NO_SLOT);

@@ -23,9 +23,9 @@ use crate::types::{BuyerId, Done, LogTime, ReservationId, ShardId};
 pub struct StateSnapshot {
     pub(super) id: ShardId,
     pub(super) now: LogTime,
-    pub(super) rules: u16,
+    pub(super) rules_version: u16,
     pub(super) secret: Option<[u8; 16]>,
-    pub(super) sequence: u64,
+    pub(super) event_sequence: u64,
     pub(super) hash: u64,
     pub(crate) products: PagesSnapshot<Product>,
     pub(crate) buyers: PagesSnapshot<BuyerId>,
@@ -45,9 +45,9 @@ impl Shard {
         StateSnapshot {
             id: self.id,
             now: self.now,
-            rules: self.rules,
+            rules_version: self.rules_version,
             secret: self.secret,
-            sequence: self.event_sequence,
+            event_sequence: self.event_sequence,
             hash: self.hash(),
             products: self.products.snapshot(),
             buyers: self.buyers.snapshot(),
@@ -96,7 +96,8 @@ impl StateSnapshot {
         for (consumer, &sequence) in self.outbox.consumers() {
             digest.add(digest_of_consumer(consumer, sequence));
         }
-        scalars_digest(self.now, self.rules, self.secret, self.sequence).wrapping_add(digest.sum())
+        scalars_digest(self.now, self.rules_version, self.secret, self.event_sequence)
+            .wrapping_add(digest.sum())
     }
 
     fn product_digest(&self, product: &Product) -> u64 {

@@ -22,18 +22,18 @@ impl<T: Default> ChunkedVec<T> {
 
     /// Returns the entry for `slot` in O(1), after allocating any missing chunks up to it.
     pub(crate) fn at_mut(&mut self, slot: Slot) -> &mut T {
-        let number = slot as usize / CHUNK_LEN;
-        if self.chunks.len() <= number {
-            self.grow(number);
+        let chunk_index = slot as usize / CHUNK_LEN;
+        if self.chunks.len() <= chunk_index {
+            self.grow(chunk_index);
         }
-        &mut self.chunks[number][slot as usize % CHUNK_LEN]
+        &mut self.chunks[chunk_index][slot as usize % CHUNK_LEN]
     }
 
     /// Kept out of line so that inlined lookups stay a few instructions long.
     #[cold]
-    fn grow(&mut self, number: usize) {
+    fn grow(&mut self, chunk_index: usize) {
         let chunk = || (0..CHUNK_LEN).map(|_| T::default()).collect();
-        self.chunks.resize_with(number + 1, chunk);
+        self.chunks.resize_with(chunk_index + 1, chunk);
     }
 }
 

@@ -127,7 +127,7 @@ impl Partition {
         for offset in 0..distance {
             self.buckets[(home + offset) % count].decrement_overflow();
         }
-        self.buckets[(home + distance) % count].take(position);
+        self.buckets[(home + distance) % count].remove_at(position);
         self.len -= 1;
     }
 
@@ -211,7 +211,7 @@ impl Bucket {
         true
     }
 
-    fn take(&mut self, position: usize) {
+    fn remove_at(&mut self, position: usize) {
         self.len -= 1;
         let last = usize::from(self.len);
         (self.tags[position], self.slots[position]) = (self.tags[last], self.slots[last]);

@@ -106,7 +106,7 @@ pub(crate) struct IdempotencyStore {
     records: PagedQueue<IdempotencyRecord>,
     index: HashIndex,
     stored_results: Pages<Arc<Done>>,
-    operator_count: u32,
+    operator_key_count: u32,
 }
 
 impl IdempotencyStore {
@@ -122,7 +122,7 @@ impl IdempotencyStore {
     /// Adds a record. Its idempotency key must be new, and it must not be older than any stored record.
     pub(crate) fn add(&mut self, record: IdempotencyRecord) {
         let hash = hashing::of_scope(&record.key.scope);
-        self.operator_count += u32::from(record.owner == NO_SLOT);
+        self.operator_key_count += u32::from(record.owner == NO_SLOT);
         let slot = self.records.push(record);
         self.index.insert(hash, slot);
     }
@@ -134,7 +134,7 @@ impl IdempotencyStore {
         }
         let (slot, record) = self.records.pop()?;
         self.index.remove(hashing::of_scope(&record.key.scope), slot);
-        self.operator_count -= u32::from(record.owner == NO_SLOT);
+        self.operator_key_count -= u32::from(record.owner == NO_SLOT);
         Some(record)
     }
 
@@ -144,12 +144,12 @@ impl IdempotencyStore {
         Some(record.expires_at())
     }
 
-    pub(crate) fn newest_time(&self) -> Option<LogTime> {
+    pub(crate) fn newest_created_at(&self) -> Option<LogTime> {
         Some(self.records.nth(self.records.len().checked_sub(1)?)?.created_at)
     }
 
-    pub(crate) fn operator_count(&self) -> u32 {
-        self.operator_count
+    pub(crate) fn operator_key_count(&self) -> u32 {
+        self.operator_key_count
     }
 
     pub(crate) fn store_result(&mut self, done: Done) -> Slot {

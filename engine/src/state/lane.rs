@@ -23,12 +23,12 @@ impl Lane {
     }
 
     /// Returns the transfer state for lane `peer`, or `None` if that is this lane or out of range.
-    pub(crate) fn neighbour(&self, other: u16) -> Option<&Neighbour> {
-        if other == self.index { None } else { self.neighbours.get(usize::from(other)) }
+    pub(crate) fn neighbour(&self, peer: u16) -> Option<&Neighbour> {
+        if peer == self.index { None } else { self.neighbours.get(usize::from(peer)) }
     }
 
-    pub(crate) fn neighbour_mut(&mut self, other: u16) -> Option<&mut Neighbour> {
-        if other == self.index { None } else { self.neighbours.get_mut(usize::from(other)) }
+    pub(crate) fn neighbour_mut(&mut self, peer: u16) -> Option<&mut Neighbour> {
+        if peer == self.index { None } else { self.neighbours.get_mut(usize::from(peer)) }
     }
 
     pub(crate) fn view(&self, stock: Stock) -> LaneView {

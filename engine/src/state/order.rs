@@ -150,9 +150,9 @@ impl Orders {
 
     pub(crate) fn change(&mut self, slot: Slot, change: impl FnOnce(&mut Order)) {
         let order = self.pages.at_mut(slot);
-        let before = u64::from(order.has_returned_refund());
+        let old_count = u64::from(order.has_returned_refund());
         change(order);
-        self.refunds_returned = self.refunds_returned + u64::from(order.has_returned_refund()) - before;
+        self.refunds_returned = self.refunds_returned + u64::from(order.has_returned_refund()) - old_count;
     }
 
     pub(crate) fn get(&self, slot: Slot) -> Option<&Order> {

@@ -39,7 +39,7 @@ impl Page {
     }
 
     /// Returns the sequence number after the last event.
-    fn end(&self) -> u64 {
+    fn end_sequence(&self) -> u64 {
         self.first_sequence.saturating_add(self.ends.len() as u64)
     }
 
@@ -78,7 +78,7 @@ struct HashedPage {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outbox {
     pages: VecDeque<HashedPage>,
-    bytes: usize,
+    total_bytes: usize,
     /// Each consumer's cursor: the sequence number of the last event that it acknowledged.
     consumers: BTreeMap<ConsumerName, u64>,
 }
@@ -105,7 +105,7 @@ impl Outbox {
     }
 
     /// Removes a consumer, if it exists, and updates `state_hash`.
-    pub(crate) fn remove(&mut self, consumer: &ConsumerName, state_hash: &mut DigestSum) {
+    pub(crate) fn remove_consumer(&mut self, consumer: &ConsumerName, state_hash: &mut DigestSum) {
         let Some(sequence) = self.consumers.remove(consumer) else { return };
         state_hash.subtract(digest_of_consumer(consumer, sequence));
         self.drop_acknowledged(state_hash);
@@ -123,62 +123,67 @@ impl Outbox {
         page.bytes.push(codec::FORMAT);
         codec::encode_into(event, &mut page.bytes);
         page.ends.push(u32::try_from(page.bytes.len()).unwrap_or(u32::MAX));
-        self.bytes += page.bytes.len() - start;
+        self.total_bytes += page.bytes.len() - start;
         let added = digest_of_event(event.sequence, &page.bytes[start..]);
         *digest = digest.wrapping_add(added);
         state_hash.add(added);
-        while self.bytes > OUTBOX_BYTES_MAX && self.pages.len() > 1 {
+        while self.total_bytes > OUTBOX_BYTES_MAX && self.pages.len() > 1 {
             self.drop_oldest_page(state_hash);
         }
     }
 
     /// Returns up to `limit` events after `cursor`, oldest first, or `None` if some of them were dropped.
     pub(crate) fn events_after(&self, cursor: u64, limit: usize) -> Option<Vec<Event>> {
-        let Some(first) = self.oldest() else { return Some(Vec::new()) };
+        let Some(first) = self.oldest_sequence() else { return Some(Vec::new()) };
         if cursor.saturating_add(1) < first {
             return None;
         }
-        let skipped = self.pages.partition_point(|entry| entry.page.end() <= cursor.saturating_add(1));
+        let skipped =
+            self.pages.partition_point(|entry| entry.page.end_sequence() <= cursor.saturating_add(1));
         let events = self.pages().skip(skipped).flat_map(|page| page.events());
         let wanted = events.filter(|(sequence, _)| *sequence > cursor).take(limit);
         Some(wanted.map(|(_, bytes)| decode_event(bytes)).collect())
     }
 
     /// Appends a page from a snapshot. Returns the digest to add to the state hash.
-    pub(crate) fn restore(&mut self, page: Page) -> u64 {
-        self.bytes += page.bytes.len();
+    pub(crate) fn restore_page(&mut self, page: Page) -> u64 {
+        self.total_bytes += page.bytes.len();
         let digest = page.digest();
         self.pages.push_back(HashedPage { page: Arc::new(page), digest });
         digest
     }
 
     pub(crate) fn can_append_page(&self, page: &Page) -> bool {
-        self.pages.back().is_none_or(|last| last.page.end() == page.first_sequence)
+        self.pages.back().is_none_or(|last| last.page.end_sequence() == page.first_sequence)
     }
 
     /// Returns whether the size limit will soon drop the oldest events.
     pub(crate) fn is_nearly_full(&self) -> bool {
-        self.bytes > OUTBOX_BYTES_MAX / 8 * 7
+        self.total_bytes > OUTBOX_BYTES_MAX / 8 * 7
     }
 
-    pub(crate) fn oldest(&self) -> Option<u64> {
+    pub(crate) fn oldest_sequence(&self) -> Option<u64> {
         self.pages.front().map(|entry| entry.page.first_sequence)
     }
 
-    pub(crate) fn newest(&self) -> Option<u64> {
-        self.pages.back().map(|entry| entry.page.end().saturating_sub(1))
+    pub(crate) fn newest_sequence(&self) -> Option<u64> {
+        self.pages.back().map(|entry| entry.page.end_sequence().saturating_sub(1))
     }
 
     fn drop_acknowledged(&mut self, state_hash: &mut DigestSum) {
         let min_cursor = self.consumers.values().min().copied().unwrap_or(u64::MAX);
-        while self.pages.front().is_some_and(|entry| entry.page.end() <= min_cursor.saturating_add(1)) {
+        while self
+            .pages
+            .front()
+            .is_some_and(|entry| entry.page.end_sequence() <= min_cursor.saturating_add(1))
+        {
             self.drop_oldest_page(state_hash);
         }
     }
 
     fn drop_oldest_page(&mut self, state_hash: &mut DigestSum) {
         let Some(HashedPage { page, digest }) = self.pages.pop_front() else { return };
-        self.bytes -= page.bytes.len();
+        self.total_bytes -= page.bytes.len();
         state_hash.subtract(digest);
     }
 }

@@ -45,18 +45,18 @@ impl PendingTaskIndex {
     }
 
     /// Records that polling of a succeeded refund of `reservation` ends at `expires_at`.
-    pub(crate) fn add_expiry(&mut self, reservation: ReservationId, at: LogTime) {
-        self.expiries.insert((at, reservation));
+    pub(crate) fn add_expiry(&mut self, reservation: ReservationId, expires_at: LogTime) {
+        self.expiries.insert((expires_at, reservation));
     }
 
     /// Iterates over the expiry times in order.
     pub(crate) fn expiries(&self) -> impl Iterator<Item = LogTime> {
-        self.expiries.iter().map(|&(at, _)| at)
+        self.expiries.iter().map(|&(expires_at, _)| expires_at)
     }
 
     /// Removes the earliest expiry due by `now`, marks its reservation as changed, and returns it.
     pub(crate) fn pop_expired(&mut self, now: LogTime) -> Option<ReservationId> {
-        self.expiries.first().filter(|(at, _)| *at <= now)?;
+        self.expiries.first().filter(|(expires_at, _)| *expires_at <= now)?;
         let (_, reservation) = self.expiries.pop_first()?;
         self.changed.insert(reservation);
         Some(reservation)
@@ -67,7 +67,10 @@ impl PendingTaskIndex {
     }
 
     /// Iterates over the reservations after `after` that have an open saga or refund, in id order.
-    pub(crate) fn open(&self, after: Option<ReservationId>) -> impl Iterator<Item = ReservationId> {
+    pub(crate) fn open_reservations(
+        &self,
+        after: Option<ReservationId>,
+    ) -> impl Iterator<Item = ReservationId> {
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         let mut sagas = self.sagas.range(range).copied().peekable();
         let mut refunds = self.refunds.range(range).map(|(&id, _)| id).peekable();
@@ -99,12 +102,12 @@ mod tests {
         let mut index = PendingTaskIndex::default();
         [3, 1, 2].into_iter().for_each(|number| index.update_saga(id(number), true));
         [2, 4].into_iter().for_each(|number| index.update_refund(id(number), 7, true));
-        assert_eq!(index.open(None).collect::<Vec<_>>(), [1, 2, 3, 4].map(id));
-        assert_eq!(index.open(Some(id(2))).collect::<Vec<_>>(), [3, 4].map(id));
+        assert_eq!(index.open_reservations(None).collect::<Vec<_>>(), [1, 2, 3, 4].map(id));
+        assert_eq!(index.open_reservations(Some(id(2))).collect::<Vec<_>>(), [3, 4].map(id));
         index.update_saga(id(1), false);
         index.update_saga(id(2), false);
         index.update_refund(id(4), 7, false);
-        assert_eq!(index.open(None).collect::<Vec<_>>(), [2, 3].map(id));
+        assert_eq!(index.open_reservations(None).collect::<Vec<_>>(), [2, 3].map(id));
         assert!(index.refunds(id(2)).eq([7]) && index.refunds(id(4)).next().is_none());
     }
 
@@ -113,7 +116,7 @@ mod tests {
         let mut index = PendingTaskIndex::default();
         [(1, 20), (2, 10), (1, 20)]
             .into_iter()
-            .for_each(|(number, at)| index.add_expiry(id(number), LogTime(at)));
+            .for_each(|(number, expires_at)| index.add_expiry(id(number), LogTime(expires_at)));
         assert_eq!(index.pop_expired(LogTime(9)), None);
         assert_eq!(index.pop_expired(LogTime(20)), Some(id(2)));
         assert_eq!(index.pop_expired(LogTime(20)), Some(id(1)));

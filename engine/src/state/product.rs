@@ -243,32 +243,32 @@ impl Products {
         if product.archived {
             return;
         }
-        for at in window_times(&product.terms).filter(|&at| at > now) {
-            self.window_timers.insert((at, product.id.clone()));
+        for time in window_times(&product.terms).filter(|&time| time > now) {
+            self.window_timers.insert((time, product.id.clone()));
         }
     }
 
     /// Removes the timers set by [`Products::schedule`].
     pub(crate) fn unschedule(&mut self, slot: Slot) {
         let product = self.pages.at(slot);
-        for at in window_times(&product.terms) {
-            self.window_timers.remove(&(at, product.id.clone()));
+        for time in window_times(&product.terms) {
+            self.window_timers.remove(&(time, product.id.clone()));
         }
     }
 
     /// Returns the next time at which a sale opens or closes.
-    pub(crate) fn next_window(&self) -> Option<LogTime> {
-        self.window_timers.first().map(|&(at, _)| at)
+    pub(crate) fn next_scheduled_time(&self) -> Option<LogTime> {
+        self.window_timers.first().map(|&(time, _)| time)
     }
 
     /// Iterates over all opening and closing times in order.
-    pub(crate) fn windows(&self) -> impl Iterator<Item = LogTime> {
-        self.window_timers.iter().map(|&(at, _)| at)
+    pub(crate) fn scheduled_times(&self) -> impl Iterator<Item = LogTime> {
+        self.window_timers.iter().map(|&(time, _)| time)
     }
 
     /// Removes the earliest opening or closing timer if it is due at `due_at`, and returns its product.
-    pub(crate) fn pop_window(&mut self, at: LogTime) -> Option<Slot> {
-        if self.next_window() != Some(at) {
+    pub(crate) fn pop_window(&mut self, due_at: LogTime) -> Option<Slot> {
+        if self.next_scheduled_time() != Some(due_at) {
             return None;
         }
         let (_, id) = self.window_timers.pop_first()?;

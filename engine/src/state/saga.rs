@@ -180,7 +180,7 @@ pub(crate) struct Saga {
 }
 
 impl Saga {
-    pub(crate) fn last_attempt(&self) -> u8 {
+    pub(crate) fn last_attempt_number(&self) -> u8 {
         u8::try_from(self.attempts.len()).unwrap_or(u8::MAX)
     }
 
@@ -218,7 +218,7 @@ impl Saga {
     /// Returns a view of the last attempt.
     pub(crate) fn view(&self, release_by: LogTime, status: ReservationStatus) -> Option<PaymentView> {
         let is_paying = status == ReservationStatus::Paying;
-        Some(self.attempts.last()?.view(self.last_attempt(), release_by, is_paying))
+        Some(self.attempts.last()?.view(self.last_attempt_number(), release_by, is_paying))
     }
 
     /// Returns a view of the last attempt as it was when the reservation stopped being `Paying`, ignoring

@@ -20,12 +20,12 @@ struct Bucket {
 pub(crate) struct Timers {
     lists: SlotLists,
     deadlines: BTreeMap<LogTime, Bucket>,
-    retained: Slot,
+    retained_head: Slot,
 }
 
 impl Default for Timers {
     fn default() -> Timers {
-        Timers { lists: SlotLists::default(), deadlines: BTreeMap::new(), retained: NO_SLOT }
+        Timers { lists: SlotLists::default(), deadlines: BTreeMap::new(), retained_head: NO_SLOT }
     }
 }
 
@@ -90,17 +90,17 @@ impl Timers {
 
     /// Starts or restarts a final reservation's retention by moving it to the end of the list.
     pub(crate) fn retain(&mut self, slot: Slot) {
-        self.lists.remove(&mut self.retained, slot);
-        self.lists.push(&mut self.retained, slot);
+        self.lists.remove(&mut self.retained_head, slot);
+        self.lists.push(&mut self.retained_head, slot);
     }
 
     pub(crate) fn end_retention(&mut self, slot: Slot) {
-        self.lists.remove(&mut self.retained, slot);
+        self.lists.remove(&mut self.retained_head, slot);
     }
 
     /// Iterates over the retained reservations, oldest first.
     pub(crate) fn retained(&self) -> impl Iterator<Item = Slot> {
-        self.lists.iter(self.retained)
+        self.lists.iter(self.retained_head)
     }
 }
 

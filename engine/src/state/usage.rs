@@ -170,7 +170,7 @@ mod tests {
         UsageKey { group: number % 3, product: number }
     }
 
-    fn sizes(usage: &BuyerUsage) -> (u32, u64, usize) {
+    fn totals(usage: &BuyerUsage) -> (u32, u64, usize) {
         let units = (0..40).filter_map(|number| usage.get(key(number))).map(|entry| entry.units).sum();
         let groups = [0, 1, 2];
         let of_groups = groups.iter().map(|&group| usage.units_of_group(group)).sum();
@@ -183,11 +183,11 @@ mod tests {
         for number in (0..40).rev() {
             usage.add(key(number), 1);
             usage.add(key(number), 1);
-            assert_eq!(sizes(&usage), (80 - 2 * number, u64::from(80 - 2 * number), 40 - number as usize));
+            assert_eq!(totals(&usage), (80 - 2 * number, u64::from(80 - 2 * number), 40 - number as usize));
         }
         for number in 0..40 {
             usage.subtract(key(number), 2);
-            assert_eq!(sizes(&usage), (78 - 2 * number, u64::from(78 - 2 * number), 39 - number as usize));
+            assert_eq!(totals(&usage), (78 - 2 * number, u64::from(78 - 2 * number), 39 - number as usize));
         }
         assert!(matches!(usage, BuyerUsage::None));
     }

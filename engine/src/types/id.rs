@@ -16,11 +16,11 @@ use super::text::ProductId;
 impl ProductId {
     /// Returns the shard that owns this product: 64-bit FNV-1a of its group without the low 16 bits, modulo
     /// `shard_count`. The count is fixed at bootstrap, and this function must never change.
-    pub fn shard(&self, shards: u16) -> ShardId {
+    pub fn shard(&self, shard_count: u16) -> ShardId {
         let hash = self.group().bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
         });
-        let shard = (hash >> 16) % u64::from(shards.max(1));
+        let shard = (hash >> 16) % u64::from(shard_count.max(1));
         ShardId(u16::try_from(shard).expect("a remainder of a u16 divisor fits in u16"))
     }
 }

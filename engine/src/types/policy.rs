@@ -90,15 +90,15 @@ impl Command {
     /// Returns how the leader and the router treat this command.
     #[inline]
     pub fn policy(&self) -> Policy<'_> {
-        let plain = Policy::default();
+        let base = Policy::default();
         let targeting =
-            |reservation: ReservationId| Policy { target: Some(Target::Reservation(reservation)), ..plain };
+            |reservation: ReservationId| Policy { target: Some(Target::Reservation(reservation)), ..base };
         match self {
-            Command::Reserve(reserve) => Policy { attempt: Some(Attempt::from(reserve)), ..plain },
+            Command::Reserve(reserve) => Policy { attempt: Some(Attempt::from(reserve)), ..base },
             Command::Purchase(purchase) => Policy {
                 attempt: Some(Attempt { reserve: &purchase.reserve, has_payment_params: true }),
                 payment: Some(PaymentStart::Purchase(purchase)),
-                ..plain
+                ..base
             },
             Command::Pay(pay) => {
                 Policy { payment: Some(PaymentStart::Pay(pay)), ..targeting(pay.reservation) }
@@ -108,8 +108,8 @@ impl Command {
             }
             Command::Checkout(Checkout { reservation, .. })
             | Command::Release(Release { reservation, .. }) => targeting(*reservation),
-            Command::Refund(refund) => Policy { target: Some(Target::Order(refund.order)), ..plain },
-            Command::Report(_) | Command::ProviderEvent(_) => Policy { is_idempotent: true, ..plain },
+            Command::Refund(refund) => Policy { target: Some(Target::Order(refund.order)), ..base },
+            Command::Report(_) | Command::ProviderEvent(_) => Policy { is_idempotent: true, ..base },
             Command::InitShard(_)
             | Command::ActivateRules(_)
             | Command::PutProduct(_)
@@ -127,7 +127,7 @@ impl Command {
             | Command::SaveProduct(_)
             | Command::ChangeStatus(_)
             | Command::ChangeGroup(_)
-            | Command::ChangeStock(_) => plain,
+            | Command::ChangeStock(_) => base,
         }
     }
 

@@ -274,7 +274,7 @@ hidden_text!(
     NextAction,
     1..=8192,
     |c| !c.is_control(),
-    "1 to 8192 bytes of JSON without control characters"
+    "1 to 8192 characters of JSON without control characters"
 );
 
 impl fmt::Debug for NextAction {

@@ -145,7 +145,7 @@ fn catalog_shard() -> Shard {
     let (mut shard, mut outcomes) = (Shard::new(sample::SHARD), Vec::new());
     for command in commands {
         let batch =
-            Batch { now: START, rules: shard.active_rules(), proposals: vec![Proposal::new(command)] };
+            Batch { now: START, rules: shard.rules_version(), proposals: vec![Proposal::new(command)] };
         shard.apply_without_events(&batch, &mut outcomes);
     }
     assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");

@@ -160,7 +160,7 @@ fn loader_rejects_unsupported_rules_version() {
     let batch = Batch { now: LogTime(1), rules: 1, proposals: commands.map(Proposal::new).into() };
     assert_eq!(batch.activated_rules(), Some(2));
     shard.apply(&batch, &mut Vec::new(), &mut Vec::new());
-    assert_eq!(shard.active_rules(), 2);
+    assert_eq!(shard.rules_version(), 2);
     let chunks = chunks(&shard);
     assert_eq!(
         Loader::new(SHARD).with_max_rules(1).feed(&chunks[0]),

@@ -39,7 +39,7 @@ pub(crate) fn request(line: &str, shard: &Shard, now: LogTime) -> Request {
     let principal = options.principal.unwrap_or_else(|| "operator".into());
     let proposal = Proposal { command, key: None, not_after: options.not_after.unwrap_or(LogTime::NEVER) };
     let scope = options.key.map(|key| IdempotencyScope { principal, route, key });
-    Request { proposal, scope, rules: options.rules.unwrap_or(shard.active_rules()) }
+    Request { proposal, scope, rules: options.rules.unwrap_or(shard.rules_version()) }
 }
 
 fn command(verb: &str, words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Command {

@@ -5,7 +5,7 @@ use engine::{Reason, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::fields::{SINGLE_LINE, integer_or_null};
+use super::fields::{EXPECTED_SINGLE_LINE, integer_or_null};
 use super::form::{Field, Form};
 use crate::problem::Problem;
 use crate::schemas;
@@ -36,7 +36,7 @@ impl Form for AdjustmentForm {
         ("total", "an integer from 0 to 1000000000 (available + held + sold)"),
         ("on_hand", "an integer from 0 to 1000000000 (available + held)"),
         ("expected_sold", "a non-negative integer (the `sold` value that the new quantity is based on)"),
-        ("reason", SINGLE_LINE),
+        ("reason", EXPECTED_SINGLE_LINE),
     ];
 }
 

@@ -1,7 +1,6 @@
 //! Request bodies: size and time limits, strict JSON parsing and validation.
 
 mod adjustment;
-mod attempt;
 mod bytes;
 mod card;
 mod fields;
@@ -10,16 +9,17 @@ mod payment;
 mod product;
 mod product_patch;
 mod replacement;
+mod reservation;
 mod unread;
 
 pub(crate) use adjustment::AdjustmentForm;
-pub(crate) use attempt::{AttemptFields, PurchaseForm, ReservationForm};
 pub(crate) use card::{Card, CardForm};
 pub(crate) use form::{Empty, Form, parse};
 pub(crate) use payment::{ConfirmationForm, RefundForm};
 pub(crate) use product::{ProductForm, ProductInput, ScheduleForm};
 pub(crate) use product_patch::ProductPatch;
 pub(crate) use replacement::ReplacementForm;
+pub(crate) use reservation::{PurchaseForm, ReservationFields, ReservationForm};
 pub(crate) use unread::{RequestBody, UnreadBody};
 
 pub(crate) use self::bytes::{BodyLimits, expect_json, read};

@@ -4,7 +4,7 @@ use engine::{Currency, Money, PaymentReference};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::fields::{CURRENCY, integer, integer_or_null};
+use super::fields::{EXPECTED_CURRENCY, integer, integer_or_null};
 use super::form::{Field, Form};
 use crate::problem::Problem;
 use crate::schemas;
@@ -26,16 +26,16 @@ impl Form for ConfirmationForm {
     const FIELDS: &'static [Field] = &[
         ("payment_reference", PaymentReference::EXPECTED),
         ("amount", "an integer in the smallest currency unit, equal to the reservation's `amount`"),
-        ("currency", CURRENCY),
+        ("currency", EXPECTED_CURRENCY),
     ];
 }
 
 impl ConfirmationForm {
     /// Validates the fields and returns the payment reference and the amount paid.
     pub(crate) fn validate(self) -> Result<(PaymentReference, Money), Problem> {
-        let payment = Self::parse_field("payment_reference", &self.payment_reference)?;
+        let reference = Self::parse_field("payment_reference", &self.payment_reference)?;
         let currency: Currency = Self::parse_field("currency", &self.currency)?;
-        Ok((payment, Money { amount: self.amount, currency }))
+        Ok((reference, Money { amount: self.amount, currency }))
     }
 }
 

@@ -15,7 +15,8 @@ use utoipa::ToSchema;
 
 use super::card::is_http_url;
 use super::fields::{
-    CURRENCY, METADATA, MetadataForm, SINGLE_LINE, integer, integer_or_null, present, validate_metadata,
+    EXPECTED_CURRENCY, EXPECTED_SINGLE_LINE, METADATA, MetadataForm, integer, integer_or_null, present,
+    validate_metadata,
 };
 use super::form::{Field, Form, Object};
 use crate::api_enum::ApiEnum;
@@ -134,10 +135,10 @@ pub(super) struct PriceForm {
 
 impl Form for ProductForm {
     const FIELDS: &'static [Field] = &[
-        ("name", SINGLE_LINE),
+        ("name", EXPECTED_SINGLE_LINE),
         ("price", "an object with `amount` and `currency`"),
         ("price.amount", "an integer from 0 to 5000000000, in the smallest currency unit"),
-        ("price.currency", CURRENCY),
+        ("price.currency", EXPECTED_CURRENCY),
         ("stock", "an integer from 0 to 1000000000"),
         ("max_per_buyer", "an integer from 1 to 4294967295, or null for the default of 1"),
         ("max_per_buyer_in_group", "an integer from 1 to 4294967295, or null for no limit"),
@@ -202,7 +203,7 @@ impl ProductForm {
         Self::check("stock", self.stock <= limits::STOCK_MAX)?;
         Self::check("max_per_buyer", max_per_buyer > 0)?;
         Self::check("max_per_buyer_in_group", self.max_per_buyer_in_group != Some(0))?;
-        let hold = parse_hold(self.hold_seconds)?;
+        let hold = parse_hold_duration(self.hold_seconds)?;
         let (opens_at, closes_at) = parse_window(self.opens_at.as_deref(), self.closes_at.as_deref())?;
         let payment = match self.payment.as_deref() {
             None => PaymentMode::Provider,
@@ -258,7 +259,7 @@ fn parse_price(form: &PriceForm) -> Result<Money, Problem> {
     Ok(Money { amount: form.amount, currency })
 }
 
-fn parse_hold(seconds: Option<u64>) -> Result<LogDuration, Problem> {
+fn parse_hold_duration(seconds: Option<u64>) -> Result<LogDuration, Problem> {
     let seconds = seconds.unwrap_or(HOLD_SECONDS_DEFAULT);
     ProductForm::check("hold_seconds", (1..=HOLD_SECONDS_MAX).contains(&seconds))?;
     Ok(LogDuration::from_secs(seconds))

@@ -12,14 +12,14 @@ use super::verified_tokens::VerifiedTokens;
 use crate::header::single;
 use crate::limits::Rate;
 use crate::metrics::Metrics;
-use crate::port::{CaptchaVerifier, Sale, SubmitError};
+use crate::port::{CaptchaVerifier, Inventory, SubmitError};
 use crate::problem::{ClientChallenge, Code, Problem, ProblemExtension};
 
 const CHALLENGE_SOLUTION: HeaderName = HeaderName::from_static("challenge-solution");
 const SOLUTION_FORMAT: &str = "a solved challenge";
-const SOLVE_HINT: &str =
+const PROOF_OF_WORK_HINT: &str =
     "solve `challenge` and resend the request with the solution in the `Challenge-Solution` header";
-const TOKEN_HINT: &str = "get a token for the `site_key` in `challenge` and resend the request with it in the \
+const CAPTCHA_HINT: &str = "get a token for the `site_key` in `challenge` and resend the request with it in the \
      `Challenge-Solution` header";
 /// Maximum CAPTCHA token length. Turnstile tokens have up to 2,048 characters; hCaptcha tokens can be longer.
 const TOKEN_BYTES_MAX: usize = 8_192;
@@ -47,16 +47,16 @@ impl Challenger {
     ///
     /// `suspicion_level` is 0 while the caller stays within `suspicious_rate`, and rises the further the
     /// caller exceeds it. The work doubles each time the level doubles.
-    pub(crate) async fn enforce<S: Sale>(
+    pub(crate) async fn enforce<S: Inventory>(
         &self,
-        sale: &S,
+        inventory: &S,
         headers: &HeaderMap,
         scope: ChallengeScope<'_>,
         suspicion_level: u32,
     ) -> Result<(), Problem> {
         // An unknown product needs no challenge: the request fails with `not_found`.
         if (suspicion_level == 0 && !self.config.is_always_required(scope.product))
-            || sale.product(scope.product).is_none()
+            || inventory.product(scope.product).is_none()
         {
             return Ok(());
         }
@@ -66,17 +66,17 @@ impl Challenger {
         }
         let difficulty = suspicion_level.checked_ilog2().unwrap_or(0);
         let proof_of_work =
-            self.proof_of_work.get_or_try_init(async || sale.secret().await.map(ProofOfWork).ok_or(()));
+            self.proof_of_work.get_or_try_init(async || inventory.secret().await.map(ProofOfWork).ok_or(()));
         let proof_of_work = proof_of_work.await.map_err(|()| SubmitError::Unavailable)?;
         let detail = match solution.map(|solution| proof_of_work.verify(solution, scope, difficulty)) {
             Some(Ok(())) => {
                 self.metrics.record_challenge("solved");
                 return Ok(());
             }
-            None => SOLVE_HINT.to_owned(),
+            None => PROOF_OF_WORK_HINT.to_owned(),
             Some(Err(error)) => {
                 self.metrics.record_challenge("wrong");
-                format!("{error}; {SOLVE_HINT}")
+                format!("{error}; {PROOF_OF_WORK_HINT}")
             }
         };
         let challenge = Box::new(proof_of_work.challenge(scope, difficulty));
@@ -93,8 +93,9 @@ impl Challenger {
     ) -> Result<(), Problem> {
         let token = token.and_then(|token| str::from_utf8(token).ok());
         let token = token.filter(|token| (1..=TOKEN_BYTES_MAX).contains(&token.len()));
-        let token_required =
-            || self.challenge_required(TOKEN_HINT.to_owned(), ClientChallenge::Captcha(Arc::clone(verifier)));
+        let token_required = || {
+            self.challenge_required(CAPTCHA_HINT.to_owned(), ClientChallenge::Captcha(Arc::clone(verifier)))
+        };
         let token = token.ok_or_else(token_required)?;
         let id = scope.id_with_token(token.as_bytes());
         if self.verified_tokens.contains(id) {

@@ -108,13 +108,13 @@ mod tests {
 
     const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
-    struct Attempt(BuyerId, ProductId, IdempotencyKey);
+    struct Request(BuyerId, ProductId, IdempotencyKey);
 
-    impl Attempt {
-        fn new(buyer: &str, product: &str, key: &'static str) -> Attempt {
+    impl Request {
+        fn new(buyer: &str, product: &str, key: &'static str) -> Request {
             let headers = HeaderMap::from_iter([(IDEMPOTENCY_KEY, HeaderValue::from_static(key))]);
             let key = IdempotencyKey::required(&headers).unwrap_or_else(|_| panic!("invalid key {key}"));
-            Attempt(buyer.parse().expect("valid id"), product.parse().expect("valid id"), key)
+            Request(buyer.parse().expect("valid id"), product.parse().expect("valid id"), key)
         }
 
         fn scope(&self) -> ChallengeScope<'_> {
@@ -122,7 +122,7 @@ mod tests {
         }
     }
 
-    fn solved(challenge: Challenge) -> Vec<u8> {
+    fn solve(challenge: Challenge) -> Vec<u8> {
         let solution = solve_challenge(SolveChallengeOptions::new(&challenge)).expect("valid challenge");
         let payload = Payload { challenge, solution: solution.expect("solved before the timeout") };
         STANDARD.encode(serde_json::to_vec(&payload).expect("JSON")).into_bytes()
@@ -131,35 +131,35 @@ mod tests {
     #[test]
     fn solution_is_bound_to_its_scope() {
         let pow = ProofOfWork("secret".to_owned());
-        let attempt = Attempt::new("b-1", "phone", "k-1");
-        let solution = solved(pow.challenge(attempt.scope(), 1));
-        let verify = |attempt: &Attempt, difficulty| pow.verify(&solution, attempt.scope(), difficulty);
-        assert_eq!(verify(&attempt, 1), Ok(()));
-        assert_eq!(verify(&attempt, 1), Ok(()), "a solution is reusable");
-        assert_eq!(verify(&attempt, 2), Ok(()), "the previous difficulty is accepted");
-        assert_eq!(verify(&attempt, 3), Err(SolutionError::Mismatch));
+        let request = Request::new("b-1", "phone", "k-1");
+        let solution = solve(pow.challenge(request.scope(), 1));
+        let verify = |request: &Request, difficulty| pow.verify(&solution, request.scope(), difficulty);
+        assert_eq!(verify(&request, 1), Ok(()));
+        assert_eq!(verify(&request, 1), Ok(()), "a solution is reusable");
+        assert_eq!(verify(&request, 2), Ok(()), "the previous difficulty is accepted");
+        assert_eq!(verify(&request, 3), Err(SolutionError::Mismatch));
         for (buyer, product, key) in
             [("b-2", "phone", "k-1"), ("b-1", "shoe", "k-1"), ("b-1", "phone", "k-2")]
         {
-            let different = Attempt::new(buyer, product, key);
-            assert_eq!(verify(&different, 1), Err(SolutionError::Mismatch), "{buyer} {product} {key}");
+            let other_request = Request::new(buyer, product, key);
+            assert_eq!(verify(&other_request, 1), Err(SolutionError::Mismatch), "{buyer} {product} {key}");
         }
-        let other_route = ChallengeScope { route: "purchases", ..attempt.scope() };
+        let other_route = ChallengeScope { route: "purchases", ..request.scope() };
         assert_eq!(pow.verify(&solution, other_route, 1), Err(SolutionError::Mismatch));
         let other_cluster = ProofOfWork("another".to_owned());
-        assert_eq!(other_cluster.verify(&solution, attempt.scope(), 1), Err(SolutionError::Wrong));
+        assert_eq!(other_cluster.verify(&solution, request.scope(), 1), Err(SolutionError::Wrong));
     }
 
     #[test]
     fn invalid_solution_is_rejected() {
         let pow = ProofOfWork("secret".to_owned());
-        let attempt = Attempt::new("b-1", "phone", "k-1");
-        let scope = attempt.scope();
+        let request = Request::new("b-1", "phone", "k-1");
+        let scope = request.scope();
         for malformed in [&b""[..], b"?", b"e30=", &[b'A'; 4_096]] {
             assert_eq!(pow.verify(malformed, scope, 0), Err(SolutionError::Malformed));
         }
-        let encoded = |tamper: &dyn Fn(&mut Payload)| {
-            let json = STANDARD.decode(solved(pow.challenge(scope, 0))).expect("base64");
+        let encode_tampered = |tamper: &dyn Fn(&mut Payload)| {
+            let json = STANDARD.decode(solve(pow.challenge(scope, 0))).expect("base64");
             let mut payload: Payload = serde_json::from_slice(&json).expect("valid payload");
             tamper(&mut payload);
             STANDARD.encode(serde_json::to_vec(&payload).expect("JSON"))
@@ -175,7 +175,7 @@ mod tests {
             (&|payload| payload.challenge.parameters.cost = u32::MAX, SolutionError::Wrong),
             (&|payload| payload.challenge.signature = None, SolutionError::Wrong),
         ] {
-            assert_eq!(pow.verify(encoded(tamper).as_bytes(), scope, 0), Err(expected));
+            assert_eq!(pow.verify(encode_tampered(tamper).as_bytes(), scope, 0), Err(expected));
         }
     }
 }

@@ -29,7 +29,7 @@ impl ChallengeScope<'_> {
         let digest =
             parts.iter().fold(Sha256::new(), |digest, part| digest.chain_update(part).chain_update("\n"));
         let digest: [u8; 32] = digest.chain_update(token).finalize().into();
-        let half = digest.first_chunk().expect("a digest has 32 bytes");
-        Builder::from_random_bytes(*half).into_uuid()
+        let prefix = digest.first_chunk().expect("a digest has 32 bytes");
+        Builder::from_random_bytes(*prefix).into_uuid()
     }
 }

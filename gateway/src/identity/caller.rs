@@ -178,8 +178,8 @@ fn authenticate_jwt(
 
 fn buyer_id(headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
     let Some(value) = single(headers, &BUYER_ID, BuyerId::EXPECTED)? else { return Ok(None) };
-    let text = value.to_str().ok().and_then(|text| BuyerId::new(text).ok());
-    text.map(Some).ok_or_else(|| Problem::invalid_field("Buyer-Id", BuyerId::EXPECTED))
+    let buyer = value.to_str().ok().and_then(|buyer| BuyerId::new(buyer).ok());
+    buyer.map(Some).ok_or_else(|| Problem::invalid_field("Buyer-Id", BuyerId::EXPECTED))
 }
 
 fn unauthenticated(detail: impl Into<Cow<'static, str>>) -> Problem {

@@ -7,7 +7,7 @@ use axum::http::header::AUTHORIZATION;
 use siphasher::sip128::SipHasher24;
 use subtle::ConstantTimeEq;
 
-const BYTES_MAX: usize = 256;
+const TOKEN_BYTES_MAX: usize = 256;
 
 /// Permission level of an API token. Each role includes the permissions of the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -65,7 +65,7 @@ impl Tokens {
     /// Returns [`TokenError`] if the token is malformed or a duplicate.
     pub fn add(&mut self, role: Role, token: &str) -> Result<(), TokenError> {
         let is_well_formed = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
-        if !is_well_formed || token.len() > BYTES_MAX {
+        if !is_well_formed || token.len() > TOKEN_BYTES_MAX {
             return Err(TokenError::Malformed);
         }
         if self.role_of(token.as_bytes()).is_some() {
@@ -83,7 +83,7 @@ impl Tokens {
     /// Returns the role of `presented`. Always compares against every token, unless `presented` is too long
     /// to be valid.
     pub(crate) fn role_of(&self, presented: &[u8]) -> Option<Role> {
-        if self.entries.is_empty() || presented.len() > BYTES_MAX {
+        if self.entries.is_empty() || presented.len() > TOKEN_BYTES_MAX {
             return None;
         }
         let presented = self.hash(presented);
@@ -142,16 +142,16 @@ mod tests {
         assert_eq!(tokens.role_of(b"rule"), Some(Role::Admin));
         assert_eq!(tokens.role_of(b"rule-2"), Some(Role::Admin));
         let too_long = [b"rule".as_slice(), &[0; 300]].concat();
-        for wrong in [b"".as_slice(), b"rul", b"rule-", b"rule\0", &too_long] {
-            assert_eq!(tokens.role_of(wrong), None);
+        for unknown in [b"".as_slice(), b"rul", b"rule-", b"rule\0", &too_long] {
+            assert_eq!(tokens.role_of(unknown), None);
         }
     }
 
     #[test]
     fn malformed_or_duplicate_token_is_rejected() {
         let mut tokens = tokens();
-        for wrong in ["", "a b", "ä", &"a".repeat(257)] {
-            assert_eq!(tokens.add(Role::Admin, wrong), Err(TokenError::Malformed));
+        for malformed in ["", "a b", "ä", &"a".repeat(257)] {
+            assert_eq!(tokens.add(Role::Admin, malformed), Err(TokenError::Malformed));
         }
         assert_eq!(tokens.add(Role::Viewer, "rule"), Err(TokenError::Duplicate));
         assert_eq!(tokens.add(Role::Viewer, &"a".repeat(256)), Ok(()));

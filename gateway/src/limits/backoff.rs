@@ -52,11 +52,11 @@ impl AdaptiveBackoff {
     }
 
     /// Records a rejection and returns the `Retry-After` delay in seconds.
-    pub(crate) fn reject(&self) -> u64 {
-        self.reject_at(self.timer.now())
+    pub(crate) fn record_rejection(&self) -> u64 {
+        self.record_rejection_at(self.timer.now())
     }
 
-    fn reject_at(&self, now: Duration) -> u64 {
+    fn record_rejection_at(&self, now: Duration) -> u64 {
         let sequence = self.rejected.fetch_add(1, Relaxed);
         if let Some(overdue) = self.timer.try_fire(now, ADJUST_INTERVAL) {
             self.adjust(overdue > ADJUST_INTERVAL);
@@ -129,19 +129,21 @@ mod tests {
     fn simulate(backoff: &AdaptiveBackoff, buyers: usize, is_closed_loop: bool, secs: usize) -> Stats {
         let mut arrivals = vec![0; (secs + 3 * DELAY_SECS_MAX) * 1_000];
         (0..buyers).for_each(|buyer| arrivals[buyer * 1_000 / buyers] += 1);
-        let (mut stats, mut in_flight, mut work) = (Stats { served: 0, rejected: 0 }, 0, 0_usize);
+        let (mut stats, mut in_flight, mut rejection_backlog) =
+            (Stats { served: 0, rejected: 0 }, 0, 0_usize);
         for millis in 0..secs * 1_000 {
             let admitted = arrivals[millis].min(IN_FLIGHT_MAX - in_flight);
             in_flight += admitted;
             for _ in admitted..arrivals[millis] {
                 let now = Duration::from_secs(3_600) + Duration::from_millis(millis as u64);
-                let delay_secs = usize::try_from(backoff.reject_at(now)).expect("seconds");
+                let delay_secs = usize::try_from(backoff.record_rejection_at(now)).expect("seconds");
                 arrivals[millis + delay_secs * 1_000] += 1;
                 stats.rejected += 1;
-                work += 1;
+                rejection_backlog += 1;
             }
-            let served = in_flight.min(SERVED_PER_MS.saturating_sub(work / REJECTIONS_PER_REQUEST_COST));
-            work = work.saturating_sub(SERVED_PER_MS * REJECTIONS_PER_REQUEST_COST);
+            let served =
+                in_flight.min(SERVED_PER_MS.saturating_sub(rejection_backlog / REJECTIONS_PER_REQUEST_COST));
+            rejection_backlog = rejection_backlog.saturating_sub(SERVED_PER_MS * REJECTIONS_PER_REQUEST_COST);
             (0..served).for_each(|_| backoff.record_served());
             in_flight -= served;
             stats.served += served;
@@ -174,7 +176,7 @@ mod tests {
         let backoff = AdaptiveBackoff::strict();
         let delay_after = |secs, served| {
             (0..served).for_each(|_| backoff.record_served());
-            backoff.reject_at(Duration::from_secs(secs));
+            backoff.record_rejection_at(Duration::from_secs(secs));
             backoff.delay_secs.load(Relaxed)
         };
         assert_eq!((0..60).map(|secs| delay_after(secs, 0)).max(), Some(DELAY_SECS_MAX));
@@ -184,8 +186,8 @@ mod tests {
     #[test]
     fn delay_resets_after_idle_period() {
         let backoff = AdaptiveBackoff::new();
-        let longest = (0..60).map(|secs| backoff.reject_at(Duration::from_secs(secs))).max();
+        let longest = (0..60).map(|secs| backoff.record_rejection_at(Duration::from_secs(secs))).max();
         assert!(longest >= Some(10), "the delay must grow while no request is served: {longest:?}");
-        assert_eq!(backoff.reject_at(Duration::from_secs(600)), 1);
+        assert_eq!(backoff.record_rejection_at(Duration::from_secs(600)), 1);
     }
 }

@@ -37,34 +37,34 @@ fn admit(limiter: &Limiter, client: u32, headers: &HeaderMap) {
 #[test]
 fn million_clients_fit_in_17_mib() {
     let headers = HeaderMap::new();
-    let used = measure(|| {
+    let allocations = measure(|| {
         let limiter = limiter();
         (0..MILLION).for_each(|client| admit(&limiter, client, &headers));
     });
-    assert!(used.bytes_max < 17 << 20, "{used:?}");
+    assert!(allocations.bytes_max < 17 << 20, "{allocations:?}");
 }
 
 #[test]
 #[ignore = "prints timings and asserts nothing"]
 fn print_check_timings() {
-    let plain = HeaderMap::new();
+    let no_token = HeaderMap::new();
     let mut with_token = HeaderMap::new();
     with_token.insert("authorization", HeaderValue::from_static("Bearer service-token-1"));
     for (name, clients, headers) in [
-        ("1 client", 1, &plain),
-        ("1,000 clients", 1_000, &plain),
-        ("1,000,000 clients", MILLION, &plain),
+        ("1 client", 1, &no_token),
+        ("1,000 clients", 1_000, &no_token),
+        ("1,000,000 clients", MILLION, &no_token),
         ("a shop's token", 1, &with_token),
     ] {
         let limiter = limiter();
         let longest = (0..clients).map(|client| cpu_time_of(|| admit(&limiter, client, headers))).max();
         let single_thread = nanos_per_check(&limiter, clients, headers);
-        let threads: Vec<f64> = std::thread::scope(|scope| {
-            let both = [0, 1].map(|_| scope.spawn(|| nanos_per_check(&limiter, clients, headers)));
-            both.into_iter().map(|one| one.join().expect("no panic")).collect()
+        let two_threads: Vec<f64> = std::thread::scope(|scope| {
+            let handles = [0, 1].map(|_| scope.spawn(|| nanos_per_check(&limiter, clients, headers)));
+            handles.into_iter().map(|handle| handle.join().expect("no panic")).collect()
         });
         eprintln!(
-            "{name}: {single_thread:.0} ns; two threads {threads:.0?} ns; slowest first request {longest:?}"
+            "{name}: {single_thread:.0} ns; two threads {two_threads:.0?} ns; slowest first request {longest:?}"
         );
     }
 }

@@ -104,26 +104,26 @@ mod tests {
 
     #[test]
     fn lists_are_read_from_the_right() {
-        let plain = |lines: &[&str]| read(ForwardedHeader::XForwardedFor, lines);
-        assert_eq!(plain(&["1.1.1.1, 2.2.2.2,3.3.3.3"]), ["3.3.3.3", "2.2.2.2", "1.1.1.1"]);
+        let x_forwarded_for = |lines: &[&str]| read(ForwardedHeader::XForwardedFor, lines);
+        assert_eq!(x_forwarded_for(&["1.1.1.1, 2.2.2.2,3.3.3.3"]), ["3.3.3.3", "2.2.2.2", "1.1.1.1"]);
         assert_eq!(
-            plain(&["1.1.1.1", "2001:db8::1, [2001:db8::2]:80"]),
+            x_forwarded_for(&["1.1.1.1", "2001:db8::1, [2001:db8::2]:80"]),
             ["2001:db8::2", "2001:db8::1", "1.1.1.1"]
         );
-        assert_eq!(plain(&["unknown, 1.1.1.1:8080, [::1]"]), ["::1", "1.1.1.1", ""]);
-        assert_eq!(plain(&[""]), [""]);
-        assert!(plain(&[]).is_empty());
+        assert_eq!(x_forwarded_for(&["unknown, 1.1.1.1:8080, [::1]"]), ["::1", "1.1.1.1", ""]);
+        assert_eq!(x_forwarded_for(&[""]), [""]);
+        assert!(x_forwarded_for(&[]).is_empty());
     }
 
     #[test]
     fn forwarded_elements_are_parsed() {
-        let standard = |line| read(ForwardedHeader::Forwarded, &[line]);
+        let forwarded = |line| read(ForwardedHeader::Forwarded, &[line]);
         assert_eq!(
-            standard("for=192.0.2.43;proto=https, For=\"[2001:db8:cafe::17]:4711\";by=203.0.113.43"),
+            forwarded("for=192.0.2.43;proto=https, For=\"[2001:db8:cafe::17]:4711\";by=203.0.113.43"),
             ["2001:db8:cafe::17", "192.0.2.43"]
         );
-        assert_eq!(standard("for=_hidden, for=unknown"), ["", ""]);
-        assert_eq!(standard("proto=http;host=\"a,for=9.9.9.9;b\"; for=1.1.1.1"), ["1.1.1.1"]);
-        assert_eq!(standard("for=1.1.1.1;host=\"a\\\",for=9.9.9.9;b\""), ["1.1.1.1"]);
+        assert_eq!(forwarded("for=_hidden, for=unknown"), ["", ""]);
+        assert_eq!(forwarded("proto=http;host=\"a,for=9.9.9.9;b\"; for=1.1.1.1"), ["1.1.1.1"]);
+        assert_eq!(forwarded("for=1.1.1.1;host=\"a\\\",for=9.9.9.9;b\""), ["1.1.1.1"]);
     }
 }

@@ -77,7 +77,7 @@ pub(crate) struct Limiter {
     streams: PerClientLimit,
     webhooks: PerClientLimit,
     shedder: LoadShedder,
-    shed: Counter,
+    shed_count: Counter,
     suspicion: Option<SuspicionTracker>,
 }
 
@@ -122,7 +122,7 @@ impl Limiter {
             streams: PerClientLimit::new(limits.connections_per_ip),
             webhooks: PerClientLimit::new(WEBHOOKS_PER_CLIENT),
             shedder: LoadShedder::new(shards, limits.queue_delay_target),
-            shed: metrics.refused_by("queue"),
+            shed_count: metrics.refused_by("queue"),
             suspicion: suspicious_rate.map(SuspicionTracker::new),
             tokens,
             limits,
@@ -176,7 +176,9 @@ impl Limiter {
         if let Some(global) = self.global.as_ref().filter(|_| role != Some(Role::Admin)) {
             // Use the jittered backoff: with only the bucket's delay, all rejected clients would retry at the
             // same moment.
-            global.take(&()).map_err(|problem| problem.retry_after_at_least(self.global_backoff.reject()))?;
+            global
+                .take(&())
+                .map_err(|problem| problem.retry_after_at_least(self.global_backoff.record_rejection()))?;
             self.global_backoff.record_served();
         }
         Ok(Admitted { client, quota, is_trusted: role.is_some() })
@@ -211,7 +213,7 @@ impl Limiter {
 
     /// Records a reservation request and returns the higher of the buyer's and the client's suspicion levels,
     /// which measure how far each exceeds `suspicious_rate`.
-    pub(crate) fn record_attempt(&self, buyer: Option<&BuyerId>, client: Option<IpAddr>) -> u32 {
+    pub(crate) fn track_suspicion(&self, buyer: Option<&BuyerId>, client: Option<IpAddr>) -> u32 {
         let Some(suspicion) = &self.suspicion else { return 0 };
         let buyer_level = buyer.map_or(0, |buyer| suspicion.record(buyer));
         buyer_level.max(client.map_or(0, |client| suspicion.record(&client)))
@@ -224,7 +226,7 @@ impl Limiter {
         shard: ShardId,
         queue_delay: impl FnOnce() -> Duration,
     ) -> Result<(), Problem> {
-        self.shedder.check(shard, queue_delay).map_err(|secs| self.shed(secs))
+        self.shedder.check(shard, queue_delay).map_err(|retry_secs| self.shed(retry_secs))
     }
 
     /// Acquires a permit to send a reservation request to `shard`. `queue_delay` returns the shard's recent
@@ -234,12 +236,12 @@ impl Limiter {
         shard: ShardId,
         queue_delay: impl FnOnce() -> Duration,
     ) -> Result<ShardPermit<'_>, Problem> {
-        self.shedder.try_acquire(shard, queue_delay).map_err(|secs| self.shed(secs))
+        self.shedder.try_acquire(shard, queue_delay).map_err(|retry_secs| self.shed(retry_secs))
     }
 
-    fn shed(&self, secs: u64) -> Problem {
-        self.shed.inc();
-        Problem::from(SubmitError::Overloaded).retry_after(secs)
+    fn shed(&self, retry_secs: u64) -> Problem {
+        self.shed_count.inc();
+        Problem::from(SubmitError::Overloaded).retry_after(retry_secs)
     }
 
     /// Converts a shard's submit error to a problem. If the shard's inbox was full, adds an adaptive
@@ -247,7 +249,7 @@ impl Limiter {
     pub(crate) fn submit_error(&self, shard: ShardId, submit_error: SubmitError) -> Problem {
         let problem = Problem::from(submit_error);
         match submit_error {
-            SubmitError::Overloaded => problem.retry_after(self.shedder.reject(shard)),
+            SubmitError::Overloaded => problem.retry_after(self.shedder.record_rejection(shard)),
             SubmitError::Unavailable | SubmitError::OutcomeUnknown => problem,
         }
     }

@@ -60,20 +60,20 @@ impl LoadShedder {
         let state = self.for_shard(shard);
         state
             .try_acquire_at(state.timer.now(), self.target, queue_delay)
-            .ok_or_else(|| state.backoff.reject())
+            .ok_or_else(|| state.backoff.record_rejection())
     }
 
     /// Checks for capacity like [`LoadShedder::try_acquire`], without acquiring a permit.
     pub(super) fn check(&self, shard: ShardId, queue_delay: impl FnOnce() -> Duration) -> Result<(), u64> {
         let state = self.for_shard(shard);
         let is_full = state.is_full_at(state.timer.now(), self.target, queue_delay);
-        if is_full { Err(state.backoff.reject()) } else { Ok(()) }
+        if is_full { Err(state.backoff.record_rejection()) } else { Ok(()) }
     }
 
     /// Records that `shard` rejected an admitted request as overloaded, and returns the retry delay in
     /// seconds.
-    pub(super) fn reject(&self, shard: ShardId) -> u64 {
-        self.for_shard(shard).backoff.reject()
+    pub(super) fn record_rejection(&self, shard: ShardId) -> u64 {
+        self.for_shard(shard).backoff.record_rejection()
     }
 
     fn for_shard(&self, shard: ShardId) -> &ShardLimit {

@@ -80,18 +80,18 @@ mod tests {
         ] {
             assert_eq!(client(peer, line), expected, "{peer}: {line}");
         }
-        let long = format!("1.1.1.1{}", ", 10.0.0.2".repeat(1_000));
-        assert_eq!(client("10.0.0.1", &long), "10.0.0.2");
+        let long_chain = format!("1.1.1.1{}", ", 10.0.0.2".repeat(1_000));
+        assert_eq!(client("10.0.0.1", &long_chain), "10.0.0.2");
     }
 
     proptest! {
         /// The proxy appends the real address after anything that the client put in the header.
         #[test]
         fn forged_addresses_are_ignored(forged in "[ -~]{0,40}") {
-            let plain = format!("{forged}, 1.1.1.1");
-            prop_assert_eq!(client(ForwardedHeader::XForwardedFor, "10.0.0.1", plain.as_bytes()), "1.1.1.1");
-            let standard = format!("{forged}, for=1.1.1.1;proto=http;host=\"shop\"");
-            prop_assert_eq!(client(ForwardedHeader::Forwarded, "10.0.0.1", standard.as_bytes()), "1.1.1.1");
+            let x_forwarded_for = format!("{forged}, 1.1.1.1");
+            prop_assert_eq!(client(ForwardedHeader::XForwardedFor, "10.0.0.1", x_forwarded_for.as_bytes()), "1.1.1.1");
+            let forwarded = format!("{forged}, for=1.1.1.1;proto=http;host=\"shop\"");
+            prop_assert_eq!(client(ForwardedHeader::Forwarded, "10.0.0.1", forwarded.as_bytes()), "1.1.1.1");
         }
     }
 }

@@ -48,15 +48,15 @@ impl SuspicionTracker {
     /// Records a request and returns the suspicion level: the number of requests beyond the normal rate,
     /// divided by the burst size and rounded up.
     pub(super) fn record(&self, key: &impl Hash) -> u32 {
-        self.record_at(self.now(), key)
+        self.record_at(self.now_nanos(), key)
     }
 
     /// Returns the time until `key` is back within the normal rate, or `None` if it already is.
     pub(super) fn wait_time(&self, key: &impl Hash) -> Option<Duration> {
-        self.wait_time_at(self.now(), key)
+        self.wait_time_at(self.now_nanos(), key)
     }
 
-    fn now(&self) -> u64 {
+    fn now_nanos(&self) -> u64 {
         Nanos::from(self.started_at.elapsed()).into()
     }
 
@@ -98,10 +98,11 @@ mod tests {
     #[test]
     fn level_grows_up_to_cap() {
         let suspicion = SuspicionTracker::new("100/m".parse().expect("a rate"));
-        let level_after = |from: u64, secs: u64| {
+        let level_after = |start_nanos: u64, secs: u64| {
             // 1,000 requests per minute.
             let requests = secs * 1_000 / 60;
-            (0..requests).fold(None, |_, n| Some(suspicion.record_at(from + n * SECOND * 60 / 1_000, &1)))
+            (0..requests)
+                .fold(None, |_, n| Some(suspicion.record_at(start_nanos + n * SECOND * 60 / 1_000, &1)))
         };
         assert_eq!(level_after(0, 5), Some(0));
         assert_eq!(level_after(5 * SECOND, 25), Some(4));

@@ -16,33 +16,33 @@ pub(crate) trait ResponseObject: ToSchema {
     const LINKS: &'static [LinkTarget] = &[];
 }
 
-const PRODUCT: &[(&str, &str)] = &[("id", "id")];
-const RESERVATION: &[(&str, &str)] = &[("id", "id"), ("Buyer-Id", "buyer_id")];
+const PRODUCT_PARAMS: &[(&str, &str)] = &[("id", "id")];
+const RESERVATION_PARAMS: &[(&str, &str)] = &[("id", "id"), ("Buyer-Id", "buyer_id")];
 
 impl ResponseObject for ProductJson<'_> {
     const LINKS: &'static [LinkTarget] = &[
-        ("get_product", PRODUCT),
-        ("update_product", PRODUCT),
-        ("get_stock", PRODUCT),
-        ("adjust_stock", PRODUCT),
-        ("pause_product", PRODUCT),
-        ("resume_product", PRODUCT),
-        ("archive_product", PRODUCT),
-        ("reserve", PRODUCT),
-        ("purchase", PRODUCT),
-        ("list_reservations_of_product", PRODUCT),
-        ("list_orders_of_product", PRODUCT),
+        ("get_product", PRODUCT_PARAMS),
+        ("update_product", PRODUCT_PARAMS),
+        ("get_stock", PRODUCT_PARAMS),
+        ("adjust_stock", PRODUCT_PARAMS),
+        ("pause_product", PRODUCT_PARAMS),
+        ("resume_product", PRODUCT_PARAMS),
+        ("archive_product", PRODUCT_PARAMS),
+        ("reserve", PRODUCT_PARAMS),
+        ("purchase", PRODUCT_PARAMS),
+        ("list_reservations_of_product", PRODUCT_PARAMS),
+        ("list_orders_of_product", PRODUCT_PARAMS),
     ];
 }
 
 impl ResponseObject for ReservationJson<'_> {
     const LINKS: &'static [LinkTarget] = &[
-        ("get_reservation", RESERVATION),
-        ("cancel_reservation", RESERVATION),
-        ("pay_reservation", RESERVATION),
-        ("checkout_reservation", RESERVATION),
-        ("confirm_reservation", RESERVATION),
-        ("release_reservation", RESERVATION),
+        ("get_reservation", RESERVATION_PARAMS),
+        ("cancel_reservation", RESERVATION_PARAMS),
+        ("pay_reservation", RESERVATION_PARAMS),
+        ("checkout_reservation", RESERVATION_PARAMS),
+        ("confirm_reservation", RESERVATION_PARAMS),
+        ("release_reservation", RESERVATION_PARAMS),
         ("get_order", &[("id", "order_id"), ("Buyer-Id", "buyer_id")]),
     ];
 }

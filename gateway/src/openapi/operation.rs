@@ -70,9 +70,9 @@ pub(crate) fn delete(path: &'static str, id: &'static str, summary: &'static str
 
 impl Operation {
     fn new(method: HttpMethod, path: &'static str, id: &'static str, summary: &'static str) -> Operation {
-        let in_path = parameters::in_path(path);
+        let path_parameter = parameters::in_path(path);
         let mut codes = vec![Code::RateLimited, Code::Overloaded, Code::InternalError];
-        if in_path.is_some() {
+        if path_parameter.is_some() {
             codes.extend([Code::InvalidRequest, Code::NotFound]);
         }
         Operation {
@@ -84,7 +84,7 @@ impl Operation {
             description: "",
             access: Access::Public,
             accepts_ticket: false,
-            parameters: in_path.into_iter().collect(),
+            parameters: path_parameter.into_iter().collect(),
             body: None,
             requires_empty_body: false,
             responses: Vec::new(),
@@ -240,8 +240,8 @@ impl Operation {
             builder = builder.parameters(Some(parameters));
         }
         for (status, codes) in problems {
-            let shared = Ref::from_response_name(responses::component_name(&codes));
-            builder = builder.response(status.to_string(), shared);
+            let reference = Ref::from_response_name(responses::component_name(&codes));
+            builder = builder.response(status.to_string(), reference);
         }
         for (status, mut response) in self.responses {
             response.links.retain(|operation, _| served_ids.contains(operation.as_str()));

@@ -67,8 +67,9 @@ fn parameter(parameter: &Value) -> String {
 }
 
 fn response_row(document: &Value, status: &str, response: &Value) -> String {
-    let shared = response["$ref"].as_str().and_then(|name| document.pointer(name.trim_start_matches('#')));
-    let response = shared.unwrap_or(response);
+    let referenced =
+        response["$ref"].as_str().and_then(|name| document.pointer(name.trim_start_matches('#')));
+    let response = referenced.unwrap_or(response);
     let bodies = fields(&response["content"])
         .filter(|(content_type, _)| *content_type != "application/problem+json")
         .map(|(content_type, content)| {

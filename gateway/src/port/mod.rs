@@ -2,21 +2,22 @@
 //! implementations.
 
 mod audit;
+mod cluster_admin;
+mod inventory;
 mod lists;
-mod operations;
 mod payment_audit;
 mod payments;
 mod replacement;
-mod sale;
 mod verifier;
 
 pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
-pub use engine::{CommandResult, SubmitError};
-pub use lists::{Filter, Lists, ListsUnavailable, Page};
-pub use operations::{
-    ClusterStatus, MemberRole, MemberStatus, NodeStatus, Operations, ReplicaStatus, ShardSnapshot,
+pub use cluster_admin::{
+    ClusterAdmin, ClusterStatus, MemberRole, MemberStatus, NodeStatus, ReplicaStatus, ShardSnapshot,
     ShardStatus, SnapshotExportError,
 };
+pub use engine::{CommandResult, SubmitError};
+pub use inventory::{EventPage, EventPosition, Inventory, ReadEventsError, StateChanges, Submission};
+pub use lists::{Filter, Lists, ListsUnavailable, Page};
 pub use payment_audit::{
     AlarmKind, Alarms, ChargedOrders, OpenAlarm, OpenRefunds, PaymentAudit, PaymentCounts, Takings,
 };
@@ -24,5 +25,4 @@ pub use payments::{
     PaymentAccount, Payments, ProviderAmountLimits, ProviderWebhookError, ProviderWebhookOutcome,
 };
 pub use replacement::{Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus};
-pub use sale::{EventPage, EventPosition, ReadEventsError, Sale, StateChanges, Submission};
 pub use verifier::{CaptchaVerifier, VerifyFuture};

@@ -118,7 +118,8 @@ impl PaymentAudit {
             (AlarmKind::CaptureFailed, capture_failed),
             (AlarmKind::RefundReturned, refund_returned),
         ];
-        let open_alarms = kinds.into_iter().flat_map(|(kind, open)| OpenAlarm::all(kind, open)).collect();
+        let open_alarms =
+            kinds.into_iter().flat_map(|(kind, open)| OpenAlarm::from_list(kind, open)).collect();
         PaymentAudit { counts: stats.into(), open_alarms }
     }
 }
@@ -145,7 +146,7 @@ impl From<&engine::PaymentTotals> for Takings {
 }
 
 impl OpenAlarm {
-    fn all(alarm: AlarmKind, open: CappedList<snapshot::OpenAlarm>) -> impl Iterator<Item = OpenAlarm> {
+    fn from_list(alarm: AlarmKind, open: CappedList<snapshot::OpenAlarm>) -> impl Iterator<Item = OpenAlarm> {
         open.items.into_iter().map(move |open| OpenAlarm {
             alarm,
             reservation_id: open.reservation.to_string(),

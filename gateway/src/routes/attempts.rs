@@ -15,12 +15,12 @@ use futures_util::future::{Either, ready};
 use telemetry::traces::Span;
 
 use crate::backend::Ports;
-use crate::body::AttemptFields;
+use crate::body::ReservationFields;
 use crate::context::{CommandOutput, Context};
 use crate::idempotency::IdempotencyKey;
 use crate::limits::RemainingQuota;
 use crate::openapi::{Access, Operation, REPLAYED, parameters, post};
-use crate::port::Sale;
+use crate::port::Inventory;
 use crate::problem::{Code, Problem};
 use crate::ticket::Audience;
 use crate::{ids, responses, schemas};
@@ -45,7 +45,7 @@ pub(super) fn operation(path: &'static str, id: &'static str, summary: &'static 
     post(path, id, summary)
         .access(Access::Buyer)
         .requires_idempotency_key()
-        .parameters([parameters::header("Challenge-Solution", schemas::solution(), solution)])
+        .parameters([parameters::header("Challenge-Solution", schemas::challenge_solution(), solution)])
         .errors(ATTEMPT_ERRORS)
 }
 
@@ -71,10 +71,10 @@ impl<'c> Admission<'c> {
         buyer: &Result<BuyerId, Problem>,
         client: Option<IpAddr>,
     ) -> Result<Admission<'c>, Problem> {
-        let suspicion_level = context.limiter.record_attempt(buyer.as_ref().ok(), client);
+        let suspicion_level = context.limiter.track_suspicion(buyer.as_ref().ok(), client);
         let quota = buyer.as_ref().map_or(Ok(None), |buyer| context.limiter.admit_buyer(buyer))?;
         let shard = context.shard_of(product);
-        let queue_delay = || context.ports.sale().queue_delay(shard);
+        let queue_delay = || context.ports.inventory().queue_delay(shard);
         context.limiter.check_shard_capacity(shard, queue_delay)?;
         Ok(Admission { shard, suspicion_level, quota })
     }
@@ -94,7 +94,7 @@ pub(super) struct Attempt {
     pub(super) shard: ShardId,
     pub(super) product: ProductId,
     pub(super) buyer: BuyerId,
-    pub(super) fields: AttemptFields,
+    pub(super) fields: ReservationFields,
     pub(super) kind: AttemptKind,
 }
 
@@ -127,9 +127,9 @@ pub(super) fn submit_attempt<P: Ports>(
     deadline: Instant,
 ) -> impl Future<Output = Result<CommandOutput, Problem>> {
     let Attempt { shard, product, buyer, fields, kind } = attempt;
-    let AttemptFields { quantity, reference, metadata } = fields;
+    let ReservationFields { quantity, reference, metadata } = fields;
     let scope = key.scope(&buyer, ["POST /v1/products/", &product, "/", kind.resource()].concat());
-    let permit = match context.limiter.acquire_shard(shard, || context.ports.sale().queue_delay(shard)) {
+    let permit = match context.limiter.acquire_shard(shard, || context.ports.inventory().queue_delay(shard)) {
         Ok(permit) => permit,
         Err(problem) => return Either::Left(ready(Err(problem))),
     };

@@ -19,9 +19,9 @@ use crate::call::Call;
 use crate::context::{Context, with_deadline};
 use crate::identity::Role;
 use crate::openapi::{Access, get, parameters, put};
-use crate::path_id::{NodeNumber, PathId, ShardNumber};
+use crate::path_id::{NodeId, PathId, ShardNumber};
 use crate::port::{
-    AuditReport, ClusterStatus, Operations, Replacement, ReplacementError, ReplacementStatus,
+    AuditReport, ClusterAdmin, ClusterStatus, Replacement, ReplacementError, ReplacementStatus,
     SnapshotExportError, SubmitError,
 };
 use crate::problem::{Code, Problem};
@@ -86,30 +86,30 @@ async fn audit<P: Ports>(State(context): State<Context<P>>, call: Call) -> Resul
         products::check_exists(&context, product, call.deadline).await?;
     }
     let report =
-        with_deadline(Instant::now() + AUDIT_TIMEOUT, context.ports.operations().audit(product)).await;
+        with_deadline(Instant::now() + AUDIT_TIMEOUT, context.ports.cluster_admin().audit(product)).await;
     Ok(json(StatusCode::OK, &report.ok_or(SubmitError::Unavailable)?))
 }
 
 /// Returns the cluster status as seen by this node.
 async fn status<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
     context.authenticator.authorize_operator(&call.headers, Role::Viewer)?;
-    let status = with_deadline(call.deadline, context.ports.operations().cluster_status()).await;
+    let status = with_deadline(call.deadline, context.ports.cluster_admin().cluster_status()).await;
     Ok(json(StatusCode::OK, &status.ok_or(SubmitError::Unavailable)?))
 }
 
 /// Advances a node replacement. The client repeats the request until it is done.
 async fn replace<P: Ports>(
     State(context): State<Context<P>>,
-    PathId(old): PathId<NodeNumber>,
+    PathId(old): PathId<NodeId>,
     mut call: Call,
 ) -> Result<Response, Problem> {
     let (new, peer) = call.parse_body::<ReplacementForm>().await?.validate()?;
     context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
-    if context.ports.operations().check_ready().is_err() {
+    if context.ports.cluster_admin().check_ready().is_err() {
         return Err(SubmitError::Unavailable.into());
     }
     let replacement = Replacement { old: u64::from(old.get()), new, peer };
-    let result = with_deadline(call.deadline, context.ports.operations().replace_node(replacement)).await;
+    let result = with_deadline(call.deadline, context.ports.cluster_admin().replace_node(replacement)).await;
     let status = result.ok_or(SubmitError::OutcomeUnknown)?;
     let status = status.map_err(|error| match error {
         ReplacementError::Refused(reason) => Problem::new(Code::Conflict, reason),
@@ -130,7 +130,7 @@ async fn snapshot<P: Ports>(
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
-    let snapshot = with_deadline(deadline, context.ports.operations().snapshot(shard, deadline)).await;
+    let snapshot = with_deadline(deadline, context.ports.cluster_admin().snapshot(shard, deadline)).await;
     let snapshot = snapshot.ok_or(SubmitError::Unavailable)?.map_err(|error| match error {
         SnapshotExportError::ShardNotFound => Problem::not_found(),
         SnapshotExportError::Unavailable => SubmitError::Unavailable.into(),

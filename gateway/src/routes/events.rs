@@ -16,7 +16,7 @@ use crate::events::{EventCursor, HistoryId, StartPosition};
 use crate::identity::Role;
 use crate::list::ListJson;
 use crate::openapi::{Access, get};
-use crate::port::{EventPage, EventPosition, ReadEventsError, Sale, SubmitError};
+use crate::port::{EventPage, EventPosition, Inventory, ReadEventsError, SubmitError};
 use crate::problem::{Code, Problem};
 use crate::responses::json;
 use crate::schemas;
@@ -43,7 +43,7 @@ async fn list<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result
     context.authenticator.authorize_operator(&call.headers, Role::Service)?;
     context.load_ticket_key(ShardId(0)).await;
     let history = context.ticket_keys.history_id(&context.cluster_name).ok_or(SubmitError::Unavailable)?;
-    let positions = start_positions(usize::from(context.ports.sale().shards()), history, after)?;
+    let positions = start_positions(usize::from(context.ports.inventory().shard_count()), history, after)?;
     // One extra event per shard shows whether there is another page.
     let shards = (0..).map(ShardId).zip(positions);
     let reads =
@@ -95,7 +95,7 @@ async fn read_events<P: Ports>(
     limit: usize,
     deadline: Instant,
 ) -> Result<(ShardId, EventPage), Problem> {
-    match with_deadline(deadline, context.ports.sale().events(shard, position, limit)).await {
+    match with_deadline(deadline, context.ports.inventory().events(shard, position, limit)).await {
         Some(Ok(page)) => Ok((shard, page)),
         Some(Err(ReadEventsError::Missed)) => Err(events_missed()),
         Some(Err(ReadEventsError::Unavailable)) | None => Err(SubmitError::Unavailable.into()),

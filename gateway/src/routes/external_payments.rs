@@ -100,7 +100,7 @@ async fn release<P: Ports>(
 struct PaymentStep {
     call: Call,
     reservation: ReservationId,
-    verb: &'static str,
+    action: &'static str,
     operator: Operator,
     key: Option<IdempotencyKey>,
 }
@@ -110,16 +110,16 @@ impl PaymentStep {
         context: &Context<P>,
         call: Call,
         reservation: ReservationId,
-        verb: &'static str,
+        action: &'static str,
     ) -> Result<PaymentStep, Problem> {
         let key = IdempotencyKey::optional(&call.headers)?;
         let operator = context.authenticator.authorize_operator(&call.headers, Role::Service)?;
-        Ok(PaymentStep { call, reservation, verb, operator, key })
+        Ok(PaymentStep { call, reservation, action, operator, key })
     }
 
     async fn submit<P: Ports>(self, context: &Context<P>, command: Command) -> Result<Response, Problem> {
         let shard = context.check_shard(self.reservation.shard())?;
-        let route = format!("POST /v1/reservations/{}/{}", self.reservation, self.verb);
+        let route = format!("POST /v1/reservations/{}/{}", self.reservation, self.action);
         let scope = self.key.map(|key| key.scope(self.operator.principal(), route));
         let output = context.submit(shard, command, scope, self.call.deadline).await?;
         let reservation = responses::expect_reservation(output.response)?;

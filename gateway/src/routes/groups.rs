@@ -70,7 +70,7 @@ async fn submit<P: Ports>(
     context: &Context<P>,
     group: GroupId,
     call: Call,
-    verb: &str,
+    action: &str,
     change: GroupChange,
 ) -> Result<Response, Problem> {
     let key = IdempotencyKey::required(&call.headers)?;
@@ -80,7 +80,7 @@ async fn submit<P: Ports>(
         ));
     }
     let operator = context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
-    let scope = key.scope(operator.role.principal(), format!("POST /v1/groups/{group}/{verb}"));
+    let scope = key.scope(operator.role.principal(), format!("POST /v1/groups/{group}/{action}"));
     let shard = context.shard_of(&ProductId::from(&group));
     let command = Command::ChangeGroup(ChangeGroup { group: group.clone(), change });
     let output =

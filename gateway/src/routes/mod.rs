@@ -31,8 +31,8 @@ use crate::backend::Ports;
 use crate::context::Context;
 
 /// Builds the router for a set of routes. The sections are in the order of `docs/api.md`.
-pub(crate) fn router<P: Ports>(context: &Context<P>, set: RouteSet) -> Router {
-    let mut table = RouteTable::new(context.clone(), set);
+pub(crate) fn router<P: Ports>(context: &Context<P>, route_set: RouteSet) -> Router {
+    let mut table = RouteTable::new(context.clone(), route_set);
     table.section(
         "Products",
         "Products are the items that you sell. Each has a price, a stock level and an optional sale \

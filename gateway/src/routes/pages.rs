@@ -8,7 +8,7 @@ use super::table::{RouteGroup, RouteTable};
 use crate::backend::Ports;
 use crate::context::Context;
 use crate::openapi::get;
-use crate::port::Operations;
+use crate::port::ClusterAdmin;
 use crate::problem::{Code, Problem, page};
 
 const RETRY_AFTER_SECS: u64 = 1;
@@ -37,9 +37,9 @@ async fn alive() -> &'static str {
 
 /// Succeeds if this node can route reservation requests and is not draining.
 async fn ready<P: Ports>(State(context): State<Context<P>>) -> Response {
-    let readiness = match context.drain.is_draining() {
+    let readiness = match context.drain_flag.is_draining() {
         true => Err("this node is draining".to_owned()),
-        false => context.ports.operations().check_ready(),
+        false => context.ports.cluster_admin().check_ready(),
     };
     match readiness {
         Ok(()) => "ready".into_response(),

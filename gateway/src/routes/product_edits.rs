@@ -154,12 +154,12 @@ async fn change_status<P: Ports>(
     let key = IdempotencyKey::required(&call.headers)?;
     let precondition = Precondition::from_headers(&call.headers)?;
     let operator = context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
-    let verb = match change {
+    let action = match change {
         StatusChange::Pause => "pause",
         StatusChange::Resume => "resume",
         StatusChange::Archive => "archive",
     };
-    let scope = key.scope(operator.role.principal(), format!("POST /v1/products/{product}/{verb}"));
+    let scope = key.scope(operator.role.principal(), format!("POST /v1/products/{product}/{action}"));
     let shard = context.shard_of(&product);
     let command = match (required_revision(&context, &product, call.deadline, &precondition).await?, change) {
         (Some(if_revision), _) => Command::ChangeStatus(ChangeStatus { product, change, if_revision }),

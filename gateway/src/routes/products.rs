@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::list::ListJson;
 use crate::openapi::{Access, get, parameters};
 use crate::path_id::PathId;
-use crate::port::Sale;
+use crate::port::Inventory;
 use crate::problem::Problem;
 use crate::responses::{self, json};
 use crate::schemas;
@@ -53,7 +53,7 @@ async fn list<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result
         context.catch_up(&call.headers, filter.group.as_ref().map(ProductId::from), call.deadline).await?;
     }
     // One extra item shows whether there is another page.
-    let mut products = context.ports.sale().products(&filter, after.as_ref(), limit + 1);
+    let mut products = context.ports.inventory().products(&filter, after.as_ref(), limit + 1);
     let has_more = products.len() > limit;
     products.truncate(limit);
     for product in &products {
@@ -97,7 +97,7 @@ pub(super) async fn check_exists<P: Ports>(
     id: &ProductId,
     deadline: Instant,
 ) -> Result<(), Problem> {
-    match context.ports.sale().product(id) {
+    match context.ports.inventory().product(id) {
         Some(_) => Ok(()),
         None => read_from_leader(context, id.clone(), deadline).await.map(|_| ()),
     }
@@ -109,7 +109,7 @@ pub(super) async fn read_stock<P: Ports>(
     id: &ProductId,
     deadline: Instant,
 ) -> Result<Stock, Problem> {
-    match context.ports.sale().product(id) {
+    match context.ports.inventory().product(id) {
         Some(product) => Ok(product.stock),
         None => Ok(read_from_leader(context, id.clone(), deadline).await?.stock),
     }

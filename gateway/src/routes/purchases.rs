@@ -16,7 +16,7 @@ use crate::challenge::ChallengeScope;
 use crate::context::{CommandOutput, Context};
 use crate::idempotency::IdempotencyKey;
 use crate::path_id::PathId;
-use crate::port::{Payments, Sale};
+use crate::port::{Inventory, Payments};
 use crate::problem::Problem;
 use crate::view::ReservationJson;
 
@@ -66,7 +66,10 @@ async fn purchase<P: Ports>(
     let key = IdempotencyKey::required(&call.headers)?;
     let buyer = buyer?;
     let scope = ChallengeScope { route: CREATE, buyer: &buyer, product: &product, key: &key };
-    context.challenger.enforce(context.ports.sale(), &call.headers, scope, admission.suspicion_level).await?;
+    context
+        .challenger
+        .enforce(context.ports.inventory(), &call.headers, scope, admission.suspicion_level)
+        .await?;
     let kind = attempt_kind(context, &product, &buyer, card)?;
     let attempt = Attempt { shard: admission.shard, product, buyer, fields, kind };
     submit_attempt(context, attempt, key, call.deadline).await
@@ -81,7 +84,7 @@ fn attempt_kind<P: Ports>(
     card: Option<Card>,
 ) -> Result<AttemptKind, Problem> {
     let needs_no_payment = |payment| payment == PaymentMode::None;
-    let product = context.ports.sale().product(product);
+    let product = context.ports.inventory().product(product);
     match card {
         Some(card)
             if context.ports.payments().is_configured()

@@ -103,7 +103,10 @@ async fn reserve<P: Ports>(
     let key = IdempotencyKey::required(&call.headers)?;
     let buyer = buyer?;
     let scope = ChallengeScope { route: CREATE, buyer: &buyer, product: &product, key: &key };
-    context.challenger.enforce(context.ports.sale(), &call.headers, scope, admission.suspicion_level).await?;
+    context
+        .challenger
+        .enforce(context.ports.inventory(), &call.headers, scope, admission.suspicion_level)
+        .await?;
     let attempt = Attempt { shard: admission.shard, product, buyer, fields, kind: AttemptKind::Hold };
     submit_attempt(context, attempt, key, call.deadline).await
 }

@@ -12,7 +12,7 @@ use crate::call::Call;
 use crate::context::Context;
 use crate::identity::Reader;
 use crate::path_id::PathId;
-use crate::port::{Sale, SubmitError};
+use crate::port::{Inventory, SubmitError};
 use crate::problem::{Code, Problem};
 use crate::streams::{FINAL_EVENT_ID, ReservationSource, StreamKind, StreamSlot, Subscriber};
 use crate::ticket::{Audience, TicketSubject};
@@ -30,11 +30,11 @@ pub(super) async fn stock<P: Ports>(
         context.authenticator.authorize_catalog_read(&call.headers)?;
     }
     let stock = products::read_stock(&context, &id, call.deadline).await?;
-    let sale = context.ports.sale();
+    let inventory = context.ports.inventory();
     // Read the cache again while subscribing, so that no change is lost before the first broadcast.
     let mut source = context
         .streams
-        .subscribe_stock(id.clone(), || sale.product(&id).map_or(stock, |product| product.stock))?;
+        .subscribe_stock(id.clone(), || inventory.product(&id).map_or(stock, |product| product.stock))?;
     let resume_ticket =
         ticket_audience.and_then(|audience| context.ticket_keys.resume_ticket(subject, audience));
     let first = source.latest();

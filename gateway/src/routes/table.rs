@@ -130,7 +130,7 @@ fn build_router(routes: Vec<Route>, route_set: RouteSet, buyer_auth: &BuyerAuth)
     served.sort_by_key(|route| route.group);
     let operations: Vec<&Operation> = served.iter().map(|route| &route.operation).collect();
     let served_ids: BTreeSet<&str> = operations.iter().map(|operation| operation.id).collect();
-    let index: Vec<_> =
+    let home_rows: Vec<_> =
         operations.iter().map(|operation| (filter_and_name(&operation.method).1, operation.path)).collect();
 
     let mut router = OpenApiRouter::with_openapi(openapi::base_document(&operations, tags, buyer_auth));
@@ -143,7 +143,7 @@ fn build_router(routes: Vec<Route>, route_set: RouteSet, buyer_auth: &BuyerAuth)
     }
     let (router, document) = router.split_for_parts();
     let router = router.method_not_allowed_fallback(method_not_allowed).fallback(route_not_found);
-    router.with_state(Docs::render(&document, &index))
+    router.with_state(Docs::render(&document, &home_rows))
 }
 
 /// Returns the filter and name of a method that the API uses.

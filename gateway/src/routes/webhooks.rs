@@ -37,18 +37,21 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         )
         .parameters([parameters::required(parameters::header(
             "Stripe-Signature",
-            schemas::signature(),
+            schemas::stripe_signature(),
             "The payment provider's signature of the request body.",
         ))])
         .body(Object::with_type(Type::Object).into())
         .response(200, Response::new("The event was accepted and does not need to be resent."))
         .errors(&[Code::NotFound, Code::Unavailable])
-        .serve(table, RouteGroup::Shop, stripe);
+        .serve(table, RouteGroup::Shop, handle_event);
 }
 
 /// Handles a webhook and counts its outcome. A 2xx response means that the event was recorded durably or
 /// needs no action. Any follow-up work is driven by the replicated state.
-async fn stripe<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<StatusCode, Problem> {
+async fn handle_event<P: Ports>(
+    State(context): State<Context<P>>,
+    call: Call,
+) -> Result<StatusCode, Problem> {
     let outcome = receive(&context, call).await;
     context.metrics.record_webhook(match &outcome {
         Ok(ProviderWebhookOutcome::Recorded) => "taken",

@@ -69,7 +69,7 @@ async fn run(listener: TcpListener, app: App, shutdown: BoxFuture<'static, ()>) 
 /// Waits for the shutdown signal, then gives load balancers time to see that this node is draining.
 async fn wait_for_shutdown(app: &App, shutdown: BoxFuture<'static, ()>) {
     shutdown.await;
-    app.drain().start();
+    app.drain_flag().start();
     tokio::time::sleep(app.connection_config().drain_notice).await;
 }
 
@@ -118,7 +118,9 @@ fn admit(
     if open_count >= app.connection_config().connections_max {
         app.metrics().connections_refused.inc();
         let detail = "too many open connections; the request was not processed";
-        return Err(Problem::from(SubmitError::Overloaded).detail(detail).retry_after(backoff.reject()));
+        return Err(Problem::from(SubmitError::Overloaded)
+            .detail(detail)
+            .retry_after(backoff.record_rejection()));
     }
     let permit = app.admit_connection(peer)?;
     backoff.record_served();

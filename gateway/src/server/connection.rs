@@ -87,7 +87,7 @@ impl Connection {
     async fn serve_tls(&self, stream: TcpStream, tls: &HttpsAcceptor) {
         let handshake = tokio::select! {
             handshake = tls.accept(stream, self.app.connection_config().header_read_timeout) => handshake,
-            () = shutdown_grace(&self.stop) => return,
+            () = wait_for_stop_and_grace(&self.stop) => return,
         };
         match handshake {
             Ok(stream) if is_http2(&stream) => self.serve_http2(stream).await,
@@ -225,7 +225,7 @@ fn timeout_phase(error: &hyper::Error) -> Option<TimeoutPhase> {
     (error.is_timeout() || is_send_timeout).then_some(TimeoutPhase::Response)
 }
 
-async fn shutdown_grace(stop: &CancellationToken) {
+async fn wait_for_stop_and_grace(stop: &CancellationToken) {
     stop.cancelled().await;
     tokio::time::sleep(FIRST_REQUEST_GRACE).await;
 }

@@ -59,9 +59,9 @@ impl HttpsAcceptor {
     }
 
     async fn handshake(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, TlsAcceptError> {
-        let mut first = [0];
+        let mut first_byte = [0];
         // A TLS handshake starts with byte 22; an HTTP request starts with an uppercase letter.
-        if stream.peek(&mut first).await? > 0 && first[0].is_ascii_uppercase() {
+        if stream.peek(&mut first_byte).await? > 0 && first_byte[0].is_ascii_uppercase() {
             reject_plain_http(stream).await?;
             return Err(TlsAcceptError::PlainHttp);
         }
@@ -85,8 +85,8 @@ pub(super) fn is_http2(stream: &TlsStream<TcpStream>) -> bool {
 async fn reject_plain_http(mut stream: TcpStream) -> io::Result<()> {
     stream.write_all(PLAIN_HTTP_RESPONSE).await?;
     stream.shutdown().await?;
-    let mut rest = [0; 512];
-    while stream.read(&mut rest).await? > 0 {}
+    let mut discarded = [0; 512];
+    while stream.read(&mut discarded).await? > 0 {}
     Ok(())
 }
 

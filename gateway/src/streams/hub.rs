@@ -38,7 +38,7 @@ impl StreamHub {
     pub(crate) fn acquire_slot(&self, kind: StreamKind, permit: ClientPermit) -> Result<StreamSlot, Problem> {
         let detail = "too many open streams; retry later, or read the resource without a stream";
         let Some(slot) = self.slots.try_acquire(kind, permit) else {
-            let secs = self.backoff.reject();
+            let secs = self.backoff.record_rejection();
             return Err(Problem::from(SubmitError::Overloaded).detail(detail).retry_after(secs));
         };
         self.backoff.record_served();

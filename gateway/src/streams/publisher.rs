@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::hub::StreamHub;
 use crate::backend::Ports;
 use crate::context::Context;
-use crate::port::{Sale, StateChanges};
+use crate::port::{Inventory, StateChanges};
 
 /// Minimum time between publishes, which limits a stream to ten updates per second.
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
@@ -31,7 +31,7 @@ impl<P: Ports> StreamPublisher for Context<P> {
             let _guard = context.streams.publisher_lock.lock().await;
             loop {
                 context.streams.slots.wait_until_in_use().await;
-                let changes = context.ports.sale().next_changes().await;
+                let changes = context.ports.inventory().next_changes().await;
                 let next_publish_at = Instant::now() + PUBLISH_INTERVAL;
                 publish(&context, &changes);
                 tokio::time::sleep_until(next_publish_at).await;
@@ -59,7 +59,7 @@ fn publish<P: Ports>(context: &Context<P>, changes: &StateChanges) {
         }
     };
     if products_changed {
-        let sale = context.ports.sale();
-        stocks.publish(|id, previous| previous.encode_if_newer(sale.product(id)?.stock));
+        let inventory = context.ports.inventory();
+        stocks.publish(|id, previous| previous.encode_if_newer(inventory.product(id)?.stock));
     }
 }

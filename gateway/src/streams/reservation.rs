@@ -59,7 +59,7 @@ impl<P: Ports> StreamSource for ReservationSource<P> {
                 self.hints.changed().await.ok()?;
                 self.is_stale = true;
             }
-            let deadline = Instant::now() + self.context.request_deadline;
+            let deadline = Instant::now() + self.context.request_timeout;
             match read(&self.context, *self.hints.key(), &self.reader, deadline).await {
                 Ok(view) => {
                     self.is_stale = false;

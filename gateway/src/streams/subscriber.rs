@@ -23,7 +23,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 /// together.
 const RETRY_MS: std::ops::Range<u64> = 500..4_500;
 /// Disables response buffering in nginx.
-const UNBUFFERED: (HeaderName, HeaderValue) =
+const NO_BUFFERING_HEADER: (HeaderName, HeaderValue) =
     (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no"));
 
 /// Response extension that marks a stream.
@@ -66,7 +66,7 @@ impl<S: StreamSource> Subscriber<S> {
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        headers.extend([UNBUFFERED]);
+        headers.extend([NO_BUFFERING_HEADER]);
         response.extensions_mut().insert(IsStream);
         response
     }

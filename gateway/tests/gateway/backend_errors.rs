@@ -51,7 +51,7 @@ async fn reads_never_return_outcome_unknown() {
 
 #[tokio::test]
 async fn hanging_backend_times_out() {
-    let config = gateway::Config { request_deadline: Duration::from_millis(20), ..config(BuyerAuth::Open) };
+    let config = gateway::Config { request_timeout: Duration::from_millis(20), ..config(BuyerAuth::Open) };
     let shop = Fixture::new(config).with_phone().await;
     shop.backend.inject(Fault::Hang);
     shop.attempt("phone", "b-1", "k", 1).await.assert_problem(504, "outcome_unknown");

@@ -64,7 +64,7 @@ async fn disconnect_during_body_has_no_effect() {
 
 #[tokio::test]
 async fn incomplete_body_times_out() {
-    let config = Config { request_deadline: Duration::from_millis(100), ..config(BuyerAuth::Open) };
+    let config = Config { request_timeout: Duration::from_millis(100), ..config(BuyerAuth::Open) };
     let shop = Fixture::new(config).with_phone().await;
     let server = TestServer::start(&shop).await;
     let mut conn = server.connect().await;

@@ -24,7 +24,7 @@ async fn drain_finishes_in_flight_requests_and_refuses_new_ones() {
 
     let stopping = server.stop();
     assert!(idle.is_closed().await);
-    assert!(shop.gateway.drain().is_draining());
+    assert!(shop.gateway.drain_flag().is_draining());
     assert!(TcpStream::connect(address).await.is_err());
     gate.release_one();
     assert_eq!(busy.response().await.0, 201);
@@ -41,7 +41,7 @@ async fn readiness_fails_during_drain_notice() {
     let mut conn = RawConnection::connect(address).await;
     assert_eq!(conn.request(READYZ).await, 200);
     let _stopping = server.stop();
-    while !shop.gateway.drain().is_draining() {
+    while !shop.gateway.drain_flag().is_draining() {
         tokio::task::yield_now().await;
     }
     assert_eq!(conn.request(READYZ).await, 503);

@@ -36,7 +36,7 @@ pub(crate) fn config(buyer_auth: BuyerAuth) -> Config {
     ] {
         tokens.add(role, token).expect("valid token");
     }
-    Config { buyer_auth, tokens, request_deadline: Duration::from_secs(20), ..Config::default() }
+    Config { buyer_auth, tokens, request_timeout: Duration::from_secs(20), ..Config::default() }
 }
 
 /// Returns a gateway that trusts the `Buyer-Id` header without a token.

@@ -16,7 +16,7 @@ async fn node_is_ready_until_drain() {
     shop.backend.set_ready(Err("the meta group has no leader"));
     shop.get("/readyz").await.assert_detail(503, "unavailable", &["the meta group has no leader"]);
     shop.backend.set_ready(Ok(()));
-    shop.gateway.drain().start();
+    shop.gateway.drain_flag().start();
     let draining = shop.get("/readyz").await;
     draining.assert_detail(503, "unavailable", &["draining"]);
     assert_eq!(draining.header("retry-after"), Some("1"));

@@ -3,5 +3,5 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    node::fuzzing::logged(bytes);
+    node::fuzzing::decodes_as_log(bytes);
 });

@@ -43,8 +43,8 @@ impl ExpiryCore {
     /// Decides whether log time must advance to `now`. A request is repeated until `deadlines` shows its
     /// effect, because the leader may lose the batch.
     pub fn poll(&mut self, reading: ClockReading, now: LogTime, deadlines: Deadlines) -> Decision {
-        let due = deadlines.next.min(deadlines.applied_time.after(BATCH_INTERVAL_MAX));
-        let wait_ms = due.since(now).0.max(self.next_request_ms.saturating_sub(reading.boot_ms));
+        let due_at = deadlines.next.min(deadlines.applied_time.after(BATCH_INTERVAL_MAX));
+        let wait_ms = due_at.since(now).0.max(self.next_request_ms.saturating_sub(reading.boot_ms));
         if wait_ms > 0 {
             return Decision { should_advance: false, poll_after: LogDuration(wait_ms) };
         }
@@ -73,7 +73,7 @@ pub(crate) struct ExpiryActor {
     core: ExpiryCore,
     deadlines: watch::Receiver<Option<Deadlines>>,
     leader_info: watch::Receiver<Option<LeaderInfo>>,
-    inventory: Arc<Inbox>,
+    inventory_inbox: Arc<Inbox>,
     timer: Timer,
 }
 
@@ -83,12 +83,12 @@ struct EarlierDeadline;
 impl ExpiryActor {
     /// Creates an actor that sends its requests to `inventory_inbox`.
     pub(crate) fn new(
-        inventory: Arc<Inbox>,
+        inventory_inbox: Arc<Inbox>,
         leader_info: watch::Receiver<Option<LeaderInfo>>,
     ) -> (ExpiryActor, DeadlineSender) {
         let (sender, deadlines) = watch::channel(None);
         let (core, timer) = Default::default();
-        (ExpiryActor { core, deadlines, leader_info, inventory, timer }, DeadlineSender(sender))
+        (ExpiryActor { core, deadlines, leader_info, inventory_inbox, timer }, DeadlineSender(sender))
     }
 
     fn poll(&mut self, ctx: &mut Context<ExpiryActor>) {
@@ -100,7 +100,7 @@ impl ExpiryActor {
         let Some(deadlines) = *self.deadlines.borrow() else { return };
         let decision = self.core.poll(reading, now, deadlines);
         if decision.should_advance {
-            self.inventory.push_work(Work::Message(Message::AdvanceTime));
+            self.inventory_inbox.push_work(Work::Message(Message::AdvanceTime));
         }
         self.timer.fire_within(ctx, decision.poll_after, ExpiryActor::poll);
     }

@@ -30,7 +30,7 @@ use crate::shard::state_machine::Raft;
 use crate::shard::stats::ShardStats;
 
 /// Tick intervals while time-dependent work is pending, and while idle.
-const TICK: Duration = Duration::from_millis(10);
+const FAST_TICK: Duration = Duration::from_millis(10);
 const IDLE_TICK: Duration = Duration::from_millis(100);
 /// Delay before reporting a failed leadership check, to avoid a tight retry loop.
 const CHECK_BACKOFF: Duration = Duration::from_millis(10);
@@ -67,7 +67,7 @@ pub(crate) struct InventoryActor {
     /// The `FAST_TICK` timer, which runs only while time-dependent work is pending.
     fast_ticks: Option<SpawnHandle>,
     /// Whether another call to `drain_inbox` is already scheduled for the remaining requests.
-    is_run_scheduled: bool,
+    is_drain_scheduled: bool,
 }
 
 /// Signal that the inbox is not empty.
@@ -91,23 +91,23 @@ impl InventoryActor {
             actions: Vec::new(),
             proposer,
             fast_ticks: None,
-            is_run_scheduled: false,
+            is_drain_scheduled: false,
         }
     }
 
-    fn run(&mut self, ctx: &mut Context<InventoryActor>) {
+    fn drain_inbox(&mut self, ctx: &mut Context<InventoryActor>) {
         self.deps.inbox.rearm();
         let reading = ClockReading::now();
         for work in self.deps.inbox.take_work() {
             self.on_work(ctx, reading, work);
         }
-        if self.admit(REQUESTS_PER_TURN) && !self.is_run_scheduled {
+        if self.admit(REQUESTS_PER_TURN) && !self.is_drain_scheduled {
             // Continue in a future, not by a message to itself: actix would handle the message before it lets
             // other tasks run on this thread.
-            self.is_run_scheduled = true;
+            self.is_drain_scheduled = true;
             ctx.spawn(wrap_future(tokio::task::yield_now()).map(|(), actor: &mut InventoryActor, ctx| {
-                actor.is_run_scheduled = false;
-                actor.run(ctx);
+                actor.is_drain_scheduled = false;
+                actor.drain_inbox(ctx);
             }));
         }
         self.flush(ctx, ClockReading::now());
@@ -191,7 +191,7 @@ impl InventoryActor {
         self.actions = actions;
         self.start_fast_ticks(ctx, reading);
         self.deps.stats.set_event_sequence(self.core.engine().event_sequence());
-        self.deps.stats.set_active_rules(self.core.engine().active_rules());
+        self.deps.stats.set_active_rules(self.core.engine().rules_version());
         self.deps.stats.set_backlog(self.core.backlog());
         self.deps.stats.set_alarms(self.core.engine().alarms());
         self.deps.stats.set_clock_spread(self.core.clock_spread());
@@ -200,13 +200,13 @@ impl InventoryActor {
     /// Starts the fast timer only when needed, so that idle replicas do not keep the CPU busy.
     fn start_fast_ticks(&mut self, ctx: &mut Context<InventoryActor>, reading: ClockReading) {
         if self.fast_ticks.is_none() && self.core.needs_fast_ticks(reading) {
-            self.fast_ticks = Some(ctx.run_interval(TICK, InventoryActor::tick));
+            self.fast_ticks = Some(ctx.run_interval(FAST_TICK, InventoryActor::tick));
         }
     }
 
     fn tick(&mut self, ctx: &mut Context<InventoryActor>) {
         self.core.on_message(ClockReading::now(), Message::Tick, &mut self.actions);
-        self.run(ctx);
+        self.drain_inbox(ctx);
         // Stop the timer only on a tick, so that sequential requests do not each restart it.
         if let Some(fast_ticks) =
             self.fast_ticks.take_if(|_| !self.core.needs_fast_ticks(ClockReading::now()))
@@ -218,14 +218,14 @@ impl InventoryActor {
     fn perform(&self, ctx: &mut Context<InventoryActor>, action: Action<ReplyTo>) {
         match action {
             Action::Reply(reply_to, reply) => reply_to.send(reply),
-            Action::Propose { nonce, leader_term, payload, commands } => {
+            Action::Propose { nonce, leader_term, payload, command_count: commands } => {
                 self.deps.stats.record_batch(commands);
                 self.proposer.propose(ProposeRequest { nonce, leader_term, payload });
             }
             Action::CheckLeadership { round, leader_term } => self.check_leadership(ctx, round, leader_term),
             Action::PollNodeTimes => self.poll_node_times(ctx),
             Action::PollLeaderTime(leader_term) => self.poll_leader_time(ctx, leader_term),
-            Action::RecordStage { stage, micros, requests } => {
+            Action::RecordStage { stage, micros, request_count: requests } => {
                 self.deps.stats.record_stage(stage, micros, requests);
             }
             Action::PublishEvents(Some(events)) => self.deps.product_cache.changes().record_events(&events),
@@ -338,7 +338,7 @@ impl Handler<Wake> for InventoryActor {
     type Result = ();
 
     fn handle(&mut self, _: Wake, ctx: &mut Context<InventoryActor>) {
-        self.run(ctx);
+        self.drain_inbox(ctx);
     }
 }
 

@@ -55,7 +55,7 @@ pub struct SagaStats {
     /// Number of succeeded refunds that are still polled, because a bank can return them.
     pub rechecks: usize,
     /// Shard and start time of the oldest task in each phase that has one.
-    oldest: BTreeMap<PaymentPhase, (ShardId, LogTime)>,
+    oldest_tasks: BTreeMap<PaymentPhase, (ShardId, LogTime)>,
 }
 
 /// Handle to the actor. It owns the actor and all of its calls and reports until [`SagaHandle::shutdown`].
@@ -106,7 +106,7 @@ impl SagaHandle {
 
     /// Returns the age of the oldest task in `phase`, or zero if there is none.
     pub fn oldest_task_age(&self, phase: PaymentPhase) -> Duration {
-        let oldest = self.stats.borrow().oldest.get(&phase).copied();
+        let oldest = self.stats.borrow().oldest_tasks.get(&phase).copied();
         Duration::from_millis(oldest.map_or(0, |(shard, started_at)| (self.clock)(shard).since(started_at).0))
     }
 
@@ -154,7 +154,7 @@ impl<J: Journal> SagaActor<J> {
             stats.tasks = core.task_count();
             stats.rechecks = core.recheck_count();
             let oldest = |phase| Some((phase, core.oldest(phase)?));
-            stats.oldest = PaymentPhase::ALL.into_iter().filter_map(oldest).collect();
+            stats.oldest_tasks = PaymentPhase::ALL.into_iter().filter_map(oldest).collect();
         });
         let delay = |shard| Some(core.wake_at(shard)?.since((self.deps.clock)(shard)));
         if let Some(delay) = core.led_shards().filter_map(delay).min() {

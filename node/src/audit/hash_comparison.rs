@@ -54,13 +54,13 @@ impl fmt::Display for Comparison {
 /// index that has a quorum or a mismatch, or `None` if there is no such index.
 pub(crate) fn compare(
     node: NodeId,
-    members: &BTreeSet<NodeId>,
+    voters: &BTreeSet<NodeId>,
     own_samples: &HashSamples,
     peer_samples: &[(NodeId, HashSamples)],
 ) -> Option<Comparison> {
     let mut comparisons: Vec<Comparison> = own_samples
         .iter()
-        .filter_map(|&(index, hash)| compare_at(node, members, index, hash, peer_samples))
+        .filter_map(|&(index, hash)| compare_at(node, voters, index, hash, peer_samples))
         .filter(|comparison| {
             comparison.verdict != Verdict::NoQuorum || comparison.mismatched_nodes(node).count() > 0
         })
@@ -72,19 +72,20 @@ pub(crate) fn compare(
 
 fn compare_at(
     node: NodeId,
-    members: &BTreeSet<NodeId>,
+    voters: &BTreeSet<NodeId>,
     index: u64,
     own_hash: u64,
     peer_samples: &[(NodeId, HashSamples)],
 ) -> Option<Comparison> {
-    let hash_of =
-        |hashes: &HashSamples| hashes.iter().find(|(sampled, _)| *sampled == index).map(|&(_, hash)| hash);
+    let hash_of = |hashes: &HashSamples| {
+        hashes.iter().find(|(sampled_index, _)| *sampled_index == index).map(|&(_, hash)| hash)
+    };
     let peer_hashes = peer_samples.iter().filter_map(|(peer, hashes)| Some((*peer, hash_of(hashes)?)));
     let hashes: BTreeMap<NodeId, u64> = peer_hashes.chain([(node, own_hash)]).collect();
     if hashes.len() < 2 {
         return None;
     }
-    let verdict = match quorum_hash(members, &hashes) {
+    let verdict = match quorum_hash(voters, &hashes) {
         Some(hash) if hash == own_hash => Verdict::Consistent,
         Some(hash) => Verdict::Diverged(hash),
         None => Verdict::NoQuorum,
@@ -93,25 +94,33 @@ fn compare_at(
 }
 
 /// Returns the hash shared by a quorum of `voters`. Other nodes do not count towards the quorum.
-fn quorum_hash(members: &BTreeSet<NodeId>, hashes: &BTreeMap<NodeId, u64>) -> Option<u64> {
+fn quorum_hash(voters: &BTreeSet<NodeId>, hashes: &BTreeMap<NodeId, u64>) -> Option<u64> {
     let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
-    for (_, &hash) in hashes.iter().filter(|(node, _)| members.contains(node)) {
+    for (_, &hash) in hashes.iter().filter(|(node, _)| voters.contains(node)) {
         *counts.entry(hash).or_default() += 1;
     }
-    counts.into_iter().find(|&(_, count)| count * 2 > members.len()).map(|(hash, _)| hash)
+    counts.into_iter().find(|&(_, count)| count * 2 > voters.len()).map(|(hash, _)| hash)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn compare_as(node: u64, own: &[(u64, u64)], others: &[(u64, &[(u64, u64)])]) -> Option<Comparison> {
+    fn compare_as(
+        node: u64,
+        own_samples: &[(u64, u64)],
+        others: &[(u64, &[(u64, u64)])],
+    ) -> Option<Comparison> {
         let others: Vec<_> = others.iter().map(|&(node, hashes)| (node, hashes.to_vec())).collect();
-        compare(node, &BTreeSet::from([1, 2, 3]), &own.to_vec(), &others)
+        compare(node, &BTreeSet::from([1, 2, 3]), &own_samples.to_vec(), &others)
     }
 
-    fn verdict(node: u64, own: &[(u64, u64)], others: &[(u64, &[(u64, u64)])]) -> Option<(u64, Verdict)> {
-        compare_as(node, own, others).map(|comparison| (comparison.index, comparison.verdict))
+    fn verdict(
+        node: u64,
+        own_samples: &[(u64, u64)],
+        peer_samples: &[(u64, &[(u64, u64)])],
+    ) -> Option<(u64, Verdict)> {
+        compare_as(node, own_samples, peer_samples).map(|comparison| (comparison.index, comparison.verdict))
     }
 
     #[test]
@@ -163,11 +172,11 @@ mod tests {
 
     #[test]
     fn non_members_are_compared_but_do_not_vote() {
-        let members = BTreeSet::from([1, 2, 3]);
+        let voters = BTreeSet::from([1, 2, 3]);
         let sample = |node, hash: u64| (node, vec![(9, hash)]);
-        let learner = compare(4, &members, &vec![(9, 8)], &[sample(1, 7), sample(2, 7), sample(3, 8)]);
+        let learner = compare(4, &voters, &vec![(9, 8)], &[sample(1, 7), sample(2, 7), sample(3, 8)]);
         assert_eq!(learner.expect("comparable").verdict, Verdict::Diverged(7));
-        let member = compare(1, &members, &vec![(9, 7)], &[sample(4, 8), sample(5, 8)]);
+        let member = compare(1, &voters, &vec![(9, 7)], &[sample(4, 8), sample(5, 8)]);
         assert_eq!(member.expect("comparable").verdict, Verdict::NoQuorum);
     }
 }

@@ -29,14 +29,14 @@ pub(crate) type MatchIndexResponse = Option<(LeaderTerm, u64)>;
 struct LogLoss {
     leader_term: LeaderTerm,
     log_len: u64,
-    acknowledged: u64,
+    acked_index: u64,
 }
 
 impl LogLoss {
     /// Returns whether the entries missing in `previous` are still missing. A loss must be seen twice as a
     /// precaution, because acting on it permanently stops the node from starting.
     fn persists_since(&self, previous: LogLoss) -> bool {
-        self.leader_term == previous.leader_term && self.log_len <= previous.acknowledged
+        self.leader_term == previous.leader_term && self.log_len <= previous.acked_index
     }
 }
 
@@ -75,22 +75,22 @@ async fn check(replica: &Replica, peers: &Peers) -> Option<LogLoss> {
     let leader = (*replica.leader.borrow()).filter(|leader| leader != replica.raft.node_id())?;
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let response = peers.call(leader, replica.shard.0, call::MATCH_INDEX, Vec::new().into(), deadline);
-    let (leader_term, acknowledged) = codec::decode::<MatchIndexResponse>(&response.await.ok()?).ok()??;
+    let (leader_term, acked_index) = codec::decode::<MatchIndexResponse>(&response.await.ok()?).ok()??;
     let raft_state = replica
         .raft
         .with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().map(|last| last.index)));
     let (vote, last_index) = raft_state.await.ok()?;
     let is_same_term = vote.committed && LeaderTerm::from(vote.leader_id) == leader_term;
     let log_len = last_index.map_or(0, |index| index + 1);
-    (is_same_term && log_len <= acknowledged).then_some(LogLoss { leader_term, log_len, acknowledged })
+    (is_same_term && log_len <= acked_index).then_some(LogLoss { leader_term, log_len, acked_index })
 }
 
 fn exit_on_loss(replica: &Replica, loss: LogLoss, marker: &DivergenceMarker) -> ! {
     let (shard, node) = (replica.shard, *replica.raft.node_id());
-    let LogLoss { leader_term, log_len, acknowledged } = loss;
+    let LogLoss { leader_term, log_len, acked_index } = loss;
     let message = format!(
         "node {node} lost acknowledged entries: its log of shard {shard} has {log_len} entries, but it \
-         acknowledged entry {acknowledged} to node {}; its data is an older copy or partly lost",
+         acknowledged entry {acked_index} to node {}; its data is an older copy or partly lost",
         leader_term.node
     );
     marker.write(&message);
@@ -103,10 +103,10 @@ mod tests {
 
     #[test]
     fn loss_clears_once_log_passes_missing_index() {
-        let loss = |term, log_len, acknowledged| LogLoss {
+        let loss = |term, log_len, acked_index| LogLoss {
             leader_term: LeaderTerm { term, node: 1 },
             log_len,
-            acknowledged,
+            acked_index,
         };
         let previous = loss(3, 70, 100);
         assert!(loss(3, 70, 100).persists_since(previous));

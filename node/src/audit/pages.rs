@@ -61,7 +61,7 @@ impl AuditPageCache {
             return None;
         }
         let all_products: Arc<[ProductAudit]> = products.as_slice().into();
-        let count = all_products.len() as u64;
+        let total_products = all_products.len() as u64;
         products.truncate(len);
         let audit_id = self.update(|state| {
             if state.audits.len() == CACHED_MAX {
@@ -76,7 +76,7 @@ impl AuditPageCache {
             });
             id
         });
-        Some(AuditContinuation { audit_id, total_products: count })
+        Some(AuditContinuation { audit_id, total_products })
     }
 
     /// Returns the requested page, or `None` if the audit is no longer cached or the offset is out of range.

@@ -56,7 +56,7 @@ impl DiskSpaceMonitor {
             );
             self.published.send_replace(Some(reason));
             tokio::select! {
-                () = step_down(replicas, peers) => {}
+                () = keep_transferring_leadership(replicas, peers) => {}
                 () = wait_for_recovery(&mut self.log_shortage) => {}
             }
             self.published.send_replace(None);
@@ -86,7 +86,7 @@ async fn wait_for_recovery(log_shortage: &mut DiskShortage) {
     }
 }
 
-async fn step_down(replicas: &[Replica], peers: &Peers) {
+async fn keep_transferring_leadership(replicas: &[Replica], peers: &Peers) {
     let mut ticks = tokio::time::interval(TRANSFER_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

@@ -128,10 +128,10 @@ pub struct GroupStatus {
 
 /// Returns this node's status in a group. It counts as the leader only if a quorum acknowledged it within the
 /// last `ack_age_max`.
-pub(crate) fn group_status(raft: &Raft, acked_within: Duration) -> GroupStatus {
+pub(crate) fn group_status(raft: &Raft, ack_age_max: Duration) -> GroupStatus {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    let acked = metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.elapsed() <= acked_within);
+    let acked = metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.elapsed() <= ack_age_max);
     // openraft records an acknowledgement only when a follower responds, and a single node has none.
     let is_sole_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
     let is_leader = metrics.state == ServerState::Leader && (acked || is_sole_voter);

@@ -219,11 +219,11 @@ fn next_step(
     if !non_voters.is_empty() {
         return remove_non_voters(ReplaceStage::Adding);
     }
-    let node = || BTreeMap::from([(new, BasicNode::new(address))]);
+    let new_node = || BTreeMap::from([(new, BasicNode::new(address))]);
     match members.addresses.get(&new) {
-        None => return ChangeStep::Change(ChangeMembers::AddNodes(node()), true, ReplaceStage::Adding),
+        None => return ChangeStep::Change(ChangeMembers::AddNodes(new_node()), true, ReplaceStage::Adding),
         Some(logged_address) if logged_address != address => {
-            return ChangeStep::Change(ChangeMembers::SetNodes(node()), true, ReplaceStage::Adding);
+            return ChangeStep::Change(ChangeMembers::SetNodes(new_node()), true, ReplaceStage::Adding);
         }
         Some(_) => {}
     }

@@ -26,7 +26,7 @@ pub(crate) async fn check_size(config: &Config, replicas: &[Replica]) -> Result<
         if let Some(stored) = voters.filter(|voters| !voters.is_empty() && voters.len() != configured) {
             return Err(Error::ClusterSizeMismatch {
                 path: config.data_dir.clone(),
-                stored: Vec::from_iter(stored),
+                stored_voters: Vec::from_iter(stored),
                 configured,
             });
         }

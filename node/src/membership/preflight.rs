@@ -149,7 +149,7 @@ impl ReplacementPreflight {
     pub(crate) fn global_blocker(&self, outgoing: &BTreeSet<NodeId>, new: NodeId) -> Option<String> {
         let blockers = self.blockers(outgoing, new);
         let mut unfinished =
-            self.members.iter().zip(&blockers).filter(|(m, _)| !is_complete(m, outgoing, new));
+            self.members.iter().zip(&blockers).filter(|(members, _)| !is_complete(members, outgoing, new));
         let all_blocked = unfinished.clone().all(|(_, blocker)| blocker.is_some());
         unfinished.next().and_then(|(_, blocker)| blocker.clone()).filter(|_| all_blocked)
     }
@@ -157,7 +157,7 @@ impl ReplacementPreflight {
     /// Returns the nodes that report a connection to `new`.
     pub(crate) fn connected_to(&self, new: NodeId) -> BTreeSet<NodeId> {
         let responses =
-            self.responses.iter().filter_map(|(&node, reported)| Some((node, reported.as_ref().ok()?)));
+            self.responses.iter().filter_map(|(&node, response)| Some((node, response.as_ref().ok()?)));
         responses.filter(|(_, response)| response.connected.contains(&new)).map(|(node, _)| node).collect()
     }
 

@@ -93,7 +93,7 @@ impl Node {
                 return Err(ReplaceError::Refused(reason));
             }
             if let Some(reason) = self.record_start(replacement, &preflight, &outgoing, deadline).await? {
-                return Ok(self.not_started(&reason));
+                return Ok(self.waiting_progress(&reason));
             }
             blockers = preflight.blockers(&outgoing, new);
         }
@@ -111,7 +111,7 @@ impl Node {
             async move {
                 match blocker {
                     Some(blocker) => ReplaceStage::Waiting(blocker),
-                    None => self.step(replica, request, deadline).await,
+                    None => self.step_on_leader(replica, request, deadline).await,
                 }
             }
         };
@@ -228,7 +228,7 @@ impl Node {
         Ok(None)
     }
 
-    fn not_started(&self, reason: &str) -> ReplaceProgress {
+    fn waiting_progress(&self, reason: &str) -> ReplaceProgress {
         let shards =
             self.replicas.iter().map(|replica| (replica.shard, ReplaceStage::Waiting(reason.to_owned())));
         ReplaceProgress { is_done: false, shards: shards.collect(), wait_reason: Some(reason.to_owned()) }
@@ -252,7 +252,7 @@ impl Node {
         codec::decode(&response).map_err(|error| error.to_string())
     }
 
-    async fn step(
+    async fn step_on_leader(
         &self,
         replica: &Replica,
         request: MembershipChangeRequest,
@@ -302,8 +302,8 @@ impl Node {
         let persisted_on =
             other_members.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(&node, _)| node);
         let mut persisted_on: BTreeSet<NodeId> = persisted_on.chain([self.config.node]).collect();
-        let is_enough = persisted_on.remove(&new) && persisted_on.len() * 2 > other_members.len() + 1;
-        let error = results.into_iter().find_map(Result::err).filter(|_| !is_enough);
+        let has_quorum = persisted_on.remove(&new) && persisted_on.len() * 2 > other_members.len() + 1;
+        let error = results.into_iter().find_map(Result::err).filter(|_| !has_quorum);
         let local_result = self.send_update(self.config.node, &update, deadline).await;
         let error = error.or(local_result.err());
         error.map(|reason| {

@@ -58,14 +58,14 @@ async fn try_upgrade(replica: &Replica, peers: &Peers, max_rules: u16) {
     let Some(versions) = join_all(requests).await.into_iter().collect::<Option<BTreeMap<_, _>>>() else {
         return;
     };
-    let agreed = versions.values().copied().fold(max_rules, u16::min);
-    let (shard, active) = (replica.shard, replica.stats.active_rules());
-    if agreed > active {
-        activate(replica, agreed).await;
-    } else if replica.stats.set_agreed_rules(agreed) {
+    let agreed_version = versions.values().copied().fold(max_rules, u16::min);
+    let (shard, active_version) = (replica.shard, replica.stats.active_rules());
+    if agreed_version > active_version {
+        activate(replica, agreed_version).await;
+    } else if replica.stats.set_agreed_rules(agreed_version) {
         info!(
             %shard,
-            "this node supports rules version {max_rules}, but version {active} stays active until all nodes \
+            "this node supports rules version {max_rules}, but version {active_version} stays active until all nodes \
              support a newer one; peer versions by node: {versions:?}"
         );
     }
@@ -93,8 +93,8 @@ async fn activate(replica: &Replica, version: u16) {
         // deadline: otherwise they could exit although the version was never activated.
         not_after: LogTime::NEVER,
     };
-    let (reply, response) = ReplyTo::local();
-    if replica.inbox.request(request, reply).is_err() {
+    let (reply_to, response) = ReplyTo::local();
+    if replica.inbox.request(request, reply_to).is_err() {
         return;
     }
     if let Ok(Reply::Done { .. }) = response.await {

@@ -33,7 +33,7 @@ const TYPICAL_REQUEST_BYTES: usize = 128;
 /// for an unrelated request's fsync.
 const CALLS_MAX: usize = 8;
 /// Time allowed for the leader's response after the latest deadline in a call.
-const GRACE: Duration = Duration::from_millis(200);
+const RESPONSE_GRACE: Duration = Duration::from_millis(200);
 
 /// A batch of forwarded requests, all addressed to the same leader term.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
@@ -209,8 +209,13 @@ impl LeaderClient {
         let (count, sender_votes_for_leader) = (requests.len(), self.leadership_check.votes_for(leader_term));
         let body = ForwardRequest { requests, traces, sender_votes_for_leader }.to_bytes();
         let started_at = Instant::now();
-        let call =
-            self.peers.call(leader_term.node, self.shard.0, call::FORWARD, body, latest_deadline + GRACE);
+        let call = self.peers.call(
+            leader_term.node,
+            self.shard.0,
+            call::FORWARD,
+            body,
+            latest_deadline + RESPONSE_GRACE,
+        );
         let response = tokio::select! {
             response = call => response.map_err(|error| error.is_outcome_unknown()),
             () = leader_changed(&mut self.leader, leader_term.node) => Err(true),

@@ -25,9 +25,9 @@ const DRAIN_MS: u64 = 1_000;
 /// Tracker of recent process pauses. All times are [`ClockReading::boot_ms`] values.
 #[derive(Debug)]
 pub struct PauseDetector {
-    last_tick: AtomicU64,
+    last_tick_ms: AtomicU64,
     /// Start of the oldest pause whose buffered requests may still be unread, or 0 if there is none.
-    pause_start: AtomicU64,
+    pause_start_ms: AtomicU64,
     recent: Mutex<RecentPauses>,
 }
 
@@ -44,8 +44,8 @@ impl PauseDetector {
     /// Creates a detector for a process that is running at `reading`.
     pub fn new(reading: ClockReading) -> PauseDetector {
         PauseDetector {
-            last_tick: AtomicU64::new(reading.boot_ms),
-            pause_start: AtomicU64::new(0),
+            last_tick_ms: AtomicU64::new(reading.boot_ms),
+            pause_start_ms: AtomicU64::new(0),
             recent: Mutex::default(),
         }
     }
@@ -63,22 +63,23 @@ impl PauseDetector {
     }
 
     fn tick(&self, reading: ClockReading) {
-        let last_tick = self.last_tick.load(Ordering::Relaxed);
-        let elapsed = reading.boot_ms.saturating_sub(last_tick);
+        let last_tick_ms = self.last_tick_ms.load(Ordering::Relaxed);
+        let elapsed = reading.boot_ms.saturating_sub(last_tick_ms);
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         let RecentPauses { run_ms, pauses } = &mut *recent;
         if elapsed < PAUSE_MIN_MS {
             *run_ms += elapsed;
         } else {
-            pauses.push_back((last_tick, *run_ms));
+            pauses.push_back((last_tick_ms, *run_ms));
             // Count some running time, or a process whose ticks are all late would stay paused forever.
             *run_ms += TICK_INTERVAL_MS;
         }
         // Every tick adds running time, so the queue is bounded by the number of ticks in `DRAIN_MS`.
         while pauses.pop_front_if(|(_, run_ms_before)| *run_ms - *run_ms_before > DRAIN_MS).is_some() {}
-        self.pause_start.store(pauses.front().map_or(0, |(pause_start, _)| *pause_start), Ordering::Relaxed);
+        self.pause_start_ms
+            .store(pauses.front().map_or(0, |(pause_start_ms, _)| *pause_start_ms), Ordering::Relaxed);
         // Release ordering: a reader that sees this tick also sees the pause that it detected.
-        self.last_tick.store(reading.boot_ms, Ordering::Release);
+        self.last_tick_ms.store(reading.boot_ms, Ordering::Release);
     }
 
     /// Returns whether a request read at `read_at` may have been buffered during a pause.
@@ -89,14 +90,14 @@ impl PauseDetector {
     /// Returns the earliest time at which a request read at `read_at` may have arrived. Costs two atomic
     /// loads.
     pub fn earliest_arrival(&self, read_at: ClockReading) -> ClockReading {
-        let last_tick = self.last_tick.load(Ordering::Acquire);
-        let pause_start = match self.pause_start.load(Ordering::Relaxed) {
+        let last_tick_ms = self.last_tick_ms.load(Ordering::Acquire);
+        let pause_start_ms = match self.pause_start_ms.load(Ordering::Relaxed) {
             // The process has just resumed, and no tick has recorded the pause yet.
-            0 if read_at.boot_ms.saturating_sub(last_tick) >= PAUSE_MIN_MS => last_tick,
+            0 if read_at.boot_ms.saturating_sub(last_tick_ms) >= PAUSE_MIN_MS => last_tick_ms,
             0 => return read_at,
-            pause_start => pause_start,
+            pause_start_ms => pause_start_ms,
         };
-        ClockReading { boot_ms: pause_start.min(read_at.boot_ms), ..read_at }
+        ClockReading { boot_ms: pause_start_ms.min(read_at.boot_ms), ..read_at }
     }
 }
 

@@ -22,7 +22,7 @@ use crate::shard::stats::ShardStats;
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(20);
 /// Extra time to wait after the deadline, so that the leader's own timeout reply can arrive.
-const GRACE: Duration = Duration::from_millis(200);
+const RESPONSE_GRACE: Duration = Duration::from_millis(200);
 /// Maximum wait for the shard to activate the rules version (version of the state machine's logic) that a
 /// request needs. A new or restored shard activates the newest version just after it elects a leader.
 const ACTIVATION_WAIT_MS: u64 = 1_000;
@@ -84,7 +84,8 @@ impl Router {
         op: ShardOp,
         deadline: Instant,
     ) -> Result<CommandResult, SubmitError> {
-        let result = timeout_at(deadline + GRACE, self.request_without_timeout(shard, op, deadline)).await;
+        let result =
+            timeout_at(deadline + RESPONSE_GRACE, self.request_without_timeout(shard, op, deadline)).await;
         result.unwrap_or(Err(SubmitError::OutcomeUnknown))
     }
 

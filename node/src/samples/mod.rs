@@ -39,8 +39,9 @@ async fn messages_match_golden_samples() {
 #[test]
 fn every_frame_kind_has_a_sample() {
     let kinds: BTreeSet<u8> = samples().iter().map(|sample| sample.kind() as u8).collect();
-    let all: BTreeSet<u8> = (0..=u8::MAX).filter(|&byte| FrameKind::from_byte(byte).is_some()).collect();
-    assert_eq!(kinds, all);
+    let all_kinds: BTreeSet<u8> =
+        (0..=u8::MAX).filter(|&byte| FrameKind::from_byte(byte).is_some()).collect();
+    assert_eq!(kinds, all_kinds);
 }
 
 fn golden_path() -> PathBuf {

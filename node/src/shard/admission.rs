@@ -33,7 +33,7 @@ impl<R> LeaderState<R> {
         requests: Vec<(Request, R)>,
     ) {
         let (count, backlog_before) = (requests.len(), self.backlog());
-        self.current_arrival = arrived_at;
+        self.current_arrived_at = arrived_at;
         // After a batch has failed to commit, ignore the confirmation: this node may have been deposed
         // without knowing it, and it no longer tracks the idempotency keys of that batch, which may still
         // commit.
@@ -55,8 +55,8 @@ impl<R> LeaderState<R> {
         }
         self.is_confirmed = false;
         // Requests that did not join the backlog were decided or share the result of an in-flight duplicate.
-        let decided = count - (self.backlog() - backlog_before);
-        ctx.record_stage(Stage::Queue, arrived_at, decided);
+        let decided_count = count - (self.backlog() - backlog_before);
+        ctx.record_stage(Stage::Queue, arrived_at, decided_count);
     }
 
     /// Returns the current log time if this leader is ready to serve, and `request` is addressed to its term
@@ -69,7 +69,7 @@ impl<R> LeaderState<R> {
 
     /// Answers, refuses, queues or parks `request`.
     fn admit(&mut self, engine: &Shard, ctx: &mut Context<'_, R>, request: Request, now: LogTime, reply: R) {
-        let waiter = Waiter { reply, not_after: request.not_after };
+        let waiter = Waiter { reply_to: reply, not_after: request.not_after };
         match request.op {
             ShardOp::Query(query) => {
                 let reply = match engine.query(&query) {
@@ -79,9 +79,9 @@ impl<R> LeaderState<R> {
                 self.reply_when_confirmed(ctx, waiter, reply);
             }
             ShardOp::Command(..) if engine.secret().is_none() => {
-                ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::NotLeader));
+                ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::NotLeader));
             }
-            ShardOp::Command(command, key) if command.required_rules() > engine.active_rules() => {
+            ShardOp::Command(command, key) if command.required_rules() > engine.rules_version() => {
                 self.refuse(ctx, key.as_ref(), smallvec![waiter], &Refusal::NotReady);
             }
             ShardOp::Command(command, key) => {
@@ -123,7 +123,7 @@ impl<R> LeaderState<R> {
             || payment_window
                 .is_some_and(|(account, timeout)| !self.payment_admission.try_admit(account, timeout))
         {
-            ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::Overloaded));
+            ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::Overloaded));
             return None;
         }
         Some((waiter, payment_window.is_some()))
@@ -175,7 +175,10 @@ impl<R> LeaderState<R> {
     ) -> Option<Waiter<R>> {
         match engine.lookup_key(key) {
             Some(Ok(result)) => {
-                ctx.reply(waiter.reply, Reply::Done { response: engine.response(&result), replayed: true });
+                ctx.reply(
+                    waiter.reply_to,
+                    Reply::Done { response: engine.response(&result), replayed: true },
+                );
                 return None;
             }
             Some(Err(refusal)) => {
@@ -193,7 +196,7 @@ impl<R> LeaderState<R> {
                 self.reply_when_confirmed(ctx, waiter, Reply::Refused(Refusal::KeyReused));
             }
             JoinResult::Full(waiter) => {
-                ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::Overloaded))
+                ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::Overloaded))
             }
         }
         None
@@ -231,7 +234,7 @@ impl<R> LeaderState<R> {
         has_payment_slot: bool,
     ) -> PendingProposal<R> {
         let mut meta =
-            ProposalMeta { waiter: None, claim: None, arrived_at: self.current_arrival, has_payment_slot };
+            ProposalMeta { waiter: None, claim: None, arrived_at: self.current_arrived_at, has_payment_slot };
         match &proposal.key {
             Some(key) => {
                 let join_result = self.inflight_keys.join(key, waiter);

@@ -47,7 +47,7 @@ impl<R> LeaderState<R> {
                 // duplicate request that shares this result may have a later deadline.
                 Outcome::Refused(Refusal::TooLate | Refusal::NotReady) => {
                     let reply = Reply::NotExecuted(NotExecutedReason::Expired);
-                    waiters.into_iter().for_each(|waiter| ctx.reply(waiter.reply, reply.clone()));
+                    waiters.into_iter().for_each(|waiter| ctx.reply(waiter.reply_to, reply.clone()));
                     continue;
                 }
                 // The refusal is committed, so it can be sent without confirming that this node still leads.
@@ -57,14 +57,14 @@ impl<R> LeaderState<R> {
                     }
                     waiters
                         .into_iter()
-                        .for_each(|waiter| ctx.reply(waiter.reply, Reply::Refused(refusal.clone())));
+                        .for_each(|waiter| ctx.reply(waiter.reply_to, Reply::Refused(refusal.clone())));
                     continue;
                 }
             };
             for (position, waiter) in waiters.into_iter().enumerate() {
                 let reply =
                     Reply::Done { response: engine.response(done), replayed: replayed || position > 0 };
-                ctx.reply(waiter.reply, reply);
+                ctx.reply(waiter.reply_to, reply);
             }
         }
     }
@@ -82,7 +82,7 @@ impl<R> LeaderState<R> {
                 self.release_payment_slot(proposal, &meta);
             }
             for waiter in self.take_waiters(proposal, meta) {
-                ctx.reply(waiter.reply, reply.clone());
+                ctx.reply(waiter.reply_to, reply.clone());
             }
         }
     }

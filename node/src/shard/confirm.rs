@@ -25,14 +25,14 @@ pub(super) struct PendingReply<R> {
 #[derive(Debug)]
 pub(super) struct ConfirmQueue<R> {
     round: u64,
-    is_running: bool,
+    is_round_running: bool,
     current: Vec<PendingReply<R>>,
     next: Vec<PendingReply<R>>,
 }
 
 impl<R> Default for ConfirmQueue<R> {
     fn default() -> ConfirmQueue<R> {
-        ConfirmQueue { round: 0, is_running: false, current: Vec::new(), next: Vec::new() }
+        ConfirmQueue { round: 0, is_round_running: false, current: Vec::new(), next: Vec::new() }
     }
 }
 
@@ -53,11 +53,11 @@ impl<R> ConfirmQueue<R> {
     /// Starts a round for all waiting replies and returns its number. Returns `None` if a round is running or
     /// nothing is waiting.
     pub(super) fn start_round(&mut self) -> Option<u64> {
-        if self.is_running || self.next.is_empty() {
+        if self.is_round_running || self.next.is_empty() {
             return None;
         }
         self.round += 1;
-        self.is_running = true;
+        self.is_round_running = true;
         self.current.append(&mut self.next);
         Some(self.round)
     }
@@ -67,7 +67,7 @@ impl<R> ConfirmQueue<R> {
         if round != self.round {
             return Vec::new();
         }
-        self.is_running = false;
+        self.is_round_running = false;
         let current = std::mem::take(&mut self.current);
         if is_leader {
             return current;

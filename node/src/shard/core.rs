@@ -53,7 +53,7 @@ pub struct Core<R> {
     clock_polled_at_ms: u64,
     timeouts_checked_at_ms: u64,
     /// Whether applying entries collects their events for live update streams.
-    collect_events: bool,
+    should_collect_events: bool,
 }
 
 impl<R> Core<R> {
@@ -75,7 +75,7 @@ impl<R> Core<R> {
             payment_admission: Arc::new(AdmitAll),
             clock_polled_at_ms: 0,
             timeouts_checked_at_ms: 0,
-            collect_events: true,
+            should_collect_events: true,
         }
     }
 
@@ -126,8 +126,8 @@ impl<R> Core<R> {
     }
 
     /// Sets whether events are collected or only counted.
-    pub fn set_collect_events(&mut self, collect_events: bool) {
-        self.collect_events = collect_events;
+    pub fn set_collect_events(&mut self, should_collect_events: bool) {
+        self.should_collect_events = should_collect_events;
     }
 
     /// Proposes queued commands and starts any pending leadership check. Call this after draining the inbox,
@@ -191,25 +191,25 @@ impl<R> Core<R> {
     }
 
     fn on_committed(&mut self, ctx: &mut Context<'_, R>, entries: Vec<CommittedEntry>) {
-        let (mut outcomes, mut events) = (Vec::new(), self.collect_events.then(Vec::new));
+        let (mut outcomes, mut events) = (Vec::new(), self.should_collect_events.then(Vec::new));
         let sequence_before = self.engine.event_sequence();
         for entry in entries {
             self.applied = Some(entry.log_id);
             let proposer = LeaderTerm::from(entry.log_id.leader_id);
-            let local_proposer = self.leader.as_mut().filter(|leader| leader.leader_term == proposer);
+            let own_leader_state = self.leader.as_mut().filter(|leader| leader.leader_term == proposer);
             if let Some(numbered) = entry.batch {
                 outcomes.clear();
                 match &mut events {
                     Some(events) => self.engine.apply(&numbered.batch, &mut outcomes, events),
                     None => self.engine.apply_without_events(&numbered.batch, &mut outcomes),
                 }
-                if let Some(leader) = local_proposer
+                if let Some(leader) = own_leader_state
                     && let Some(inflight) = leader.inflight.remove(numbered.nonce)
                 {
                     ctx.record_stage(Stage::Commit, inflight.proposed_at, inflight.metas.len());
                     leader.on_batch_applied(&self.engine, ctx, inflight, &outcomes);
                 }
-            } else if let Some(leader) = local_proposer {
+            } else if let Some(leader) = own_leader_state {
                 leader.is_ready = true;
             }
             self.hash_history.record(entry.log_id.index, self.engine.hash());
@@ -237,7 +237,7 @@ impl<R> Core<R> {
             return;
         };
         for pending in leader.unconfirmed.finish_round(round, is_leader) {
-            ctx.reply(pending.waiter.reply, pending.reply);
+            ctx.reply(pending.waiter.reply_to, pending.reply);
         }
     }
 
@@ -253,10 +253,10 @@ impl<R> Core<R> {
     fn on_tick(&mut self, ctx: &mut Context<'_, R>) {
         self.maybe_init_shard(ctx.reading);
         let Some(leader) = &mut self.leader else { return self.maybe_poll_leader_time(ctx) };
-        leader.tick();
-        let interval_ms =
+        leader.end_backoff();
+        let poll_interval_ms =
             if leader.clock.is_some() { CLOCK_POLL_INTERVAL_MS } else { CLOCK_RETRY_INTERVAL_MS };
-        if ctx.reading.boot_ms >= self.clock_polled_at_ms + interval_ms {
+        if ctx.reading.boot_ms >= self.clock_polled_at_ms + poll_interval_ms {
             self.clock_polled_at_ms = ctx.reading.boot_ms;
             ctx.actions.push(Action::PollNodeTimes);
         }
@@ -269,8 +269,8 @@ impl<R> Core<R> {
     /// Polls the leader's log time if the estimate is stale. The next leader's clock starts from it.
     fn maybe_poll_leader_time(&mut self, ctx: &mut Context<'_, R>) {
         let Some(leader_term) = self.known_leader else { return };
-        let polled_recently = ctx.reading.boot_ms < self.clock_polled_at_ms + CLOCK_RETRY_INTERVAL_MS;
-        if !polled_recently
+        let was_polled_recently = ctx.reading.boot_ms < self.clock_polled_at_ms + CLOCK_RETRY_INTERVAL_MS;
+        if !was_polled_recently
             && !self.leader_clock.is_fresh(leader_term, ctx.reading, LogDuration(CLOCK_POLL_INTERVAL_MS))
         {
             self.clock_polled_at_ms = ctx.reading.boot_ms;

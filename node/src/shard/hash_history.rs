@@ -67,7 +67,7 @@ fn sample_exponentially(queue: &VecDeque<(u64, u64)>) -> impl Iterator<Item = (u
 mod tests {
     use super::*;
 
-    fn up_to(last: u64) -> HashHistory {
+    fn history_up_to(last: u64) -> HashHistory {
         let mut hashes = HashHistory::default();
         (1..=last).for_each(|index| hashes.record(index, 7 * index));
         hashes
@@ -81,17 +81,17 @@ mod tests {
     #[test]
     fn lagging_replica_shares_an_index() {
         let newest_index = 200_000;
-        let ahead = up_to(newest_index);
+        let ahead = history_up_to(newest_index);
         for lag in [0, 1, 5, 63, 64, 1_000, 1_023, 1_025, 20_000, 60_000] {
-            let behind = up_to(newest_index - lag);
+            let behind = history_up_to(newest_index - lag);
             assert!(overlaps(&behind, &ahead) && overlaps(&ahead, &behind));
         }
-        assert!(!overlaps(&up_to(newest_index - 70_000), &ahead), "beyond the retained range");
+        assert!(!overlaps(&history_up_to(newest_index - 70_000), &ahead), "beyond the retained range");
     }
 
     #[test]
     fn history_and_sample_are_bounded() {
-        let hashes = up_to(200_000);
+        let hashes = history_up_to(200_000);
         assert_eq!((hashes.recent.len(), hashes.checkpoints.len()), (RECENT_MAX, CHECKPOINTS_MAX));
         assert!(hashes.sample().len() <= 24, "{:?}", hashes.sample());
         assert_eq!(

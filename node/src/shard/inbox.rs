@@ -130,8 +130,10 @@ impl Inbox {
     ///
     /// # Errors
     /// Returns the reply handle if the queue is full.
-    pub fn request(&self, request: Request, reply: ReplyTo) -> Result<(), ReplyTo> {
-        self.request_all(iter::once((request, reply)), false).next().map_or(Ok(()), |(_, reply)| Err(reply))
+    pub fn request(&self, request: Request, reply_to: ReplyTo) -> Result<(), ReplyTo> {
+        self.request_all(iter::once((request, reply_to)), false)
+            .next()
+            .map_or(Ok(()), |(_, reply)| Err(reply))
     }
 
     /// Queues `requests` and returns those that do not fit. `is_confirmed` means that a quorum confirmed this

@@ -14,7 +14,7 @@ pub(super) const WAITERS_MAX: usize = 16;
 /// A reply handle and the deadline of its request.
 #[derive(Debug)]
 pub(super) struct Waiter<R> {
-    pub(super) reply: R,
+    pub(super) reply_to: R,
     pub(super) not_after: LogTime,
 }
 
@@ -111,12 +111,12 @@ mod tests {
         let mut keys = InflightKeys::default();
         for (scope, deadline) in [(1, 30), (2, 40), (1, 10), (3, 20)] {
             let key = Fingerprint { scope: [scope; 16], request: [0; 16] };
-            keys.join(&key, Waiter { reply: deadline, not_after: LogTime(deadline) });
+            keys.join(&key, Waiter { reply_to: deadline, not_after: LogTime(deadline) });
         }
         for deadline in [10, 20, 30, 40] {
             assert!(keys.take_expired(LogTime(deadline)).is_empty());
             let expired: Vec<_> =
-                keys.take_expired(LogTime(deadline + 1)).iter().map(|waiter| waiter.reply).collect();
+                keys.take_expired(LogTime(deadline + 1)).iter().map(|waiter| waiter.reply_to).collect();
             assert_eq!(expired, [deadline]);
         }
     }

@@ -119,16 +119,16 @@ mod tests {
     #[test]
     fn refusal_flood_is_bounded_and_fenced() {
         let mut fence = RefusedKeyFence::default();
-        let keys = 3 * KEYS_MAX;
+        let key_count = 3 * KEYS_MAX;
         let refused_at = |number: usize| LogTime(100_000 + number as u64 / 100);
-        for number in 0..keys {
+        for number in 0..key_count {
             fence.record_refusal(key(number), refused_at(number));
         }
         assert!(fence.current.len() + fence.previous.len() <= 2 * KEYS_MAX);
-        for number in 0..keys {
+        for number in 0..key_count {
             let sent_at = LogTime(refused_at(number).0 - 1);
             assert!(fence.is_fenced(&key(number), sent_at), "key {number}");
         }
-        assert!(!fence.is_fenced(&key(keys), refused_at(2 * KEYS_MAX)), "a new key is not fenced");
+        assert!(!fence.is_fenced(&key(key_count), refused_at(2 * KEYS_MAX)), "a new key is not fenced");
     }
 }

@@ -17,7 +17,7 @@ use super::inflight::{InflightBatches, PendingProposal, ProposalMeta};
 use super::inflight_keys::{InflightKeys, Waiter, Waiters};
 use super::key_fence::RefusedKeyFence;
 use super::message::{Action, Context};
-use super::parked::ParkedAttempts;
+use super::parked::ParkedRequests;
 use super::payment_admission::SharedPaymentAdmission;
 use super::request::{LeaderTerm, NotExecutedReason, Reply};
 use crate::entry::{self, NumberedBatch};
@@ -38,14 +38,14 @@ pub(super) struct LeaderState<R> {
     /// Commands waiting for the next batch.
     pub(super) queued: VecDeque<PendingProposal<R>>,
     pub(super) inflight: InflightBatches<R>,
-    pub(super) parked: ParkedAttempts<R>,
+    pub(super) parked: ParkedRequests<R>,
     pub(super) claims: PendingClaims,
     pub(super) inflight_keys: InflightKeys<R>,
     pub(super) unconfirmed: ConfirmQueue<R>,
     pub(super) key_fence: RefusedKeyFence,
     pub(super) payment_admission: SharedPaymentAdmission,
     /// Arrival time of the requests being admitted, as [`ClockReading::boot_us`].
-    pub(super) current_arrival: u64,
+    pub(super) current_arrived_at: u64,
     /// Whether a quorum confirmed this node as leader after the requests being admitted were made.
     pub(super) is_confirmed: bool,
     /// Whether the next flush proposes a batch even if it has no commands.
@@ -74,13 +74,13 @@ impl<R> LeaderState<R> {
             node_times: None,
             queued: VecDeque::new(),
             inflight: InflightBatches::new(nonce),
-            parked: ParkedAttempts::default(),
+            parked: ParkedRequests::default(),
             claims: PendingClaims::default(),
             inflight_keys: InflightKeys::default(),
             unconfirmed: ConfirmQueue::default(),
             key_fence: RefusedKeyFence::default(),
             payment_admission,
-            current_arrival: 0,
+            current_arrived_at: 0,
             is_confirmed: false,
             should_advance_time: false,
             is_backing_off: false,
@@ -89,7 +89,7 @@ impl<R> LeaderState<R> {
     }
 
     /// Resumes proposing after a lost batch.
-    pub(super) fn tick(&mut self) {
+    pub(super) fn end_backoff(&mut self) {
         self.is_backing_off = false;
     }
 
@@ -148,13 +148,13 @@ impl<R> LeaderState<R> {
     pub(super) fn reply_when_confirmed(&mut self, ctx: &mut Context<'_, R>, waiter: Waiter<R>, reply: Reply) {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NoLeadershipCheck) {
-            return ctx.reply(waiter.reply, reply);
+            return ctx.reply(waiter.reply_to, reply);
         }
         if self.is_confirmed {
-            return ctx.reply(waiter.reply, reply);
+            return ctx.reply(waiter.reply_to, reply);
         }
         if self.unconfirmed.is_full() {
-            return ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::Overloaded));
+            return ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::Overloaded));
         }
         self.unconfirmed.push(PendingReply { waiter, reply });
     }
@@ -298,10 +298,15 @@ impl<R> LeaderState<R> {
         // Use the active rules version (version of the state machine's logic). Other nodes may not support
         // this node's newest one yet.
         let batch =
-            Arc::new(NumberedBatch { nonce, batch: Batch { now, rules: engine.active_rules(), proposals } });
+            Arc::new(NumberedBatch { nonce, batch: Batch { now, rules: engine.rules_version(), proposals } });
         let payload = entry::to_payload(&batch);
         self.inflight.insert(batch, metas, ctx.reading.boot_us);
-        ctx.actions.push(Action::Propose { nonce, leader_term: self.leader_term, payload, commands });
+        ctx.actions.push(Action::Propose {
+            nonce,
+            leader_term: self.leader_term,
+            payload,
+            command_count: commands,
+        });
     }
 
     /// Replies to expired waiters and drops expired commands that were not proposed yet.
@@ -313,16 +318,16 @@ impl<R> LeaderState<R> {
         for PendingProposal { proposal, meta } in expired {
             self.release_payment_slot(&proposal, &meta);
             let waiters = self.take_waiters(&proposal, meta);
-            waiters
-                .into_iter()
-                .for_each(|waiter| ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::Expired)));
+            waiters.into_iter().for_each(|waiter| {
+                ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::Expired))
+            });
         }
         for pending in self.unconfirmed.take_expired(now) {
-            ctx.reply(pending.waiter.reply, Reply::NotExecuted(NotExecutedReason::Expired));
+            ctx.reply(pending.waiter.reply_to, Reply::NotExecuted(NotExecutedReason::Expired));
         }
         for waiter in self.inflight.take_expired(now).into_iter().chain(self.inflight_keys.take_expired(now))
         {
-            ctx.reply(waiter.reply, Reply::Unknown);
+            ctx.reply(waiter.reply_to, Reply::Unknown);
         }
     }
 
@@ -343,15 +348,15 @@ impl<R> LeaderState<R> {
         for PendingProposal { proposal, meta } in taken.into_iter().chain(self.parked.drain()) {
             self.release_payment_slot(&proposal, &meta);
             let waiters = self.take_waiters(&proposal, meta);
-            waiters
-                .into_iter()
-                .for_each(|waiter| ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::NotLeader)));
+            waiters.into_iter().for_each(|waiter| {
+                ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::NotLeader))
+            });
         }
         for pending in self.unconfirmed.drain() {
-            ctx.reply(pending.waiter.reply, Reply::NotExecuted(NotExecutedReason::NotLeader));
+            ctx.reply(pending.waiter.reply_to, Reply::NotExecuted(NotExecutedReason::NotLeader));
         }
         for waiter in self.inflight.drain().into_iter().chain(self.inflight_keys.drain()) {
-            ctx.reply(waiter.reply, Reply::Unknown);
+            ctx.reply(waiter.reply_to, Reply::Unknown);
         }
     }
 }

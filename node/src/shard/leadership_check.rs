@@ -73,7 +73,7 @@ impl LeadershipCheck {
     /// Runs one round. Returns `true` if this node was the leader in `leader_term` at or after the start of
     /// the call.
     pub async fn confirm(&self, leader_term: LeaderTerm) -> bool {
-        let Some(members) = self.members(leader_term) else { return false };
+        let Some(members) = self.current_membership(leader_term) else { return false };
         let should_query_all =
             self.rounds_started.fetch_add(1, Ordering::Relaxed).is_multiple_of(QUERY_ALL_INTERVAL);
         let hedge_delay = if should_query_all { Duration::ZERO } else { HEDGE_DELAY };
@@ -94,7 +94,7 @@ impl LeadershipCheck {
     /// is equivalent to a round.
     pub fn is_confirmed_by(&self, node: NodeId, leader_term: LeaderTerm) -> bool {
         let pair = BTreeSet::from([self.local_id, node]);
-        self.members(leader_term)
+        self.current_membership(leader_term)
             .is_some_and(|members| members::is_quorum(members.membership().get_joint_config(), &pair))
     }
 
@@ -103,7 +103,7 @@ impl LeadershipCheck {
     }
 
     /// Returns the membership, if it is up to date and this node still votes for `leader_term`.
-    fn members(&self, leader_term: LeaderTerm) -> Option<Arc<StoredMembership>> {
+    fn current_membership(&self, leader_term: LeaderTerm) -> Option<Arc<StoredMembership>> {
         // Read the Raft metrics first, since the log is never behind them.
         let membership = Arc::clone(&self.raft.get()?.server_metrics().borrow_watched().membership_config);
         let is_current = !is_outdated(*membership.log_id(), self.log.latest_membership(), leader_term);

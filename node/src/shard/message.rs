@@ -75,7 +75,7 @@ pub enum Action<R> {
         leader_term: LeaderTerm,
         /// The encoded batch.
         payload: Payload,
-        commands: usize,
+        command_count: usize,
     },
     /// Starts a round of the leadership check.
     CheckLeadership {
@@ -95,7 +95,7 @@ pub enum Action<R> {
         stage: Stage,
         /// Time spent in the stage.
         micros: u64,
-        requests: usize,
+        request_count: usize,
     },
 }
 
@@ -122,10 +122,10 @@ impl<R> Context<'_, R> {
     }
 
     /// Records that `request_count` requests completed `stage`, which they entered at `started_at`.
-    pub(super) fn record_stage(&mut self, stage: Stage, started_at: u64, requests: usize) {
-        if requests > 0 {
+    pub(super) fn record_stage(&mut self, stage: Stage, started_at: u64, request_count: usize) {
+        if request_count > 0 {
             let micros = self.reading.boot_us.saturating_sub(started_at);
-            self.actions.push(Action::RecordStage { stage, micros, requests });
+            self.actions.push(Action::RecordStage { stage, micros, request_count });
         }
     }
 

@@ -13,7 +13,7 @@ pub(super) const PARKED_MAX: usize = 100_000;
 /// Per-product FIFO queues of parked requests, with a deadline index. Only the head of each queue is checked
 /// against the stock again.
 #[derive(Debug)]
-pub(super) struct ParkedAttempts<R> {
+pub(super) struct ParkedRequests<R> {
     /// Each queue is keyed by a sequence number, which increases with arrival order.
     queues: BTreeMap<ProductId, BTreeMap<u64, PendingProposal<R>>>,
     /// The product of each parked request, by deadline and sequence number.
@@ -21,13 +21,13 @@ pub(super) struct ParkedAttempts<R> {
     next_sequence: u64,
 }
 
-impl<R> Default for ParkedAttempts<R> {
-    fn default() -> ParkedAttempts<R> {
-        ParkedAttempts { queues: BTreeMap::new(), deadlines: BTreeMap::new(), next_sequence: 0 }
+impl<R> Default for ParkedRequests<R> {
+    fn default() -> ParkedRequests<R> {
+        ParkedRequests { queues: BTreeMap::new(), deadlines: BTreeMap::new(), next_sequence: 0 }
     }
 }
 
-impl<R> ParkedAttempts<R> {
+impl<R> ParkedRequests<R> {
     pub(super) fn has_product(&self, product: &ProductId) -> bool {
         self.queues.contains_key(product)
     }
@@ -115,8 +115,8 @@ mod tests {
     }
 
     #[test]
-    fn expiry_preserves_order_of_remaining_attempts() {
-        let mut parked = ParkedAttempts::default();
+    fn expiry_preserves_order_of_remaining_requests() {
+        let mut parked = ParkedRequests::default();
         for (name, number, not_after) in
             [("b", 1, 50), ("a", 2, 10), ("a", 3, 40), ("a", 4, 20), ("b", 5, 20), ("a", 6, 30)]
         {

@@ -83,7 +83,7 @@ impl ProposerTask {
     /// Enqueues a batch in Raft and returns a future for its nonce and result: `None` if it was applied, or
     /// `Some(is_certain)` if it was lost.
     async fn submit(&self, request: ProposeRequest) -> impl Future<Output = (u64, Option<bool>)> + use<> {
-        let (responder, done) = ProgressResponder::complete_only();
+        let (responder, write_result) = ProgressResponder::complete_only();
         let submitted = match self.raft.get() {
             // The group is not running yet, so it has no leader.
             None => Err(true),
@@ -95,7 +95,7 @@ impl ProposerTask {
         async move {
             let loss = match submitted {
                 Err(is_certain) => Some(is_certain),
-                Ok(()) => match done.await {
+                Ok(()) => match write_result.await {
                     Ok(Ok(_applied)) => None,
                     Ok(Err(ClientWriteError::ForwardToLeader(_))) => Some(true),
                     Ok(Err(_discarded)) => Some(false),

@@ -51,13 +51,13 @@ mod tests {
     use super::*;
 
     /// Returns a trigger without a margin.
-    fn exact(min_log_bytes: u64) -> SnapshotTrigger {
+    fn without_margin(min_log_bytes: u64) -> SnapshotTrigger {
         SnapshotTrigger::new(min_log_bytes, 0, 8, ShardId(0))
     }
 
     #[test]
     fn threshold_grows_with_snapshot_size() {
-        let mut trigger = exact(100);
+        let mut trigger = without_margin(100);
         assert_eq!(
             [60, 39, 1, 1].map(|bytes| trigger.record_applied(bytes)),
             [false, false, true, true],

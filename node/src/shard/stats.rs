@@ -84,15 +84,15 @@ impl Default for ShardStats {
 }
 
 impl ShardStats {
-    pub(crate) fn record_batch(&self, commands: usize) {
-        self.batch_commands.record(u64::try_from(commands).unwrap_or(u64::MAX));
+    pub(crate) fn record_batch(&self, command_count: usize) {
+        self.batch_commands.record(u64::try_from(command_count).unwrap_or(u64::MAX));
     }
 
     pub(crate) fn record_leadership_check(&self, elapsed: Duration) {
         self.leadership_check_us.record_duration(elapsed);
     }
 
-    pub(crate) fn record_stage(&self, stage: Stage, micros: u64, requests: usize) {
+    pub(crate) fn record_stage(&self, stage: Stage, micros: u64, request_count: usize) {
         let histogram = match stage {
             Stage::Queue => &self.queue_us,
             Stage::Commit => &self.commit_us,
@@ -100,12 +100,12 @@ impl ShardStats {
         if stage == Stage::Queue {
             self.min_wait_us.record(clock::boot_us(), micros);
         }
-        histogram.record_many(micros, requests);
+        histogram.record_many(micros, request_count);
     }
 
     /// Records the round-trip time of a forwarded batch.
-    pub(crate) fn record_forward(&self, elapsed: Duration, requests: usize) {
-        self.forward_us.record_durations(elapsed, requests);
+    pub(crate) fn record_forward(&self, elapsed: Duration, request_count: usize) {
+        self.forward_us.record_durations(elapsed, request_count);
         self.min_wait_us.record(clock::boot_us(), u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX));
     }
 
@@ -118,8 +118,8 @@ impl ShardStats {
         self.event_sequence.send_if_modified(|newest| std::mem::replace(newest, sequence) != sequence);
     }
 
-    pub(crate) fn set_backlog(&self, commands: usize) {
-        self.backlog.store(u64::try_from(commands).unwrap_or(u64::MAX), Ordering::Relaxed);
+    pub(crate) fn set_backlog(&self, command_count: usize) {
+        self.backlog.store(u64::try_from(command_count).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     pub(crate) fn set_clock_spread(&self, spread: LogDuration) {

@@ -26,9 +26,9 @@ pub trait Outbox: Send + Sync + 'static {
     fn wait_until_not_leader(&self, shard: ShardId) -> impl Future<Output = ()> + Send;
 
     /// Waits for events after `cursor` and returns the first batch of them. Must be cancel safe.
-    fn next_batch(&self, shard: ShardId, last: u64) -> impl Future<Output = EventBatch> + Send;
+    fn next_batch(&self, shard: ShardId, cursor: u64) -> impl Future<Output = EventBatch> + Send;
 
     /// Records that all events up to `cursor` were delivered. Returns whether the record was definitely
     /// stored.
-    fn acknowledge(&self, shard: ShardId, last: u64) -> impl Future<Output = bool> + Send;
+    fn acknowledge(&self, shard: ShardId, cursor: u64) -> impl Future<Output = bool> + Send;
 }

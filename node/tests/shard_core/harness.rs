@@ -110,7 +110,7 @@ impl Harness {
                 Action::Reply(name, reply) => {
                     assert!(self.replies.insert(name, reply).is_none(), "{name} received two replies");
                 }
-                Action::RecordStage { stage, micros, requests } => {
+                Action::RecordStage { stage, micros, request_count: requests } => {
                     self.stage_samples.push((stage, micros, requests))
                 }
                 Action::PublishEvents(events) => self.published.push(events.map(|events| events.len())),

@@ -31,7 +31,7 @@ fn leader_proposes_with_active_rules_version() {
     shard.flush();
     assert_eq!(shard.proposed.iter().map(|(_, batch)| batch.rules).collect::<Vec<_>>(), [1, 1]);
     shard.commit_all();
-    assert_eq!(shard.core.engine().active_rules(), 2);
+    assert_eq!(shard.core.engine().rules_version(), 2);
     assert!(matches!(shard.replies.get("meanwhile"), Some(Reply::Done { .. })));
     assert_eq!(proposed_version(&mut shard, "after"), 2);
 }

@@ -134,7 +134,7 @@ pub(crate) fn totals(store: &AccountStore) -> AuditTotals {
         intents: count(store.intents.rows().len()),
         events: count(store.events.rows().len()),
         deliveries_owed: count(store.deliveries.len()),
-        keys: count(store.keys.records().count()),
+        keys: count(store.idempotency_keys.records().count()),
         ..AuditTotals::default()
     };
     let mut captures_by_intent: HashMap<&str, u64> = HashMap::new();
@@ -247,7 +247,7 @@ fn audited_refund(refund: &Refund) -> AuditedRefund {
 
 /// Returns the stored idempotency keys, oldest first.
 pub(crate) fn keys(store: &AccountStore) -> impl Iterator<Item = AuditedKey> {
-    store.keys.records().map(|record| AuditedKey {
+    store.idempotency_keys.records().map(|record| AuditedKey {
         key: record.key.clone(),
         path: record.path.clone(),
         status: record.status,

@@ -79,7 +79,7 @@ const fn declined(decline_code: &'static str, message: &'static str) -> Decline 
 }
 
 const GENERIC: Decline = declined("generic_decline", "Your card was declined.");
-const FUNDS: Decline = declined("insufficient_funds", "Your card has insufficient funds.");
+const INSUFFICIENT_FUNDS: Decline = declined("insufficient_funds", "Your card has insufficient funds.");
 const LOST: Decline = declined("lost_card", "Your card was declined.");
 const STOLEN: Decline = declined("stolen_card", "Your card was declined.");
 const VELOCITY: Decline = declined(
@@ -89,12 +89,12 @@ const VELOCITY: Decline = declined(
 const FRAUD: Decline = declined("fraudulent", "Your card was declined.");
 const EXPIRED: Decline =
     Decline { code: "expired_card", decline_code: "expired_card", message: "Your card has expired." };
-const CVC: Decline = Decline {
+const INCORRECT_CVC: Decline = Decline {
     code: "incorrect_cvc",
     decline_code: "incorrect_cvc",
     message: "Your card's security code is incorrect.",
 };
-const PROCESSING: Decline = Decline {
+const PROCESSING_ERROR: Decline = Decline {
     code: "processing_error",
     decline_code: "processing_error",
     message: "An error occurred while processing your card. Try again in a little bit.",
@@ -109,14 +109,14 @@ pub(crate) const AUTHENTICATION_REQUIRED: Decline = Decline {
 
 const DECLINES: &[Decline] = &[
     GENERIC,
-    FUNDS,
+    INSUFFICIENT_FUNDS,
     LOST,
     STOLEN,
     VELOCITY,
     FRAUD,
     EXPIRED,
-    CVC,
-    PROCESSING,
+    INCORRECT_CVC,
+    PROCESSING_ERROR,
     DO_NOT_HONOR,
     AUTHENTICATION_REQUIRED,
 ];
@@ -143,22 +143,22 @@ const CARDS: &[TestCard] = &[
     card("pm_card_unionpay", "6200000000000005", "unionpay", CardBehavior::Succeeds),
     card("pm_card_visa_chargeDeclined", "4000000000000002", "visa", CardBehavior::Declines(GENERIC)),
     card("pm_card_chargeDeclined", "4000000000000002", "visa", CardBehavior::Declines(GENERIC)),
-    card("pm_card_visa_chargeDeclinedInsufficientFunds", "4000000000009995", "visa", CardBehavior::Declines(FUNDS)),
-    card("pm_card_chargeDeclinedInsufficientFunds", "4000000000009995", "visa", CardBehavior::Declines(FUNDS)),
+    card("pm_card_visa_chargeDeclinedInsufficientFunds", "4000000000009995", "visa", CardBehavior::Declines(INSUFFICIENT_FUNDS)),
+    card("pm_card_chargeDeclinedInsufficientFunds", "4000000000009995", "visa", CardBehavior::Declines(INSUFFICIENT_FUNDS)),
     card("pm_card_visa_chargeDeclinedLostCard", "4000000000009987", "visa", CardBehavior::Declines(LOST)),
     card("pm_card_chargeDeclinedLostCard", "4000000000009987", "visa", CardBehavior::Declines(LOST)),
     card("pm_card_visa_chargeDeclinedStolenCard", "4000000000009979", "visa", CardBehavior::Declines(STOLEN)),
     card("pm_card_chargeDeclinedStolenCard", "4000000000009979", "visa", CardBehavior::Declines(STOLEN)),
     card("pm_card_chargeDeclinedExpiredCard", "4000000000000069", "visa", CardBehavior::Declines(EXPIRED)),
-    card("pm_card_chargeDeclinedIncorrectCvc", "4000000000000127", "visa", CardBehavior::Declines(CVC)),
-    card("pm_card_chargeDeclinedProcessingError", "4000000000000119", "visa", CardBehavior::Declines(PROCESSING)),
+    card("pm_card_chargeDeclinedIncorrectCvc", "4000000000000127", "visa", CardBehavior::Declines(INCORRECT_CVC)),
+    card("pm_card_chargeDeclinedProcessingError", "4000000000000119", "visa", CardBehavior::Declines(PROCESSING_ERROR)),
     card("pm_card_visa_chargeDeclinedVelocityLimitExceeded", "4000000000006975", "visa", CardBehavior::Declines(VELOCITY)),
     card("pm_card_chargeDeclinedVelocityLimitExceeded", "4000000000006975", "visa", CardBehavior::Declines(VELOCITY)),
     card("pm_card_chargeCustomerFail", "4000000000000341", "visa", CardBehavior::Declines(GENERIC)),
     card("pm_card_radarBlock", "4100000000000019", "visa", CardBehavior::Declines(FRAUD)),
     card("pm_card_authenticationRequired", "4000002760003184", "visa", CardBehavior::RequiresAuthentication),
     card("pm_card_authenticationRequiredOnSetup", "4000002500003155", "visa", CardBehavior::RequiresAuthentication),
-    card("pm_card_authenticationRequiredChargeDeclinedInsufficientFunds", "4000008260003178", "visa", CardBehavior::DeclinesAfterAuthentication(FUNDS)),
+    card("pm_card_authenticationRequiredChargeDeclinedInsufficientFunds", "4000008260003178", "visa", CardBehavior::DeclinesAfterAuthentication(INSUFFICIENT_FUNDS)),
     card("pm_card_threeDSecure2Required", "4000000000003220", "visa", CardBehavior::RequiresAuthentication),
     card("pm_card_threeDSecureRequired", "4000000000003063", "visa", CardBehavior::RequiresAuthentication),
     card("pm_card_threeDSecureRequiredChargeDeclined", "4000008400001629", "visa", CardBehavior::DeclinesAfterAuthentication(GENERIC)),

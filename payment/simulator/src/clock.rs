@@ -33,7 +33,7 @@ impl Clock {
     pub(crate) fn new(mode: ClockMode, floor_ms: i64) -> Clock {
         let start_ms = match mode {
             ClockMode::Real => floor_ms,
-            ClockMode::Virtual(at) => at.unwrap_or_else(system_time_ms).max(floor_ms),
+            ClockMode::Virtual(initial_ms) => initial_ms.unwrap_or_else(system_time_ms).max(floor_ms),
         };
         Clock { mode, current_ms: AtomicI64::new(start_ms), advanced: Notify::new() }
     }
@@ -60,9 +60,9 @@ impl Clock {
             return None;
         }
         let by_ms = millis(by);
-        let before = self.current_ms.fetch_add(by_ms, Ordering::Relaxed);
+        let previous_ms = self.current_ms.fetch_add(by_ms, Ordering::Relaxed);
         self.advanced.notify_waiters();
-        Some(before + by_ms)
+        Some(previous_ms + by_ms)
     }
 
     /// Waits until the clock reaches `deadline_ms` (`None` for no deadline) or a virtual clock is advanced.

@@ -14,7 +14,7 @@ pub(crate) enum ObjectKind {
     Intent,
     Charge,
     Refund,
-    Method,
+    PaymentMethod,
     /// A value with no expandable properties.
     Leaf,
 }
@@ -26,7 +26,7 @@ impl ObjectKind {
             (ObjectKind::Intent, "latest_charge") | (ObjectKind::Refund, "charge") => {
                 Some(ObjectKind::Charge)
             }
-            (ObjectKind::Intent, "payment_method") => Some(ObjectKind::Method),
+            (ObjectKind::Intent, "payment_method") => Some(ObjectKind::PaymentMethod),
             (ObjectKind::Charge | ObjectKind::Refund, "payment_intent") => Some(ObjectKind::Intent),
             // The following cannot be expanded further. All except `refunds` are always null.
             (ObjectKind::Charge, "refunds") => Some(ObjectKind::Leaf),

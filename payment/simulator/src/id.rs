@@ -13,13 +13,13 @@ pub(crate) fn object(prefix: &str, seed: u64, serial: u64) -> String {
     id.push_str(prefix);
     id.push('_');
     let mut rest = serial;
-    let mut number = [b'A'; 8];
-    for digit in number.iter_mut().rev() {
+    let mut serial_digits = [b'A'; 8];
+    for digit in serial_digits.iter_mut().rev() {
         *digit = base62_digit(rest % 62);
         rest /= 62;
     }
     id.push('3');
-    id.extend(number.iter().map(|byte| char::from(*byte)));
+    id.extend(serial_digits.iter().map(|byte| char::from(*byte)));
     id.extend(digest.iter().take(LENGTH - 9).map(|byte| char::from(base62_digit(u64::from(*byte) % 62))));
     id
 }

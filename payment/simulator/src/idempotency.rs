@@ -87,15 +87,15 @@ impl IdempotencyKeys {
     pub(crate) fn records(&self) -> impl Iterator<Item = &StoredResponse> {
         self.expiry_queue
             .iter()
-            .filter_map(|(at, key)| self.records.get(key).filter(|record| record.at == *at))
+            .filter_map(|(stored_at, key)| self.records.get(key).filter(|record| record.at == *stored_at))
     }
 
     fn remove_expired(&mut self, now: i64) {
-        while let Some((at, key)) = self.expiry_queue.front() {
-            if now - at < RETENTION_MS {
+        while let Some((stored_at, key)) = self.expiry_queue.front() {
+            if now - stored_at < RETENTION_MS {
                 return;
             }
-            if self.records.get(key).is_some_and(|record| record.at == *at) {
+            if self.records.get(key).is_some_and(|record| record.at == *stored_at) {
                 self.records.remove(key);
             }
             self.expiry_queue.pop_front();

@@ -33,7 +33,7 @@ pub(crate) struct Provider {
     pub(crate) accounts: Vec<Account>,
     pub(crate) clock: Clock,
     pub(crate) ledger: Ledger,
-    pub(crate) webhooks: WebhookOptions,
+    pub(crate) webhook_options: WebhookOptions,
     pub(crate) seed: u64,
     /// Prefix of the URLs that the simulator generates.
     pub(crate) base_url: String,
@@ -52,7 +52,7 @@ impl Provider {
             accounts: options.accounts,
             clock: Clock::new(options.clock, latest_ms),
             ledger,
-            webhooks: options.webhooks,
+            webhook_options: options.webhooks,
             seed: options.seed,
             base_url,
             state: Mutex::new(ProviderState {
@@ -135,7 +135,7 @@ impl Provider {
 /// Removes and returns the earliest timer of an account, if it is due.
 fn pop_due_timer(state: &mut ProviderState, account: usize, now: i64) -> Option<(i64, Timer)> {
     let timers = &mut state.stores.get_mut(account)?.timers;
-    if timers.first().is_none_or(|(at, _)| *at > now) {
+    if timers.first().is_none_or(|(due_at, _)| *due_at > now) {
         return None;
     }
     timers.pop_first()
@@ -170,7 +170,7 @@ impl InitialState {
             };
             let store =
                 stores.iter_mut().find(|store| store.id == entry.account).ok_or_else(unknown_account)?;
-            *counters = Counters { serial: entry.serial, orders: OrderNumbers::after(entry.orders) };
+            *counters = Counters { serial: entry.serial, order_numbers: OrderNumbers::after(entry.orders) };
             *latest_ms = entry.at.max(*latest_ms);
             for change in entry.changes {
                 store.apply(change);

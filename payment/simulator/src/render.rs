@@ -174,7 +174,7 @@ impl Renderer<'_> {
     }
 
     fn payment_method_details(&self, charge: &Charge) -> Value {
-        let stored = self.store.methods.get(&charge.payment_method);
+        let stored = self.store.payment_methods.get(&charge.payment_method);
         let Some(card) = self.store.card(&charge.payment_method) else { return Value::Null };
         let mut details = json!({
             "amount_authorized": if charge.status == ChargeStatus::Succeeded { charge.amount } else { 0 },
@@ -236,7 +236,7 @@ impl Renderer<'_> {
 
     /// Renders a tokenized payment method or a built-in test card. Returns null for an unknown id.
     pub(crate) fn method(&self, id: &str) -> Value {
-        let stored = self.store.methods.get(id);
+        let stored = self.store.payment_methods.get(id);
         let Some(card) = self.store.card(id) else { return Value::Null };
         json!({
             "id": id,

@@ -17,7 +17,7 @@ use crate::config::{Accounts, BaseUrl, Config, Timeouts};
 /// [`Call`] unchanged. From 2026-09-30.endive on, intents do not accept `payment_method_types`.
 pub const API_VERSION: &str = "2025-09-30.clover";
 
-const AGENT: &str = concat!("flashsale/", env!("CARGO_PKG_VERSION"));
+const USER_AGENT_VALUE: &str = concat!("flashsale/", env!("CARGO_PKG_VERSION"));
 
 /// Client for the provider's API.
 #[derive(Clone, Debug)]
@@ -64,7 +64,7 @@ impl Client {
             .uri(format!("{}{}", self.base_url.as_str(), call.target()))
             .header(ACCEPT, "application/json")
             .header(AUTHORIZATION, bearer)
-            .header(USER_AGENT, AGENT)
+            .header(USER_AGENT, USER_AGENT_VALUE)
             .header("stripe-version", API_VERSION);
         if let Some(trace) = telemetry::traces::TraceParent::current() {
             request = request.header("traceparent", trace.to_header());

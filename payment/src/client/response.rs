@@ -289,8 +289,11 @@ mod tests {
         assert_eq!(decline.code, "insufficient_funds");
         let intent = decline.intent.expect("the intent");
         assert_eq!(intent.status, IntentStatus::RequiresPaymentMethod);
-        let bare = classify_with(402, &[], &error("card_error", "expired_card"));
-        assert_eq!(bare, CallOutcome::Declined(Decline { code: "expired_card".to_owned(), intent: None }));
+        let without_intent = classify_with(402, &[], &error("card_error", "expired_card"));
+        assert_eq!(
+            without_intent,
+            CallOutcome::Declined(Decline { code: "expired_card".to_owned(), intent: None })
+        );
     }
 
     #[test]

@@ -45,7 +45,7 @@ pub struct Account {
     pub publishable_key: String,
     pub rates: AccountRateLimits,
     /// Whether the account is closed to new buyers. Its existing payments continue.
-    pub retired: bool,
+    pub is_retired: bool,
 }
 
 /// Invalid account configuration.
@@ -104,7 +104,7 @@ impl Accounts {
             }
         }
         check_unique_secret_keys(&by_name)?;
-        if by_name.values().all(|account| account.retired) {
+        if by_name.values().all(|account| account.is_retired) {
             return Err(AccountsError::NoActiveAccount);
         }
         Ok(Accounts(by_name))
@@ -130,7 +130,7 @@ impl Accounts {
     pub fn for_buyer(&self, buyer: &BuyerId) -> &Account {
         self.0
             .values()
-            .filter(|account| !account.retired)
+            .filter(|account| !account.is_retired)
             .max_by_key(|account| rendezvous_hash(&account.name, buyer))
             .expect("the constructor checked that at least one account is active")
     }
@@ -175,7 +175,7 @@ mod tests {
             secret_key: Secret::new(&format!("sk_test_{name}")).expect("a secret"),
             publishable_key: "pk_test_1".to_owned(),
             rates: AccountRateLimits::default(),
-            retired: false,
+            is_retired: false,
         }
     }
 
@@ -216,13 +216,13 @@ mod tests {
 
     #[test]
     fn retired_account_gets_no_buyers() {
-        let mut list = vec![account("a"), account("b")];
-        list[0].retired = true;
-        let accounts = Accounts::new(list.clone()).expect("valid accounts");
+        let mut configured = vec![account("a"), account("b")];
+        configured[0].is_retired = true;
+        let accounts = Accounts::new(configured.clone()).expect("valid accounts");
         assert!(buyers().all(|buyer| &*accounts.for_buyer(&buyer).name == "b"));
         assert!(accounts.get("a").is_some());
-        list[1].retired = true;
-        assert_eq!(Accounts::new(list).err(), Some(AccountsError::NoActiveAccount));
+        configured[1].is_retired = true;
+        assert_eq!(Accounts::new(configured).err(), Some(AccountsError::NoActiveAccount));
     }
 
     #[test]
@@ -248,7 +248,7 @@ mod tests {
         let secret_key = Secret::new("sk_live_x7").expect("a secret");
         let with_shared_key = |name: &str| Account { secret_key: secret_key.clone(), ..account(name) };
         let duplicates =
-            vec![with_shared_key("a"), account("b"), Account { retired: true, ..with_shared_key("c") }];
+            vec![with_shared_key("a"), account("b"), Account { is_retired: true, ..with_shared_key("c") }];
         let error = Accounts::new(duplicates).expect_err("the secret key is duplicated");
         assert_eq!(error, AccountsError::DuplicateSecretKey(account("a").name, account("c").name));
         assert!(!format!("{error} {error:?}").contains("x7"), "{error}");
@@ -260,10 +260,10 @@ mod tests {
         assert!(matches!(duplicates, Err(AccountsError::DuplicateName(_))));
         for rate in [0.0, -1.0, f64::NAN, f64::INFINITY] {
             let rates = AccountRateLimits { account: 100.0, endpoint: rate };
-            let bad = Accounts::new(vec![Account { rates, ..account("a") }]);
-            assert!(matches!(bad, Err(AccountsError::InvalidRateLimit(_))), "{rate}");
+            let result = Accounts::new(vec![Account { rates, ..account("a") }]);
+            assert!(matches!(result, Err(AccountsError::InvalidRateLimit(_))), "{rate}");
         }
-        let many = (0..65).map(|n| account(&n.to_string())).collect();
-        assert_eq!(Accounts::new(many).err(), Some(AccountsError::TooMany(65)));
+        let too_many = (0..65).map(|n| account(&n.to_string())).collect();
+        assert_eq!(Accounts::new(too_many).err(), Some(AccountsError::TooMany(65)));
     }
 }

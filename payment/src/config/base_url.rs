@@ -26,7 +26,7 @@ pub struct BaseUrl {
 
 impl BaseUrl {
     /// Parses a base URL. `allow_insecure` permits `http` for hosts other than loopback.
-    pub fn new(text: &str, insecure: bool) -> Result<BaseUrl, BaseUrlError> {
+    pub fn new(text: &str, allow_insecure: bool) -> Result<BaseUrl, BaseUrlError> {
         let uri: Uri = text.parse().map_err(|_| BaseUrlError::Malformed)?;
         let authority = uri.authority().ok_or(BaseUrlError::Malformed)?;
         let is_origin_only =
@@ -37,7 +37,7 @@ impl BaseUrl {
         }
         let is_encrypted = match uri.scheme_str() {
             Some("https") => true,
-            Some("http") if insecure || is_loopback(authority.host()) => false,
+            Some("http") if allow_insecure || is_loopback(authority.host()) => false,
             Some("http") => return Err(BaseUrlError::Insecure),
             _ => return Err(BaseUrlError::Malformed),
         };

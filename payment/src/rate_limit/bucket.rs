@@ -24,7 +24,7 @@ pub(super) struct TokenBucket {
     rate: f64,
     next_token_at: Duration,
     decreased_at: Option<Duration>,
-    recovered_at: Duration,
+    recovery_starts_at: Duration,
 }
 
 impl TokenBucket {
@@ -36,7 +36,7 @@ impl TokenBucket {
             rate: max_rate,
             next_token_at: Duration::ZERO,
             decreased_at: None,
-            recovered_at: Duration::ZERO,
+            recovery_starts_at: Duration::ZERO,
         }
     }
 
@@ -61,20 +61,20 @@ impl TokenBucket {
             return;
         }
         self.decreased_at = Some(now);
-        self.recovered_at = now + DECREASE_WINDOW;
+        self.recovery_starts_at = now + DECREASE_WINDOW;
         self.rate = (self.rate * DECREASE_FACTOR).max(self.max_rate * RATE_FLOOR);
         self.next_token_at = self.next_token_at.max(now + self.interval());
     }
 
     /// Returns the rate at `now`, in tokens per second.
     pub(super) fn rate(&self, now: Duration) -> f64 {
-        let elapsed = now.saturating_sub(self.recovered_at);
+        let elapsed = now.saturating_sub(self.recovery_starts_at);
         (self.rate + elapsed.as_secs_f64() * RECOVERY_PER_SECOND * self.max_rate).min(self.max_rate)
     }
 
     fn recover(&mut self, now: Duration) {
         self.rate = self.rate(now);
-        self.recovered_at = self.recovered_at.max(now);
+        self.recovery_starts_at = self.recovery_starts_at.max(now);
     }
 
     fn interval(&self) -> Duration {

@@ -133,10 +133,10 @@ impl<W> CallQueue<W> {
         }
     }
 
-    pub(super) fn waiting(&self, account: &str) -> usize {
+    pub(super) fn waiter_count(&self, account: &str) -> usize {
         self.accounts
             .get(account)
-            .map_or(0, |account| account.endpoints.waiter_count + account.starts.waiting())
+            .map_or(0, |account| account.endpoints.waiter_count + account.starts.waiter_count())
     }
 
     /// Admits a payment that can be authorized by `deadline`, or returns how late it would be.
@@ -167,7 +167,7 @@ impl<W> AccountQueue<W> {
     fn is_full(&self, has_deadline: bool) -> bool {
         let EndpointQueues { waiter_count: waiting, deadline_count, .. } = self.endpoints;
         let count =
-            if has_deadline { deadline_count + self.starts.waiting() } else { waiting - deadline_count };
+            if has_deadline { deadline_count + self.starts.waiter_count() } else { waiting - deadline_count };
         count >= WAITING_MAX
     }
 
@@ -185,15 +185,15 @@ impl<W> AccountQueue<W> {
     /// account's rate, and that every create call is followed by a confirm call.
     fn estimate_latency(&mut self, now: Duration) -> Duration {
         let expected_payments =
-            self.admitted.count(now) + self.starts.waiting() + self.starts.started(now) + 1;
-        let waiting = |endpoint| self.endpoints.queue(endpoint).waiting.len();
-        let creates = waiting(Endpoint::CreateIntent) + expected_payments;
-        let confirms = waiting(Endpoint::ConfirmIntent) + creates;
-        let all_calls = self.endpoints.deadline_count + expected_payments + creates;
+            self.admitted.count(now) + self.starts.waiter_count() + self.starts.started_count(now) + 1;
+        let queue_len = |endpoint| self.endpoints.queue(endpoint).waiting.len();
+        let creates = queue_len(Endpoint::CreateIntent) + expected_payments;
+        let confirms = queue_len(Endpoint::ConfirmIntent) + creates;
+        let deadline_calls = self.endpoints.deadline_count + expected_payments + creates;
         let backlogs = [
             (creates, self.endpoints.queue(Endpoint::CreateIntent).bucket.rate(now)),
             (confirms, self.endpoints.queue(Endpoint::ConfirmIntent).bucket.rate(now)),
-            (all_calls, self.endpoints.bucket.rate(now) * DEADLINE_SHARE),
+            (deadline_calls, self.endpoints.bucket.rate(now) * DEADLINE_SHARE),
         ];
         let longest_drain = backlogs.into_iter().map(|(calls, rate)| drain_time(calls, rate)).max();
         longest_drain.unwrap_or_default() + PAYMENT_OVERHEAD

@@ -65,11 +65,11 @@ impl CallRateLimiter {
         let queue = Mutex::new(CallQueue::new(accounts));
         let shared = Arc::new(Shared { queue, waiter_added: Notify::new(), epoch: Instant::now() });
         let shutdown = CancellationToken::new();
-        let (run_loop, token) = (run(Arc::clone(&shared)), shutdown.clone());
+        let (run_loop, task_shutdown) = (run(Arc::clone(&shared)), shutdown.clone());
         let stopped = CancellationToken::new();
         let stopped_guard = stopped.clone().drop_guard();
         let task = tokio::spawn(async move {
-            token.run_until_cancelled(run_loop).await;
+            task_shutdown.run_until_cancelled(run_loop).await;
             drop(stopped_guard);
         });
         CallRateLimiter { shared, shutdown, stopped, task: Mutex::new(Some(task)) }
@@ -143,8 +143,8 @@ impl CallRateLimiter {
         self.stopped.cancelled().await;
     }
 
-    pub fn waiting(&self, account: &str) -> usize {
-        self.shared.queue().waiting(account)
+    pub fn waiter_count(&self, account: &str) -> usize {
+        self.shared.queue().waiter_count(account)
     }
 
     /// Stops granting permits and fails all waiters.

@@ -22,12 +22,12 @@ impl<W> StartQueue<W> {
         StartQueue { waiting: BTreeMap::new(), started: ExpectedArrivals::default() }
     }
 
-    pub(super) fn waiting(&self) -> usize {
+    pub(super) fn waiter_count(&self) -> usize {
         self.waiting.len()
     }
 
     /// Returns the number of started payments whose first call is not queued yet.
-    pub(super) fn started(&mut self, now: Duration) -> usize {
+    pub(super) fn started_count(&mut self, now: Duration) -> usize {
         self.started.count(now)
     }
 

@@ -14,7 +14,7 @@ use super::*;
 use crate::client::{Endpoint, RateLimitScope};
 use crate::config::{Account, AccountRateLimits, Accounts, Secret};
 
-const STEPS: [Endpoint; 3] = [Endpoint::CreateIntent, Endpoint::ConfirmIntent, Endpoint::CaptureIntent];
+const ORDER_CALLS: [Endpoint; 3] = [Endpoint::CreateIntent, Endpoint::ConfirmIntent, Endpoint::CaptureIntent];
 
 fn name(text: &str) -> AccountName {
     AccountName::new(text).expect("a name")
@@ -26,7 +26,7 @@ fn accounts(names: &[&str]) -> Accounts {
         secret_key: Secret::new(&format!("sk_test_{text}")).expect("a secret"),
         publishable_key: "pk_test_1".to_owned(),
         rates: AccountRateLimits::default(),
-        retired: false,
+        is_retired: false,
     };
     Accounts::new(names.iter().map(account).collect()).expect("valid accounts")
 }
@@ -43,7 +43,7 @@ async fn permit(limiter: &CallRateLimiter, endpoint: Endpoint) {
 type PermitLog = Arc<Mutex<BTreeMap<(AccountName, Endpoint), Vec<Duration>>>>;
 
 /// Period in which an authorization can be captured.
-const CAPTURE_WITHIN: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const CAPTURE_WINDOW: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// Acquires the permits for one order, with the deadlines that the saga uses, and logs when each was granted.
 /// Panics if a permit is late: the confirm must come within the payment window and by `release_by`, when the
@@ -58,8 +58,8 @@ async fn run_order(
     limiter.acquire_start(&account, Some(release_by)).await.expect("a start permit");
     let window = Duration::from_millis(PAYMENT_WINDOW.0);
     let pay_by = (Instant::now() + window).min(release_by);
-    for endpoint in STEPS {
-        let deadline = if endpoint == Endpoint::CaptureIntent { started_at + CAPTURE_WITHIN } else { pay_by };
+    for endpoint in ORDER_CALLS {
+        let deadline = if endpoint == Endpoint::CaptureIntent { started_at + CAPTURE_WINDOW } else { pay_by };
         limiter.acquire(&account, endpoint, Some(deadline)).await.expect("a permit");
         let (granted_at, deadline) = (started_at.elapsed(), deadline - started_at);
         assert!(
@@ -73,8 +73,9 @@ async fn run_order(
 /// Returns the highest number of `times` in any one-second window.
 fn busiest_second(times: &[Duration]) -> usize {
     let second = Duration::from_secs(1);
-    let within = |from: Duration| times.iter().filter(move |at| **at >= from && **at < from + second).count();
-    times.iter().map(|from| within(*from)).max().unwrap_or(0)
+    let count_from =
+        |from: Duration| times.iter().filter(move |at| **at >= from && **at < from + second).count();
+    times.iter().map(|from| count_from(*from)).max().unwrap_or(0)
 }
 
 #[tokio::test(start_paused = true)]
@@ -144,7 +145,7 @@ async fn earliest_deadline_first_and_dropped_waiter_leaves_queue() {
     let dropped = limiter.acquire(&account, Endpoint::CreateIntent, Some(started_at));
     let timed_out = tokio::time::timeout(Duration::from_millis(1), dropped).await;
     assert!(timed_out.is_err(), "the next permit is not available yet");
-    assert_eq!(limiter.waiting("a"), 4);
+    assert_eq!(limiter.waiter_count("a"), 4);
     calls.join_all().await;
     assert_eq!(*grant_order.lock().expect("the order"), [Some(10), Some(20), Some(30), None]);
     assert!(started_at.elapsed() >= Duration::from_millis(120), "{:?}", started_at.elapsed());
@@ -186,8 +187,8 @@ async fn admission_refuses_late_payment() {
     let admitted = (0..10_000).filter(|_| admission.try_admit("a", deadline).is_ok()).count();
     // Just under 25 per second for the 117 s that remain after the fixed overhead.
     assert!((2_840..=2_925).contains(&admitted), "{admitted}");
-    let refused = admission.try_admit("a", deadline).expect_err("no capacity is left");
-    assert!(refused.0 <= Duration::from_secs(1), "{refused}");
+    let retry_after = admission.try_admit("a", deadline).expect_err("no capacity is left");
+    assert!(retry_after.0 <= Duration::from_secs(1), "{retry_after}");
     assert!(admission.try_admit("b", deadline).is_ok());
     assert!(admission.try_admit("none", deadline).is_err());
     advance(Duration::from_secs(6)).await;
@@ -254,14 +255,14 @@ async fn payment_starts_shortly_before_first_call() {
             sleep(Duration::from_millis(200)).await;
             let payment_started_at = Instant::now();
             let pay_by = payment_started_at + Duration::from_secs(120);
-            for endpoint in &STEPS[..2] {
+            for endpoint in &ORDER_CALLS[..2] {
                 limiter.acquire(&name("a"), *endpoint, Some(pay_by)).await.expect("a permit");
             }
             payment_started_at.elapsed()
         });
     }
-    let times = orders.join_all().await;
-    let longest = times.iter().max().expect("orders completed");
+    let durations = orders.join_all().await;
+    let longest = durations.iter().max().expect("orders completed");
     assert!(*longest <= Duration::from_secs(4), "a payment took {longest:?} from its start");
     let seconds = started_at.elapsed().as_secs_f64();
     assert!(seconds <= 200.0 / 0.95, "permits were left unused: {seconds} s");
@@ -285,11 +286,11 @@ async fn started_payments_that_never_call_expire() {
 async fn calls_without_deadline_are_not_starved() {
     let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
-    let mut busy = JoinSet::new();
+    let mut backlog = JoinSet::new();
     // Four saturated endpoints use up the account's limit.
     for n in 0..4 * 2_000 {
         let (limiter, endpoint) = (Arc::clone(&limiter), Endpoint::ALL[n % 4]);
-        busy.spawn(async move {
+        backlog.spawn(async move {
             let _result =
                 limiter.acquire(&name("a"), endpoint, Some(started_at + Duration::from_secs(60))).await;
         });
@@ -304,21 +305,23 @@ async fn calls_without_deadline_are_not_starved() {
         }
         assert!(batch_start.elapsed() <= Duration::from_secs(3), "{endpoint:?}: {:?}", batch_start.elapsed());
     }
-    assert!(limiter.waiting("a") > 4 * 1_000, "the account stayed saturated");
+    assert!(limiter.waiter_count("a") > 4 * 1_000, "the account stayed saturated");
     limiter.shutdown().await;
-    busy.join_all().await;
+    backlog.join_all().await;
 }
 
 #[test]
 fn capacity_is_separate_with_and_without_deadline() {
     let mut queue = CallQueue::new(&accounts(&["a"]));
-    let (second, never) = (Duration::from_secs(1), Duration::MAX);
+    let (second, no_deadline) = (Duration::from_secs(1), Duration::MAX);
     let mut fill = |request, deadline| {
-        (0..).find_map(|_| queue.enqueue("a", request, deadline, ()).err().map(|e| (e, queue.waiting("a"))))
+        (0..).find_map(|_| {
+            queue.enqueue("a", request, deadline, ()).err().map(|e| (e, queue.waiter_count("a")))
+        })
     };
     let (call, start) = (PermitRequest::Call(Endpoint::CancelIntent), PermitRequest::Start);
     assert_eq!(fill(call, second), Some((PermitError::QueueFull, 50_000)));
-    assert_eq!(fill(call, never), Some((PermitError::QueueFull, 100_000)));
+    assert_eq!(fill(call, no_deadline), Some((PermitError::QueueFull, 100_000)));
     assert_eq!(fill(start, second), Some((PermitError::QueueFull, 100_000)));
 }
 
@@ -333,13 +336,13 @@ async fn shutdown_fails_waiters() {
     limiter.shutdown().await;
     assert_eq!(waiter.await.expect("no panic"), Err(PermitError::ShutDown));
     assert_eq!(limiter.acquire(&name("a"), Endpoint::GetIntent, None).await, Err(PermitError::ShutDown));
-    assert_eq!(limiter.waiting("a"), 0);
-    let unknown = new_limiter(&["a"]);
+    assert_eq!(limiter.waiter_count("a"), 0);
+    let running_limiter = new_limiter(&["a"]);
     assert_eq!(
-        unknown.acquire(&name("x"), Endpoint::GetIntent, None).await,
+        running_limiter.acquire(&name("x"), Endpoint::GetIntent, None).await,
         Err(PermitError::UnknownAccount)
     );
-    unknown.shutdown().await;
+    running_limiter.shutdown().await;
 }
 
 #[tokio::test(start_paused = true)]

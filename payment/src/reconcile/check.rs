@@ -36,10 +36,10 @@ pub(super) fn check_orphan(
     order: Option<OrderId>,
     intent: &Intent,
 ) -> Option<Difference> {
-    let (account, kept, held) = (account.clone(), net_captured(intent), uncaptured(intent));
+    let (account, net_captured, held) = (account.clone(), net_captured(intent), uncaptured(intent));
     let intent = intent.id.clone();
-    if kept > 0 {
-        Some(Difference::ExtraCharge { account, intent, reservation, kept })
+    if net_captured > 0 {
+        Some(Difference::ExtraCharge { account, intent, reservation, net_captured })
     } else if held > 0 {
         Some(Difference::HeldCharge { account, intent, reservation, order, held })
     } else {

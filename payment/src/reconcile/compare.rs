@@ -21,8 +21,8 @@ pub(super) struct Comparison {
 
 impl Comparison {
     pub(super) fn new(sales: impl IntoIterator<Item = SaleRecord>) -> Comparison {
-        let keyed = |sale: SaleRecord| (sale.intent.to_string(), sale);
-        let sales: BTreeMap<_, _> = sales.into_iter().map(keyed).collect();
+        let with_intent_id = |sale: SaleRecord| (sale.intent.to_string(), sale);
+        let sales: BTreeMap<_, _> = sales.into_iter().map(with_intent_id).collect();
         let orders = u64::try_from(sales.len()).unwrap_or(u64::MAX);
         Comparison { unmatched_sales: sales, report: Reconciliation { orders, ..Reconciliation::default() } }
     }
@@ -213,11 +213,11 @@ mod tests {
             intent: id(),
             status: status.map(str::to_owned),
         };
-        let extra = |reservation: &str, kept| Difference::ExtraCharge {
+        let extra = |reservation: &str, net_captured| Difference::ExtraCharge {
             account: eu(),
             intent: id(),
             reservation: reservation.to_owned(),
-            kept,
+            net_captured,
         };
         let held = |reservation: &str, order| Difference::HeldCharge {
             account: eu(),
@@ -257,7 +257,7 @@ mod tests {
     #[test]
     fn intent_explained_by_current_state_is_no_difference() {
         let sold = |n, capture| ReservationProgress::Sold(sale(n, capture, 0));
-        for (progress, differs) in [
+        for (progress, is_difference) in [
             (ReservationProgress::InProgress { attempt: 2 }, false),
             // The cancellation or refund of an earlier payment attempt may still be running.
             (ReservationProgress::InProgress { attempt: 3 }, false),
@@ -270,7 +270,7 @@ mod tests {
         ] {
             for status in ["requires_capture", "succeeded"] {
                 let report = compare_with(&[], &[intent(1, status, 500, 0)], &progress);
-                assert_eq!(!report.is_clean(), differs, "{status} {progress:?}: {report:?}");
+                assert_eq!(!report.is_clean(), is_difference, "{status} {progress:?}: {report:?}");
             }
             for status in ["requires_action", "processing", "canceled", "requires_payment_method"] {
                 assert!(compare_with(&[], &[intent(1, status, 0, 0)], &progress).is_clean(), "{status}");

@@ -24,7 +24,7 @@ pub enum Difference {
         /// Reservation that the intent was created for.
         reservation: String,
         /// Amount captured and not refunded.
-        kept: u64,
+        net_captured: u64,
     },
     /// Funds are authorized on a card, but the order is missing or cancelled.
     HeldCharge {

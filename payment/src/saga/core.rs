@@ -91,11 +91,11 @@ impl SagaCore {
     }
 
     /// Replaces the tasks of the given reservations. Ignored unless this node leads `shard`.
-    pub fn update_tasks(&mut self, now: LogTime, shard: ShardId, changed: Vec<SagaTasks>) {
+    pub fn update_tasks(&mut self, now: LogTime, shard: ShardId, updates: Vec<SagaTasks>) {
         if !self.led_shards.contains(&shard) {
             return;
         }
-        for SagaTasks { reservation, tasks } in changed {
+        for SagaTasks { reservation, tasks } in updates {
             self.replace_tasks(now, JobId::range(shard, reservation, reservation), tasks);
         }
     }
@@ -203,8 +203,8 @@ impl SagaCore {
     fn replace_tasks(&mut self, now: LogTime, range: RangeInclusive<JobId>, tasks: Vec<Task>) {
         let tasks: BTreeMap<JobId, Task> =
             tasks.into_iter().map(|task| (JobId::for_task(range.start().shard, &task), task)).collect();
-        let removed: Vec<JobId> = self.entries.jobs(range).filter(|job| !tasks.contains_key(job)).collect();
-        removed.into_iter().for_each(|job| self.remove(job));
+        let obsolete: Vec<JobId> = self.entries.jobs(range).filter(|job| !tasks.contains_key(job)).collect();
+        obsolete.into_iter().for_each(|job| self.remove(job));
         tasks.into_iter().for_each(|(job, task)| self.upsert(now, job, task));
     }
 
@@ -248,7 +248,7 @@ impl SagaCore {
     /// Cancels the timer, permit request or call that `entry` is waiting for.
     fn cancel_pending(&mut self, job: JobId, entry: &TaskEntry) {
         match entry.state {
-            TaskState::Waiting(at) => self.cancel_timer(at, job),
+            TaskState::Waiting(wake_at) => self.cancel_timer(wake_at, job),
             TaskState::AwaitingStart { sequence } | TaskState::Calling { sequence, .. } => {
                 self.actions.push(Action::Cancel(OperationId { job, sequence }));
             }

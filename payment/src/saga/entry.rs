@@ -43,7 +43,7 @@ pub(super) struct TaskEntry {
     /// - `event_handled`: the latest event covered by an accepted report.
     event_seen: u64,
     event_at_fetch: u64,
-    event_settled: u64,
+    event_handled: u64,
 }
 
 impl TaskEntry {
@@ -51,7 +51,7 @@ impl TaskEntry {
         TaskEntry {
             event_seen: task.pending_event.unwrap_or(0),
             event_at_fetch: 0,
-            event_settled: 0,
+            event_handled: 0,
             task,
             progress: TaskProgress::default(),
             state: TaskState::Waiting(now),
@@ -101,7 +101,7 @@ impl TaskEntry {
     /// Removes the first pending result after its report was recorded.
     pub(super) fn on_recorded(&mut self, status: ReportStatus) {
         if status == ReportStatus::Accepted {
-            self.event_settled = self.event_settled.max(self.event_at_fetch);
+            self.event_handled = self.event_handled.max(self.event_at_fetch);
         }
         match self.pending_results.pop_front() {
             Some(ProviderResult::Unchanged | ProviderResult::RefundUnchanged(_)) => {}
@@ -130,7 +130,7 @@ impl TaskEntry {
         };
         self.pending_results = results.into_iter().filter(|result| !is_recorded(result)).collect();
         if self.pending_results.is_empty()
-            && self.event_at_fetch > self.event_settled
+            && self.event_at_fetch > self.event_handled
             && !self.has_new_event()
         {
             self.pending_results.push_back(match &self.task.step {

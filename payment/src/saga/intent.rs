@@ -11,7 +11,7 @@ use crate::client::{Intent, IntentStatus};
 /// The intent's status does not allow the step. A fetch reveals the actual status.
 const UNEXPECTED_STATE: &str = "payment_intent_unexpected_state";
 /// The authorization has expired and can never be captured.
-const EXPIRED: &str = "charge_expired_for_capture";
+const CHARGE_EXPIRED: &str = "charge_expired_for_capture";
 const ALREADY_CAPTURED: &str = "charge_already_captured";
 
 /// Handles a response that contains the intent.
@@ -53,13 +53,13 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decisi
             Decision::Report(vec![ProviderResult::Rejected(sanitize::decline_code(code))])
         }
         TaskStep::Capture { .. } | TaskStep::Cancel { .. } => {
-            if !matches!(code, UNEXPECTED_STATE | EXPIRED | ALREADY_CAPTURED) {
+            if !matches!(code, UNEXPECTED_STATE | CHARGE_EXPIRED | ALREADY_CAPTURED) {
                 handler.alarms.push(AlarmCause::Refused(code.to_owned()));
             }
             // The provider stores the refusal under this idempotency key, so a later retry needs a new one.
             handler.progress.exhausted_keys = handler.progress.exhausted_keys.saturating_add(1);
             handler.progress.must_back_off = true;
-            handler.fetch_after_refusal(code, code == EXPIRED)
+            handler.fetch_after_refusal(code, code == CHARGE_EXPIRED)
         }
         _ => handler.fetch_after_refusal(code, false),
     }
@@ -69,7 +69,7 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decisi
 pub(super) fn on_declined(handler: &mut OutcomeHandler<'_>, code: &str, intent: Option<&Intent>) -> Decision {
     match handler.task.step {
         TaskStep::Confirm { .. } => match intent {
-            Some(intent) if matches_task(handler.task, intent) && !is_unconfirmed(&intent.status) => {
+            Some(intent) if matches_task(handler.task, intent) && !matches_decline(&intent.status) => {
                 while_authorizing(handler, false, intent)
             }
             _ => Decision::Report(vec![ProviderResult::Declined(sanitize::decline_code(code))]),
@@ -79,7 +79,7 @@ pub(super) fn on_declined(handler: &mut OutcomeHandler<'_>, code: &str, intent: 
     }
 }
 
-fn is_unconfirmed(status: &IntentStatus) -> bool {
+fn matches_decline(status: &IntentStatus) -> bool {
     matches!(
         status,
         IntentStatus::RequiresPaymentMethod | IntentStatus::RequiresConfirmation | IntentStatus::Unknown(_)
@@ -121,17 +121,17 @@ fn on_unconfirmed(handler: &mut OutcomeHandler<'_>, is_fetch: bool) -> Decision 
         (_, Some(refusal)) => Decision::Report(vec![ProviderResult::Rejected(refusal.code.clone())]),
         _ if !is_fetch => Decision::Retry(None),
         _ if handler.now >= handler.task.due => Decision::PollLater,
-        _ => handler.proceed(),
+        _ => handler.proceed_to_write(),
     }
 }
 
 fn while_capturing(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &Intent) -> Decision {
-    let is_final = handler.progress.refusal.as_ref().is_some_and(|refusal| refusal.is_final);
+    let is_refusal_final = handler.progress.refusal.as_ref().is_some_and(|refusal| refusal.is_final);
     let code = match &intent.status {
         IntentStatus::Succeeded => return Decision::Report(vec![ProviderResult::Captured]),
         IntentStatus::Processing | IntentStatus::Unknown(_) => return Decision::PollLater,
-        IntentStatus::RequiresCapture if !is_final => {
-            return if is_fetch { handler.proceed() } else { Decision::Retry(None) };
+        IntentStatus::RequiresCapture if !is_refusal_final => {
+            return if is_fetch { handler.proceed_to_write() } else { Decision::Retry(None) };
         }
         IntentStatus::Canceled => failure_code(handler, intent.cancellation_reason.as_deref(), "canceled"),
         _ => failure_code(handler, intent.decline_code(), "hold_lost"),
@@ -145,7 +145,7 @@ fn while_cancelling(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &I
         IntentStatus::Canceled => Decision::Report(vec![ProviderResult::Cancelled]),
         IntentStatus::Succeeded => Decision::Report(vec![ProviderResult::Captured]),
         IntentStatus::Processing | IntentStatus::Unknown(_) => Decision::PollLater,
-        _ if is_fetch => handler.proceed(),
+        _ if is_fetch => handler.proceed_to_write(),
         _ => {
             handler.progress.require_fetch();
             Decision::Retry(None)

@@ -71,7 +71,7 @@ impl OutcomeHandler<'_> {
 
     /// Proceeds with the write after a fetch has shown that it is needed. Backs off first if the previous
     /// write failed.
-    pub(super) fn proceed(&mut self) -> Decision {
+    pub(super) fn proceed_to_write(&mut self) -> Decision {
         self.progress.fetch = FetchState::Fresh;
         self.progress.refusal = None;
         if std::mem::take(&mut self.progress.must_back_off) {

@@ -25,20 +25,20 @@ pub(super) enum NextStep {
 /// Returns the next step. Request bodies of writes depend only on `task`; `progress` selects which request to
 /// send and which idempotency key it uses.
 pub(super) fn next(task: &Task, progress: &TaskProgress, now: LogTime) -> NextStep {
-    let (is_late, exhausted_keys) = (now >= task.due, progress.exhausted_keys);
+    let (is_overdue, exhausted_keys) = (now >= task.due, progress.exhausted_keys);
     match &task.step {
         // The engine abandons a payment attempt at its deadline, so starting it now is pointless.
-        TaskStep::Start if is_late => NextStep::PollLater,
+        TaskStep::Start if is_overdue => NextStep::PollLater,
         TaskStep::Start => NextStep::AwaitStart,
         // The idempotency key may have expired. Any intent created under it was never confirmed, so the
         // payment attempt can be rejected safely.
         TaskStep::Create { .. } if keys_may_have_expired(task, now) => {
             NextStep::Report(ProviderResult::Rejected(sanitize::decline_code("try_too_old")))
         }
-        TaskStep::Create { .. } if is_late => NextStep::PollLater,
+        TaskStep::Create { .. } if is_overdue => NextStep::PollLater,
         TaskStep::Create { method } => NextStep::Call(Call::create(task, method, exhausted_keys)),
         // Never confirm past the deadline, but still fetch the result of an earlier confirmation.
-        TaskStep::Confirm { intent, .. } if is_late || progress.must_fetch(task, now) => {
+        TaskStep::Confirm { intent, .. } if is_overdue || progress.must_fetch(task, now) => {
             fetch_intent(task, intent)
         }
         TaskStep::Confirm { intent, method, return_url } => {
@@ -52,8 +52,8 @@ pub(super) fn next(task: &Task, progress: &TaskProgress, now: LogTime) -> NextSt
             NextStep::Call(Call::capture(task, intent, *order, exhausted_keys))
         }
         TaskStep::Cancel { intent } => NextStep::Call(Call::cancel(task, intent, exhausted_keys)),
-        TaskStep::Recheck { .. } if is_late => NextStep::PollLater,
-        TaskStep::Compensate { intent, .. } if progress.fetch == FetchState::CapturedAmount => {
+        TaskStep::Recheck { .. } if is_overdue => NextStep::PollLater,
+        TaskStep::Compensate { intent, .. } if progress.fetch == FetchState::GetIntent => {
             fetch_intent(task, intent)
         }
         TaskStep::Compensate { intent, .. } if progress.fetch == FetchState::ListRefunds => {

@@ -27,7 +27,7 @@ pub(super) enum FetchState {
     /// intent next.
     ListRefunds,
     /// The refunds were listed and some have not failed. Fetch the intent next to learn the captured amount.
-    CapturedAmount,
+    GetIntent,
 }
 
 /// A step that the provider refused.
@@ -61,7 +61,7 @@ impl TaskProgress {
     /// because the provider may have expired the key and would execute a repeated request again.
     pub(super) fn must_fetch(&self, task: &Task, now: LogTime) -> bool {
         match self.fetch {
-            FetchState::Required | FetchState::ListRefunds | FetchState::CapturedAmount => true,
+            FetchState::Required | FetchState::ListRefunds | FetchState::GetIntent => true,
             FetchState::Fresh => false,
             FetchState::AsNeeded => keys_may_have_expired(task, now),
         }
@@ -75,12 +75,12 @@ impl TaskProgress {
 
     /// Returns whether the next read continues a fetch that takes several requests.
     pub(super) fn is_mid_fetch(&self) -> bool {
-        matches!(self.fetch, FetchState::ListRefunds | FetchState::CapturedAmount) || !self.refunds.is_empty()
+        matches!(self.fetch, FetchState::ListRefunds | FetchState::GetIntent) || !self.refunds.is_empty()
     }
 
     /// Marks the fetched state as stale.
     pub(super) fn invalidate_fetch(&mut self) {
-        if matches!(self.fetch, FetchState::Fresh | FetchState::ListRefunds | FetchState::CapturedAmount) {
+        if matches!(self.fetch, FetchState::Fresh | FetchState::ListRefunds | FetchState::GetIntent) {
             self.fetch = FetchState::AsNeeded;
             self.refunds.clear();
         }

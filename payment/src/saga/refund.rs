@@ -17,26 +17,26 @@ const RESOURCE_MISSING: &str = "resource_missing";
 const ALREADY_REFUNDED: &str = "charge_already_refunded";
 /// flashsale's own failure code for a compensation in which the recorded refund succeeded, but all refunds of
 /// the intent add up to less than the captured amount.
-const INCOMPLETE: &str = "refund_incomplete";
+const REFUND_INCOMPLETE: &str = "refund_incomplete";
 
 /// Kind of refund that a task performs. `is_recorded` is whether the provider's refund id is already in the
 /// replicated state.
-enum RefundGoal {
+enum RefundKind {
     Compensation { is_recorded: bool },
-    Refund { id: RefundId, is_recorded: bool },
+    Operator { id: RefundId, is_recorded: bool },
 }
 
 /// Handles a response that contains a refund.
 pub(super) fn on_refund(handler: &mut OutcomeHandler<'_>, refund: &Refund) -> Decision {
-    let Some(goal) = refund_goal(handler) else {
+    let Some(kind) = refund_kind(handler) else {
         return handler.invalid_response("unexpected refund for this step");
     };
     let is_full = refund.amount.is_none_or(|amount| amount >= handler.task.price.amount);
-    match goal {
-        RefundGoal::Compensation { is_recorded } if refund.status == RefundState::Succeeded && !is_full => {
+    match kind {
+        RefundKind::Compensation { is_recorded } if refund.status == RefundState::Succeeded && !is_full => {
             on_partial_refund(handler, is_recorded, refund)
         }
-        goal => report_refund(handler, &goal, refund),
+        kind => report_refund(handler, &kind, refund),
     }
 }
 
@@ -58,7 +58,7 @@ fn on_partial_refund(handler: &mut OutcomeHandler<'_>, is_recorded: bool, refund
 }
 
 /// Reports this refund's status as the task's result; no other refund needs checking.
-fn report_refund(handler: &mut OutcomeHandler<'_>, goal: &RefundGoal, refund: &Refund) -> Decision {
+fn report_refund(handler: &mut OutcomeHandler<'_>, kind: &RefundKind, refund: &Refund) -> Decision {
     if let RefundState::Unknown(status) = &refund.status {
         handler.alarms.push(AlarmCause::UnknownStatus(status.clone()));
     }
@@ -66,31 +66,33 @@ fn report_refund(handler: &mut OutcomeHandler<'_>, goal: &RefundGoal, refund: &R
         return handler.invalid_response("invalid refund id");
     };
     let mut results = Vec::with_capacity(2);
-    match goal {
-        RefundGoal::Compensation { is_recorded: false } => {
+    match kind {
+        RefundKind::Compensation { is_recorded: false } => {
             results.push(ProviderResult::CompensationCreated(id))
         }
-        RefundGoal::Refund { id: refund_id, is_recorded: false } => {
+        RefundKind::Operator { id: refund_id, is_recorded: false } => {
             results.push(ProviderResult::RefundCreated(*refund_id, id))
         }
         _ => {}
     }
-    results.extend(final_result(handler, goal, refund));
+    results.extend(final_result(handler, kind, refund));
     if results.is_empty() { Decision::PollLater } else { Decision::Report(results) }
 }
 
 /// Returns the result to report if the refund has reached a final status.
 fn final_result(
     handler: &mut OutcomeHandler<'_>,
-    goal: &RefundGoal,
+    kind: &RefundKind,
     refund: &Refund,
 ) -> Option<ProviderResult> {
-    match (&refund.status, goal) {
+    match (&refund.status, kind) {
         (RefundState::Pending | RefundState::Unknown(_), _) => None,
         (RefundState::Succeeded, _) if is_recheck(&handler.task.step) => None,
-        (RefundState::Succeeded, RefundGoal::Compensation { .. }) => Some(ProviderResult::Compensated),
-        (RefundState::Succeeded, RefundGoal::Refund { id, .. }) => Some(ProviderResult::RefundSucceeded(*id)),
-        _ => Some(on_failed(handler, goal, refund.failure_reason.as_deref().unwrap_or("refund_failed"))),
+        (RefundState::Succeeded, RefundKind::Compensation { .. }) => Some(ProviderResult::Compensated),
+        (RefundState::Succeeded, RefundKind::Operator { id, .. }) => {
+            Some(ProviderResult::RefundSucceeded(*id))
+        }
+        _ => Some(on_failed(handler, kind, refund.failure_reason.as_deref().unwrap_or("refund_failed"))),
     }
 }
 
@@ -100,11 +102,11 @@ fn is_recheck(step: &TaskStep) -> bool {
 }
 
 /// Raises an alarm for a failed refund and returns the result to report.
-fn on_failed(handler: &mut OutcomeHandler<'_>, goal: &RefundGoal, reason: &str) -> ProviderResult {
+fn on_failed(handler: &mut OutcomeHandler<'_>, kind: &RefundKind, reason: &str) -> ProviderResult {
     handler.alarms.push(AlarmCause::RefundFailed(reason.to_owned()));
-    match goal {
-        RefundGoal::Compensation { .. } => ProviderResult::CompensationFailed(sanitize::decline_code(reason)),
-        RefundGoal::Refund { id, .. } => ProviderResult::RefundFailed(*id, sanitize::decline_code(reason)),
+    match kind {
+        RefundKind::Compensation { .. } => ProviderResult::CompensationFailed(sanitize::decline_code(reason)),
+        RefundKind::Operator { id, .. } => ProviderResult::RefundFailed(*id, sanitize::decline_code(reason)),
     }
 }
 
@@ -118,9 +120,9 @@ pub(super) fn on_refund_page(handler: &mut OutcomeHandler<'_>, page: Page<Refund
     if has_more {
         return handler.invalid_response("more than a thousand refunds of one intent");
     }
-    match refund_goal(handler) {
-        Some(RefundGoal::Compensation { is_recorded }) => check_compensation(handler, is_recorded),
-        Some(RefundGoal::Refund { id, .. }) => find_operator_refund(handler, id),
+    match refund_kind(handler) {
+        Some(RefundKind::Compensation { is_recorded }) => check_compensation(handler, is_recorded),
+        Some(RefundKind::Operator { id, .. }) => find_operator_refund(handler, id),
         None => handler.invalid_response("unexpected list of refunds for this step"),
     }
 }
@@ -129,7 +131,7 @@ pub(super) fn on_refund_page(handler: &mut OutcomeHandler<'_>, page: Page<Refund
 /// the intent to learn the captured amount.
 fn check_compensation(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> Decision {
     if handler.progress.refunds.iter().any(Refund::is_active) {
-        handler.progress.fetch = FetchState::CapturedAmount;
+        handler.progress.fetch = FetchState::GetIntent;
         return Decision::Continue;
     }
     on_incomplete(handler, is_recorded)
@@ -138,8 +140,8 @@ fn check_compensation(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> De
 /// Handles the intent of a compensation: checks whether active refunds already cover the captured amount.
 /// That amount may be less than the price after a partial capture in the provider's dashboard.
 pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> Decision {
-    let is_recorded = match (refund_goal(handler), &handler.task.step) {
-        (Some(RefundGoal::Compensation { is_recorded }), TaskStep::Compensate { intent: expected, .. })
+    let is_recorded = match (refund_kind(handler), &handler.task.step) {
+        (Some(RefundKind::Compensation { is_recorded }), TaskStep::Compensate { intent: expected, .. })
             if **expected == *intent.id =>
         {
             is_recorded
@@ -154,7 +156,7 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> De
     match refund_to_report.filter(|_| refunded >= captured) {
         Some(refund) => {
             handler.progress.require_fetch();
-            report_refund(handler, &RefundGoal::Compensation { is_recorded }, &refund)
+            report_refund(handler, &RefundKind::Compensation { is_recorded }, &refund)
         }
         None => on_incomplete(handler, is_recorded),
     }
@@ -167,14 +169,14 @@ fn on_incomplete(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> Decisio
     if is_recorded {
         return Decision::Report(vec![on_failed(
             handler,
-            &RefundGoal::Compensation { is_recorded },
-            INCOMPLETE,
+            &RefundKind::Compensation { is_recorded },
+            REFUND_INCOMPLETE,
         )]);
     }
     let earlier_refunds = u32::try_from(handler.progress.refunds.len()).unwrap_or(u32::MAX);
     handler.progress.failures = handler.progress.failures.max(earlier_refunds);
     handler.progress.must_back_off |= earlier_refunds > 0;
-    handler.proceed()
+    handler.proceed_to_write()
 }
 
 /// Searches the listed refunds for the one that the operator requested.
@@ -189,17 +191,17 @@ fn find_operator_refund(handler: &mut OutcomeHandler<'_>, id: RefundId) -> Decis
             handler.alarms.push(AlarmCause::RefundFailed(refusal.code.to_string()));
             Decision::Report(vec![ProviderResult::RefundFailed(id, refusal.code)])
         }
-        None => handler.proceed(),
+        None => handler.proceed_to_write(),
     }
 }
 
 /// Handles a refund that the provider refused.
 pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decision {
-    let is_recorded = match refund_goal(handler) {
-        Some(RefundGoal::Refund { .. }) if code != RESOURCE_MISSING => {
+    let is_recorded = match refund_kind(handler) {
+        Some(RefundKind::Operator { .. }) if code != RESOURCE_MISSING => {
             return handler.fetch_after_refusal(code, true);
         }
-        Some(RefundGoal::Compensation { is_recorded } | RefundGoal::Refund { is_recorded, .. }) => {
+        Some(RefundKind::Compensation { is_recorded } | RefundKind::Operator { is_recorded, .. }) => {
             is_recorded
         }
         None => return handler.invalid_response("unexpected refund for this step"),
@@ -216,18 +218,18 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decisi
     Decision::Retry(None)
 }
 
-fn refund_goal(handler: &OutcomeHandler<'_>) -> Option<RefundGoal> {
+fn refund_kind(handler: &OutcomeHandler<'_>) -> Option<RefundKind> {
     match &handler.task.step {
         TaskStep::Compensate { provider_refund, .. } => {
-            Some(RefundGoal::Compensation { is_recorded: provider_refund.is_some() })
+            Some(RefundKind::Compensation { is_recorded: provider_refund.is_some() })
         }
         TaskStep::Refund { refund: refund_id, provider_refund, .. } => {
-            Some(RefundGoal::Refund { id: *refund_id, is_recorded: provider_refund.is_some() })
+            Some(RefundKind::Operator { id: *refund_id, is_recorded: provider_refund.is_some() })
         }
         TaskStep::Recheck { refund: Some(refund_id), .. } => {
-            Some(RefundGoal::Refund { id: *refund_id, is_recorded: true })
+            Some(RefundKind::Operator { id: *refund_id, is_recorded: true })
         }
-        TaskStep::Recheck { refund: None, .. } => Some(RefundGoal::Compensation { is_recorded: true }),
+        TaskStep::Recheck { refund: None, .. } => Some(RefundKind::Compensation { is_recorded: true }),
         _ => None,
     }
 }

@@ -7,12 +7,12 @@ use sha2::Sha256;
 use crate::config::Secret;
 
 /// Limits on the header length and the number of signatures. Each signature costs one comparison per secret.
-const HEADER_MAX: usize = 4_096;
+const HEADER_BYTES_MAX: usize = 4_096;
 const SIGNATURES_MAX: usize = 8;
 
 /// Parsed `Stripe-Signature` header.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Signature {
+pub(super) struct SignatureHeader {
     /// Signing time, in Unix seconds.
     pub(super) timestamp: u64,
     /// The timestamp exactly as sent, which is part of the signed payload.
@@ -20,10 +20,10 @@ pub(super) struct Signature {
     signatures: Vec<[u8; 32]>,
 }
 
-impl Signature {
+impl SignatureHeader {
     /// Parses the header. Returns `None` if it is malformed or has no `v1` signature.
-    pub(super) fn parse(header: &str) -> Option<Signature> {
-        if header.len() > HEADER_MAX {
+    pub(super) fn parse(header: &str) -> Option<SignatureHeader> {
+        if header.len() > HEADER_BYTES_MAX {
             return None;
         }
         let (mut timestamp, mut signatures) = (None, Vec::new());
@@ -38,7 +38,11 @@ impl Signature {
             }
         }
         let (timestamp, raw_timestamp) = timestamp?;
-        if signatures.is_empty() { None } else { Some(Signature { timestamp, raw_timestamp, signatures }) }
+        if signatures.is_empty() {
+            None
+        } else {
+            Some(SignatureHeader { timestamp, raw_timestamp, signatures })
+        }
     }
 
     /// Returns whether any signature matches the timestamp and `body` under `secret`. Compares in constant
@@ -77,11 +81,11 @@ mod tests {
     #[test]
     fn header_requires_timestamp_and_v1_signature() {
         let hex = "ab".repeat(32);
-        let parse = |text: &str| Signature::parse(text).map(|signature| signature.signatures.len());
+        let parse = |text: &str| SignatureHeader::parse(text).map(|header| header.signatures.len());
         assert_eq!(parse(&format!("t=1,v1={hex}")), Some(1));
         assert_eq!(parse(&format!("t=1, v1={hex},v1={hex},v0=x,new=y=z")), Some(2));
         assert_eq!(parse(&format!("v1={hex},t=1,v1=short")), Some(1));
-        for wrong in [
+        for malformed in [
             String::new(),
             "t=1".to_owned(),
             format!("v1={hex}"),
@@ -94,7 +98,7 @@ mod tests {
             format!("t=1,v1={hex},nonsense"),
             format!("t=1,v1={hex},{}", "x=y,".repeat(2_000)),
         ] {
-            assert_eq!(parse(&wrong), None, "{wrong}");
+            assert_eq!(parse(&malformed), None, "{malformed}");
         }
         assert_eq!(parse(&format!("t=1{}", format!(",v1={hex}").repeat(20))), Some(SIGNATURES_MAX));
     }
@@ -102,8 +106,8 @@ mod tests {
     #[test]
     fn decodes_either_case() {
         assert_eq!(decode_hex("00fFa5"), Some([0, 0xff, 0xa5]));
-        for wrong in ["", "00ff", "00ffa5a5", "00fg00", "00ff0", "ääa"] {
-            assert_eq!(decode_hex::<3>(wrong), None, "{wrong}");
+        for malformed in ["", "00ff", "00ffa5a5", "00fg00", "00ff0", "ääa"] {
+            assert_eq!(decode_hex::<3>(malformed), None, "{malformed}");
         }
     }
 }

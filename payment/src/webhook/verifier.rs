@@ -1,7 +1,7 @@
 //! Webhook signature verification.
 
 use super::event::{VerifiedEvent, parse_event};
-use super::signature::Signature;
+use super::signature::SignatureHeader;
 use crate::config::WebhookSecret;
 
 /// Maximum size of an event body, in bytes. The HTTP layer should stop reading at this limit.
@@ -53,14 +53,14 @@ impl WebhookVerifier {
         if body.len() > BODY_MAX {
             return Err(VerifyError::TooLong);
         }
-        let signature = Signature::parse(header).ok_or(VerifyError::BadHeader)?;
+        let parsed_header = SignatureHeader::parse(header).ok_or(VerifyError::BadHeader)?;
         // Check the timestamp first. That is cheap, whereas the signature check hashes the body once per
         // secret.
-        let skew = now.abs_diff(signature.timestamp);
+        let skew = now.abs_diff(parsed_header.timestamp);
         if skew > TOLERANCE_SECS {
             return Err(VerifyError::Stale(skew));
         }
-        let signer = self.0.iter().find(|signer| signature.is_signed_by(&signer.secret, body));
+        let signer = self.0.iter().find(|signer| parsed_header.is_signed_by(&signer.secret, body));
         let signer = signer.ok_or(VerifyError::SignatureMismatch)?;
         let event = parse_event(body).ok_or(VerifyError::Malformed)?;
         Ok(VerifiedEvent { account: signer.account.clone(), ..event })

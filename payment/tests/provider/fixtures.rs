@@ -58,7 +58,7 @@ pub(crate) fn config_at(base_url: &str) -> Config {
         secret_key: Secret::new(SECRET).expect("a secret"),
         publishable_key: "pk_test_1".to_owned(),
         rates: AccountRateLimits { account: 10_000.0, endpoint: 10_000.0 },
-        retired: false,
+        is_retired: false,
     };
     let short = Duration::from_millis(150);
     let timeouts = Timeouts { connect: short, read: short, create: short, confirm: short, settle: short };

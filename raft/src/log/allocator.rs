@@ -98,7 +98,7 @@ impl SegmentAllocator {
 
     /// Creates the next segment file, writes its header, syncs it and renames it into place.
     fn create_segment(&mut self) -> Result<Segment, Error> {
-        let (temp_path, file) = self.create_file()?;
+        let (temp_path, file) = self.spare_or_new_file()?;
         let salt = Uuid::new_v4().as_u64_pair().0;
         let header = Header { number: self.next_number, bytes: self.segment_bytes, salt };
         file.write_at(0, &header.encode()).map_err(Error::write("write", &temp_path))?;
@@ -109,7 +109,7 @@ impl SegmentAllocator {
         Ok(Segment::new(header, path, file))
     }
 
-    fn create_file(&mut self) -> Result<(PathBuf, Arc<dyn File>), Error> {
+    fn spare_or_new_file(&mut self) -> Result<(PathBuf, Arc<dyn File>), Error> {
         if let Some(file) = self.spare.take() {
             return Ok((self.dir.join(SPARE_NAME), file));
         }
@@ -195,7 +195,7 @@ pub(super) mod tests {
             let mut allocator = test_allocator(&disk);
             let _bypass = is_urgent.then(|| allocator.throttle_bypass().engage());
             let (writes, syncs) = (disk.writes(), disk.syncs());
-            allocator.create_file().expect("create segment file");
+            allocator.spare_or_new_file().expect("create segment file");
             (disk.writes() - writes, disk.syncs() - syncs)
         };
         assert_eq!([false, true].map(writes_and_syncs), [(80, 2), (20, 2)]);

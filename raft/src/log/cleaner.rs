@@ -28,15 +28,15 @@ impl Writer {
     }
 
     /// Adds live entries from the oldest segment to the frame, if cleaning is enabled and they fit.
-    pub(super) fn clean(&mut self) {
+    pub(super) fn clean_oldest_segment(&mut self) {
         if !self.is_cleaning {
             return;
         }
         let oldest = Arc::clone(&self.segments[0]);
-        let limit = self.builder.len() + self.builder.len() / 2 + FRAME_BUDGET_BYTES;
+        let frame_len_max = self.builder.len() + self.builder.len() / 2 + FRAME_BUDGET_BYTES;
         for (shard, span) in self.spans_in(&oldest) {
             for index in span.first..span.next {
-                if self.builder.len() >= limit || !self.relocate(&shard, index, &oldest) {
+                if self.builder.len() >= frame_len_max || !self.relocate(&shard, index, &oldest) {
                     break;
                 }
             }

@@ -19,7 +19,7 @@ pub(super) struct Driver {
     thread: Mutex<Option<JoinHandle<()>>>,
     /// Wakes the deferred write task when a record is queued.
     #[cfg(feature = "simulation")]
-    queued: Arc<tokio::sync::Notify>,
+    record_queued: Arc<tokio::sync::Notify>,
 }
 
 impl Driver {
@@ -41,7 +41,7 @@ impl Driver {
             writer: Mutex::new(writer),
             thread: Mutex::new(thread),
             #[cfg(feature = "simulation")]
-            queued: Arc::default(),
+            record_queued: Arc::default(),
         }
     }
 
@@ -51,10 +51,10 @@ impl Driver {
         if self.shared.options.write_mode != WriteMode::Deferred {
             return;
         }
-        let (queued, driver) = (Arc::clone(&self.queued), Arc::downgrade(self));
+        let (record_queued, driver) = (Arc::clone(&self.record_queued), Arc::downgrade(self));
         tokio::spawn(async move {
             loop {
-                queued.notified().await;
+                record_queued.notified().await;
                 tokio::time::sleep(crate::simulation::sync_delay().unwrap_or_default()).await;
                 let Some(driver) = driver.upgrade() else { return };
                 driver.write_now();
@@ -67,7 +67,7 @@ impl Driver {
     pub(super) fn trigger_write(&self) {
         #[cfg(feature = "simulation")]
         if self.shared.options.write_mode == WriteMode::Deferred {
-            return self.queued.notify_one();
+            return self.record_queued.notify_one();
         }
         self.write_now();
     }

@@ -46,13 +46,13 @@ impl Log {
         marker.check(recovered.end, recovered.torn_at)?;
         let Recovered { mut replay, mut segments, mut preallocated, mut offset, end, torn_at } = recovered;
         warn_if_torn(dir, torn_at);
-        let last_used = segments.back().map_or(0, |segment| segment.number);
+        let last_used_number = segments.back().map_or(0, |segment| segment.number);
         let newest_number = |preallocated: &VecDeque<Segment>| {
-            preallocated.back().map_or(last_used, |segment| segment.number)
+            preallocated.back().map_or(last_used_number, |segment| segment.number)
         };
         let mut high_water_mark = SegmentHighWaterMark::open(&*disk, dir, newest_number(&preallocated))?;
         if preallocated.iter().any(|segment| segment.bytes != options.segment_bytes) {
-            high_water_mark.write(last_used)?;
+            high_water_mark.write(last_used_number)?;
             remove_preallocated(&*disk, dir, &mut preallocated)?;
         }
         let next_number = newest_number(&preallocated) + 1;
@@ -97,8 +97,8 @@ impl Log {
     ///
     /// While there is an error, allocation is retried every second and writes continue in the current
     /// segment. The log fails if that segment fills up.
-    pub fn allocation_error(&self) -> watch::Receiver<Option<Arc<str>>> {
-        self.driver.shared.allocation_error()
+    pub fn watch_allocation_error(&self) -> watch::Receiver<Option<Arc<str>>> {
+        self.driver.shared.watch_allocation_error()
     }
 
     pub fn stats(&self) -> Stats {

@@ -128,8 +128,9 @@ impl Replay {
             let first = entries.first_index;
             let locations: Option<Vec<Location>> = entries.locations.iter().cloned().collect();
             let locations = locations.ok_or_else(|| {
-                let located = entries.locations.iter().take_while(|location| location.is_some()).count();
-                Error::MissingEntry { shard: id, index: first + located as u64, path: dir.to_owned() }
+                let located_count =
+                    entries.locations.iter().take_while(|location| location.is_some()).count();
+                Error::MissingEntry { shard: id, index: first + located_count as u64, path: dir.to_owned() }
             })?;
             let state = State::recovered(view.vote, view.committed, view.extent.clone(), locations);
             shards.insert(id, Shard::new(id, state));
@@ -154,9 +155,9 @@ impl EntryLocations {
         if self.locations.is_empty() {
             self.first_index = first;
         }
-        let purged =
+        let purged_count =
             usize::try_from(first - self.first_index).unwrap_or(usize::MAX).min(self.locations.len());
-        self.locations.drain(..purged);
+        self.locations.drain(..purged_count);
         self.first_index = first;
         self.locations.resize(usize::try_from(next - first).expect("entry count fits in usize"), None);
     }

@@ -109,9 +109,9 @@ impl State {
     pub(super) fn purge(&mut self, last: LogId) {
         let old_first = self.extent.first;
         self.extent.purge(last);
-        let purged =
+        let purged_count =
             usize::try_from(self.extent.first - old_first).unwrap_or(usize::MAX).min(self.slots.len());
-        self.slots.drain(..purged);
+        self.slots.drain(..purged_count);
         self.trim_to_extent();
     }
 

@@ -90,11 +90,11 @@ impl ShardLog {
         let result = self.driver.shared.update(&self.shard, |state| {
             state.extent.check_contiguous(entries.iter().map(|entry| entry.log_id))?;
             requests.extend(self.take_commit_request(state));
-            let last = entries.len() - 1;
+            let last_pos = entries.len() - 1;
             for (pos, entry) in entries.into_iter().enumerate() {
                 let record = Record::Append(entry.clone());
                 let append_id = state.append(entry).expect("entries were checked to be contiguous");
-                requests.push(self.request(record, append_id, waiter.take_if(|_| pos == last)));
+                requests.push(self.request(record, append_id, waiter.take_if(|_| pos == last_pos)));
             }
             self.driver.shared.queue.push(requests.drain(..));
             Ok(())

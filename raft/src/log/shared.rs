@@ -109,7 +109,7 @@ impl Shared {
         });
     }
 
-    pub(super) fn allocation_error(&self) -> watch::Receiver<Option<Arc<str>>> {
+    pub(super) fn watch_allocation_error(&self) -> watch::Receiver<Option<Arc<str>>> {
         self.allocation_error.subscribe()
     }
 

@@ -63,7 +63,7 @@ impl ShardView {
             Record::Committed(committed) => self.committed = *committed,
             Record::Append(entry) => {
                 self.extent.append(entry.log_id)?;
-                self.record_append(entry.log_id.index, segment, bytes);
+                self.extend_spans(entry.log_id.index, segment, bytes);
             }
             Record::Relocated(entry) => {
                 if self.extent.log_id(entry.log_id.index) != Some(entry.log_id) {
@@ -95,7 +95,7 @@ impl ShardView {
     }
 
     /// Records that the newly appended entry at `index` is in `segment`.
-    fn record_append(&mut self, index: u64, segment: u64, bytes: u64) {
+    fn extend_spans(&mut self, index: u64, segment: u64, bytes: u64) {
         match self.spans.back_mut() {
             Some(last) if last.segment == segment && last.next == index => {
                 last.next += 1;

@@ -112,7 +112,7 @@ impl Writer {
             self.builder.has_requests = true;
             self.builder.waiters.extend(batch.pop_front().and_then(|request| request.waiter));
         }
-        self.clean();
+        self.clean_oldest_segment();
         self.finish_frame()
     }
 
@@ -177,7 +177,7 @@ impl Writer {
 
     /// Adds a record to the frame and returns its segment offset and size, or `None` if it does not fit.
     pub(super) fn add_record(&mut self, shard: ShardId, record: &Record) -> Option<(u32, u32)> {
-        let (seed, segment, remaining_bytes) =
+        let (seed, segment_number, remaining_bytes) =
             (self.current_segment().seed, self.current_segment().number, self.remaining_bytes());
         let start = self.builder.len();
         self.builder.add(shard, record, seed);
@@ -189,7 +189,7 @@ impl Writer {
         self.views
             .entry(shard)
             .or_default()
-            .apply(record, segment, bytes as u64)
+            .apply(record, segment_number, bytes as u64)
             .expect("records are validated before they are queued");
         let start = u32::try_from(start).expect("frame fits in a segment of at most 1 GiB");
         Some((self.offset + start, u32::try_from(bytes).expect("record fits in a segment")))

@@ -27,7 +27,7 @@ pub struct Counters {
     pub(crate) disconnected: AtomicU64,
     pub(crate) connect_failures: AtomicU64,
     pub(crate) malformed: AtomicU64,
-    pub(crate) refused: AtomicU64,
+    pub(crate) refusals: AtomicU64,
 }
 
 impl Default for Counters {
@@ -40,7 +40,7 @@ impl Default for Counters {
             disconnected: AtomicU64::new(0),
             connect_failures: AtomicU64::new(0),
             malformed: AtomicU64::new(0),
-            refused: AtomicU64::new(0),
+            refusals: AtomicU64::new(0),
         }
     }
 }
@@ -86,8 +86,8 @@ impl Counters {
         self.malformed.load(Ordering::Relaxed)
     }
 
-    pub fn refused(&self) -> u64 {
-        self.refused.load(Ordering::Relaxed)
+    pub fn refusals(&self) -> u64 {
+        self.refusals.load(Ordering::Relaxed)
     }
 
     pub(crate) fn count_bytes(&self, direction: Direction, bytes: usize) {

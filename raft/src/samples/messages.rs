@@ -130,11 +130,11 @@ fn append_responses() -> impl Iterator<Item = Sample> {
 
 fn votes() -> [Sample; 4] {
     let request = |last| VoteRequest::<Types>::new(Vote::new(7, 8), last);
-    let transferred = VoteRequest { leadership_transfer: true, ..request(Some(id(1, 2, 3))) };
+    let transfer_vote = VoteRequest { leadership_transfer: true, ..request(Some(id(1, 2, 3))) };
     let granted = VoteResponse::<Types>::new(committed_vote(9, 1), Some(id(1, 2, 3)), true);
     let denied = VoteResponse::<Types>::new(Vote::new(9, 1), None, false);
     [
-        via_wire_type::<_, wire::VoteRequest>(FrameKind::Vote, "vote", transferred),
+        via_wire_type::<_, wire::VoteRequest>(FrameKind::Vote, "vote", transfer_vote),
         via_wire_type::<_, wire::VoteRequest>(FrameKind::PreVote, "pre-vote", request(None)),
         via_wire_type::<_, wire::VoteResponse>(FrameKind::Response, "answer to a vote: granted", granted),
         via_wire_type::<_, wire::VoteResponse>(FrameKind::Response, "answer to a vote: denied", denied),

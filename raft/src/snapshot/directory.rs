@@ -51,8 +51,8 @@ impl Directory {
 
     /// Creates a temporary file for a new snapshot and returns it with its path.
     pub(super) fn create_temp(&self, shard: ShardId) -> Result<(Arc<dyn File>, PathBuf), Error> {
-        let number = self.next_temp_id.fetch_add(1, Relaxed);
-        let path = self.path.join(format!("shard-{:05}.{number}{TEMP_SUFFIX}", shard.0));
+        let temp_id = self.next_temp_id.fetch_add(1, Relaxed);
+        let path = self.path.join(format!("shard-{:05}.{temp_id}{TEMP_SUFFIX}", shard.0));
         let file = self.disk.create(&path).map_err(Error::io("create", &path))?;
         Ok((file, path))
     }

@@ -124,8 +124,8 @@ impl SnapshotWriter {
         let checksum = self.chunk_crc.to_le_bytes();
         self.buffer.extend(checksum);
         self.total_crc = crc32c::crc32c_append(self.total_crc, &checksum);
-        let chunks = self.content_bytes.div_ceil(CHUNK_BYTES as u64);
-        self.chunk_crc = layout::chunk_checksum(self.header_crc, chunks, &[]);
+        let next_chunk_number = self.content_bytes.div_ceil(CHUNK_BYTES as u64);
+        self.chunk_crc = layout::chunk_checksum(self.header_crc, next_chunk_number, &[]);
     }
 
     /// Writes buffered data in multiples of 64 KiB and keeps the remainder. Calling this often lowers

@@ -85,7 +85,7 @@ async fn full_disk_fails_log_only_when_segments_run_out() {
 async fn allocation_error_is_published_early_and_clears() {
     let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
     let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(WriteMode::Threads) }).unwrap();
-    let (mut shard1, mut allocation_error) = (shard(&log, 1), log.allocation_error());
+    let (mut shard1, mut allocation_error) = (shard(&log, 1), log.watch_allocation_error());
     append(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
     disk.set_capacity(Some(2 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
     let mut written = 1;

@@ -174,7 +174,7 @@ async fn conflict_refuses_pipelined_appends_and_new_stream_recovers() {
     assert_eq!(conflict, Err(StreamAppendError::Conflict(log_id(49))));
     assert!(responses.next().await.is_none(), "the stream has ended");
     drop(responses);
-    wait_until("both later appends are refused", async || pair.peers.counters().refused() == 2).await;
+    wait_until("both later appends are refused", async || pair.peers.counters().refusals() == 2).await;
 
     assert_eq!(send_all(&mut network, single(append(1..3, 10))).await, [Ok(Some(log_id(2)))]);
     pair.stop().await;

@@ -49,9 +49,10 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     }
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
-    let export = Export { api: args.target.api()?, filter: args.filter, since };
+    let export = Export { api: args.target.api()?, filter: args.filter, created_since: since };
     export.check_group().await?;
-    let result = if is_jsonl { export.jsonl().await } else { export.csv(args.csv, args.timezone).await };
+    let result =
+        if is_jsonl { export.write_jsonl().await } else { export.write_csv(args.csv, args.timezone).await };
     let count =
         result.inspect_err(|_| output::print_error(&"the export is incomplete; discard its output"))?;
     output::note(format_args!("exported {count} {}", if count == 1 { "order" } else { "orders" }));
@@ -61,7 +62,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
 struct Export {
     api: Api,
     filter: Filter,
-    since: Option<Timestamp>,
+    created_since: Option<Timestamp>,
 }
 
 impl Export {
@@ -76,42 +77,42 @@ impl Export {
         Ok(())
     }
 
-    async fn jsonl(&self) -> Result<u64, Error> {
+    async fn write_jsonl(&self) -> Result<u64, Error> {
         let mut out = BufWriter::new(io::stdout());
         let count =
-            self.for_each(|_, _, json| writeln!(out, "{}", output::escape(&json.to_string()))).await?;
+            self.for_each_order(|_, _, json| writeln!(out, "{}", output::escape(&json.to_string()))).await?;
         out.flush().map_err(|source| Error::Output { source })?;
         Ok(count)
     }
 
-    async fn csv(&self, mut options: sheet::Options, zone: Option<TimeZone>) -> Result<u64, Error> {
+    async fn write_csv(&self, mut options: sheet::Options, zone: Option<TimeZone>) -> Result<u64, Error> {
         // The header row is written first, but its metadata columns depend on all orders. Reading the orders
         // twice avoids holding them in memory.
         if options.metadata_keys.is_empty() {
             let mut counts = KeyCounts::default();
-            self.for_each(|order, _, _| {
+            self.for_each_order(|order, _, _| {
                 order.metadata.into_keys().for_each(|key| counts.add(key));
                 Ok(())
             })
             .await?;
             options.metadata_keys = counts.most_frequent();
         }
-        let failed = |source| Error::Output { source };
+        let output_error = |source| Error::Output { source };
         let mut sheet =
-            Sheet::start(io::stdout(), io::stdout().is_terminal(), options, zone).map_err(failed)?;
-        let count = self.for_each(|order, created_at, _| sheet.write_order(&order, created_at)).await?;
-        sheet.finish().map_err(failed)?;
+            Sheet::start(io::stdout(), io::stdout().is_terminal(), options, zone).map_err(output_error)?;
+        let count = self.for_each_order(|order, created_at, _| sheet.write_order(&order, created_at)).await?;
+        sheet.finish().map_err(output_error)?;
         Ok(count)
     }
 
     /// Visits each selected order with its creation time and its JSON. Returns the number of orders.
-    async fn for_each(
+    async fn for_each_order(
         &self,
         mut visit: impl FnMut(OrderDetails, Timestamp, Value) -> io::Result<()>,
     ) -> Result<u64, Error> {
         // Request a consistent read for every page, because a failover may move the export to a node that
         // lags.
-        let mut pages = Pages::new(&self.api, self.filter.call().query("consistent", Some("true")));
+        let mut pages = Pages::new(&self.api, self.filter.list_call().query("consistent", Some("true")));
         let mut count = 0;
         while let Some(page) = pages.next::<OrderDetails>().await? {
             for (details, json) in page {
@@ -121,7 +122,7 @@ impl Export {
                 };
                 let created_at: Timestamp = details.order.created_at.parse().map_err(invalid)?;
                 // The list is sorted newest first, so all remaining orders are older.
-                if self.since.is_some_and(|since| created_at < since) {
+                if self.created_since.is_some_and(|since| created_at < since) {
                     return Ok(count);
                 }
                 visit(details, created_at, json).map_err(|source| Error::Output { source })?;

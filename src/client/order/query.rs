@@ -46,7 +46,7 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    pub(super) fn call(&self) -> Call {
+    pub(super) fn list_call(&self) -> Call {
         let call = match (&self.product, &self.buyer) {
             (Some(product), buyer) => {
                 Call::get(path::product_path(product, "/orders")).query("buyer_id", buyer.as_ref())
@@ -68,8 +68,8 @@ pub(super) struct Pages<'a> {
 }
 
 impl Pages<'_> {
-    pub(super) fn new(api: &Api, list: Call) -> Pages<'_> {
-        let first_call = list.query("limit", Some("100"));
+    pub(super) fn new(api: &Api, list_call: Call) -> Pages<'_> {
+        let first_call = list_call.query("limit", Some("100"));
         Pages { api, next_call: Some(first_call.clone()), first_call }
     }
 

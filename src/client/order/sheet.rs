@@ -84,7 +84,7 @@ impl KeyCounts {
 pub(super) struct Sheet<W: Write> {
     writer: csv::Writer<W>,
     is_terminal: bool,
-    keys: Vec<String>,
+    metadata_keys: Vec<String>,
     zone: Option<TimeZone>,
 }
 
@@ -104,11 +104,12 @@ impl<W: Write> Sheet<W> {
             .quote_style(csv::QuoteStyle::Always)
             .delimiter(options.delimiter.unwrap_or(b','))
             .from_writer(out);
-        let mut sheet = Sheet { writer, is_terminal, keys: options.metadata_keys, zone };
+        let mut sheet = Sheet { writer, is_terminal, metadata_keys: options.metadata_keys, zone };
         // Buyers choose the keys. The `metadata.` prefix keeps a key from being read as a formula or
         // colliding with a column such as `sku`.
-        let metadata = sheet.keys.iter().map(|key| escape_cell(&format!("metadata.{key}"), is_terminal));
-        sheet.writer.write_record(COLUMNS.map(String::from).into_iter().chain(metadata))?;
+        let key_headings =
+            sheet.metadata_keys.iter().map(|key| escape_cell(&format!("metadata.{key}"), is_terminal));
+        sheet.writer.write_record(COLUMNS.map(String::from).into_iter().chain(key_headings))?;
         Ok(sheet)
     }
 
@@ -118,7 +119,7 @@ impl<W: Write> Sheet<W> {
             .zone
             .as_ref()
             .map(|zone| format!("{:.3}", created_at.display_with_offset(zone.to_offset(created_at))));
-        let fixed: [&str; COLUMNS.len()] = [
+        let fixed_cells: [&str; COLUMNS.len()] = [
             &order.id,
             local_time.as_ref().unwrap_or(&order.created_at),
             &order.status,
@@ -135,8 +136,10 @@ impl<W: Write> Sheet<W> {
             order.payment_id.as_deref().unwrap_or_default(),
             &serde_json::to_string(metadata)?,
         ];
-        let values = self.keys.iter().map(|key| metadata.get(key).map_or("", String::as_str));
-        let cells = fixed.into_iter().chain(values).map(|text| escape_cell(text, self.is_terminal));
+        let metadata_cells =
+            self.metadata_keys.iter().map(|key| metadata.get(key).map_or("", String::as_str));
+        let cells =
+            fixed_cells.into_iter().chain(metadata_cells).map(|text| escape_cell(text, self.is_terminal));
         Ok(self.writer.write_record(cells)?)
     }
 

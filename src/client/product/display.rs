@@ -4,7 +4,7 @@ use crate::client::table::{self, Table};
 use crate::client::{List, Product, Stock};
 use crate::output::escape;
 
-pub(super) fn list(products: List<Product>) -> String {
+pub(super) fn format_list(products: List<Product>) -> String {
     let mut table =
         Table::new(["product", "status", "price", "total", "available", "held", "sold", "name", "sku"]);
     for Product { id, status, price, current_stock, name, sku, .. } in products.data {
@@ -14,7 +14,7 @@ pub(super) fn list(products: List<Product>) -> String {
     table::with_cursor(table.render(), products.next_cursor.filter(|_| products.has_more))
 }
 
-pub(super) fn show(product: Product) -> String {
+pub(super) fn format_product(product: Product) -> String {
     let Stock { total, available, held, sold, .. } = product.current_stock;
     let rows = [
         ("product", product.id),

@@ -93,7 +93,7 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     } else {
         args.precondition.apply(call)
     };
-    write(&args.target, &args.id, call).await
+    write_and_print(&args.target, &args.id, call).await
 }
 
 /// Adds a precondition to a PUT whose `input` is the output of `product show --json`, so that it cannot
@@ -108,21 +108,23 @@ async fn guard_show_output(args: &PutArgs, input: &Value, call: Call) -> Result<
             call.header("If-None-Match", "*")
         });
     };
-    let refuse = |cause: String| {
+    let usage_error = |cause: String| {
         Error::Usage(format!(
             "{cause}; edit the output of `flashsale product show {id} --json`, or pass --if-match '*' to overwrite it"
         ))
     };
     if input.get("id").is_some_and(|input| *input != current["id"]) {
         let file_id = &input["id"];
-        return Err(refuse(format!("the file describes the product {file_id}, and {id} already exists")));
+        return Err(usage_error(format!(
+            "the file describes the product {file_id}, and {id} already exists"
+        )));
     }
     if has_if_match {
         return Ok(args.precondition.apply(call));
     }
     let revision = &current["revision"];
     if let Some(stale) = input.get("revision").filter(|&input| input != revision) {
-        return Err(refuse(format!("the file has revision {stale}, but {id} is at {revision}")));
+        return Err(usage_error(format!("the file has revision {stale}, but {id} is at {revision}")));
     }
     if current["status"] == "paused" && input["status"] != "paused" && input["paused"] != false {
         output::note(format_args!(
@@ -147,13 +149,13 @@ pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
         return Err(Error::Usage("nothing to update; pass a field, such as --price".to_owned()));
     }
     let call = Call::patch(product_path(&args.id, ""), body);
-    write(&args.target, &args.id, args.precondition.apply(call)).await
+    write_and_print(&args.target, &args.id, args.precondition.apply(call)).await
 }
 
 fn build_body(fields: &Fields, file: Option<&Path>) -> Result<Value, Error> {
-    let flags = fields.body()?;
-    let Some(path) = file else { return Ok(flags) };
-    if flags != json!({}) {
+    let body_from_flags = fields.body()?;
+    let Some(path) = file else { return Ok(body_from_flags) };
+    if body_from_flags != json!({}) {
         return Err(Error::Usage(
             "--file cannot be used with field flags; put the fields in the file".to_owned(),
         ));
@@ -168,7 +170,7 @@ fn build_body(fields: &Fields, file: Option<&Path>) -> Result<Value, Error> {
 
 /// Sends a write and prints the product. With `--json`, the changes go to stderr so that stdout has only the
 /// API response.
-pub(super) async fn write(target: &Target, id: &str, call: Call) -> Result<(), Error> {
+pub(super) async fn write_and_print(target: &Target, id: &str, call: Call) -> Result<(), Error> {
     let api = target.api()?;
     let old = find_product(&api, id).await?;
     let reply = api.call(call).await?;
@@ -194,7 +196,7 @@ pub(super) async fn write(target: &Target, id: &str, call: Call) -> Result<(), E
         output::note(summary);
         output::line(&reply.text);
     } else {
-        output::line(format_args!("{}\n\n{summary}", display::show(reply.json()?)));
+        output::line(format_args!("{}\n\n{summary}", display::format_product(reply.json()?)));
     }
     Ok(())
 }

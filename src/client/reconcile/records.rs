@@ -164,18 +164,18 @@ mod tests {
 
     #[test]
     fn open_payment_is_in_progress_until_grace_ends() {
-        let at = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
+        let time = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
         let payment = |status: &str| Payment {
             status: status.to_owned(),
             attempt: 1,
             pay_by: "2026-11-27T18:00:00.000Z".to_owned(),
         };
         for status in ["queued", "processing", "requires_action", "cancelling", "unsettled"] {
-            assert!(payment(status).is_in_progress(at(CREATED_AT + 899)), "{status}");
-            assert!(!payment(status).is_in_progress(at(CREATED_AT + 900)), "{status}");
+            assert!(payment(status).is_in_progress(time(CREATED_AT + 899)), "{status}");
+            assert!(!payment(status).is_in_progress(time(CREATED_AT + 900)), "{status}");
         }
         for status in ["authorized", "declined"] {
-            assert!(!payment(status).is_in_progress(at(CREATED_AT)), "{status}");
+            assert!(!payment(status).is_in_progress(time(CREATED_AT)), "{status}");
         }
     }
 }

@@ -38,7 +38,7 @@ fn describe(difference: &Difference, currencies: &HashMap<String, String>) -> St
             let status = status.as_deref().unwrap_or("missing");
             format!("order {order}: payment {intent} is {status}, but should have been captured")
         }
-        Difference::ExtraCharge { account, intent, reservation, kept: net_captured } => {
+        Difference::ExtraCharge { account, intent, reservation, net_captured } => {
             let net_captured = money(*net_captured, intent);
             format!(
                 "account {account}: payment {intent} of {net_captured} for reservation {reservation} has no order"
@@ -84,7 +84,7 @@ fn difference_json(difference: &Difference) -> Value {
         Difference::MissingCharge { order, intent, status } => {
             json!({"kind": "missing_charge", "order_id": order.to_string(), "payment_id": intent, "status": status})
         }
-        Difference::ExtraCharge { account, intent, reservation, kept: net_captured } => json!({
+        Difference::ExtraCharge { account, intent, reservation, net_captured } => json!({
             "kind": "extra_charge", "account": account.to_string(), "payment_id": intent,
             "reservation_id": reservation, "amount": net_captured,
         }),

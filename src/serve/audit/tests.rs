@@ -18,7 +18,7 @@ fn report(node: u64, hash: u64) -> ReplicaReport {
         frozen: false,
         payments: PaymentStats::default(),
     };
-    let audited = AuditResult {
+    let audit = AuditResult {
         index: 7,
         hashes: vec![(7, hash)],
         hash_matches: true,
@@ -33,7 +33,7 @@ fn report(node: u64, hash: u64) -> ReplicaReport {
         last_log_index: 7,
         applied_index: 7,
         snapshot_index: 0,
-        audit: Some(audited),
+        audit: Some(audit),
     }
 }
 
@@ -63,8 +63,8 @@ fn minority_fails() {
 
 #[test]
 fn hash_mismatch_is_violation() {
-    let differ = audit_hashes(&[&[(1, 5), (2, 6)]]);
-    assert!(!differ.ok && differ.violations[0].contains("states differ"), "{:?}", differ.violations);
+    let diverged = audit_hashes(&[&[(1, 5), (2, 6)]]);
+    assert!(!diverged.ok && diverged.violations[0].contains("states differ"), "{:?}", diverged.violations);
 }
 
 fn alarm(number: u64) -> OpenAlarm {
@@ -79,11 +79,11 @@ fn alarm(number: u64) -> OpenAlarm {
 /// Returns the report of a replica at `index` with the given unsettled payments.
 fn unsettled(node: u64, index: u64, numbers: impl Iterator<Item = u64>) -> ReplicaReport {
     let mut report = report(node, 5);
-    let audited = report.audit.as_mut().expect("the report has audit data");
-    audited.index = index;
-    numbers.for_each(|number| audited.payments.alarms.unsettled.add(alarm(number)));
-    let alarms = audited.payments.alarms.counts();
-    audited.products[0].payments.alarms = alarms;
+    let audit = report.audit.as_mut().expect("the report has audit data");
+    audit.index = index;
+    numbers.for_each(|number| audit.payments.alarms.unsettled.add(alarm(number)));
+    let alarms = audit.payments.alarms.counts();
+    audit.products[0].payments.alarms = alarms;
     report
 }
 
@@ -117,10 +117,10 @@ fn alarms_are_summed_and_first_hundred_listed() {
 #[test]
 fn charge_mismatches_are_violations() {
     let mut reports: Vec<ReplicaReport> = (1..=3).map(|node| report(node, 5)).collect();
-    let audited = reports[1].audit.as_mut().expect("the report has audit data");
+    let audit = reports[1].audit.as_mut().expect("the report has audit data");
     let (reservation, order) = (ReservationId::new(ShardId(0), 0, 1), OrderId::new(ShardId(0), 0, 2));
     let mismatch = Mismatch { reservation, order: Some(order), kind: MismatchKind::OverRefunded };
-    (0..102).for_each(|_| audited.payments.mismatches.add(mismatch.clone()));
+    (0..102).for_each(|_| audit.payments.mismatches.add(mismatch.clone()));
     let report = audit_reports(vec![reports]);
     assert!(!report.ok);
     assert_eq!(report.violations.len(), 101);

@@ -22,7 +22,7 @@ use crate::config::{Config, WebhookConfig};
 use crate::outbound;
 
 /// Name of the consumer that retains events for readers of `/v1/events`, which never acknowledge them.
-const READERS: &str = "readers";
+const READERS_CONSUMER: &str = "readers";
 
 /// Builds the HTTP client for the configured webhooks.
 pub(super) fn webhook_client(config: &Config) -> Result<Client, Error> {
@@ -55,7 +55,7 @@ impl EventFeed {
                 NodeOutbox { node: Arc::downgrade(node), consumer, event_types: webhook.events.clone() };
             dispatcher.add_endpoint(webhook.endpoint.clone(), outbox, shards);
         }
-        let readers = config.cluster.keep_events.then(|| READERS.parse().expect("a name"));
+        let readers = config.cluster.keep_events.then(|| READERS_CONSUMER.parse().expect("a name"));
         let configured =
             Arc::new(readers.into_iter().chain(config.webhooks.iter().map(consumer_name)).collect());
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());

@@ -90,7 +90,7 @@ impl ListWorker {
         if !is_stale && !self.shards.is_empty() && self.refreshed_at.elapsed() < MAX_STALENESS {
             return Some(());
         }
-        let now = Instant::now();
+        let started_at = Instant::now();
         let node = self.node.upgrade()?;
         let snapshots = (0..node.config().shards).map(|shard| node.state_snapshot(ShardId(shard)));
         let snapshots: Option<Vec<_>> = self.runtime.block_on(join_all(snapshots)).into_iter().collect();
@@ -110,7 +110,7 @@ impl ListWorker {
                 None => ShardLists::new(snapshot),
             });
         }
-        (self.shards, self.refreshed_at) = (shards, now);
+        (self.shards, self.refreshed_at) = (shards, started_at);
         Some(())
     }
 

@@ -26,7 +26,7 @@ impl Collector for SagaMetrics {
 }
 
 fn write(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResult {
-    let (metrics, saga) = (worker.provider_handle.provider.metrics(), worker.saga.stats());
+    let (metrics, saga_stats) = (worker.provider_handle.provider.metrics(), worker.saga.stats());
     let calls = metrics
         .calls
         .iter()
@@ -44,17 +44,17 @@ fn write(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResu
     let help = "Calls queued by the payment provider's rate limit";
     writer.gauges("flashsale_payment_waiting_calls", help, waiting)?;
     let help = "Pending payment tasks of the shards that this node leads";
-    writer.gauge("flashsale_payment_tasks", help, saga.tasks as u64)?;
+    writer.gauge("flashsale_payment_tasks", help, saga_stats.tasks as u64)?;
     let age = |phase| worker.saga.oldest_task_age(phase).as_secs_f64();
     let ages = PaymentPhase::ALL.into_iter().map(|phase| ([("leg", phase.name())], age(phase)));
     let help = "Age of the oldest pending payment task, or 0 if there is none";
     writer.gauges("flashsale_payment_oldest_task_age_seconds", help, ages)?;
     let help = "Succeeded refunds that are rechecked in case the bank returns them";
-    writer.gauge("flashsale_payment_rechecks", help, saga.rechecks as u64)?;
-    let reports = [("recorded", saga.reports), ("unrecorded", saga.failed_reports)];
+    writer.gauge("flashsale_payment_rechecks", help, saga_stats.rechecks as u64)?;
+    let reports = [("recorded", saga_stats.reports), ("unrecorded", saga_stats.failed_reports)];
     let reports = reports.map(|(result, count)| ([("result", result)], count));
     let help = "Results from the payment provider, by whether they were recorded in the log";
     writer.counters("flashsale_payment_reports", help, reports)?;
     let help = "Times that a payment needed an operator's attention";
-    writer.counter("flashsale_payment_troubles", help, saga.alarms)
+    writer.counter("flashsale_payment_troubles", help, saga_stats.alarms)
 }

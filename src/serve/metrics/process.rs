@@ -16,7 +16,7 @@ struct ProcessUsage {
     open_fds: usize,
     /// `None` if unlimited.
     fds_max: Option<u64>,
-    started_at: f64,
+    start_time_seconds: f64,
 }
 
 /// Writes resource usage and the main thread's `busy` time. If `/proc` is unreadable, its metrics are omitted
@@ -37,7 +37,7 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, busy: Duration) -> WriteR
         writer.gauge("process_max_fds", "Maximum number of open file descriptors", fds_max)?;
     }
     let help = "Start time of this process, in seconds since the Unix epoch";
-    writer.gauge("process_start_time_seconds", help, usage.started_at)
+    writer.gauge("process_start_time_seconds", help, usage.start_time_seconds)
 }
 
 /// Returns seconds since boot. Avoids `/proc/stat`, which a sandboxed service may not be able to read.
@@ -63,7 +63,7 @@ impl ProcessUsage {
             threads: stat.num_threads,
             open_fds: process.fd_count()?,
             fds_max,
-            started_at: telemetry::wall_clock::now().as_secs_f64()
+            start_time_seconds: telemetry::wall_clock::now().as_secs_f64()
                 - (uptime() - stat.starttime as f64 / ticks_per_sec),
         })
     }

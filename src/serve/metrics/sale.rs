@@ -16,14 +16,14 @@ const LABELED_MAX: usize = 100;
 /// Products read from the cache at a time. Each read holds a lock that blocks writers.
 const PAGE_SIZE: usize = 1_000;
 
-const RESERVATIONS: [(&str, ReservationStatus); 5] = [
+const RESERVATION_STATUSES: [(&str, ReservationStatus); 5] = [
     ("held", ReservationStatus::Held),
     ("paying", ReservationStatus::Paying),
     ("paid", ReservationStatus::Paid),
     ("expired", ReservationStatus::Expired),
     ("cancelled", ReservationStatus::Cancelled),
 ];
-const ORDERS: [(&str, OrderStatus); 4] = [
+const ORDER_STATUSES: [(&str, OrderStatus); 4] = [
     ("confirmed", OrderStatus::Confirmed),
     ("partially_refunded", OrderStatus::PartiallyRefunded),
     ("refunded", OrderStatus::Refunded),
@@ -53,13 +53,14 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
     });
     writer.gauges("flashsale_stock_units", "Units of a product by state: available, held or sold", units)?;
     let reservations = rows.iter().flat_map(|row| {
-        RESERVATIONS.map(|(name, status)| (label(row, "status", name), row.stats.reservations(status)))
+        RESERVATION_STATUSES
+            .map(|(name, status)| (label(row, "status", name), row.stats.reservations(status)))
     });
     let help = "Reservations by status; finished ones are counted for one day";
     writer.gauges("flashsale_reservations", help, reservations)?;
-    let orders = rows
-        .iter()
-        .flat_map(|row| ORDERS.map(|(name, status)| (label(row, "status", name), row.stats.orders(status))));
+    let orders = rows.iter().flat_map(|row| {
+        ORDER_STATUSES.map(|(name, status)| (label(row, "status", name), row.stats.orders(status)))
+    });
     writer.gauges("flashsale_orders", "Orders by status", orders)?;
     let money = |amount: fn(&Revenue) -> u64| {
         rows.iter().flat_map(move |row| {

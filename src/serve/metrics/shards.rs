@@ -31,9 +31,9 @@ pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> 
     });
     let help = "Time spent in each stage of request processing";
     writer.histograms("flashsale_stage_duration_seconds", help, stages)?;
-    let waiting = by_shard(node, |stats| stats.backlog());
+    let backlogs = by_shard(node, |stats| stats.backlog());
     let help = "Attempts waiting to be proposed or for in-flight proposals to finish";
-    writer.gauges("flashsale_waiting_attempts", help, waiting)?;
+    writer.gauges("flashsale_waiting_attempts", help, backlogs)?;
     let batches = by_shard(node, |stats| stats.batch_commands.snapshot());
     writer.histograms("flashsale_batch_commands", "Commands per log entry proposed by this node", batches)?;
     let spreads = by_shard(node, |stats| stats.clock_spread().0 as f64 / 1e3);

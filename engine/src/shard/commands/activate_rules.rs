@@ -1,6 +1,6 @@
 //! Raises the rules version, which fixes which commands exist and how later batches are applied.
 
-use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
+use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::ActivateRules;
 use crate::types::{Field, Refusal};
 
@@ -8,10 +8,10 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ActivateRules) -> Handle
     ctx.check_operator_key_limit()?;
     // A replica that does not support the version would refuse here and diverge from the others. To prevent
     // that, it exits before applying the batch.
-    if !(ctx.shard.rules..=ctx.shard.max_rules).contains(&command.version) {
+    if !(ctx.shard.rules_version..=ctx.shard.max_rules).contains(&command.version) {
         return Err(Refusal::Invalid(Field::Rules));
     }
     ctx.check_key_unused()?;
-    ctx.shard.rules = command.version;
-    DONE_INTERNAL
+    ctx.shard.rules_version = command.version;
+    OK_NO_RESPONSE
 }

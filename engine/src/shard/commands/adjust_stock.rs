@@ -29,7 +29,7 @@ pub(super) fn change(ctx: &mut ApplyContext<'_>, command: &ChangeStock) -> Handl
         return Err(Refusal::SoldMismatch { sold: before.sold });
     }
     if is_locked {
-        return product_edit::conflict(ctx, slot);
+        return product_edit::refuse_as_conflict(ctx, slot);
     }
     let available = before.available.checked_add_signed(delta);
     let available = available.ok_or(Refusal::StockCommitted { held: before.held, sold: before.sold })?;

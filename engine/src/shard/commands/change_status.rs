@@ -25,10 +25,10 @@ pub(super) fn run(
             ctx.emit_product(slot);
         }
     } else if product.archived || product.frozen {
-        return product_edit::conflict(ctx, slot);
+        return product_edit::refuse_as_conflict(ctx, slot);
     } else if product.paused != paused {
         ctx.shard.products.change(slot).paused = paused;
         ctx.emit_product(slot);
     }
-    product_edit::done(ctx, slot, false)
+    product_edit::product_result(ctx, slot, false)
 }

@@ -1,7 +1,7 @@
 //! Manages the consumers of the event outbox. Each has a cursor: the sequence number of the last event that
 //! it acknowledged.
 
-use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
+use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::Acknowledge;
 use crate::types::limits::CONSUMERS_MAX;
 use crate::types::{ConsumerName, Field, Refusal};
@@ -18,7 +18,7 @@ pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> 
         let sequence = ctx.shard.event_sequence;
         ctx.shard.set_cursor(consumer, sequence);
     }
-    DONE_INTERNAL
+    OK_NO_RESPONSE
 }
 
 /// Advances a consumer's cursor. It never moves back, so acknowledged events are not redelivered.
@@ -32,7 +32,7 @@ pub(super) fn acknowledge(ctx: &mut ApplyContext<'_>, command: &Acknowledge) -> 
     if command.sequence > cursor {
         ctx.shard.set_cursor(&command.consumer, command.sequence);
     }
-    DONE_INTERNAL
+    OK_NO_RESPONSE
 }
 
 /// Removes a consumer, so that events are no longer retained for it.
@@ -40,6 +40,6 @@ pub(super) fn unsubscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -
     ctx.check_operator_key_limit()?;
     ctx.shard.consumer_cursor(consumer).ok_or(Refusal::NotFound)?;
     ctx.check_key_unused()?;
-    ctx.shard.outbox.remove(consumer, &mut ctx.shard.digest);
-    DONE_INTERNAL
+    ctx.shard.outbox.remove_consumer(consumer, &mut ctx.shard.digest);
+    OK_NO_RESPONSE
 }

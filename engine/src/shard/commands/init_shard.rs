@@ -1,6 +1,6 @@
 //! Initializes an empty shard.
 
-use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
+use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::InitShard;
 
 /// Stores the secret that keys the shard's hashes, unless it already has one. A later leader may propose
@@ -9,5 +9,5 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &InitShard) -> HandlerRes
     ctx.check_operator_key_limit()?;
     ctx.check_key_unused()?;
     ctx.shard.secret.get_or_insert(command.secret);
-    DONE_INTERNAL
+    OK_NO_RESPONSE
 }

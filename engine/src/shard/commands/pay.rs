@@ -22,7 +22,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     if product_record.terms.payment != PaymentMode::Provider {
         return Err(product_record.payment_mode_mismatch(ctx.now()));
     }
-    if ctx.shard.sagas.find(command.reservation).map_or(0, Saga::last_attempt) >= PAYMENT_ATTEMPTS_MAX {
+    if ctx.shard.sagas.find(command.reservation).map_or(0, Saga::last_attempt_number) >= PAYMENT_ATTEMPTS_MAX
+    {
         return Err(Refusal::Conflict(ConflictState::PaymentAttemptsExhausted));
     }
     order::check_id_unused(ctx.shard, command.order)?;

@@ -50,12 +50,12 @@ pub(super) fn edit(
     true
 }
 
-pub(super) fn conflict(ctx: &ApplyContext<'_>, product: Slot) -> HandlerResult {
+pub(super) fn refuse_as_conflict(ctx: &ApplyContext<'_>, product: Slot) -> HandlerResult {
     let status = ctx.shard.products.at(product).status(ctx.now());
     Err(Refusal::Conflict(ConflictState::Product(status)))
 }
 
-pub(super) fn done(ctx: &ApplyContext<'_>, product: Slot, created: bool) -> HandlerResult {
+pub(super) fn product_result(ctx: &ApplyContext<'_>, product: Slot, created: bool) -> HandlerResult {
     let product = Box::new(ctx.shard.products.at(product).view(ctx.now()));
     Ok((Done::Product { created, product }, CommandTarget::Admin))
 }

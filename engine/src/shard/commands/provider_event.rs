@@ -1,7 +1,7 @@
 //! Records a webhook event from the payment provider. Each distinct event triggers a poll of the payment
 //! intent or refund that it names.
 
-use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
+use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::state::{Slot, hashing};
 use crate::types::Refusal;
 use crate::types::command::ProviderEvent;
@@ -25,7 +25,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> Handle
         ctx.check_key_unused()?;
         record_for_payment(ctx, slot, event_hash, command);
     }
-    DONE_INTERNAL
+    OK_NO_RESPONSE
 }
 
 /// Attributes the event to the payment attempt with the same intent. An event without an intent, or with one
@@ -35,7 +35,7 @@ fn record_for_payment(ctx: &mut ApplyContext<'_>, slot: Slot, event_hash: u64, c
         let matching = saga
             .enumerate()
             .find(|(_, payment)| command.intent.is_some() && payment.intent == command.intent);
-        let attempt = matching.map_or(saga.last_attempt(), |(attempt, _)| attempt);
+        let attempt = matching.map_or(saga.last_attempt_number(), |(attempt, _)| attempt);
         if saga.seen_events.insert(event_hash)
             && let Some(payment) = saga.get_mut(attempt)
         {

@@ -1,6 +1,6 @@
 //! Creates or updates a product, or one lane of it. A lane is one shard's share of a product's stock.
 
-use super::product_edit::{self, done};
+use super::product_edit::{self, product_result};
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::state::Slot;
 use crate::state::product::Product;
@@ -60,7 +60,7 @@ fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>
     let slot = ctx.shard.products.add(&secret, product);
     ctx.shard.products.schedule(slot, now);
     ctx.emit_product(slot);
-    done(ctx, slot, true)
+    product_result(ctx, slot, true)
 }
 
 fn update(
@@ -75,10 +75,10 @@ fn update(
     product_edit::check_revision(ctx, slot, command.if_revision)?;
     let lanes_differ = product.lane.as_ref().map(|lane| lane.index) != options.lane || old.lanes != new.lanes;
     if product.archived || product.frozen || old.stock != new.stock || lanes_differ {
-        return product_edit::conflict(ctx, slot);
+        return product_edit::refuse_as_conflict(ctx, slot);
     }
     product_edit::edit(ctx, slot, new, options.details, options.paused);
-    done(ctx, slot, false)
+    product_result(ctx, slot, false)
 }
 
 /// Validates the sale terms, in the order of [`Field`].
@@ -111,9 +111,9 @@ fn validate(terms: &SaleTerms, lane: Option<u16>) -> Result<(), Refusal> {
 
 /// Without a `lane` index, the product must have exactly one lane. With one, it must have several, and the
 /// index must be in range.
-fn are_lanes_valid(lanes: u16, lane: Option<u16>) -> bool {
+fn are_lanes_valid(lane_count: u16, lane: Option<u16>) -> bool {
     match lane {
-        None => lanes == 1,
-        Some(lane) => (2..=LANES_MAX).contains(&lanes) && lane < lanes,
+        None => lane_count == 1,
+        Some(lane) => (2..=LANES_MAX).contains(&lane_count) && lane < lane_count,
     }
 }

@@ -12,7 +12,7 @@ use crate::types::{ConflictState, Done, Field, Refusal};
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult {
     let slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
     let order = ctx.shard.orders.at(slot);
-    let (status, product, nothing_is_left) = (order.status, order.product, has_nothing_left(order));
+    let (status, product, is_unrefundable) = (order.status, order.product, has_nothing_to_refund(order));
     ctx.check_buyer_key_limit(Some(order.buyer))?;
     let amount = check_amount(order, command)?;
     ctx.check_key_unused()?;
@@ -20,7 +20,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult
         ctx.check_not_frozen(product)?;
     }
     let is_duplicate = ctx.shard.refunds.find(command.id).is_some();
-    if is_duplicate || nothing_is_left {
+    if is_duplicate || is_unrefundable {
         return Err(Refusal::Conflict(ConflictState::Order(status)));
     }
     if ctx.shard.orders.at(slot).charge.is_some() {
@@ -37,7 +37,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult
 
 /// Returns whether the order is cancelled, or its whole amount is refunded or being refunded. A free order
 /// can be refunded once.
-fn has_nothing_left(order: &Order) -> bool {
+fn has_nothing_to_refund(order: &Order) -> bool {
     let is_final = matches!(order.status, OrderStatus::Refunded | OrderStatus::Cancelled);
     is_final || (order.amount > 0 && order.refundable() == 0)
 }
@@ -47,7 +47,7 @@ fn has_nothing_left(order: &Order) -> bool {
 fn check_amount(order: &Order, command: &Refund) -> Result<u64, Refusal> {
     let refundable = order.refundable();
     let amount = command.amount.unwrap_or(refundable);
-    if has_nothing_left(order) {
+    if has_nothing_to_refund(order) {
         return Ok(0);
     }
     let is_free = order.amount == 0;

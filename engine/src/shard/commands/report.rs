@@ -1,7 +1,7 @@
 //! Applies a report: the result of a call to the payment provider. Refuses it if it does not match the
 //! payment saga's state.
 
-use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
+use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::saga::{ProviderResult, TaskReport};
 use crate::types::{ConflictState, RefundId, Refusal};
 
@@ -21,7 +21,7 @@ fn report_payment(ctx: &mut ApplyContext<'_>, command: &TaskReport) -> HandlerRe
     let status = ctx.shard.reservations.at(slot).status;
     let transition = ctx.apply_report(slot, command);
     transition.map_err(|_| Refusal::Conflict(ConflictState::Reservation(status)))?;
-    DONE_INTERNAL
+    OK_NO_RESPONSE
 }
 
 fn report_refund(ctx: &mut ApplyContext<'_>, command: &TaskReport, refund: RefundId) -> HandlerResult {
@@ -35,7 +35,7 @@ fn report_refund(ctx: &mut ApplyContext<'_>, command: &TaskReport, refund: Refun
     ctx.check_key_unused()?;
     let transition = ctx.apply_refund_report(slot, command);
     transition.map_err(|_| Refusal::Conflict(ConflictState::Order(status)))?;
-    DONE_INTERNAL
+    OK_NO_RESPONSE
 }
 
 fn refund_id(result: &ProviderResult) -> Option<RefundId> {

@@ -4,7 +4,7 @@
 //! The transfer number makes each step idempotent, so any node that finds a pending transfer can resume it.
 
 use super::product_edit;
-use crate::shard::context::{ApplyContext, DONE_INTERNAL, HandlerResult};
+use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::state::{Slot, stock};
 use crate::types::lane::{Neighbour, Transfer};
 use crate::types::limits::STOCK_MAX;
@@ -15,7 +15,11 @@ use crate::types::{ConflictState, Field, Refusal, Stock};
 pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> HandlerResult {
     let (slot, to) = find_neighbour(ctx, transfer, transfer.from, transfer.to)?;
     if transfer.number <= to.last_sent {
-        return if conflicts_with_pending(transfer, &to) { mismatch(to.last_sent) } else { DONE_INTERNAL };
+        return if conflicts_with_pending(transfer, &to) {
+            refuse_mismatch(to.last_sent)
+        } else {
+            OK_NO_RESPONSE
+        };
     }
     ctx.check_not_frozen(slot)?;
     let stock = ctx.shard.products.at(slot).stock;
@@ -23,7 +27,7 @@ pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> HandlerRe
         return Err(Refusal::SoldOut { available: stock.available, may_return: stock.held > 0 });
     }
     if to.in_transit > 0 || transfer.number - to.last_sent > 1 {
-        return mismatch(to.last_sent);
+        return refuse_mismatch(to.last_sent);
     }
     let (available, total) = (stock.available - transfer.units, stock.total.saturating_sub(transfer.units));
     update_lane(ctx, slot, Stock { available, total, ..stock }, transfer.to, |to| {
@@ -35,11 +39,11 @@ pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> HandlerRe
 pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> HandlerResult {
     let (slot, from) = find_neighbour(ctx, transfer, transfer.to, transfer.from)?;
     if transfer.number <= from.last_received {
-        return DONE_INTERNAL;
+        return OK_NO_RESPONSE;
     }
     ctx.check_not_frozen(slot)?;
     if transfer.number - from.last_received > 1 {
-        return mismatch(from.last_received);
+        return refuse_mismatch(from.last_received);
     }
     let stock = ctx.shard.products.at(slot).stock;
     // The stock limit applies per lane, and a product's initial stock is within it. So this only fails for a
@@ -57,13 +61,13 @@ pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> Handle
 pub(super) fn settle(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> HandlerResult {
     let (slot, to) = find_neighbour(ctx, transfer, transfer.from, transfer.to)?;
     if transfer.number > to.last_sent || conflicts_with_pending(transfer, &to) {
-        return mismatch(to.last_sent);
+        return refuse_mismatch(to.last_sent);
     }
     if transfer.number == to.last_sent && to.in_transit > 0 {
         let stock = ctx.shard.products.at(slot).stock;
         return update_lane(ctx, slot, stock, transfer.to, |to| to.in_transit = 0);
     }
-    DONE_INTERNAL
+    OK_NO_RESPONSE
 }
 
 /// Returns whether a pending transfer has the same number but different units, because a concurrent
@@ -108,9 +112,9 @@ fn update_lane(
     if let Some(neighbour) = product.lane.as_mut().and_then(|lane| lane.neighbour_mut(peer)) {
         update(neighbour);
     }
-    DONE_INTERNAL
+    OK_NO_RESPONSE
 }
 
-fn mismatch(newest: u64) -> HandlerResult {
+fn refuse_mismatch(newest: u64) -> HandlerResult {
     Err(Refusal::Conflict(ConflictState::TransferMismatch { newest }))
 }

@@ -13,13 +13,13 @@ impl Shard {
     /// Iterates over the tasks of all open sagas after `after`, in reservation id order, so that a new leader
     /// can load them page by page. Cost: O(log sagas + items read).
     pub fn tasks(&self, after: Option<ReservationId>) -> impl Iterator<Item = SagaTasks> {
-        self.pending_tasks.open(after).map(|reservation| self.tasks_of(reservation))
+        self.pending_tasks.open_reservations(after).map(|reservation| self.tasks_of(reservation))
     }
 
     /// Returns the pending tasks of a reservation and its order. An unknown reservation has none.
     pub fn tasks_of(&self, reservation: ReservationId) -> SagaTasks {
         let saga = self.sagas.find(reservation).zip(self.reservations.find(reservation));
-        let attempts = saga.into_iter().flat_map(|(saga, slot)| {
+        let payment_tasks = saga.into_iter().flat_map(|(saga, slot)| {
             let numbered = saga.enumerate();
             numbered.filter_map(move |(attempt, payment)| {
                 self.payment_task(self.reservations.at(slot), attempt, payment)
@@ -27,7 +27,8 @@ impl Shard {
         });
         let mut refunds = self.pending_tasks.refunds(reservation).collect::<Vec<_>>();
         refunds.sort_unstable_by_key(|&slot| (self.refunds.at(slot).created_at, self.refunds.at(slot).id));
-        let tasks = attempts.chain(refunds.into_iter().filter_map(|slot| self.refund_task(slot))).collect();
+        let tasks =
+            payment_tasks.chain(refunds.into_iter().filter_map(|slot| self.refund_task(slot))).collect();
         SagaTasks { reservation, tasks }
     }
 

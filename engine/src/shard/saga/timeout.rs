@@ -20,7 +20,7 @@ impl ApplyContext<'_> {
         let release_by = reservation.release_by();
         let saga = self.shard.sagas.find(reservation.id);
         let Some(attempt) =
-            saga.map(Saga::last_attempt).filter(|_| reservation.status == ReservationStatus::Paying)
+            saga.map(Saga::last_attempt_number).filter(|_| reservation.status == ReservationStatus::Paying)
         else {
             return false;
         };

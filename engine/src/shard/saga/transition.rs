@@ -13,14 +13,14 @@ impl ApplyContext<'_> {
     /// Applies a report to an existing attempt, and emits a reservation event if its view changed.
     pub(in crate::shard) fn apply_report(&mut self, slot: Slot, report: &TaskReport) -> TransitionResult {
         let attempt = report.attempt;
-        let (before, events_before) = (self.shard.reservation_view(slot), self.reservation_event_count);
+        let (old_view, old_event_count) = (self.shard.reservation_view(slot), self.reservation_event_count);
         self.transition(slot, attempt, &report.result)?;
         if self.payment_attempt(slot, attempt)?.event_counter.pending().is_some() {
             self.change_payment_attempt(slot, attempt, |payment| {
                 payment.event_counter.mark_polled(report.last_seen_event)
             });
         }
-        if self.reservation_event_count == events_before && self.shard.reservation_view(slot) != before {
+        if self.reservation_event_count == old_event_count && self.shard.reservation_view(slot) != old_view {
             self.emit_reservation(slot);
         }
         Ok(())
@@ -141,7 +141,7 @@ impl ApplyContext<'_> {
     /// Returns whether the reservation is `Paying` and `attempt` is its last attempt.
     pub(super) fn is_waiting_for(&self, slot: Slot, attempt: u8) -> bool {
         let reservation = self.shard.reservations.at(slot);
-        let last = self.shard.sagas.find(reservation.id).map(Saga::last_attempt);
+        let last = self.shard.sagas.find(reservation.id).map(Saga::last_attempt_number);
         reservation.status == ReservationStatus::Paying && last == Some(attempt)
     }
 

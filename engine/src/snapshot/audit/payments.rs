@@ -39,7 +39,7 @@ impl PaymentStats {
             (&mut self.refunds_pending, other.refunds_pending),
             (&mut self.refunds_failed, other.refunds_failed),
         ];
-        counts.into_iter().for_each(|(count, more)| *count = count.saturating_add(more));
+        counts.into_iter().for_each(|(count, added)| *count = count.saturating_add(added));
         self.alarms = self.alarms.saturating_add(other.alarms);
         other.totals.iter().for_each(|totals| totals.add_to(&mut self.totals));
     }

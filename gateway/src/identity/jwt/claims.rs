@@ -64,14 +64,14 @@ pub(super) struct VerifiedClaims {
 
 impl Claims {
     pub(super) fn parse(&self) -> Result<VerifiedClaims, JwtError> {
-        let invalid_claim = |name: &str| JwtError::Claim(name.to_owned());
+        let invalid_claim = |name: &str| JwtError::InvalidClaim(name.to_owned());
         let buyer = self.sub.as_str().ok_or_else(|| invalid_claim("sub"))?;
         let not_before = match &self.nbf {
             Value::Null => LogTime(0),
             nbf => numeric_date(nbf).ok_or_else(|| invalid_claim("nbf"))?,
         };
         Ok(VerifiedClaims {
-            buyer: BuyerId::new(buyer).map_err(|_| JwtError::Subject)?,
+            buyer: BuyerId::new(buyer).map_err(|_| JwtError::InvalidSubject)?,
             not_before,
             expires_at: numeric_date(&self.exp).ok_or_else(|| invalid_claim("exp"))?,
         })

@@ -15,22 +15,22 @@ pub enum JwtError {
     )]
     Malformed,
     #[error("no key is configured for the JWT's `alg`")]
-    Algorithm,
+    NoKeyForAlgorithm,
     #[error("the JWT's `kid` matches no configured key for its `alg`; a new key takes a few seconds to load")]
     UnknownKey,
     #[error("the JWT's signature is invalid")]
-    Signature,
+    InvalidSignature,
     #[error("the JWT's claims do not conform to RFC 7519")]
-    Claims,
+    MalformedClaims,
     /// A claim is missing or has the wrong type.
     #[error("the JWT's `{0}` claim is missing or malformed")]
-    Claim(String),
+    InvalidClaim(String),
     #[error("the JWT's `sub` is the buyer id and must be {}", BuyerId::EXPECTED)]
-    Subject,
+    InvalidSubject,
     #[error("the JWT's `iss` is not an accepted issuer")]
-    Issuer,
+    InvalidIssuer,
     #[error("the JWT's `aud` is not an accepted audience")]
-    Audience,
+    InvalidAudience,
     #[error("the JWT expired at {}; get a new one", time::format(*.0))]
     Expired(LogTime),
     #[error("the JWT is not valid before {} (`nbf`)", time::format(*.0))]
@@ -40,14 +40,14 @@ pub enum JwtError {
 impl From<Error> for JwtError {
     fn from(error: Error) -> JwtError {
         match error.into_kind() {
-            ErrorKind::InvalidSignature => JwtError::Signature,
-            ErrorKind::InvalidAlgorithm | ErrorKind::UnsupportedAlgorithm => JwtError::Algorithm,
+            ErrorKind::InvalidSignature => JwtError::InvalidSignature,
+            ErrorKind::InvalidAlgorithm | ErrorKind::UnsupportedAlgorithm => JwtError::NoKeyForAlgorithm,
             ErrorKind::MissingRequiredClaim(claim) | ErrorKind::InvalidClaimFormat(claim) => {
-                JwtError::Claim(claim)
+                JwtError::InvalidClaim(claim)
             }
-            ErrorKind::InvalidIssuer => JwtError::Issuer,
-            ErrorKind::InvalidAudience => JwtError::Audience,
-            ErrorKind::Json(_) => JwtError::Claims,
+            ErrorKind::InvalidIssuer => JwtError::InvalidIssuer,
+            ErrorKind::InvalidAudience => JwtError::InvalidAudience,
+            ErrorKind::Json(_) => JwtError::MalformedClaims,
             _ => JwtError::Malformed,
         }
     }

@@ -59,18 +59,18 @@ impl VerificationKey {
 
     /// Parses the DER content of a PEM public key. `position` is its 1-based index in the file, for error
     /// messages.
-    pub(super) fn from_spki(der: &[u8], number: usize) -> Result<VerificationKey, KeyError> {
-        let malformed = || KeyError::Malformed(format!("number {number}"));
+    pub(super) fn from_spki(der: &[u8], position: usize) -> Result<VerificationKey, KeyError> {
+        let malformed = || KeyError::Malformed(format!("number {position}"));
         let (algorithm, decoding) = spki::parse(der).ok_or_else(malformed)?;
         VerificationKey { id: None, algorithm, decoding }.validated().ok_or_else(malformed)
     }
 
     /// Parses a key from a JWKS. `position` is its 1-based index in the set, for error messages. Returns
     /// `None` for a key with another use or algorithm, which must be ignored (RFC 7517, section 5).
-    pub(super) fn from_jwk(jwk: &Jwk, number: usize) -> Result<Option<VerificationKey>, KeyError> {
+    pub(super) fn from_jwk(jwk: &Jwk, position: usize) -> Result<Option<VerificationKey>, KeyError> {
         let Some(algorithm) = algorithm_of(jwk) else { return Ok(None) };
         let id = jwk.common.key_id.clone();
-        let malformed = || KeyError::Malformed(id.clone().unwrap_or_else(|| format!("number {number}")));
+        let malformed = || KeyError::Malformed(id.clone().unwrap_or_else(|| format!("number {position}")));
         let decoding = DecodingKey::from_jwk(jwk).map_err(|_| malformed())?;
         let key = VerificationKey { id: id.clone(), algorithm, decoding };
         key.validated().map(Some).ok_or_else(malformed)

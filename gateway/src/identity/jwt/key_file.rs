@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::key::KeyError;
 use super::keys::KeySet;
 
-const BYTES_MAX: u64 = 1 << 20;
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// A JWKS or PEM file and a fingerprint of its last content.
 #[derive(Clone, Debug)]
@@ -71,9 +71,9 @@ impl KeyFile {
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
-    std::fs::File::open(path)?.take(BYTES_MAX + 1).read_to_end(&mut text)?;
-    if text.len() as u64 > BYTES_MAX {
-        let message = format!("the file exceeds the limit of {} MiB", BYTES_MAX >> 20);
+    std::fs::File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut text)?;
+    if text.len() as u64 > FILE_BYTES_MAX {
+        let message = format!("the file exceeds the limit of {} MiB", FILE_BYTES_MAX >> 20);
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
     Ok(KeyFile::decode(&text))

@@ -65,7 +65,7 @@ impl KeySet {
         let by_kid = header.kid.as_deref().map(|id| with_id(Some(id))).unwrap_or_default();
         let candidates = if by_kid.is_empty() { with_id(None) } else { by_kid };
         match (same_algorithm.len(), candidates.len()) {
-            (0, _) => Err(JwtError::Algorithm),
+            (0, _) => Err(JwtError::NoKeyForAlgorithm),
             (1, 0) if header.kid.is_none() => Ok(same_algorithm),
             (_, 0) => Err(JwtError::UnknownKey),
             _ => Ok(candidates),
@@ -108,14 +108,14 @@ fn parse_jwks(text: &[u8]) -> Result<Vec<VerificationKey>, KeyError> {
     if probe.keys.iter().any(|key| key.d.is_some()) {
         return Err(KeyError::PrivateKey);
     }
-    let keys = (1..).zip(&set.keys).map(|(number, jwk)| VerificationKey::from_jwk(jwk, number));
+    let keys = (1..).zip(&set.keys).map(|(position, jwk)| VerificationKey::from_jwk(jwk, position));
     keys.filter_map(Result::transpose).collect()
 }
 
 fn parse_pem(text: &[u8]) -> Result<Vec<VerificationKey>, KeyError> {
     let sections = <(SectionKind, Vec<u8>)>::pem_slice_iter(text);
-    let keys = (1..).zip(sections).map(|(number, section)| match section {
-        Ok((SectionKind::PublicKey, der)) => VerificationKey::from_spki(&der, number),
+    let keys = (1..).zip(sections).map(|(position, section)| match section {
+        Ok((SectionKind::PublicKey, der)) => VerificationKey::from_spki(&der, position),
         Ok((SectionKind::PrivateKey | SectionKind::RsaPrivateKey | SectionKind::EcPrivateKey, _)) => {
             Err(KeyError::PrivateKey)
         }

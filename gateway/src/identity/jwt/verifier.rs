@@ -74,7 +74,7 @@ impl KeyState {
                 Ok(token) => return token.claims.parse(),
                 Err(error) => last_error = error.into(),
             }
-            if last_error != JwtError::Signature {
+            if last_error != JwtError::InvalidSignature {
                 break;
             }
         }

@@ -1,15 +1,16 @@
 //! In-process backend for the gateway: the real engine, with a manual clock and fault injection.
 
+mod cluster_admin;
 mod fault;
+mod inventory;
 mod lists;
-mod operations;
 mod payments;
-mod sale;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+pub(crate) use cluster_admin::LARGE_SNAPSHOT;
 use engine::command::{ActivateRules, InitShard};
 use engine::view::{OrderView, ReservationView};
 use engine::{
@@ -18,7 +19,6 @@ use engine::{
 };
 pub(crate) use fault::{Fault, Gate};
 use gateway::{Backend, Config, Gateway};
-pub(crate) use operations::LARGE_SNAPSHOT;
 pub(crate) use payments::FakeProvider;
 use tokio::sync::Notify;
 
@@ -77,8 +77,12 @@ impl FakeBackend {
 
     /// Returns a gateway in front of this backend.
     pub(crate) fn gateway(self: Arc<Self>, config: Config) -> FakeGateway {
-        let backend =
-            Backend { sale: self.clone(), lists: self.clone(), operations: self.clone(), payments: self };
+        let backend = Backend {
+            inventory: self.clone(),
+            lists: self.clone(),
+            cluster_admin: self.clone(),
+            payments: self,
+        };
         Gateway::new(config, backend, Arc::default())
     }
 
@@ -126,7 +130,7 @@ impl FakeBackend {
         let mut state = self.state();
         let now = LogTime(state.now_ms);
         let shard = &mut state.shards[usize::from(shard.0)];
-        shard.apply(&Batch { now, rules: shard.active_rules(), proposals }, &mut outcomes, &mut events);
+        shard.apply(&Batch { now, rules: shard.rules_version(), proposals }, &mut outcomes, &mut events);
         for event in events {
             match event.payload {
                 EventPayload::Reservation(view) => {

@@ -32,7 +32,7 @@ pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiErro
         }
         let (id, serial) = txn.next_id("pm");
         let (created, card) = (txn.now_secs(), test_card.name.to_owned());
-        txn.put_method(PaymentMethod { id: id.clone(), serial, created, card, exp_month, exp_year });
+        txn.put_payment_method(PaymentMethod { id: id.clone(), serial, created, card, exp_month, exp_year });
         Ok(txn.renderer().method(&id))
     }))
 }

@@ -11,7 +11,7 @@ use crate::object::{ApiError, Charge, EventObject, Metadata, Refund, RefundStatu
 use crate::store::Transaction;
 
 /// Delay before a refund changes status on the test cards for pending and failing refunds.
-const SETTLES_AFTER_MS: i64 = 5_000;
+const TRANSITION_DELAY_MS: i64 = 5_000;
 
 pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
     let intent = fields.text("payment_intent")?;
@@ -115,10 +115,10 @@ fn refund_outcome(txn: &Transaction<'_>, charge: &Charge) -> (RefundStatus, Opti
     }
     match txn.store.card(&charge.payment_method).map(|card| card.behavior) {
         Some(CardBehavior::RefundsFail) => {
-            (RefundStatus::Succeeded, transition_after(SETTLES_AFTER_MS, RefundStatus::Failed))
+            (RefundStatus::Succeeded, transition_after(TRANSITION_DELAY_MS, RefundStatus::Failed))
         }
         Some(CardBehavior::RefundsPending) => {
-            (RefundStatus::Pending, transition_after(SETTLES_AFTER_MS, RefundStatus::Succeeded))
+            (RefundStatus::Pending, transition_after(TRANSITION_DELAY_MS, RefundStatus::Succeeded))
         }
         _ => (RefundStatus::Succeeded, None),
     }

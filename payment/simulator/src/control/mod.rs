@@ -3,7 +3,7 @@
 
 mod admin;
 mod audit;
-mod authentication;
+mod three_d_secure;
 
 use http::Method;
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ use crate::provider::Provider;
 /// Handles a control request. Returns `None` if the path is not a control route.
 pub(crate) async fn handle(provider: &Provider, request: &IncomingRequest) -> Option<Reply> {
     if let Some(subpath) = request.path.strip_prefix("/redirect/authenticate/") {
-        return Some(authentication::handle(provider, request, subpath).await);
+        return Some(three_d_secure::handle(provider, request, subpath).await);
     }
     let subpath = request.path.strip_prefix("/_simulator/")?;
     if subpath == "health" && request.method == Method::GET {

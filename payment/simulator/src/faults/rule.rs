@@ -79,26 +79,26 @@ pub(super) struct Conditions {
 pub(super) struct FaultRule {
     pub(super) conditions: Conditions,
     pub(super) effect: Effect,
-    matched: u64,
-    fired: u64,
+    match_count: u64,
+    fire_count: u64,
     fired_by_order: HashMap<u64, u64>,
 }
 
 impl FaultRule {
     pub(super) fn new(conditions: Conditions, effect: Effect) -> FaultRule {
-        FaultRule { conditions, effect, matched: 0, fired: 0, fired_by_order: HashMap::new() }
+        FaultRule { conditions, effect, match_count: 0, fire_count: 0, fired_by_order: HashMap::new() }
     }
 
     /// Counts a match and returns whether the rule fires for it.
     fn try_fire(&mut self, seed: u64, rule_number: u64, order: Option<u64>) -> bool {
-        self.matched += 1;
+        self.match_count += 1;
         let conditions = &self.conditions;
-        let should_skip = conditions.nth.is_some_and(|nth| nth != self.matched)
-            || conditions.every.is_some_and(|every| !self.matched.is_multiple_of(every))
-            || conditions.times.is_some_and(|times| self.fired >= times)
+        let should_skip = conditions.nth.is_some_and(|nth| nth != self.match_count)
+            || conditions.every.is_some_and(|every| !self.match_count.is_multiple_of(every))
+            || conditions.times.is_some_and(|times| self.fire_count >= times)
             || conditions
                 .probability
-                .is_some_and(|probability| sample(seed, rule_number, self.matched) >= probability);
+                .is_some_and(|probability| sample(seed, rule_number, self.match_count) >= probability);
         if should_skip {
             return false;
         }
@@ -109,11 +109,11 @@ impl FaultRule {
             }
             *fired += 1;
         }
-        self.fired += 1;
+        self.fire_count += 1;
         true
     }
 
-    fn matches(&self, account: &str, order: Option<u64>) -> bool {
+    fn matches_account_and_order(&self, account: &str, order: Option<u64>) -> bool {
         let conditions = &self.conditions;
         conditions.account.as_deref().is_none_or(|expected| expected == account)
             && conditions.order.is_none_or(|expected| order == Some(expected))
@@ -123,7 +123,7 @@ impl FaultRule {
     }
 
     fn matches_request(&self, request: &RequestInfo, fault: &RequestFault) -> bool {
-        self.matches(&request.account, request.order)
+        self.matches_account_and_order(&request.account, request.order)
             && (!request.is_replay || fault.is_transport())
             && self
                 .conditions
@@ -133,7 +133,7 @@ impl FaultRule {
 
     fn matches_event(&self, account: &str, kind: &str, order: u64) -> bool {
         self.conditions.event.as_deref().is_none_or(|pattern| matches_event_type(pattern, kind))
-            && self.matches(account, Some(order))
+            && self.matches_account_and_order(account, Some(order))
     }
 }
 
@@ -168,7 +168,7 @@ impl FaultInjector {
 
     /// Returns how often each rule has fired, in script order.
     pub(crate) fn fire_counts(&self) -> Vec<u64> {
-        self.rules.iter().map(|rule| rule.fired).collect()
+        self.rules.iter().map(|rule| rule.fire_count).collect()
     }
 }
 

@@ -273,8 +273,8 @@ fn step_for(outcome: &OutcomeOverride) -> ApiStep {
 }
 
 fn parse_step(step_name: &str, fault: &RequestFault) -> Result<ApiStep, String> {
-    let found = ApiStep::ALL.iter().find(|(name, _)| *name == step_name).map(|(_, step)| *step);
-    let Some(step) = found else {
+    let known_step = ApiStep::ALL.iter().find(|(name, _)| *name == step_name).map(|(_, step)| *step);
+    let Some(step) = known_step else {
         let names: Vec<&str> = ApiStep::ALL.iter().map(|(name, _)| *name).collect();
         return Err(format!("`step` must be one of {}", names.join(", ")));
     };

@@ -52,7 +52,7 @@ impl Form {
 fn split_name(name: &str) -> Result<Vec<&str>, ApiError> {
     let malformed = || ApiError::invalid(format!("Invalid parameter name: {name}")).param(name);
     let (head, mut rest) = match name.find('[') {
-        Some(at) => name.split_at(at),
+        Some(bracket_index) => name.split_at(bracket_index),
         None => (name, ""),
     };
     if head.is_empty() {

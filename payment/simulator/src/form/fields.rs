@@ -9,7 +9,7 @@ use crate::version::ApiVersion;
 
 /// Default maximum length of a string, in bytes.
 const TEXT_MAX: usize = 5_000;
-const METADATA_KEYS_MAX: usize = 50;
+const METADATA_ENTRIES_MAX: usize = 50;
 const METADATA_KEY_MAX: usize = 40;
 const METADATA_VALUE_MAX: usize = 500;
 
@@ -253,8 +253,8 @@ impl MetadataUpdate {
 }
 
 fn check_key_count(metadata: &Metadata) -> Result<(), ApiError> {
-    if metadata.len() > METADATA_KEYS_MAX {
-        return Err(ApiError::invalid(format!("You can have up to {METADATA_KEYS_MAX} metadata keys."))
+    if metadata.len() > METADATA_ENTRIES_MAX {
+        return Err(ApiError::invalid(format!("You can have up to {METADATA_ENTRIES_MAX} metadata keys."))
             .param("metadata"));
     }
     Ok(())

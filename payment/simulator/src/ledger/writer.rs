@@ -25,7 +25,7 @@ struct PendingEntries {
     lines: Vec<u8>,
     /// Number of entries appended since the ledger was opened.
     appended: u64,
-    closed: bool,
+    is_closed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -93,7 +93,7 @@ impl Ledger {
     /// Flushes the queued entries and stops the writer, blocking until it exits.
     pub(crate) fn close(&self) {
         let Some(queue) = &self.queue else { return };
-        queue.lock().closed = true;
+        queue.lock().is_closed = true;
         queue.ready.notify_one();
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if thread.is_some_and(|thread| thread.join().is_err()) {
@@ -142,7 +142,7 @@ impl Writer {
     fn next_batch(&self) -> Option<(Vec<u8>, u64)> {
         let pending = self.queue.lock();
         let wait_result =
-            self.queue.ready.wait_while(pending, |pending| pending.lines.is_empty() && !pending.closed);
+            self.queue.ready.wait_while(pending, |pending| pending.lines.is_empty() && !pending.is_closed);
         let mut pending = wait_result.unwrap_or_else(PoisonError::into_inner);
         let lines = std::mem::take(&mut pending.lines);
         (!lines.is_empty()).then_some((lines, pending.appended))

@@ -37,9 +37,9 @@ struct InFlightGuard {
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
         let mut state = self.provider.lock();
-        self.order.iter().for_each(|&order| state.counters.orders.release(order));
+        self.order.iter().for_each(|&order| state.counters.order_numbers.release(order));
         if let (Some(key), Some(store)) = (&self.key, state.stores.get_mut(self.account)) {
-            store.keys.release(key);
+            store.idempotency_keys.release(key);
         }
     }
 }
@@ -57,10 +57,10 @@ pub(super) fn admit(
     provider.fire_due_timers(&mut state, now);
     let mut replay = None;
     if let (Some(key), Some(store)) = (&parsed.idempotency_key, state.stores.get_mut(account)) {
-        replay = store.keys.acquire(key, path, &parsed.digest, now)?;
+        replay = store.idempotency_keys.acquire(key, path, &parsed.digest, now)?;
     }
     let creates_intent = replay.is_none() && matches!(parsed.operation.target, TargetIntent::New { .. });
-    let reserved_order = creates_intent.then(|| state.counters.orders.reserve());
+    let reserved_order = creates_intent.then(|| state.counters.order_numbers.reserve());
     let fault = select_fault(&mut state, account, &parsed, reserved_order, replay.as_ref());
     drop(state);
     if let Some(fault) = &fault {
@@ -87,7 +87,7 @@ fn select_fault(
 ) -> Option<RequestFault> {
     let store = state.stores.get(account)?;
     let target = &parsed.operation.target;
-    let order = reserved_order.or_else(|| order_of(store, target, replay));
+    let order = reserved_order.or_else(|| order_number_of(store, target, replay));
     let confirms = *target == TargetIntent::New { confirms: true };
     let request_info = RequestInfo {
         account: store.id.clone(),
@@ -99,7 +99,11 @@ fn select_fault(
     state.faults.request_fault(&request_info)
 }
 
-fn order_of(store: &AccountStore, target: &TargetIntent, replay: Option<&StoredResponse>) -> Option<u64> {
+fn order_number_of(
+    store: &AccountStore,
+    target: &TargetIntent,
+    replay: Option<&StoredResponse>,
+) -> Option<u64> {
     let intent = match target {
         TargetIntent::New { .. } => &created_intent_id(replay?)?,
         TargetIntent::None => return None,

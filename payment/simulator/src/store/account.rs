@@ -26,8 +26,8 @@ pub(crate) struct AccountStore {
     pub(crate) refunds: ObjectTable<Refund>,
     pub(crate) events: ObjectTable<Event>,
     pub(crate) endpoints: ObjectTable<WebhookEndpoint>,
-    pub(crate) methods: ObjectTable<PaymentMethod>,
-    pub(crate) keys: IdempotencyKeys,
+    pub(crate) payment_methods: ObjectTable<PaymentMethod>,
+    pub(crate) idempotency_keys: IdempotencyKeys,
     pub(crate) deliveries: HashMap<u64, PendingDelivery>,
     /// Number of pending deliveries per event id.
     pending_by_event: HashMap<String, u64>,
@@ -67,8 +67,8 @@ impl AccountStore {
             }
             Change::Event(event) => self.events.put(*event),
             Change::Endpoint(endpoint) => self.endpoints.put(*endpoint),
-            Change::Method(method) => self.methods.put(*method),
-            Change::Key(record) => self.keys.insert(*record),
+            Change::Method(method) => self.payment_methods.put(*method),
+            Change::Key(record) => self.idempotency_keys.insert(*record),
             Change::Delivery(delivery) => self.schedule_delivery(delivery),
             Change::Delivered(serial) => self.remove_delivery(serial),
         }
@@ -76,7 +76,7 @@ impl AccountStore {
 
     /// Returns the test card behind a payment method id: a tokenized card of this account, or a built-in one.
     pub(crate) fn card(&self, method: &str) -> Option<&'static TestCard> {
-        TestCard::by_name(self.methods.get(method).map_or(method, |stored| &stored.card))
+        TestCard::by_name(self.payment_methods.get(method).map_or(method, |stored| &stored.card))
     }
 
     pub(crate) fn latest_charge(&self, intent: &Intent) -> Option<&Charge> {

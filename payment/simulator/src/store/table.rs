@@ -12,7 +12,7 @@ pub(crate) trait StoredObject {
     fn created(&self) -> i64;
 }
 
-macro_rules! objects {
+macro_rules! impl_stored_object {
     ($($object:ty),*) => {$(
         impl StoredObject for $object {
             fn id(&self) -> &str {
@@ -26,7 +26,7 @@ macro_rules! objects {
     )*};
 }
 
-objects!(Intent, Charge, Refund, Event, WebhookEndpoint, PaymentMethod);
+impl_stored_object!(Intent, Charge, Refund, Event, WebhookEndpoint, PaymentMethod);
 
 /// Objects in creation order, indexed by id. Objects are never removed.
 #[derive(Debug)]

@@ -20,7 +20,7 @@ const SERIAL_MAX: u64 = 20_000_000;
 pub(crate) struct Counters {
     /// Last serial number issued.
     pub(crate) serial: u64,
-    pub(crate) orders: OrderNumbers,
+    pub(crate) order_numbers: OrderNumbers,
 }
 
 /// The inputs of a transaction: its time, originating request and injected fault.
@@ -76,9 +76,9 @@ impl<'a> Transaction<'a> {
     }
 
     /// Assigns and returns the order number reserved for the new intent.
-    pub(crate) fn assign_order(&mut self) -> u64 {
+    pub(crate) fn assign_order_number(&mut self) -> u64 {
         let number = self.context.order.expect("create request has a reserved order number");
-        self.counters.orders.assign(number);
+        self.counters.order_numbers.assign(number);
         number
     }
 
@@ -98,7 +98,7 @@ impl<'a> Transaction<'a> {
         self.put(Change::Endpoint(Box::new(endpoint)));
     }
 
-    pub(crate) fn put_method(&mut self, method: PaymentMethod) {
+    pub(crate) fn put_payment_method(&mut self, method: PaymentMethod) {
         self.put(Change::Method(Box::new(method)));
     }
 
@@ -109,7 +109,7 @@ impl<'a> Transaction<'a> {
 
     /// Creates an event and schedules its delivery to every subscribed endpoint.
     pub(crate) fn emit(&mut self, kind: &str, object: EventObject) {
-        let order = self.order_of(&object);
+        let order = self.order_number_of(&object);
         let (id, serial) = self.next_id("evt");
         let event = Event {
             id: id.clone(),
@@ -154,7 +154,7 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    fn order_of(&self, object: &EventObject) -> u64 {
+    fn order_number_of(&self, object: &EventObject) -> u64 {
         let intent = match object {
             EventObject::Intent(intent) => return intent.order,
             EventObject::Charge(charge) => &charge.intent,
@@ -169,7 +169,7 @@ impl<'a> Transaction<'a> {
             account: self.store.id.clone(),
             at: self.context.now,
             serial: self.counters.serial,
-            orders: self.counters.orders.last(),
+            orders: self.counters.order_numbers.last(),
             changes: self.changes,
         })
     }

@@ -86,8 +86,9 @@ fn record_attempt(provider: &Provider, request: WebhookRequest, acknowledged: bo
     let now = provider.clock.now_ms();
     let mut state = provider.lock();
     delivery.failures += 1;
-    let retry_at = next_attempt_at(&provider.webhooks, delivery.first_attempt_at, delivery.failures, now)
-        .filter(|_| !acknowledged);
+    let retry_at =
+        next_attempt_at(&provider.webhook_options, delivery.first_attempt_at, delivery.failures, now)
+            .filter(|_| !acknowledged);
     match retry_at {
         Some(retry_at) => {
             delivery.due = retry_at;

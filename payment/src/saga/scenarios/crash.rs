@@ -54,7 +54,7 @@ impl Scenario {
 
     /// Runs one action of the leader at index `leader`, or advances time if it has none. Unless
     /// `delivers_result` is set, the leader never learns the result of a call or report.
-    fn step(&mut self, leader: usize, fault: Fault, deliver_result: bool) {
+    fn step(&mut self, leader: usize, fault: Fault, delivers_result: bool) {
         let (core, actions) = &mut self.leaders[leader];
         actions.extend(core.take_actions());
         if actions.is_empty() {
@@ -73,7 +73,7 @@ impl Scenario {
                     call.endpoint,
                     call.key()
                 ));
-                if deliver_result {
+                if delivers_result {
                     core.on_call_outcome(self.now, op_id, outcome);
                 }
             }
@@ -82,7 +82,7 @@ impl Scenario {
                 let status = if is_lost { ReportStatus::Stale } else { self.model.apply(&report) };
                 self.trace.push(format!("{leader}: {:?}: {fault:?}, {status:?}", report.result));
                 let result = if fault == Fault::None { Ok(status) } else { Err(ReportError::Unknown) };
-                if deliver_result {
+                if delivers_result {
                     core.on_report_result(self.now, op_id, result);
                 }
                 self.sync_tasks();
@@ -130,19 +130,19 @@ impl Scenario {
 
 #[test]
 fn next_leader_recovers_from_crash_at_any_step() {
-    for crash_at in 0..12 {
-        for deliver_result in [false, true] {
+    for crash_step in 0..12 {
+        for delivers_result in [false, true] {
             for deposed_survives in [false, true] {
                 let mut scenario = Scenario::new(ReservationModel::new());
-                for _ in 0..crash_at {
+                for _ in 0..crash_step {
                     scenario.step(0, Fault::None, true);
                 }
-                scenario.step(0, Fault::None, deliver_result);
+                scenario.step(0, Fault::None, delivers_result);
                 scenario.elect();
                 if !deposed_survives {
                     scenario.crash_deposed_leaders();
                 }
-                scenario.finish_and_verify(crash_at);
+                scenario.finish_and_verify(crash_step);
             }
         }
     }
@@ -151,11 +151,11 @@ fn next_leader_recovers_from_crash_at_any_step() {
 #[test]
 fn recovers_from_fault_at_any_step() {
     for fault in FAULTS {
-        for fault_at in 0..12 {
+        for fault_step in 0..12 {
             let mut scenario = Scenario::new(ReservationModel::new());
-            (0..fault_at).for_each(|_| scenario.step(0, Fault::None, true));
+            (0..fault_step).for_each(|_| scenario.step(0, Fault::None, true));
             scenario.step(0, fault, true);
-            scenario.finish_and_verify(fault_at);
+            scenario.finish_and_verify(fault_step);
         }
     }
 }

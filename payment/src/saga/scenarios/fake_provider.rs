@@ -51,12 +51,12 @@ impl FakeProvider {
             assert_eq!(*first_request, request, "the key {key} was reused with a different body");
             return outcome.clone();
         }
-        let failed = || CallOutcome::KeyExhausted { status: 500 };
+        let stored_failure = || CallOutcome::KeyExhausted { status: 500 };
         let stored = match fault {
-            Fault::FailedBefore => failed(),
+            Fault::FailedBefore => stored_failure(),
             Fault::FailedAfter => {
                 self.execute(call);
-                failed()
+                stored_failure()
             }
             _ => self.execute(call),
         };

@@ -152,8 +152,8 @@ pub(super) fn full_refund(id: &str, status: &str) -> CallOutcome {
     refund_with_amount(id, status, PRICE)
 }
 
-pub(super) fn refund_page(list: &[Value], has_more: bool) -> CallOutcome {
-    let page = json!({"data": list, "has_more": has_more});
+pub(super) fn refund_page(refunds: &[Value], has_more: bool) -> CallOutcome {
+    let page = json!({"data": refunds, "has_more": has_more});
     CallOutcome::Success(Object::Refunds(serde_json::from_value(page).expect("a page")))
 }
 
@@ -165,11 +165,11 @@ pub(super) fn timed_out() -> CallOutcome {
     CallOutcome::retry(RetryReason::TimedOut)
 }
 
-pub(super) fn declined(text: &str) -> CallOutcome {
-    CallOutcome::Declined(Decline { code: text.to_owned(), intent: None })
+pub(super) fn declined(decline_code: &str) -> CallOutcome {
+    CallOutcome::Declined(Decline { code: decline_code.to_owned(), intent: None })
 }
 
-pub(super) fn refused(text: &str) -> CallOutcome {
-    let error = ErrorCode { kind: "invalid_request_error".to_owned(), code: Some(text.to_owned()) };
+pub(super) fn refused(error_code: &str) -> CallOutcome {
+    let error = ErrorCode { kind: "invalid_request_error".to_owned(), code: Some(error_code.to_owned()) };
     CallOutcome::Refused(RefusedRequest { status: 400, error, param: None })
 }

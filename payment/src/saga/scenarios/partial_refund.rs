@@ -14,11 +14,11 @@ const PARTIAL_AMOUNT: u64 = 600;
 
 /// Runs a compensation whose recorded refund succeeded for `PARTIAL_AMOUNT`. `refunds` holds all refunds of
 /// the intent, and `captured` is the captured amount.
-fn after_partial_refund(refunds: &[Value], received: u64) -> CoreHarness {
+fn after_partial_refund(refunds: &[Value], captured: u64) -> CoreHarness {
     let mut harness = CoreHarness::with_step(compensate(Some("re_1")));
     harness.respond(Endpoint::GetRefund, refund_with_amount("re_1", "succeeded", PARTIAL_AMOUNT));
     harness.list_refunds(refunds);
-    harness.respond(Endpoint::GetIntent, captured_intent(received));
+    harness.respond(Endpoint::GetIntent, captured_intent(captured));
     harness
 }
 

@@ -102,7 +102,7 @@ fn event_during_fetch_triggers_another_fetch() {
 }
 
 #[test]
-fn retried_report_does_not_settle_later_event() {
+fn retried_report_leaves_later_event_unhandled() {
     let mut harness = CoreHarness::with_step(poll());
     harness.respond(Endpoint::GetIntent, intent("processing"));
     assert_eq!(harness.fail_report(), ProviderResult::Processing);
@@ -130,7 +130,7 @@ fn event_between_pages_restarts_listing() {
 }
 
 #[test]
-fn stale_report_settles_no_event() {
+fn stale_report_leaves_event_unhandled() {
     let mut harness = CoreHarness::with_step(poll());
     harness.respond(Endpoint::GetIntent, intent("processing"));
     assert_eq!(harness.reports().len(), 1);
@@ -144,7 +144,7 @@ fn stale_report_settles_no_event() {
 }
 
 #[test]
-fn refund_event_is_settled_by_refund_report() {
+fn refund_event_is_handled_by_refund_report() {
     let pending = || full_refund("re_1", "pending");
     let mut harness = CoreHarness::with_step(refund(Some("re_1")));
     harness.respond(Endpoint::GetRefund, pending());

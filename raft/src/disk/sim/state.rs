@@ -16,7 +16,7 @@ pub(super) struct State {
     /// Directory entries on the device.
     pub(super) durable_names: BTreeMap<PathBuf, InodeId>,
     /// Directory changes since the last sync of their directory, oldest first.
-    pub(super) unsynced_changes: Vec<NameChange>,
+    pub(super) unsynced_changes: Vec<DirChange>,
     pub(super) inodes: BTreeMap<InodeId, Inode>,
     pub(super) handle_counts: BTreeMap<InodeId, u32>,
     next_inode: InodeId,
@@ -25,7 +25,7 @@ pub(super) struct State {
 }
 
 /// An atomic directory change. A rename removes one entry and adds another.
-pub(super) struct NameChange {
+pub(super) struct DirChange {
     dir: PathBuf,
     pub(super) removed: Option<PathBuf>,
     pub(super) added: Option<(PathBuf, InodeId)>,
@@ -65,7 +65,7 @@ impl State {
         self.inodes.insert(id, Inode::default());
         self.add_handle(id);
         self.names.insert(path.to_owned(), id);
-        self.unsynced_changes.push(NameChange { dir, removed: None, added: Some((path.to_owned(), id)) });
+        self.unsynced_changes.push(DirChange { dir, removed: None, added: Some((path.to_owned(), id)) });
         self.drop_orphans();
         Ok(id)
     }
@@ -95,14 +95,14 @@ impl State {
         let id = self.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
         self.names.insert(to.to_owned(), id);
         let (removed, added) = (Some(from.to_owned()), Some((to.to_owned(), id)));
-        self.unsynced_changes.push(NameChange { dir: dir_of(to), removed, added });
+        self.unsynced_changes.push(DirChange { dir: dir_of(to), removed, added });
         Ok(())
     }
 
     pub(super) fn remove(&mut self, path: &Path) -> io::Result<()> {
         self.faults.count_operation()?;
         self.names.remove(path).ok_or(io::ErrorKind::NotFound)?;
-        self.unsynced_changes.push(NameChange {
+        self.unsynced_changes.push(DirChange {
             dir: dir_of(path),
             removed: Some(path.to_owned()),
             added: None,
@@ -184,7 +184,7 @@ impl State {
     }
 }
 
-impl NameChange {
+impl DirChange {
     pub(super) fn apply(self, names: &mut BTreeMap<PathBuf, InodeId>) {
         if let Some(removed) = self.removed {
             names.remove(&removed);

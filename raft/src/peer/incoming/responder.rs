@@ -48,7 +48,7 @@ impl Responder {
     }
 
     pub(super) async fn refuse(self, refusal: &Refusal) {
-        increment(&self.sink.counters.refused);
+        increment(&self.sink.counters.refusals);
         self.send(FrameKind::Refusal, wire::encode(refusal)).await;
     }
 
@@ -67,7 +67,7 @@ impl Responder {
 
     /// Refuses without waiting. If the send queue is full, the refusal is dropped and the caller times out.
     pub(super) fn refuse_now(mut self, refusal: &Refusal) {
-        self.offer_refusal(refusal);
+        self.try_send_refusal(refusal);
     }
 
     async fn send(mut self, kind: FrameKind, body: Body) {
@@ -77,9 +77,9 @@ impl Responder {
         }
     }
 
-    fn offer_refusal(&mut self, refusal: &Refusal) {
+    fn try_send_refusal(&mut self, refusal: &Refusal) {
         let frame = self.finish(FrameKind::Refusal, wire::encode(refusal));
-        increment(&self.sink.counters.refused);
+        increment(&self.sink.counters.refusals);
         self.sink.send_queue.send_or_drop(Priority::Urgent, frame);
     }
 
@@ -94,7 +94,7 @@ impl Responder {
 impl Drop for Responder {
     fn drop(&mut self) {
         if !self.has_responded {
-            self.offer_refusal(&Refusal::Abandoned);
+            self.try_send_refusal(&Refusal::Abandoned);
         }
     }
 }

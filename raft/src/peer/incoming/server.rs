@@ -165,7 +165,7 @@ impl<H: Handler> Acceptor<H> {
         let (handler, options) = (self.handler.clone(), self.options.clone());
         let reason = serve(handler, established, options, self.counters.clone(), &self.stop).await;
         increment(&self.counters.disconnected);
-        if reason.is_malformed() {
+        if reason.is_protocol_violation() {
             increment(&self.counters.malformed);
         }
         self.warn_limited(&format!("the connection from node {node} at {address} closed: {reason}"));

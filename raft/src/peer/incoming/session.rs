@@ -46,9 +46,9 @@ pub(super) enum CloseReason {
 }
 
 impl CloseReason {
-    pub(super) fn is_malformed(&self) -> bool {
+    pub(super) fn is_protocol_violation(&self) -> bool {
         match self {
-            Self::Read(error) => error.is_malformed(),
+            Self::Read(error) => error.is_protocol_violation(),
             Self::Malformed { .. } | Self::NotARequest(_) => true,
             Self::Closed | Self::Write(_) | Self::IdleTimeout | Self::Stopping | Self::Retired => false,
         }
@@ -257,7 +257,7 @@ impl<H: Handler> Session<H> {
             }
             FrameKind::TransferLeader => {
                 let request: wire::TransferLeader = wire::decode(&body)?;
-                check_sender(&request.from, self.from)?;
+                check_sender(&request.leader_vote, self.from)?;
                 RaftRequest::TransferLeader(request)
             }
             kind => {

@@ -52,7 +52,7 @@ impl Follower {
     fn is_outside_quorum(&self, leader: NodeId) -> bool {
         let candidates = self.membership.failover_order(leader, self.shard);
         let rank = candidates.iter().position(|&candidate| candidate == self.node);
-        rank.is_some_and(|ahead| (ahead + 1) * 2 > candidates.len() + 1)
+        rank.is_some_and(|ahead_count| (ahead_count + 1) * 2 > candidates.len() + 1)
     }
 }
 

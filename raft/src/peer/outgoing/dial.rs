@@ -40,7 +40,7 @@ pub(super) async fn dial(
     address: &Arc<str>,
     counters: Arc<Counters>,
 ) -> Result<Dialled, DialError> {
-    let after = options.connect_timeout;
+    let connect_timeout = options.connect_timeout;
     let dialling = async {
         let connect_error = |error| DialError::Connect { address: address.clone(), error };
         let tls_error = |error| DialError::Tls { address: address.clone(), error };
@@ -53,14 +53,14 @@ pub(super) async fn dial(
         let established = send_hello(reader, writer, options, node).await;
         established.map_err(|error| match &error {
             HelloError::Read(ReadError::Io(io_error))
-                if let Some(rejected) = HandshakeError::from_alert(io_error) =>
+                if let Some(rejection) = HandshakeError::from_alert(io_error) =>
             {
-                tls_error(rejected)
+                tls_error(rejection)
             }
             _ => DialError::Hello { address: address.clone(), error },
         })
     };
-    timeout(after, dialling)
+    timeout(connect_timeout, dialling)
         .await
-        .unwrap_or_else(|_| Err(DialError::Timeout { address: address.clone(), after }))
+        .unwrap_or_else(|_| Err(DialError::Timeout { address: address.clone(), after: connect_timeout }))
 }

@@ -112,7 +112,7 @@ impl Link {
                 }
                 Ok(None) => return "the peer closed the connection".into(),
                 Err(error) => {
-                    if error.is_malformed() {
+                    if error.is_protocol_violation() {
                         increment(&self.counters.malformed);
                     }
                     return error.to_string().into();
@@ -126,7 +126,7 @@ impl Link {
             FrameKind::Pong => return Ok(()),
             FrameKind::Response => Ok(frame.body),
             FrameKind::Refusal => {
-                increment(&self.counters.refused);
+                increment(&self.counters.refusals);
                 Err(codec::decode::<Refusal>(&frame.body).map_err(|error| error.to_string())?)
             }
             kind => return Err(format!("expected a response, got a {kind:?} frame").into()),
@@ -256,6 +256,6 @@ pub(super) fn call_body(kind: CallKind, body: Bytes) -> Body {
 }
 
 /// Decodes the body of a response from `node`.
-pub(super) fn decode_response<A: Decode<()>>(node: NodeId, body: &[u8]) -> Result<A, Error> {
+pub(super) fn decode_response<T: Decode<()>>(node: NodeId, body: &[u8]) -> Result<T, Error> {
     wire::decode(body).map_err(|error| Error::InvalidResponse { node, reason: error.to_string().into() })
 }

@@ -97,13 +97,13 @@ impl<S: SnapshotSource> Network<S> {
     }
 
     /// Sends an encoded request and decodes its response.
-    async fn rpc<M: Encode, A: Decode<()>>(
+    async fn rpc<M: Encode, R: Decode<()>>(
         &self,
         kind: FrameKind,
         action: RPCTypes,
         message: M,
         option: &RPCOption,
-    ) -> RpcResult<A> {
+    ) -> RpcResult<R> {
         let result = self.request(kind, wire::encode(&message), option.soft_ttl()).await;
         let response = result.and_then(|body| decode_response(self.target, &body));
         response.map_err(|error| self.rpc_error(action, &error))
@@ -212,8 +212,8 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
     fn backoff(&self) -> Option<Backoff> {
         let delay_max = self.peers.options().backoff_max;
         let delay_min = Duration::from_millis(10).min(delay_max);
-        Some(Backoff::new(std::iter::successors(Some(delay_min), move |wait| {
-            Some((*wait * 2).min(delay_max))
+        Some(Backoff::new(std::iter::successors(Some(delay_min), move |delay| {
+            Some((*delay * 2).min(delay_max))
         })))
     }
 }

@@ -31,7 +31,7 @@ pub(crate) enum ReadError {
 
 impl ReadError {
     /// Returns `false` if the connection merely broke.
-    pub(crate) fn is_malformed(&self) -> bool {
+    pub(crate) fn is_protocol_violation(&self) -> bool {
         !matches!(self, Self::Io(_) | Self::Truncated)
     }
 }

@@ -18,9 +18,9 @@ use crate::wire_types::{LogId, Membership, Vote};
 /// Maximum header size in bytes. Bounds how much a peer can make the decoder allocate.
 const HEADER_BYTES_MAX: usize = 128 << 10;
 /// Maximum encoded size of one entry's header in bytes, excluding a membership.
-const ENTRY_HEADER_BYTES: usize = 33;
+const ENTRY_HEADER_BYTES_MAX: usize = 33;
 /// Maximum encoded size of the header without its entries, in bytes.
-const FIXED_HEADER_BYTES: usize = 128;
+const FIXED_HEADER_BYTES_MAX: usize = 128;
 /// Received payloads smaller than this are copied. A slice would keep the whole read buffer, 64 KiB or more,
 /// alive for as long as the log caches the entry.
 const COPY_BELOW_BYTES: usize = 1 << 10;
@@ -63,10 +63,10 @@ pub(crate) enum AppendResponse {
 
 /// Returns how many leading `entries` fit in a body of `bytes_max` bytes. The result may be zero.
 pub(crate) fn entries_that_fit(entries: &[types::Entry], bytes_max: usize) -> usize {
-    let mut header_bytes = FIXED_HEADER_BYTES;
+    let mut header_bytes = FIXED_HEADER_BYTES_MAX;
     let mut payload_bytes = 0;
     let fits = |entry: &types::Entry| {
-        header_bytes += ENTRY_HEADER_BYTES;
+        header_bytes += ENTRY_HEADER_BYTES_MAX;
         match &entry.payload {
             EntryPayload::Blank => {}
             EntryPayload::Normal(payload) => payload_bytes += payload.bytes.len(),
@@ -133,7 +133,7 @@ pub(crate) fn decode_append(
         entries.push(types::Entry { log_id: entry.id.into(), payload });
     }
     if !body.is_empty() {
-        return Err(DecodeError::Trailing { left: body.len() });
+        return Err(DecodeError::Trailing { bytes: body.len() });
     }
     let append = AppendEntriesRequest {
         vote: header.vote.into(),
@@ -169,7 +169,7 @@ fn decode_payload(
 /// Checks the invariants that openraft assumes.
 fn validate(header: &AppendHeader, from: types::NodeId) -> Result<(), DecodeError> {
     check_sender(&header.vote, from)?;
-    if !header.vote.committed {
+    if !header.vote.is_committed {
         return Err(DecodeError::UncommittedVote);
     }
     let mut next_index = header.prev.map_or(Some(0), |prev| prev.index.checked_add(1));

@@ -11,7 +11,7 @@ use crate::wire_types::{LogId, Vote};
 pub(crate) struct VoteRequest {
     pub(crate) vote: Vote,
     last_log_id: Option<LogId>,
-    leadership_transfer: bool,
+    is_leadership_transfer: bool,
 }
 
 impl From<openraft::raft::VoteRequest<Types>> for VoteRequest {
@@ -19,7 +19,7 @@ impl From<openraft::raft::VoteRequest<Types>> for VoteRequest {
         Self {
             vote: request.vote.into(),
             last_log_id: request.last_log_id.map(Into::into),
-            leadership_transfer: request.leadership_transfer,
+            is_leadership_transfer: request.leadership_transfer,
         }
     }
 }
@@ -29,7 +29,7 @@ impl From<VoteRequest> for openraft::raft::VoteRequest<Types> {
         Self {
             vote: request.vote.into(),
             last_log_id: request.last_log_id.map(Into::into),
-            leadership_transfer: request.leadership_transfer,
+            leadership_transfer: request.is_leadership_transfer,
         }
     }
 }
@@ -42,7 +42,7 @@ pub(crate) struct CurrentVote(pub(crate) Option<Vote>);
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct VoteResponse {
     vote: Vote,
-    granted: bool,
+    is_granted: bool,
     last_log_id: Option<LogId>,
 }
 
@@ -50,7 +50,7 @@ impl From<openraft::raft::VoteResponse<Types>> for VoteResponse {
     fn from(response: openraft::raft::VoteResponse<Types>) -> Self {
         Self {
             vote: response.vote.into(),
-            granted: response.vote_granted,
+            is_granted: response.vote_granted,
             last_log_id: response.last_log_id.map(Into::into),
         }
     }
@@ -60,7 +60,7 @@ impl From<VoteResponse> for openraft::raft::VoteResponse<Types> {
     fn from(response: VoteResponse) -> Self {
         Self {
             vote: response.vote.into(),
-            vote_granted: response.granted,
+            vote_granted: response.is_granted,
             last_log_id: response.last_log_id.map(Into::into),
         }
     }
@@ -69,7 +69,7 @@ impl From<VoteResponse> for openraft::raft::VoteResponse<Types> {
 /// Announces a leadership transfer to node `to`, which must have the log up to `last_log_id`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct TransferLeader {
-    pub(crate) from: Vote,
+    pub(crate) leader_vote: Vote,
     to: NodeId,
     last_log_id: Option<LogId>,
 }
@@ -77,7 +77,7 @@ pub(crate) struct TransferLeader {
 impl From<TransferLeaderRequest<Types>> for TransferLeader {
     fn from(request: TransferLeaderRequest<Types>) -> Self {
         Self {
-            from: (*request.from_leader()).into(),
+            leader_vote: (*request.from_leader()).into(),
             to: *request.to_node_id(),
             last_log_id: request.last_log_id().map(|&id| id.into()),
         }
@@ -86,7 +86,7 @@ impl From<TransferLeaderRequest<Types>> for TransferLeader {
 
 impl From<TransferLeader> for TransferLeaderRequest<Types> {
     fn from(request: TransferLeader) -> Self {
-        Self::new(request.from.into(), request.to, request.last_log_id.map(Into::into))
+        Self::new(request.leader_vote.into(), request.to, request.last_log_id.map(Into::into))
     }
 }
 

@@ -30,8 +30,8 @@ pub(crate) enum DecodeError {
     Codec(#[from] codec::Error),
     #[error("a body of {bytes} bytes is shorter than its declared length")]
     Truncated { bytes: usize },
-    #[error("{left} trailing bytes after the message")]
-    Trailing { left: usize },
+    #[error("{bytes} trailing bytes after the message")]
+    Trailing { bytes: usize },
     #[error(transparent)]
     Membership(#[from] InvalidMembership),
     #[error("append entries are not contiguous at index {index}")]

@@ -24,7 +24,7 @@ impl SnapshotBegin {
     /// Validates a message from node `from`, and returns the leader's vote and the snapshot metadata.
     pub(crate) fn validate(self, from: NodeId) -> Result<(crate::types::Vote, SnapshotMeta), DecodeError> {
         check_sender(&self.vote, from)?;
-        if !self.vote.committed {
+        if !self.vote.is_committed {
             return Err(DecodeError::UncommittedVote);
         }
         if self.meta.max_log_id().is_some_and(|id| id.leader() > self.vote.leader()) {

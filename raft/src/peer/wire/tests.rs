@@ -61,8 +61,8 @@ where
 #[test]
 fn appends_round_trip() {
     for append in [append(), AppendEntriesRequest { entries: Vec::new(), prev_log_id: None, ..append() }] {
-        let (stream, decoded) = decode_append(joined(encode_append(77, append.clone())), 1).unwrap();
-        assert_eq!((stream, decoded.vote, decoded.prev_log_id), (77, append.vote, append.prev_log_id));
+        let (stream_id, decoded) = decode_append(joined(encode_append(77, append.clone())), 1).unwrap();
+        assert_eq!((stream_id, decoded.vote, decoded.prev_log_id), (77, append.vote, append.prev_log_id));
         assert_eq!((decoded.entries, decoded.leader_commit), (append.entries, append.leader_commit));
     }
 }
@@ -105,7 +105,7 @@ fn size_estimate_is_upper_bound() {
         .map(|index| Entry { log_id: id(u64::MAX, u64::MAX, index), payload: EntryPayload::Blank })
         .collect();
     let fitting_count = entries_that_fit(&blanks, 8 << 20);
-    let many = AppendEntriesRequest {
+    let many_blanks = AppendEntriesRequest {
         vote: committed_vote(u64::MAX, u64::MAX),
         prev_log_id: None,
         entries: blanks[..fitting_count].to_vec(),
@@ -113,7 +113,7 @@ fn size_estimate_is_upper_bound() {
     };
     assert!(fitting_count > 1_000 && fitting_count < blanks.len());
     assert!(
-        decode_append(joined(encode_append(u64::MAX, many)), u64::MAX).is_ok(),
+        decode_append(joined(encode_append(u64::MAX, many_blanks)), u64::MAX).is_ok(),
         "a header within the limit decodes"
     );
 }

@@ -51,7 +51,7 @@ pub(super) async fn run(api: &Api, steps: &[Step], outcome: &mut Outcome) -> Res
     let mut progress = Progress::new("rows processed", Some(steps.len()));
     let is_stopped = Cell::new(false);
     let mut results = stream::iter(steps.iter().take_while(|_| !is_stopped.get()))
-        .map(|step| async move { (step, apply(api, step).await) })
+        .map(|step| async move { (step, apply_step(api, step).await) })
         .buffer_unordered(CONCURRENCY);
     while let Some((step, result)) = results.next().await {
         progress.advance(1);
@@ -73,18 +73,18 @@ pub(super) async fn run(api: &Api, steps: &[Step], outcome: &mut Outcome) -> Res
     }
 }
 
-async fn apply(api: &Api, step: &Step) -> Result<(), Error> {
+async fn apply_step(api: &Api, step: &Step) -> Result<(), Error> {
     let path = product_path(&step.id, "");
     match &step.action {
         Action::Unchanged => {}
         Action::Create { product } => {
             let call = Call::put(&path, product.clone()).header("If-None-Match", "*");
-            write(api, call, &path, product).await?;
+            write_conditionally(api, call, &path, product).await?;
         }
         Action::Update { revision, patch, adjustment, .. } => {
             if let Some(patch) = patch {
                 let call = Call::patch(&path, patch.clone()).header("If-Match", format!("\"{revision}\""));
-                write(api, call, &path, patch).await?;
+                write_conditionally(api, call, &path, patch).await?;
             }
             if adjustment.is_some() {
                 send(api, Call::post(format!("{path}/stock-adjustments"), adjustment.clone())).await?;
@@ -96,7 +96,7 @@ async fn apply(api: &Api, step: &Step) -> Result<(), Error> {
 
 /// Sends a conditional write. A 412 counts as success if the product already matches `wanted`, because the
 /// retry of a successful write whose response was lost also gets 412.
-async fn write(api: &Api, call: Call, path: &str, wanted: &Value) -> Result<(), Error> {
+async fn write_conditionally(api: &Api, call: Call, path: &str, wanted: &Value) -> Result<(), Error> {
     match send(api, call).await {
         Err(conflict @ Error::Refused { status: 412, .. }) => {
             let current = send(api, Call::get(path)).await?.body;

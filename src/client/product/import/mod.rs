@@ -82,24 +82,28 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         stock: args.stock,
         opens_at: opens_at.map_err(|error| Error::Usage(format!("--opens-at: {error}")))?,
         timezone: args.timezone,
-        stock_is: args.stock_is,
+        stock_meaning: args.stock_is,
         decimal_separator: args.decimal_separator,
         encoding: args.encoding,
         sheet: args.sheet,
     };
     let file = args.file;
-    let rejected =
+    let import_error =
         |reason: &dyn std::fmt::Display| Error::Usage(format!("cannot import {}: {reason}", file.display()));
-    let catalog = Catalog::parse(&read(&file).map_err(|error| rejected(&error))?, options, fields::now())
-        .map_err(|error| rejected(&error))?;
+    let catalog =
+        Catalog::parse(&read_input(&file).map_err(|error| import_error(&error))?, options, fields::now())
+            .map_err(|error| import_error(&error))?;
 
     let api = args.target.api()?;
-    let provider = has_provider(&api).await?.then_some(charge_limits as fn(&str) -> _);
+    let provider_limits = has_provider(&api).await?.then_some(charge_limits as fn(&str) -> _);
     let status: ClusterStatus = execute::send(&api, Call::get("/v1/cluster")).await?.json()?;
     let shards = u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
-    let plan =
-        catalog.plan(Cluster { shards, products: &list_products(&api).await?, charge_limits: provider });
-    let refusal = match (plan.products.len(), plan.report.invalid.len()) {
+    let plan = catalog.plan(Cluster {
+        shards,
+        products: &list_products(&api).await?,
+        charge_limits: provider_limits,
+    });
+    let abort_reason = match (plan.products.len(), plan.report.invalid.len()) {
         (0, _) => Some("it has no valid product rows; nothing was written".to_owned()),
         (valid, invalid) if invalid > 0 && !args.skip_invalid => Some(format!(
             "nothing was written because of invalid rows ({invalid}); fix them, or pass --skip-invalid to import the other {valid}"
@@ -110,7 +114,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         summary::print_report(&plan.report);
     }
     let mut outcome = execute::Outcome::default();
-    let mut result = refusal.map_or(Ok(()), |reason| Err(rejected(&reason)));
+    let mut result = abort_reason.map_or(Ok(()), |reason| Err(import_error(&reason)));
     if args.dry_run {
         plan.products.iter().for_each(|step| outcome.record(step));
     } else if result.is_ok() {
@@ -127,7 +131,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
 
 /// Reads at most one byte more than `FILE_BYTES_MAX`, which is enough for the parser to reject an oversized
 /// file.
-fn read(path: &Path) -> io::Result<Vec<u8>> {
+fn read_input(path: &Path) -> io::Result<Vec<u8>> {
     let source: Box<dyn Read> =
         if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
     let mut bytes = Vec::new();

@@ -25,7 +25,7 @@ impl Summary {
         print_grouped("failed", failed.iter().map(|failure| (failure.row, format!(": {}", failure.message))));
         let other_counts = format!("{unchanged} unchanged, {} invalid", self.plan.report.invalid.len());
         if self.dry_run {
-            self.plan.products.iter().filter_map(describe).for_each(output::line);
+            self.plan.products.iter().filter_map(describe_step).for_each(output::line);
             output::line(format_args!("dry run: {created} to create, {updated} to update, {other_counts}"));
         } else {
             output::line(format_args!("{created} created, {updated} updated, {other_counts}"));
@@ -33,7 +33,7 @@ impl Summary {
     }
 }
 
-fn describe(Step { id, action, .. }: &Step) -> Option<String> {
+fn describe_step(Step { id, action, .. }: &Step) -> Option<String> {
     match action {
         Action::Unchanged => None,
         Action::Create { product } => {

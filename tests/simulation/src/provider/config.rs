@@ -43,6 +43,6 @@ fn node_account(account: simulator::Account) -> Account {
         secret_key: Secret::new(&account.secret_key).expect("valid secret key"),
         publishable_key: account.publishable_key,
         rates: AccountRateLimits::default(),
-        retired: false,
+        is_retired: false,
     }
 }

@@ -45,8 +45,8 @@ fn public_key_is_not_an_hs256_secret() {
                 header["kid"] = json!(kid);
             }
             let forged = signed(&header, &alice(), |message| hs256(&encoding, message));
-            assert_eq!(buyer(keys(JWKS), &forged), Err(JwtError::Algorithm), "{header}");
-            assert_eq!(buyer(all_keys(), &forged), Err(JwtError::Signature), "{header}");
+            assert_eq!(buyer(keys(JWKS), &forged), Err(JwtError::NoKeyForAlgorithm), "{header}");
+            assert_eq!(buyer(all_keys(), &forged), Err(JwtError::InvalidSignature), "{header}");
         }
     }
 }
@@ -72,7 +72,7 @@ fn signature_of_other_algorithm_is_rejected() {
             let result = buyer(all_keys(), &token);
             if claimed != used {
                 assert!(
-                    matches!(result, Err(JwtError::Signature | JwtError::UnknownKey)),
+                    matches!(result, Err(JwtError::InvalidSignature | JwtError::UnknownKey)),
                     "{header} {result:?}"
                 );
             }
@@ -86,7 +86,7 @@ fn unsupported_algorithm_of_same_family_is_rejected() {
         [("HS512", "HS256"), ("RS512", "RS256"), ("PS256", "RS256"), ("ES384", "ES256")]
     {
         let token = signed(&json!({ "alg": algorithm }), &alice(), |message| sign(signed_with, message));
-        assert_eq!(buyer(all_keys(), &token), Err(JwtError::Algorithm), "{algorithm}");
+        assert_eq!(buyer(all_keys(), &token), Err(JwtError::NoKeyForAlgorithm), "{algorithm}");
     }
 }
 
@@ -96,7 +96,7 @@ fn embedded_jwk_is_ignored() {
     let header = json!({ "alg": "HS256", "jwk": jwk });
     let attacker_secret = b"a-secret-that-nobody-has-told-to-anybody";
     let token = signed(&header, &alice(), |message| hs256(attacker_secret, message));
-    assert_eq!(buyer(all_keys(), &token), Err(JwtError::Signature));
+    assert_eq!(buyer(all_keys(), &token), Err(JwtError::InvalidSignature));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn kid_selects_key() {
         buyer(keys(&set), &signed(&header, &alice(), |message| sign("HS256", message)))
     };
     assert_eq!(verify_with_kid(Some("new")).as_deref(), Ok("alice"));
-    assert_eq!(verify_with_kid(Some("old")), Err(JwtError::Signature));
+    assert_eq!(verify_with_kid(Some("old")), Err(JwtError::InvalidSignature));
     assert_eq!(verify_with_kid(Some("none")), Err(JwtError::UnknownKey));
     assert_eq!(verify_with_kid(None), Err(JwtError::UnknownKey), "the key is ambiguous");
     let single_key = json!({ "keys": [oct("new", SECRET)] }).to_string();

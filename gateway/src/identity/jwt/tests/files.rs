@@ -13,7 +13,8 @@ fn pem_supports_each_key_type() {
     for (pem, algorithm) in [(RSA_PEM, "RS256"), (P256_PEM, "ES256"), (ED25519_PEM, "EdDSA")] {
         for tried in ALGORITHMS {
             let result = buyer(keys(pem), &token(tried, &alice()));
-            let expected = if tried == algorithm { Ok("alice".to_owned()) } else { Err(JwtError::Algorithm) };
+            let expected =
+                if tried == algorithm { Ok("alice".to_owned()) } else { Err(JwtError::NoKeyForAlgorithm) };
             assert_eq!(result, expected, "{algorithm} {tried}");
         }
     }

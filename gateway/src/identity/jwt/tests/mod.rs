@@ -59,10 +59,10 @@ fn tampered_token_is_rejected() {
         let (forged_message, _) = mallory.rsplit_once('.').expect("three parts");
         assert_eq!(
             buyer(all_keys(), &format!("{forged_message}.{signature}")),
-            Err(JwtError::Signature),
+            Err(JwtError::InvalidSignature),
             "{algorithm}"
         );
-        assert_eq!(buyer(all_keys(), &format!("{message}.")), Err(JwtError::Signature), "{algorithm}");
+        assert_eq!(buyer(all_keys(), &format!("{message}.")), Err(JwtError::InvalidSignature), "{algorithm}");
     }
 }
 
@@ -99,12 +99,15 @@ fn subject_must_be_valid_buyer_id() {
     assert_eq!(sub(json!("auth0|5f7c8ec7c33c6c004bbafe82")).as_deref(), Ok("auth0|5f7c8ec7c33c6c004bbafe82"));
     assert_eq!(sub(json!(long)), Ok(long.clone()));
     for wrong in ["", "two words", "é", &format!("{long}b")] {
-        assert_eq!(sub(json!(wrong)), Err(JwtError::Subject), "{wrong}");
+        assert_eq!(sub(json!(wrong)), Err(JwtError::InvalidSubject), "{wrong}");
     }
-    assert_eq!(sub(json!(null)), Err(JwtError::Claim("sub".to_owned())));
+    assert_eq!(sub(json!(null)), Err(JwtError::InvalidClaim("sub".to_owned())));
     for wrong in [json!(7), json!(["alice"]), json!({})] {
         let result = sub(wrong.clone());
-        assert!(matches!(result, Err(JwtError::Claim(_) | JwtError::Claims)), "{wrong}: {result:?}");
+        assert!(
+            matches!(result, Err(JwtError::InvalidClaim(_) | JwtError::MalformedClaims)),
+            "{wrong}: {result:?}"
+        );
     }
 }
 
@@ -123,11 +126,11 @@ fn issuer_and_audience_are_checked_if_configured() {
     let cases = [
         (json!({ "iss": "https://id.example", "aud": "app" }), Ok("alice".to_owned())),
         (json!({ "iss": "https://id.example", "aud": ["other", "web"] }), Ok("alice".to_owned())),
-        (json!({ "iss": "https://id.example", "aud": "other" }), Err(JwtError::Audience)),
-        (json!({ "iss": "https://id.example/", "aud": "app" }), Err(JwtError::Issuer)),
-        (json!({ "iss": "https://id.example" }), Err(JwtError::Claim("aud".to_owned()))),
-        (json!({ "aud": "app" }), Err(JwtError::Claim("iss".to_owned()))),
-        (json!({ "iss": 1, "aud": "app" }), Err(JwtError::Claim("iss".to_owned()))),
+        (json!({ "iss": "https://id.example", "aud": "other" }), Err(JwtError::InvalidAudience)),
+        (json!({ "iss": "https://id.example/", "aud": "app" }), Err(JwtError::InvalidIssuer)),
+        (json!({ "iss": "https://id.example" }), Err(JwtError::InvalidClaim("aud".to_owned()))),
+        (json!({ "aud": "app" }), Err(JwtError::InvalidClaim("iss".to_owned()))),
+        (json!({ "iss": 1, "aud": "app" }), Err(JwtError::InvalidClaim("iss".to_owned()))),
     ];
     for (extra, expected) in cases {
         assert_eq!(verify_claims(&policy, &claims(extra.clone())), expected, "{extra}");

@@ -47,10 +47,13 @@ fn token_without_valid_exp_is_rejected() {
         jwt.verify(token.as_bytes(), at(NOT_BEFORE, 0)).map(drop)
     };
     for wrong in [json!(null), json!("9999999999"), json!(-1), json!([])] {
-        assert_eq!(exp(wrong.clone()), Err(JwtError::Claim("exp".to_owned())), "{wrong}");
+        assert_eq!(exp(wrong.clone()), Err(JwtError::InvalidClaim("exp".to_owned())), "{wrong}");
     }
     let no_exp = token("HS256", &json!({ "sub": "alice" }));
-    assert_eq!(jwt.verify(no_exp.as_bytes(), at(NOT_BEFORE, 0)), Err(JwtError::Claim("exp".to_owned())));
+    assert_eq!(
+        jwt.verify(no_exp.as_bytes(), at(NOT_BEFORE, 0)),
+        Err(JwtError::InvalidClaim("exp".to_owned()))
+    );
     assert_eq!(exp(json!(u64::MAX)), Ok(()));
     assert_eq!(exp(json!(EXPIRES as f64 + 0.5)), Ok(()));
 }

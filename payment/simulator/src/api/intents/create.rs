@@ -97,7 +97,7 @@ impl CreateParams {
             self.confirmation.as_ref().map(|confirmation| check_confirmable(txn, &intent, confirmation));
         let card = card.transpose().map_err(|error| ApiError { details: None, ..error })?;
         (intent.id, intent.serial) = txn.next_id("pi");
-        intent.order = txn.assign_order();
+        intent.order = txn.assign_order_number();
         txn.put_intent(intent.clone());
         txn.emit("payment_intent.created", EventObject::Intent(Box::new(intent.clone())));
         if let (Some(card), Some(confirmation)) = (card, self.confirmation) {

@@ -9,13 +9,14 @@ use engine::{
     Fingerprint, LogTime, Outcome, ProductFilter, ProductId, Proposal, Query, Refusal, ShardId, ShardResponse,
 };
 use gateway::port::{
-    CommandResult, EventPage, EventPosition, ReadEventsError, Sale, StateChanges, Submission, SubmitError,
+    CommandResult, EventPage, EventPosition, Inventory, ReadEventsError, StateChanges, Submission,
+    SubmitError,
 };
 
 use super::{FakeBackend, Fault, SECRET, SHARDS};
 
-impl Sale for FakeBackend {
-    fn shards(&self) -> u16 {
+impl Inventory for FakeBackend {
+    fn shard_count(&self) -> u16 {
         SHARDS
     }
 

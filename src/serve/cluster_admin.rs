@@ -11,7 +11,7 @@ use engine::{ProductId, ShardId};
 use futures_util::future::join_all;
 use futures_util::stream::{StreamExt, try_unfold};
 use gateway::port::{
-    AuditReport, ClusterStatus, MemberRole, MemberStatus, NodeStatus, Operations, Replacement,
+    AuditReport, ClusterAdmin, ClusterStatus, MemberRole, MemberStatus, NodeStatus, Replacement,
     ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus, ReplicaStatus, ShardSnapshot,
     ShardStatus, SnapshotExportError,
 };
@@ -31,7 +31,7 @@ const RECOUNTS_MAX: u32 = 3;
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// The [`ClusterAdmin`] implementation backed by this node.
-pub(super) struct NodeOperations {
+pub(super) struct NodeClusterAdmin {
     pub(super) node: Arc<Node>,
     /// The advertised HTTP address of each configured node.
     pub(super) http_addresses: BTreeMap<u64, String>,
@@ -43,7 +43,7 @@ pub(super) struct NodeOperations {
     pub(super) was_ready: AtomicBool,
 }
 
-impl NodeOperations {
+impl NodeClusterAdmin {
     fn shards(&self) -> impl Iterator<Item = ShardId> {
         (0..self.node.config().shards).map(ShardId)
     }
@@ -71,7 +71,7 @@ impl NodeOperations {
     }
 }
 
-impl Operations for NodeOperations {
+impl ClusterAdmin for NodeClusterAdmin {
     async fn cluster_status(&self) -> ClusterStatus {
         let requests =
             self.shards().map(|shard| async move { (shard, self.node.reports(shard, false, None).await) });
@@ -82,7 +82,7 @@ impl Operations for NodeOperations {
             .collect();
         let addresses: BTreeMap<u64, String> =
             topology.members.values().flat_map(|members| members.addresses.clone()).collect();
-        let nodes = addresses.into_iter().map(|(id, logged_address)| NodeStatus {
+        let nodes = addresses.into_iter().map(|(id, raft_address)| NodeStatus {
             id,
             http: topology
                 .http_addresses
@@ -90,7 +90,7 @@ impl Operations for NodeOperations {
                 .or_else(|| self.http_addresses.get(&id))
                 .cloned()
                 .unwrap_or_default(),
-            peer: self.node.config().members.get(&id).cloned().unwrap_or(logged_address),
+            peer: self.node.config().members.get(&id).cloned().unwrap_or(raft_address),
             reachable: pids.contains_key(&id),
             pid: pids.get(&id).copied(),
         });
@@ -139,19 +139,19 @@ impl Operations for NodeOperations {
         let file =
             self.node.snapshot(ShardId(shard), deadline.into()).await.map_err(|error| match error {
                 BackupSnapshotError::UnknownShard => SnapshotExportError::ShardNotFound,
-                why => {
+                cause => {
                     tracing::warn!(shard, error = %cause, "cannot provide a snapshot");
                     SnapshotExportError::Unavailable
                 }
             })?;
         let index = file.meta().last_log_id.map_or(0, |last| last.index);
-        let bytes = file.file_bytes();
+        let size_bytes = file.file_bytes();
         let content = try_unfold((file, 0), |(file, offset)| async move {
             let (file, chunk) = read_chunk(file, offset).await?;
             let next_offset = offset + chunk.len() as u64;
             io::Result::Ok((!chunk.is_empty()).then_some((chunk, (file, next_offset))))
         });
-        Ok(ShardSnapshot { index, size_bytes: bytes, content: content.boxed() })
+        Ok(ShardSnapshot { index, size_bytes, content: content.boxed() })
     }
 
     fn check_ready(&self) -> Result<(), String> {

@@ -13,7 +13,7 @@ use super::audit::AuditReport;
 use super::replacement::{Replacement, ReplacementError, ReplacementStatus};
 
 /// Backend of the operator routes and the readiness probe.
-pub trait Operations: Send + Sync + 'static {
+pub trait ClusterAdmin: Send + Sync + 'static {
     fn cluster_status(&self) -> impl Future<Output = ClusterStatus> + Send;
 
     /// Advances a node replacement as far as possible without waiting. Call it repeatedly until the

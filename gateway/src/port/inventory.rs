@@ -24,8 +24,8 @@ pub struct Submission {
 
 /// Access to the replicated state. Commands and queries are routed to the shard's leader on whichever node it
 /// runs.
-pub trait Sale: Send + Sync + 'static {
-    fn shards(&self) -> u16;
+pub trait Inventory: Send + Sync + 'static {
+    fn shard_count(&self) -> u16;
 
     /// Proposes a command and waits for its result. After an unknown outcome, retries with the same
     /// idempotency key until the deadline.

@@ -8,7 +8,7 @@ use engine::ProductId;
 use engine::snapshot::{OpenAlarms, PaymentStats};
 use futures_util::StreamExt;
 use gateway::port::{
-    AuditReport, ClusterStatus, NodeStatus, Operations, PaymentAudit, PaymentCounts, ProductAudit,
+    AuditReport, ClusterAdmin, ClusterStatus, NodeStatus, PaymentAudit, PaymentCounts, ProductAudit,
     Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus, ShardSnapshot,
     SnapshotExportError,
 };
@@ -18,7 +18,7 @@ use super::{FakeBackend, Fault};
 /// The snapshot of shard 9: a single chunk that is larger than the socket buffers.
 pub(crate) static LARGE_SNAPSHOT: LazyLock<Bytes> = LazyLock::new(|| vec![0; 128 << 20].into());
 
-impl Operations for FakeBackend {
+impl ClusterAdmin for FakeBackend {
     async fn cluster_status(&self) -> ClusterStatus {
         if let Some(Fault::Hang) = self.next_fault() {
             std::future::pending::<()>().await;

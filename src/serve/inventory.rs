@@ -5,26 +5,26 @@ use std::time::{Duration, Instant};
 
 use engine::view::ProductView;
 use engine::{CommandResult, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse, SubmitError};
-use gateway::port::{EventPage, EventPosition, ReadEventsError, Sale, StateChanges, Submission};
+use gateway::port::{EventPage, EventPosition, Inventory, ReadEventsError, StateChanges, Submission};
 use node::shard::request::ShardOp;
 use node::{Node, changes};
 
 use super::lists::NodeLists;
 
 /// Routes the gateway's commands and queries through this node.
-pub(super) struct NodeSale {
+pub(super) struct NodeInventory {
     pub(super) node: Arc<Node>,
     pub(super) lists: NodeLists,
 }
 
-impl Sale for NodeSale {
-    fn shards(&self) -> u16 {
+impl Inventory for NodeInventory {
+    fn shard_count(&self) -> u16 {
         self.node.config().shards
     }
 
     fn submit(&self, submission: Submission) -> impl Future<Output = Result<CommandResult, SubmitError>> {
-        let Submission { shard, command, scope, arrived_at: arrived, deadline } = submission;
-        self.node.record_gateway_latency(shard, arrived.elapsed());
+        let Submission { shard, command, scope, arrived_at, deadline } = submission;
+        self.node.record_gateway_latency(shard, arrived_at.elapsed());
         self.node.router().request_without_timeout(shard, ShardOp::Command(command, scope), deadline.into())
     }
 
@@ -73,8 +73,8 @@ impl Sale for NodeSale {
     async fn next_changes(&self) -> StateChanges {
         match self.node.product_cache().changes().next().await {
             None => StateChanges::Unknown,
-            Some(changes::LocalChanges { any_product_changed: products, reservations }) => {
-                StateChanges::Known { products_changed: products, reservations }
+            Some(changes::LocalChanges { any_product_changed: products_changed, reservations }) => {
+                StateChanges::Known { products_changed, reservations }
             }
         }
     }
@@ -82,11 +82,11 @@ impl Sale for NodeSale {
     async fn events(
         &self,
         shard: ShardId,
-        cursor: EventPosition,
+        position: EventPosition,
         limit: usize,
     ) -> Result<EventPage, ReadEventsError> {
-        let page = self.node.inspect(shard, move |engine| EventPage::read(engine, cursor, limit)).await;
-        if cursor == EventPosition::Newest {
+        let page = self.node.inspect(shard, move |engine| EventPage::read(engine, position, limit)).await;
+        if position == EventPosition::Newest {
             // A consumer that skips to the newest event gets the earlier state from the reservation and order
             // lists, so those must be up to date.
             self.lists.invalidate();

@@ -14,7 +14,7 @@ const QUANTITY: Field = ("quantity", "an integer from 1 to 1000000");
 const REFERENCE: Field = ("reference", "1 to 255 characters of text without control characters, or null");
 
 /// The validated fields that reservations and purchases share.
-pub(crate) struct AttemptFields {
+pub(crate) struct ReservationFields {
     pub(crate) quantity: u32,
     pub(crate) reference: Option<Reference>,
     pub(crate) metadata: Metadata,
@@ -39,10 +39,14 @@ impl Form for ReservationForm {
 }
 
 impl ReservationForm {
-    pub(crate) fn validate(self) -> Result<AttemptFields, Problem> {
+    pub(crate) fn validate(self) -> Result<ReservationFields, Problem> {
         Self::check("quantity", (1..=limits::QUANTITY_MAX).contains(&self.quantity))?;
         let reference = self.reference.map(|text| Self::parse_field("reference", &text)).transpose()?;
-        Ok(AttemptFields { quantity: self.quantity, reference, metadata: validate_metadata(self.metadata)? })
+        Ok(ReservationFields {
+            quantity: self.quantity,
+            reference,
+            metadata: validate_metadata(self.metadata)?,
+        })
     }
 }
 
@@ -75,7 +79,7 @@ impl Form for PurchaseForm {
 }
 
 impl PurchaseForm {
-    pub(crate) fn validate(self) -> Result<(AttemptFields, Option<Card>), Problem> {
+    pub(crate) fn validate(self) -> Result<(ReservationFields, Option<Card>), Problem> {
         let PurchaseForm { quantity, reference, metadata, payment_method, return_url } = self;
         let fields = ReservationForm { quantity, reference, metadata }.validate()?;
         let card =
