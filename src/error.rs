@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-/// An error from any command.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
     #[error(transparent)]
@@ -31,7 +30,6 @@ pub(crate) enum CliError {
 
 /// Exit code for a runtime failure.
 const EXIT_FAILURE: u8 = 1;
-/// Exit code for invalid usage or configuration.
 pub(crate) const EXIT_USAGE: u8 = 2;
 
 impl CliError {

@@ -7,7 +7,6 @@ use payment::client::{HttpTransport, Transport};
 use reqwest::{ClientBuilder, Proxy};
 use rustls::{ClientConfig, RootCertStore};
 
-/// A client could not be built.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("https:// needs the system's root certificates, but none were found; install ca-certificates")]
@@ -23,7 +22,6 @@ pub(crate) fn system_roots() -> Option<RootCertStore> {
     (!roots.is_empty()).then_some(roots)
 }
 
-/// Returns a TLS configuration that trusts `roots`.
 pub(crate) fn tls_config(roots: RootCertStore) -> ClientConfig {
     ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
@@ -62,7 +60,6 @@ pub(crate) fn client<'a>(
     Ok(external_builder(urls.into_iter().any(|url| url.scheme_str() == Some("https")), proxy)?.build()?)
 }
 
-/// Builds the transport for calls to the payment provider.
 pub(crate) fn provider_transport(
     config: &payment::config::Config,
     proxy: Option<&Proxy>,

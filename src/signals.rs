@@ -6,7 +6,6 @@ use rustix::process::{Signal, getpid, kill_process};
 use tokio::runtime::Builder;
 use tokio::signal::unix::{self, SignalKind, signal};
 
-/// A failure to install a signal handler.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot install signal handlers: {0}")]
 pub(crate) struct Error(#[from] io::Error);

@@ -58,7 +58,6 @@ pub(crate) struct Args {
     json: bool,
 }
 
-/// An error from `flashsale simulator`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("--faults: {0}")]

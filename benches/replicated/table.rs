@@ -78,7 +78,6 @@ impl Row {
     }
 }
 
-/// Prints all rows and the disk's sync latency.
 pub(crate) fn print(rows: &[Row], sync_micros: f64, as_json: bool) {
     if as_json {
         let rows: Vec<Value> = rows.iter().map(Row::to_json).collect();

@@ -5,7 +5,6 @@ use jiff::civil::DateTime;
 use jiff::fmt::strtime;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 
-/// Why a time, time zone or duration was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("{0:?} is not a valid time; write it like 2030-11-27T10:00:00+01:00 or 2030-11-27 10:00")]

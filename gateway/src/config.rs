@@ -8,7 +8,6 @@ use crate::identity::{BuyerAuth, Tokens};
 use crate::limits::Limits;
 use crate::server::ConnectionConfig;
 
-/// Configuration of a [`Gateway`](crate::Gateway).
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Cluster name, used to recognize event cursors issued by another cluster.

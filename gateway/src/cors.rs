@@ -27,7 +27,6 @@ const ANY: HeaderValue = HeaderValue::from_static("*");
 #[derive(Clone, Debug, Default)]
 pub struct Cors(Vec<HeaderValue>);
 
-/// Error for a string that is not a valid origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "an origin must be a scheme, a lower-case host and an optional port, without a path (like \

@@ -42,7 +42,6 @@ impl fmt::Display for EventCursor {
     }
 }
 
-/// Error for a malformed `after` value.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid cursor")]
 pub(crate) struct InvalidCursor;

@@ -16,7 +16,6 @@ impl<T: fmt::Display> Serialize for AsString<'_, T> {
     }
 }
 
-/// Serializes metadata as a JSON object.
 pub(crate) struct MetadataJson<'a>(pub(crate) &'a Metadata);
 
 impl Serialize for MetadataJson<'_> {

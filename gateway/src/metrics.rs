@@ -171,7 +171,6 @@ impl Metrics {
     }
 }
 
-/// Creates a metric and adds it to `registry`.
 fn add<M: Metric + Clone + Default>(registry: &mut Registry, name: &str, help: &str) -> M {
     let metric = M::default();
     registry.register(name, help, metric.clone());

@@ -9,7 +9,6 @@ use engine::{GroupId, OrderId, ProductId, RefundId, ReservationId};
 
 use crate::problem::Problem;
 
-/// A type that can be parsed from a path parameter.
 pub(crate) trait PathParam: FromStr {
     /// Name of the parameter in error messages.
     const NAME: &'static str;

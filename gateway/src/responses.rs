@@ -39,7 +39,6 @@ pub(crate) fn replayed(mut response: Response, replayed: bool) -> Response {
     response
 }
 
-/// Sets the `Location` header.
 pub(crate) fn with_location(mut response: Response, path: &str) -> Response {
     // Paths consist of ids, which contain only valid header characters.
     if let Ok(value) = HeaderValue::from_str(path) {

@@ -16,7 +16,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Interval between snapshot triggers until a snapshot covers the required index.
 const TRIGGER_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Error taking a snapshot for a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupSnapshotError {
     #[error("no such shard")]

@@ -10,7 +10,6 @@ use raft::log::{OnFatal, WriteMode};
 use raft::peer::{Tcp, Tls, Transport};
 use raft::types::NodeId;
 
-/// Configuration of a node.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Cluster name. Peers from a different cluster are rejected.

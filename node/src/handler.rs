@@ -25,7 +25,6 @@ use crate::shard::reply::ReplyTo;
 use crate::shard::request::{NotExecutedReason, Reply};
 use crate::shard::state_machine::{Raft, ShardStateMachine};
 
-/// The node's implementation of [`Handler`].
 pub(crate) struct NodeHandler {
     pub(crate) node: NodeId,
     /// HTTP address for clients.

@@ -16,7 +16,6 @@ use raft::types::{LeaderId, LogId, NodeId, SnapshotMeta, StoredMembership};
 
 use crate::shard::state_machine;
 
-/// Size of the copy buffer.
 const COPY_BYTES: usize = 1 << 20;
 
 /// Error restoring a data directory. A failed restore leaves no partial directory at the target path.
@@ -47,7 +46,6 @@ pub struct VerifiedSnapshot {
     pub crc32c: u32,
 }
 
-/// Computes the CRC-32C of `bytes`.
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc32c::crc32c(bytes)
 }

@@ -37,7 +37,6 @@ pub fn enter(host: Rc<dyn Host>) -> HostGuard {
     HostGuard { _raft: raft::simulation::enter(host.clone()), previous: HOST.replace(Some(host)) }
 }
 
-/// Guard returned by [`enter`].
 pub struct HostGuard {
     _raft: raft::simulation::HostGuard,
     previous: Option<Rc<dyn Host>>,

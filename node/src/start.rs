@@ -42,7 +42,6 @@ const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// as unreachable instead of timing out.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A running node.
 pub struct Node {
     pub(crate) config: Config,
     pub(crate) replicas: Arc<[Replica]>,

@@ -39,7 +39,6 @@ impl Default for Metrics {
     }
 }
 
-/// Point-in-time copy of the payment metrics.
 #[derive(Clone, Debug)]
 pub struct MetricsSnapshot {
     /// Call counts by endpoint and result: `done`, `requires_action` (the buyer must act first), `declined`,

@@ -55,7 +55,6 @@ impl fmt::Display for Owner {
     }
 }
 
-/// Error opening or updating a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{path} is in use by another process: stop that process, or give this node another directory")]

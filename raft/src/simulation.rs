@@ -33,7 +33,6 @@ pub fn enter(host: Rc<dyn Host>) -> HostGuard {
     HostGuard { previous: HOST.replace(Some(host)) }
 }
 
-/// Guard returned by [`enter`].
 pub struct HostGuard {
     previous: Option<Rc<dyn Host>>,
 }

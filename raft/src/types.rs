@@ -26,11 +26,9 @@ pub type LogId = openraft::alias::LogIdOf<Types>;
 pub type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, NodeId>;
 /// A vote: a leader id, and whether a quorum granted it.
 pub type Vote = openraft::alias::VoteOf<Types>;
-/// A log entry.
 pub type Entry = openraft::alias::EntryOf<Types>;
 /// A membership with the id of the entry that set it.
 pub type StoredMembership = openraft::alias::StoredMembershipOf<Types>;
-/// Snapshot metadata.
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;
 
 /// Payload of a log entry, encoded once by the leader and shared by the log and the transport.

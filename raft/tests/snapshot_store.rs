@@ -25,7 +25,6 @@ fn dir() -> &'static Path {
     Path::new("/node/snapshots")
 }
 
-/// Returns the path of the current snapshot of [`SHARD`].
 fn current_path() -> PathBuf {
     dir().join("shard-00007.snapshot")
 }

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use super::{Error, private};
 
 const FILE_NAME: &str = "manifest.json";
-/// The manifest format version.
 const FORMAT: u32 = 1;
 
 /// The source cluster and files of a backup.
@@ -142,7 +141,6 @@ impl Manifest {
     }
 }
 
-/// Returns the name of a shard's snapshot file.
 pub(crate) fn shard_file_name(shard: u16) -> String {
     format!("shard-{shard:05}.snapshot")
 }

@@ -35,7 +35,6 @@ pub(crate) struct Args {
     json: bool,
 }
 
-/// Runs `flashsale restore`.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let config = Config::load(&args.config).map_err(Box::new)?;
     let nodes: Vec<&NodeSection> = match args.node {

@@ -21,7 +21,6 @@ use crate::tls::pem;
 const LIFETIME: Duration = Duration::from_secs(3_650 * 86_400);
 /// Certificates are backdated so that machines with slow clocks accept them.
 const BACKDATE: Duration = Duration::from_secs(2 * 86_400);
-/// Permissions of a private key file.
 pub(super) const KEY_MODE: u32 = 0o600;
 pub(super) const CERTIFICATE_MODE: u32 = 0o644;
 

@@ -20,7 +20,6 @@ use crate::tls::{CertificateInfo, pem};
 /// Loopback names included in every node certificate.
 const LOOPBACK_NAMES: [&str; 2] = ["localhost", "127.0.0.1"];
 
-/// Parameters for [`issue`].
 pub(crate) struct IssueRequest<'o> {
     pub(crate) cluster: &'o str,
     pub(crate) nodes: Vec<&'o NodeSection>,

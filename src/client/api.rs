@@ -34,7 +34,6 @@ const DOWNLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay after every node has failed, roughly the duration of an election.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// A client for the nodes of a cluster.
 #[derive(Debug)]
 pub(crate) struct Api {
     nodes: Vec<Uri>,

@@ -21,7 +21,6 @@ pub(crate) struct Args {
     target: Target,
 }
 
-/// Runs `flashsale audit`.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let reply = args.target.api()?.call(Call::get("/v1/audit").query("product_id", args.product)).await?;
     let text = reply.text.clone();

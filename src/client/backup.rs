@@ -24,7 +24,6 @@ pub(crate) struct Args {
     target: Target,
 }
 
-/// Runs `flashsale backup`.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { out, target } = args;
     let api = target.api()?;

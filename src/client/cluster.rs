@@ -33,7 +33,6 @@ pub(crate) enum Command {
     Replace(replace::Args),
 }
 
-/// Runs a `flashsale cluster` subcommand.
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Status { check: true, target } => check(&target).await,

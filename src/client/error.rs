@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use crate::config;
 
-/// An error from an admin command.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("--url {url}: {reason}; expected a URL such as http://127.0.0.1:8080")]

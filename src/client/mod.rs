@@ -43,7 +43,6 @@ pub(crate) enum Command {
     Cluster(cluster::Command),
 }
 
-/// Runs an admin command.
 pub(crate) fn run(command: Command) -> Result<(), Error> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|source| Error::Runtime { source })?.block_on(async {

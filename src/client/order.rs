@@ -56,7 +56,6 @@ pub(crate) enum Command {
     },
 }
 
-/// Runs a `flashsale order` subcommand.
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::List { filter, limit, after, target } => {

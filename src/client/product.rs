@@ -155,7 +155,6 @@ impl Selection {
     }
 }
 
-/// Runs a `flashsale product` subcommand.
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Import(args) => import::run(args).await,

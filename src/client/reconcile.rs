@@ -45,7 +45,6 @@ pub(crate) struct Args {
     target: Target,
 }
 
-/// Runs `flashsale reconcile`.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let config = Config::load(&args.config).map_err(Box::new)?;
     let proxy = config.outbound.proxy;

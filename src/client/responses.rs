@@ -77,7 +77,6 @@ pub(crate) struct Member {
     pub(crate) role: String,
 }
 
-/// The progress of a node replacement.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Replacement {
     pub(crate) done: bool,
@@ -143,7 +142,6 @@ pub(crate) struct PaymentCounts {
     pub(crate) alarms: Alarms,
 }
 
-/// Order counts by capture status.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct ChargedOrders {
     pub(crate) pending: u64,

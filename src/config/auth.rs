@@ -8,7 +8,6 @@ use super::secret::Secret;
 use super::settings::Settings;
 use super::values::{duration, non_empty_items};
 
-/// Authentication settings.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct AuthConfig {
     #[serde(skip)]
@@ -21,7 +20,6 @@ pub(crate) struct AuthConfig {
     pub(crate) admin: Vec<Secret>,
 }
 
-/// Method of authenticating buyers.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum BuyerAuthConfig {
     /// The `Buyer-Id` header, unauthenticated.
@@ -33,7 +31,6 @@ pub(crate) enum BuyerAuthConfig {
     Jwt(Box<JwtConfig>),
 }
 
-/// Settings for verifying buyer JWTs.
 #[derive(Clone, Debug)]
 pub(crate) struct JwtConfig {
     pub(crate) policy: ClaimsPolicy,

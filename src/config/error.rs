@@ -23,7 +23,6 @@ impl fmt::Display for Origin {
     }
 }
 
-/// Error loading or validating a configuration.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("{path}: cannot be read: {source}; --config must be the path of the cluster's TOML file")]

@@ -12,7 +12,6 @@ use super::secret::Secret;
 use super::settings::Settings;
 use super::values::{convert, duration, networks, number, public_key, rate};
 
-/// Resource limits of a node.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct LimitsConfig {
     #[serde(deserialize_with = "number::<_, _, 1_024, { 1 << 20 }>")]

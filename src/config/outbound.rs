@@ -62,7 +62,6 @@ fn parse_bare_url(text: &str) -> Option<Url> {
     Url::parse(text).ok().filter(|url| url.path() == "/" && !text.contains(['?', '#']))
 }
 
-/// Trace export settings.
 #[derive(Clone, Debug)]
 pub(crate) struct TracesConfig {
     /// OTLP/HTTP URL of the collector.

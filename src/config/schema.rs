@@ -5,7 +5,6 @@ use serde_json::Value as Json;
 use self::DefaultValue::{Derived, Required, Value};
 use self::Kind::{Flag, Integer, PublicKey, Secret, Secrets, Text, Texts, Url};
 
-/// Definition of one setting.
 pub(super) struct Setting {
     /// Dotted path in the file. `*` stands for the name of a [`SectionList`] item.
     pub(super) key: &'static str,
@@ -61,7 +60,6 @@ impl Kind {
     }
 }
 
-/// Default of a setting.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum DefaultValue {
     /// No default.

@@ -12,7 +12,6 @@ const LENGTH_MAX: usize = 256;
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct Secret(String);
 
-/// Error resolving a secret.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("cannot read the file {path}: {source}")]

@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use crate::{client, loadgen, signals, up};
 
-/// An error from `flashsale demo`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(

@@ -71,7 +71,6 @@ pub(crate) struct Args {
     pub(super) json: bool,
 }
 
-/// The parameters of a demo run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DemoPlan {
     pub(super) stock: u32,

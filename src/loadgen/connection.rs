@@ -27,7 +27,6 @@ pub(super) struct Connection {
     received: BytesMut,
 }
 
-/// A response's status and body.
 #[derive(Clone, Debug)]
 pub(super) struct RawResponse {
     pub(super) status: u16,

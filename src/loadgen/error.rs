@@ -2,7 +2,6 @@
 
 use crate::client;
 
-/// An error from the load generator.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("the load generator thread failed: {reason}")]

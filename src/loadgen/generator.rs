@@ -46,7 +46,6 @@ pub(crate) struct LoadGenerator {
     pub(crate) stats: RefCell<ClientStats>,
 }
 
-/// The inputs of a load generator run.
 #[derive(Debug)]
 pub(crate) struct LoadConfig {
     pub(crate) workload: Workload,

@@ -15,7 +15,6 @@ use super::stats::ClientStats;
 use super::verification::VerificationReport;
 use super::workload::Workload;
 
-/// The results of a load generator run.
 #[derive(Debug, Serialize)]
 pub(crate) struct LoadReport {
     /// Units available at the start.
@@ -64,7 +63,6 @@ pub(crate) struct SalesTotals {
     pub(crate) refunded: u64,
 }
 
-/// The conditions of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RunConditions {
     pub(crate) buyers: u64,

@@ -15,7 +15,6 @@ use crate::client::{self, Api, AuditReport, Call, List, Order, Stock};
 /// How long a restarted node may take to catch up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// The number of holds fetched concurrently.
 const HOLD_CHECK_CONCURRENCY: usize = 32;
 
 /// A node's name and a client for that node alone.
@@ -26,7 +25,6 @@ pub(crate) struct NodeToVerify {
     pub(crate) api: Arc<Api>,
 }
 
-/// The result of a verification.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct VerificationReport {
     pub(crate) ok: bool,
@@ -91,7 +89,6 @@ pub(crate) async fn verify(
     Ok(report)
 }
 
-/// Fetches a product's current stock.
 pub(crate) async fn fetch_stock(api: &Api, product: &str) -> Result<Stock, Error> {
     Ok(api.call(Call::get(format!("/v1/products/{product}/stock"))).await?.json()?)
 }

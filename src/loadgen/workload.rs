@@ -30,7 +30,6 @@ impl Workload {
     }
 }
 
-/// The behavior of simulated buyers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BuyerBehavior {
     /// Some buyers abandon their hold, some cancel it, and some cards are declined. Buyers retry on 429 and

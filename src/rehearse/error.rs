@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use crate::{client, loadgen, signals};
 
-/// An error from `flashsale rehearse`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(

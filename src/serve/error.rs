@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use crate::outbound;
 
-/// An error from `flashsale serve`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(transparent)]

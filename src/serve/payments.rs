@@ -15,7 +15,6 @@ use node::shard::request::ShardOp;
 use payment::webhook::{ProviderEventKind, VerifiedEvent};
 use tracing::{debug, warn};
 
-/// The [`Payments`] implementation backed by this node.
 pub(super) struct NodePayments {
     pub(super) node: Arc<Node>,
     /// `None` disables provider payments.

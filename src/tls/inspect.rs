@@ -10,7 +10,6 @@ use super::x509::EXPIRY_WARNING_DAYS;
 use super::{CertificateInfo, Error};
 use crate::config::{Config, NodeSection};
 
-/// Summary of one node certificate.
 #[derive(Debug, Serialize)]
 pub(crate) struct CertificateSummary {
     pub(crate) node: u64,

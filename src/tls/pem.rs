@@ -32,7 +32,6 @@ pub(crate) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
     PrivateKeyDer::from_pem_slice(&read(path)?).map_err(missing)
 }
 
-/// Encodes certificates as PEM.
 pub(crate) fn encode(certificates: &[CertificateDer<'_>]) -> String {
     let encode_one = |certificate: &CertificateDer<'_>| {
         let body = STANDARD.encode(certificate);

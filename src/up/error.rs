@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use crate::{client, config, signals};
 
-/// An error while starting or running a local cluster.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(

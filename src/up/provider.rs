@@ -6,7 +6,6 @@ use simulator::{Account, ApiRateLimits, FaultScript, Options, RunningSimulator, 
 
 use super::{ClusterDir, Error, Ports};
 
-/// The number of provider accounts.
 const ACCOUNT_COUNT: u16 = 4;
 
 /// The simulator's faults and rate limits.

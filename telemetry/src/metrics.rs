@@ -135,7 +135,6 @@ impl TypedMetric for Histogram {
     const TYPE: MetricType = MetricType::Histogram;
 }
 
-/// A point-in-time copy of a histogram.
 #[derive(Clone, Debug, PartialEq)]
 pub struct HistogramSnapshot {
     scale: Scale,

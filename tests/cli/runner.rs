@@ -17,7 +17,6 @@ pub(crate) fn assert_usage_error(run: &CliOutput, expected: &[&str]) {
     run.assert_one_line_error(2, expected);
 }
 
-/// Converts a path to a command-line argument.
 pub(crate) fn path_str(path: &Path) -> &str {
     path.to_str().expect("path is valid UTF-8")
 }

@@ -4,7 +4,6 @@ use cluster::{Api, ApiRequest, ApiResponse};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// A request and its response.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Exchange {
     method: String,

@@ -31,7 +31,6 @@ const OVERLOAD_ROUND: Duration = Duration::from_millis(1_500);
 /// Maximum p99 latency of granted requests.
 const P99_MAX: Duration = Duration::from_secs(4);
 
-/// The parameters of a run.
 pub(crate) struct OverloadPlan {
     /// The number of buyers at baseline.
     pub(crate) buyers: usize,

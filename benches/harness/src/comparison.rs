@@ -72,7 +72,6 @@ fn print_table(targets: &[BenchTarget], baselines: &[&BenchTarget]) {
     }
 }
 
-/// Prints the range of the per-round ratios.
 fn print_ratio_range(target: &BenchTarget, baseline: &BenchTarget) {
     let ([min_rate, _, max_rate], [min_cpu, _, max_cpu]) =
         (target.ratio_to(baseline, |round| round.rate), target.ratio_to(baseline, Round::cpu));
@@ -97,7 +96,6 @@ fn print_details(target: &BenchTarget) {
     target.profile.iter().for_each(|profile| println!("{}: {profile}", target.name));
 }
 
-/// Returns the header of a column of ratios to `baseline`.
 fn ratio_header(baseline: &BenchTarget) -> String {
     format!("÷ {}", baseline.name)
 }

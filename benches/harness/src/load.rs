@@ -147,7 +147,6 @@ pub(crate) fn digits(mut value: u64) -> [u8; DIGITS] {
     digits
 }
 
-/// Reads one complete HTTP response.
 async fn read_response(stream: &mut TcpStream, response: &mut Vec<u8>) {
     response.clear();
     loop {

@@ -11,7 +11,6 @@ use rustix::time::{ClockId, clock_gettime};
 const PAGE_BYTES: usize = 4_096;
 const PAGES: usize = 256;
 
-/// The result of a load run.
 pub struct LoadResult {
     /// Number of reservation requests with the expected result.
     pub expected: u64,
@@ -63,7 +62,6 @@ fn thread_cpu_nanos() -> u64 {
     u64::try_from(cpu_time.tv_sec * 1_000_000_000 + cpu_time.tv_nsec).unwrap()
 }
 
-/// Returns the minimum, median and maximum of `metric` over all rounds.
 pub fn min_median_max<R>(rounds: &[R], metric: impl Fn(&R) -> f64) -> [f64; 3] {
     let mut values: Vec<f64> = rounds.iter().map(metric).collect();
     values.sort_by(f64::total_cmp);

@@ -17,7 +17,6 @@ use bincode::error::{DecodeError, EncodeError};
 /// The format that [`encode`] writes.
 pub const FORMAT: u8 = 1;
 
-/// A decoding error.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Error {
     #[error("no bytes to decode")]

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// An injectable bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Bug {
@@ -76,7 +75,6 @@ pub fn inject(bug: Bug) {
     ACTIVE.store(bug as u8, Ordering::Relaxed);
 }
 
-/// Returns whether `bug` is active in this process.
 pub fn is_active(bug: Bug) -> bool {
     ACTIVE.load(Ordering::Relaxed) == bug as u8
 }

@@ -6,7 +6,6 @@ use crate::types::command::Command;
 use crate::types::lane::{LaneView, Transfer};
 use crate::types::{Outcome, ProductId};
 
-/// The next action for the caller of a [`Rebalancer`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RebalanceAction {
     /// Read this lane linearizably and pass the view to [`Rebalancer::on_read`].

@@ -9,7 +9,6 @@ use crate::state::reservation::Reservation;
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{BuyerId, GroupId, ProductId, Reference};
 
-/// The fields by which a record is indexed.
 pub(super) struct IndexKeys {
     pub(super) product: Slot,
     pub(super) buyer: Slot,

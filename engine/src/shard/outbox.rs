@@ -4,7 +4,6 @@
 use super::Shard;
 use crate::types::{ConsumerName, Event};
 
-/// An error reading the outbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OutboxReadError {
     #[error("no consumer of that name: subscribe first")]

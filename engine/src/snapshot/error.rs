@@ -3,7 +3,6 @@
 use crate::codec;
 use crate::types::ShardId;
 
-/// An error loading a snapshot.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Error {
     #[error("failed to decode a snapshot chunk: {0}")]

@@ -85,7 +85,6 @@ impl Mixer {
     }
 }
 
-/// Returns the digest of an id.
 pub(crate) fn of_id(id: [u8; 16]) -> u64 {
     Mixer::new(Kind::Text).id(id).finish()
 }

@@ -33,7 +33,6 @@ pub(crate) mod usage;
 /// A record's index in its [`pages::Pages`].
 pub(crate) type Slot = u32;
 
-/// The sentinel for an absent slot.
 pub(crate) const NO_SLOT: Slot = Slot::MAX;
 
 /// An invariant does not hold. The caller leaves the stock unchanged and freezes the product.

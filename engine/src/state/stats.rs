@@ -7,7 +7,6 @@ use super::pages::Pages;
 use crate::types::SalesStats;
 use crate::types::view::{OrderStatus, ReservationStatus};
 
-/// The statistics of each product, indexed by product slot.
 #[derive(Default)]
 pub(crate) struct StatsByProduct {
     pages: Pages<TrackedStats>,

@@ -14,7 +14,6 @@ use bincode::{Decode, Encode};
 use super::product::Stock;
 use super::text::ProductId;
 
-/// A transfer of units from one lane to another.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Transfer {
     pub product: ProductId,

@@ -11,7 +11,6 @@ use bincode::{Decode, Encode};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode)]
 pub struct Currency([u8; 3]);
 
-/// The error returned when a string is not a currency code.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("a currency must be a three-letter ISO 4217 code, like USD")]
 pub struct ParseCurrencyError;

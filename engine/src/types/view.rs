@@ -10,7 +10,6 @@ use super::text::{BuyerId, DeclineCode, NextAction, PaymentReference, ProductId,
 use super::time::LogTime;
 use crate::codec::Extension;
 
-/// A product.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ProductView {
     pub id: ProductId,
@@ -36,7 +35,6 @@ pub struct GroupSummary {
     pub skipped: u32,
 }
 
-/// A reservation's lifecycle status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum ReservationStatus {
     /// Units are held, with no payment in progress.
@@ -58,7 +56,6 @@ impl ReservationStatus {
     }
 }
 
-/// A reservation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReservationView {
     pub id: ReservationId,
@@ -96,7 +93,6 @@ pub struct PaymentView {
     pub error: Option<PaymentError>,
 }
 
-/// The status of a payment attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum PaymentStatus {
     /// No request has been sent to the provider yet.
@@ -127,7 +123,6 @@ pub enum PaymentError {
     CaptureFailed(DeclineCode),
 }
 
-/// An order's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum OrderStatus {
     /// The order is confirmed, with nothing refunded.
@@ -139,7 +134,6 @@ pub enum OrderStatus {
     Cancelled,
 }
 
-/// The capture status of an order's payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum CaptureStatus {
     /// The payment does not go through the provider.
@@ -152,7 +146,6 @@ pub enum CaptureStatus {
     Failed,
 }
 
-/// An order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct OrderView {
     pub id: OrderId,
@@ -178,7 +171,6 @@ pub struct OrderView {
     pub created_at: LogTime,
 }
 
-/// A refund.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RefundView {
     pub id: RefundId,
@@ -191,7 +183,6 @@ pub struct RefundView {
     pub created_at: LogTime,
 }
 
-/// A refund's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum RefundStatus {
     Succeeded,

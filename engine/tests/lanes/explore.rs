@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::world::{Move, Scenario, World};
 
-/// Statistics of one exploration.
 #[derive(Debug, Default)]
 pub(crate) struct Stats {
     pub(crate) states: usize,

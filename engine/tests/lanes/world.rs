@@ -36,7 +36,6 @@ pub(crate) struct BuyerPlan {
     pub(crate) cancels: bool,
 }
 
-/// A buyer's progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum BuyerState {
     New,

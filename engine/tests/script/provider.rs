@@ -51,7 +51,6 @@ fn provider_result(word: &str, words: &mut Words<'_>) -> Option<ProviderResult> 
     Some(result)
 }
 
-/// Parses a provider event.
 pub(crate) fn provider_event(words: &mut Words<'_>) -> ProviderEvent {
     let reservation = words.reservation();
     let event = text("evt-1");

@@ -9,7 +9,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::LocalSet;
 
-/// Number of connections opened concurrently.
 const CONNECT_CONCURRENCY: usize = 256;
 /// Connections per source address. One address has only about 28,000 ephemeral ports per destination.
 const CONNECTIONS_PER_ADDRESS: u64 = 10_000;

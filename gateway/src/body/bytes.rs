@@ -20,7 +20,6 @@ pub(crate) struct BodyLimits {
     pub(crate) deadline: Instant,
 }
 
-/// Reads a body to its end.
 pub(crate) async fn read(body: Body, limits: BodyLimits) -> Result<Bytes, Problem> {
     if body.size_hint().lower() > limits.bytes_max as u64 {
         return Err(too_large(limits.bytes_max));

@@ -57,7 +57,6 @@ impl Form for Empty {
     const FIELDS: &'static [Field] = &[];
 }
 
-/// Deserializes a request body.
 pub(crate) fn parse<T: Form>(bytes: &[u8]) -> Result<T, Problem> {
     // Windows tools start UTF-8 files with a byte order mark, which RFC 8259 allows parsers to ignore.
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);

@@ -11,7 +11,6 @@ use super::product::{PriceForm, ProductForm, ProductInput, read_only_error};
 use crate::problem::Problem;
 use crate::view::ProductJson;
 
-/// The fields to change.
 #[derive(Deserialize)]
 #[serde(transparent)]
 pub(crate) struct ProductPatch(Map<String, Value>);

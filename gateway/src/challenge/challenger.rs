@@ -24,7 +24,6 @@ const CAPTCHA_HINT: &str = "get a token for the `site_key` in `challenge` and re
 /// Maximum CAPTCHA token length. Turnstile tokens have up to 2,048 characters; hCaptcha tokens can be longer.
 const TOKEN_BYTES_MAX: usize = 8_192;
 
-/// Issuer and verifier of challenges.
 pub(crate) struct Challenger {
     config: ChallengeConfig,
     /// Initialized lazily, because the cluster secret is only known once the node has loaded its state.

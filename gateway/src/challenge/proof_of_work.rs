@@ -27,7 +27,6 @@ const SOLUTION_BYTES_MAX: usize = 2_048;
 /// so that the secret cannot be logged.
 pub(crate) struct ProofOfWork(pub(super) String);
 
-/// Reason for rejecting a solution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SolutionError {
     #[error("the `Challenge-Solution` header must be a solved challenge as encoded by the ALTCHA libraries")]
@@ -88,7 +87,6 @@ impl ProofOfWork {
     }
 }
 
-/// Returns the data that is signed with a challenge.
 fn signed_data(scope: ChallengeScope<'_>) -> BTreeMap<String, Value> {
     BTreeMap::from([("attempt".to_owned(), Value::from(scope.id().to_string()))])
 }

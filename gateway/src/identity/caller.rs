@@ -14,7 +14,6 @@ use crate::time;
 
 const BUYER_ID: HeaderName = HeaderName::from_static("buyer-id");
 
-/// Authenticates requests from their headers.
 #[derive(Clone, Debug)]
 pub(crate) struct Authenticator {
     buyer_auth: BuyerAuth,
@@ -190,7 +189,6 @@ fn forbidden(required: Role) -> Problem {
     Problem::new(Code::Forbidden, format!("a token with the {} role is required", required.as_str()))
 }
 
-/// Authentication mode for buyers.
 #[derive(Clone, Debug)]
 pub enum BuyerAuth {
     /// The `Buyer-Id` header alone, unverified. Intended for local clusters.

@@ -117,7 +117,6 @@ impl fmt::Debug for Tokens {
     }
 }
 
-/// Extracts the bearer token from an `Authorization` header value.
 pub(super) fn bearer_token(authorization: &[u8]) -> Option<&[u8]> {
     let (scheme, token) = authorization.split_at_checked(7)?;
     scheme.eq_ignore_ascii_case(b"bearer ").then(|| token.trim_ascii())

@@ -23,7 +23,6 @@ enum Unit {
     Hour,
 }
 
-/// Error parsing a [`Rate`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a rate {takes}", takes = Rate::FORMAT)]
 pub struct ParseRateError;

@@ -34,7 +34,6 @@ pub(crate) fn base_document(operations: &[&Operation], tags: Vec<Tag>, buyer_aut
     OpenApiBuilder::new().info(info).components(Some(components.build())).tags(Some(tags)).build()
 }
 
-/// Returns the description of the bearer token scheme.
 fn token_description(buyer_auth: &BuyerAuth) -> &'static str {
     match buyer_auth {
         BuyerAuth::Jwt(_) => {

@@ -10,7 +10,6 @@ use crate::view::{
 /// An operation id and its parameters, each paired with the response field that supplies its value.
 pub(crate) type LinkTarget = (&'static str, &'static [(&'static str, &'static str)]);
 
-/// An object that appears in responses.
 pub(crate) trait ResponseObject: ToSchema {
     /// Operations that can be called on the object.
     const LINKS: &'static [LinkTarget] = &[];

@@ -13,7 +13,6 @@ use crate::schemas;
 
 pub(super) const JSON: &str = "application/json";
 
-/// Name of the problem schema.
 pub(super) const PROBLEM: &str = "Problem";
 
 /// Codes whose responses have a `Retry-After` header.
@@ -110,12 +109,10 @@ pub(super) fn problems(codes: &[Code], has_body: bool) -> BTreeMap<u16, Vec<Code
     problems
 }
 
-/// Returns the component name of the shared response for `codes`.
 pub(super) fn component_name(codes: &[Code]) -> String {
     codes.iter().map(|code| code.as_str()).collect::<Vec<_>>().join("-")
 }
 
-/// Returns the error response for `codes`.
 pub(super) fn problem(codes: &[Code]) -> Response {
     let descriptions: Vec<String> =
         codes.iter().map(|code| format!("`{}`: {}.", code.as_str(), code.title())).collect();

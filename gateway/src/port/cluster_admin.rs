@@ -135,7 +135,6 @@ pub struct ShardSnapshot {
     pub content: BoxStream<'static, io::Result<Bytes>>,
 }
 
-/// Error exporting a shard's snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotExportError {
     ShardNotFound,

@@ -121,7 +121,6 @@ pub struct EventPage {
     pub events: Vec<Event>,
 }
 
-/// Error reading a shard's events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadEventsError {
     #[error("some events are no longer retained")]

@@ -23,7 +23,6 @@ pub trait Lists: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Page<OrderView>, ListsUnavailable>> + Send;
 }
 
-/// Error returned when the node cannot read its lists at the moment.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("lists are unavailable on this node: {reason}")]
 pub struct ListsUnavailable {

@@ -57,7 +57,6 @@ pub enum ProviderWebhookOutcome {
     Ignored,
 }
 
-/// Error handling a provider webhook.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProviderWebhookError {
     #[error("no payment provider is configured")]

@@ -61,7 +61,6 @@ pub enum ReplacementStage {
     },
 }
 
-/// Error advancing a node replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplacementError {
     /// The replacement is not allowed. Contains a human-readable reason.

@@ -177,7 +177,6 @@ impl std::str::FromStr for Code {
     }
 }
 
-/// Error for a string that is not an error code.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown error code")]
 pub struct UnknownCode;

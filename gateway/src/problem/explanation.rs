@@ -2,7 +2,6 @@
 
 use super::code::Code;
 
-/// The documentation of an error code.
 #[derive(Clone, Copy, Debug)]
 pub struct Explanation {
     /// Short summary, also used as the problem's `title`.

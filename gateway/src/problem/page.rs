@@ -3,7 +3,6 @@
 use super::code::Code;
 use crate::html::page;
 
-/// Renders the page of one code.
 pub(crate) fn for_code(code: Code) -> String {
     let explanation = code.explanation();
     page(

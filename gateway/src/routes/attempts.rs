@@ -28,7 +28,6 @@ use crate::{ids, responses, schemas};
 /// The headers of a successful attempt's response.
 pub(super) const RESPONSE_HEADERS: &[(&str, &str)] =
     &[("Location", "The path of the reservation."), REPLAYED];
-/// Codes that an attempt can be refused with.
 const ATTEMPT_ERRORS: &[Code] = &[
     Code::ChallengeRequired,
     Code::SaleNotStarted,

@@ -70,7 +70,6 @@ fn merge(pages: Vec<(ShardId, EventPage)>, history: HistoryId, limit: usize) -> 
     json(StatusCode::OK, &ListJson::with_cursor(data, has_more, cursor))
 }
 
-/// Returns the start position for each shard.
 fn start_positions(
     shards: usize,
     history: HistoryId,

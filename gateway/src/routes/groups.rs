@@ -44,7 +44,6 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         .serve(table, RouteGroup::Operator, schedule);
 }
 
-/// Pauses or resumes every product of a group.
 async fn set_paused<P: Ports>(
     State(context): State<Context<P>>,
     PathId(group): PathId<GroupId>,

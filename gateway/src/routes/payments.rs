@@ -68,7 +68,6 @@ async fn config<P: Ports>(State(context): State<Context<P>>, call: Call) -> Resu
     Ok(json(StatusCode::OK, &body))
 }
 
-/// Starts the payment of a reservation.
 async fn pay<P: Ports>(
     State(context): State<Context<P>>,
     PathId(reservation): PathId<ReservationId>,

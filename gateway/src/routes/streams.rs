@@ -17,7 +17,6 @@ use crate::problem::{Code, Problem};
 use crate::streams::{FINAL_EVENT_ID, ReservationSource, StreamKind, StreamSlot, Subscriber};
 use crate::ticket::{Audience, TicketSubject};
 
-/// Streams a product's stock.
 pub(super) async fn stock<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<ProductId>,

@@ -191,7 +191,6 @@ where
     }
 }
 
-/// The future of a [`Timed`] handler.
 struct TimedFuture<F> {
     inner: F,
     route_metrics: Arc<RouteMetrics>,

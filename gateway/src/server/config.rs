@@ -6,7 +6,6 @@ use tokio::runtime::Handle;
 
 use super::tls::HttpsAcceptor;
 
-/// Connection settings of a listener.
 #[derive(Clone, Debug)]
 pub struct ConnectionConfig {
     /// TLS settings, or `None` for plain HTTP.

@@ -74,7 +74,6 @@ pub(super) async fn run(
     }
 }
 
-/// State of one connection.
 struct Connection {
     peer: IpAddr,
     builder: Builder,
@@ -209,7 +208,6 @@ impl Connection {
     }
 }
 
-/// Phase in which a client timed out.
 enum TimeoutPhase {
     Request,
     Response,
@@ -230,7 +228,6 @@ async fn wait_for_stop_and_grace(stop: &CancellationToken) {
     tokio::time::sleep(FIRST_REQUEST_GRACE).await;
 }
 
-/// Guard that counts an open connection in a gauge.
 struct OpenConnectionGuard(Gauge);
 
 impl OpenConnectionGuard {

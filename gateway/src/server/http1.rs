@@ -7,7 +7,6 @@ use hyper_util::rt::TokioTimer;
 use crate::problem::Problem;
 use crate::server::ConnectionConfig;
 
-/// Returns a connection builder with the limits of `config`.
 pub(super) fn builder(config: &ConnectionConfig) -> Builder {
     let mut builder = Builder::new();
     // A client may half-close after its request and still read the response.

@@ -75,7 +75,6 @@ impl fmt::Debug for HttpsAcceptor {
     }
 }
 
-/// Returns whether ALPN negotiated HTTP/2.
 pub(super) fn is_http2(stream: &TlsStream<TcpStream>) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(HTTP2)
 }
@@ -100,7 +99,6 @@ impl ResolvesServerCert for LatestCertificate {
     }
 }
 
-/// TLS handshake failure.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TlsAcceptError {
     #[error("timed out after {0:?}")]

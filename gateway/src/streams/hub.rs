@@ -12,7 +12,6 @@ use crate::limits::{AdaptiveBackoff, ClientPermit};
 use crate::port::SubmitError;
 use crate::problem::{Code, Problem};
 
-/// Stream state of one gateway.
 pub(crate) struct StreamHub {
     pub(super) stocks: WatchMap<ProductId, EncodedStock>,
     pub(super) reservations: WatchMap<ReservationId, ()>,

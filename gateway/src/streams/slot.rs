@@ -9,7 +9,6 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use super::metrics::{StreamKind, StreamMetrics};
 use crate::limits::ClientPermit;
 
-/// Pool of stream slots.
 pub(super) struct StreamSlots {
     free: Arc<Semaphore>,
     capacity: usize,

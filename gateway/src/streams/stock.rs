@@ -29,7 +29,6 @@ impl EncodedStock {
     }
 }
 
-/// Source of stock updates for one product.
 pub(crate) struct StockSource(pub(super) Subscription<ProductId, EncodedStock>);
 
 impl StockSource {

@@ -30,7 +30,6 @@ const NO_BUFFERING_HEADER: (HeaderName, HeaderValue) =
 #[derive(Clone, Copy)]
 struct IsStream;
 
-/// Returns whether `response` is a stream.
 pub(crate) fn is_stream(response: &Response) -> bool {
     response.extensions().get::<IsStream>().is_some()
 }
@@ -97,7 +96,6 @@ pub(super) fn event(name: &str, object: &impl Serialize) -> Bytes {
     event.into()
 }
 
-/// Marks `event` as the final event of its stream.
 pub(super) fn final_event(event: &Bytes) -> Bytes {
     [b"id: ", FINAL_EVENT_ID.as_bytes(), b"\n", event].concat().into()
 }

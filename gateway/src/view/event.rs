@@ -124,7 +124,6 @@ impl From<&EventPayload> for EventType {
     }
 }
 
-/// Error for a string that is not an event type.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown event type")]
 pub struct UnknownEventType;

@@ -79,7 +79,6 @@ async fn references_and_links_resolve() {
     }
 }
 
-/// Returns the error codes that `operation` documents.
 fn error_codes(document: &Value, operation: &Value) -> BTreeSet<String> {
     let responses = operation["responses"].as_object().expect("`responses` is an object").values();
     let problems = responses.filter_map(|response| {

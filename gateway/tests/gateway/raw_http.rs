@@ -25,7 +25,6 @@ pub(crate) async fn default_server() -> (Fixture, TestServer) {
     start_server(ConnectionConfig::default()).await
 }
 
-/// A running server.
 pub(crate) struct TestServer {
     pub(crate) address: SocketAddr,
     stop: oneshot::Sender<()>,

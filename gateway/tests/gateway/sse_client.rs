@@ -20,7 +20,6 @@ pub(crate) struct SseClient {
     pub(crate) head: String,
 }
 
-/// A parsed event.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct SseEvent {
     pub(crate) id: Option<String>,

@@ -25,7 +25,6 @@ use crate::raw_http::{HEALTHZ, TestServer, raw_attempt, start_server};
 
 type Http2Client = http2::SendRequest<Empty<&'static [u8]>>;
 
-/// Generates a self-signed certificate.
 fn self_signed() -> (Arc<CertifiedKey>, CertificateDer<'static>) {
     let key = rcgen::KeyPair::generate().expect("valid key");
     let params = rcgen::CertificateParams::new(vec!["shop".to_owned()]).expect("valid DNS name");

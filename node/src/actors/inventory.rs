@@ -37,7 +37,6 @@ const CHECK_BACKOFF: Duration = Duration::from_millis(10);
 /// Capacity retained in the action buffer: enough for the replies to a full batch and related actions.
 const ACTIONS_CAPACITY: usize = 2 * COMMANDS_PER_BATCH;
 
-/// Handles that the actor depends on.
 pub(crate) struct InventoryDeps {
     pub(crate) shard: ShardId,
     pub(crate) inbox: Arc<Inbox>,

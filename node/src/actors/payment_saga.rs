@@ -32,7 +32,6 @@ const COMPLETIONS_MAX: usize = 1_024;
 /// to measure delays and deadlines.
 pub type ShardClock = Arc<dyn Fn(ShardId) -> LogTime + Send + Sync>;
 
-/// Handles that the actor depends on.
 pub struct SagaDeps<J> {
     pub tasks: Arc<PaymentTaskQueue>,
     pub provider: Arc<Provider>,
@@ -41,7 +40,6 @@ pub struct SagaDeps<J> {
     pub clock: ShardClock,
 }
 
-/// The saga's counters.
 #[derive(Clone, Debug, Default)]
 pub struct SagaStats {
     /// Number of reports recorded in the log.

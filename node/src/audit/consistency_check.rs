@@ -88,7 +88,6 @@ async fn fetch_hashes(
     Some((node, codec::decode(&response).ok()?))
 }
 
-/// Handles a peer's request for state hashes.
 pub(crate) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let indexes: Vec<u64> = codec::decode(body).map_err(Refusal::failed)?;
     if indexes.len() > INDEXES_MAX {

@@ -15,7 +15,6 @@ use crate::audit::pages::AuditContinuation;
 use crate::call;
 use crate::replica::Replica;
 
-/// Request for a replica report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ReportRequest {
     pub(crate) include_audit: bool,
@@ -23,7 +22,6 @@ pub(crate) struct ReportRequest {
     pub(crate) product: Option<ProductId>,
 }
 
-/// Status of one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReplicaReport {
     /// The node that hosts the replica.
@@ -41,7 +39,6 @@ pub struct ReplicaReport {
     pub audit: Option<AuditResult>,
 }
 
-/// Result of auditing a replica's state.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AuditResult {
     /// Log index of the audited state.
@@ -64,7 +61,6 @@ pub(crate) struct ReportResponse {
     pub(crate) continuation: Option<AuditContinuation>,
 }
 
-/// Builds the report of a local replica.
 pub(crate) async fn local(replica: &Replica, request: ReportRequest) -> Option<ReplicaReport> {
     let metrics = replica.raft.metrics().borrow_watched().clone();
     let index = |log_id: Option<LogId>| log_id.map_or(0, |log_id| log_id.index);
@@ -81,7 +77,6 @@ pub(crate) async fn local(replica: &Replica, request: ReportRequest) -> Option<R
     })
 }
 
-/// Handles a peer's report request.
 pub(crate) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let request = codec::decode(body).map_err(Refusal::failed)?;
     let mut report = local(replica, request).await.ok_or(Refusal::Stopping)?;
@@ -90,7 +85,6 @@ pub(crate) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Byt
     Ok(codec::encode(&ReportResponse { report, continuation }).into())
 }
 
-/// Handles a peer's request for another audit page.
 pub(crate) fn handle_page_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let request = codec::decode(body).map_err(Refusal::failed)?;
     let page = replica.audit_pages.page(request);

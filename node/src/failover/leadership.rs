@@ -169,7 +169,6 @@ pub(crate) async fn start_transfers(replicas: &[Replica], nodes: &BTreeSet<NodeI
     }
 }
 
-/// Returns the node in `nodes` with the smallest lag.
 pub(crate) fn least_lagging(raft: &Raft, nodes: impl IntoIterator<Item = NodeId>) -> Option<NodeId> {
     nodes.into_iter().filter_map(|node| Some((lag(raft, node)?, node))).min().map(|(_, node)| node)
 }

@@ -82,7 +82,6 @@ async fn bootstrap_groups(config: &Config, replicas: &[Replica], peers: &Peers) 
     }
 }
 
-/// Logs what this node is waiting for.
 fn log_wait_reason(config: &Config, statuses: &[PeerStatus], all_exist: bool) {
     let node = config.node;
     let configured = config.members.len();

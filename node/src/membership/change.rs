@@ -111,7 +111,6 @@ pub(crate) async fn step(
     }
 }
 
-/// Describes a failed membership change for the operator.
 fn describe_change_error(leader: NodeId, error: &RaftError<Types, ClientWriteError<Types>>) -> String {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => not_leader(leader),

@@ -29,7 +29,6 @@ const REPLACE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Number of shards processed concurrently.
 const CONCURRENCY: usize = 16;
 
-/// Request to replace one node with another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replacement {
     pub old: NodeId,
@@ -39,7 +38,6 @@ pub struct Replacement {
     pub address: String,
 }
 
-/// Progress of a replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplaceProgress {
     pub is_done: bool,
@@ -49,7 +47,6 @@ pub struct ReplaceProgress {
     pub wait_reason: Option<String>,
 }
 
-/// Error replacing a node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplaceError {
     /// The replacement was refused, temporarily or permanently.

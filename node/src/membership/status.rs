@@ -15,10 +15,8 @@ use tokio::time::Instant;
 use crate::replica::Replica;
 use crate::{Node, call};
 
-/// Timeout for a peer's status response.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Request for a node's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StatusRequest {
     /// Whether to include each shard's secret, which costs one query to each shard's actor.
@@ -82,7 +80,6 @@ impl Node {
     }
 }
 
-/// Returns this node's status.
 pub(crate) async fn local(
     node: NodeId,
     http: &str,

@@ -46,7 +46,6 @@ pub struct ForwardRequest {
     pub sender_votes_for_leader: bool,
 }
 
-/// Response to a [`ForwardRequest`].
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ForwardResponse {
     /// The responder's leader info, if it leads the shard.
@@ -67,7 +66,6 @@ impl ForwardResponse {
     }
 }
 
-/// Outcome of forwarding one request.
 #[derive(Debug)]
 pub enum ForwardOutcome {
     Replied(Reply),
@@ -89,7 +87,6 @@ struct QueuedRequest {
 #[derive(Clone, Debug)]
 pub struct Forwarder(mpsc::Sender<QueuedRequest>);
 
-/// Background task that serves a [`Forwarder`].
 pub struct ForwarderTask {
     client: LeaderClient,
     queue: mpsc::Receiver<QueuedRequest>,

@@ -42,14 +42,12 @@ pub struct Route {
     pub stats: Arc<ShardStats>,
 }
 
-/// Request router for all shards.
 #[derive(Clone)]
 pub struct Router {
     routes: Arc<[Route]>,
     pause_detector: Arc<PauseDetector>,
 }
 
-/// Outcome of a single send.
 enum SendOutcome {
     Definite(CommandResult),
     /// This send was not executed and can be retried.

@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 use raft::peer::FrameKind;
 use raft::samples::Sample;
 
-/// Returns the encoded frame of every sample.
 pub(crate) fn frames() -> Vec<Vec<u8>> {
     samples().iter().map(Sample::encode).collect()
 }

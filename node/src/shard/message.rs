@@ -56,7 +56,6 @@ pub enum Message<R> {
     Tick,
 }
 
-/// A committed entry.
 #[derive(Clone, Debug)]
 pub struct CommittedEntry {
     /// The entry's position in the log and its proposer.

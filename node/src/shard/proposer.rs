@@ -28,7 +28,6 @@ pub(crate) struct Proposer {
     task: Option<ProposerTask>,
 }
 
-/// Background task that serves a [`Proposer`].
 pub(crate) struct ProposerTask {
     queue: mpsc::Receiver<ProposeRequest>,
     raft: Arc<OnceLock<Raft>>,

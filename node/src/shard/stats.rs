@@ -27,7 +27,6 @@ pub enum Stage {
     Commit,
 }
 
-/// Metrics of one shard replica.
 #[derive(Debug)]
 pub struct ShardStats {
     /// Commands per batch.

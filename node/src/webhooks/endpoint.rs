@@ -6,7 +6,6 @@ use http::Uri;
 
 use super::signing_key::SigningKey;
 
-/// A webhook endpoint.
 #[derive(Clone, Debug)]
 pub struct Endpoint {
     /// Name in the configuration.

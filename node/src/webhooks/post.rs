@@ -7,7 +7,6 @@ use reqwest::{Client, StatusCode};
 
 use super::endpoint::Endpoint;
 
-/// Reason why a delivery attempt failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DeliveryError {
     #[error("endpoint returned {0}; expected a 2xx status")]

@@ -15,7 +15,6 @@ const KEY_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 #[derive(Clone)]
 pub struct SigningKey(Hmac<Sha256>);
 
-/// Error parsing a signing key.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected `whsec_` followed by 24 to 64 bytes in base64")]
 pub struct InvalidSigningKey;

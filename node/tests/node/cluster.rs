@@ -24,7 +24,6 @@ pub(crate) const TIMING: Timing = Timing {
 };
 /// Time after which a waiting test fails.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of products put concurrently.
 const PUT_CONCURRENCY: usize = 1_000;
 
 pub(crate) struct Cluster {
@@ -116,7 +115,6 @@ pub(crate) async fn wait_until(description: &str, mut condition: impl AsyncFnMut
     wait.await.unwrap_or_else(|_| panic!("timed out waiting until {description}"));
 }
 
-/// Puts one product for each of `numbers` through `node`.
 pub(crate) async fn put_products(node: &Node, numbers: std::ops::Range<usize>) {
     let puts = futures_util::stream::iter(numbers.map(|number| async move {
         let command = Command::PutProduct(Box::new(product(number)));

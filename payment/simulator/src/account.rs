@@ -9,7 +9,6 @@ use subtle::ConstantTimeEq;
 
 use crate::object::{ApiError, ErrorType};
 
-/// A provider account.
 #[derive(Clone)]
 pub struct Account {
     /// Account id (`acct_…`).
@@ -44,7 +43,6 @@ impl fmt::Debug for Account {
     }
 }
 
-/// The kind of API key that a request used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ApiKeyKind {
     Secret,

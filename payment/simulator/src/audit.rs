@@ -15,7 +15,6 @@ pub struct Audit {
     pub accounts: Vec<AccountAudit>,
 }
 
-/// The audit of one account.
 #[derive(Clone, Debug, Serialize)]
 pub struct AccountAudit {
     pub account: String,
@@ -73,7 +72,6 @@ pub struct AuditedIntent {
     pub refunds: Vec<AuditedRefund>,
 }
 
-/// A charge.
 #[derive(Clone, Debug, Serialize)]
 pub struct AuditedCharge {
     pub id: String,
@@ -87,7 +85,6 @@ pub struct AuditedCharge {
     pub decline_code: Option<String>,
 }
 
-/// A refund.
 #[derive(Clone, Debug, Serialize)]
 pub struct AuditedRefund {
     pub id: String,
@@ -102,7 +99,6 @@ pub struct AuditedRefund {
     pub metadata: Metadata,
 }
 
-/// An idempotency key.
 #[derive(Clone, Debug, Serialize)]
 pub struct AuditedKey {
     pub key: String,

@@ -69,7 +69,6 @@ pub(crate) fn find_decline(decline_code: &str) -> Option<Decline> {
     DECLINES.iter().find(|decline| decline.decline_code == decline_code).copied()
 }
 
-/// Returns all supported decline codes.
 pub(crate) fn decline_codes() -> Vec<&'static str> {
     DECLINES.iter().map(|decline| decline.decline_code).collect()
 }

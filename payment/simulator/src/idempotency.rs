@@ -103,7 +103,6 @@ impl IdempotencyKeys {
     }
 }
 
-/// Returns the error for a key that another request is still using.
 pub(crate) fn key_in_use_error(key: &str) -> ApiError {
     ApiError::new(
         409,

@@ -10,7 +10,6 @@ use crate::error::Error;
 use crate::faults::FaultScript;
 use crate::limits::ApiRateLimits;
 
-/// The default listen port.
 pub const DEFAULT_PORT: u16 = 12_111;
 
 /// Simulator options. [`Options::new`] returns the same defaults as the command line.
@@ -32,7 +31,6 @@ pub struct Options {
     pub ca: Option<PathBuf>,
 }
 
-/// Webhook retry and timeout options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WebhookOptions {
     /// Delay before the first retry, on the simulator's clock. It doubles after each failure.

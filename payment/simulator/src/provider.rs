@@ -19,7 +19,6 @@ use crate::store::{
     AccountStore, Counters, LedgerEntry, OrderNumbers, Timer, Transaction, TransactionContext, fire_timer,
 };
 
-/// The mutable state of the provider.
 pub(crate) struct ProviderState {
     /// One store per account, in the order of [`Provider::accounts`].
     pub(crate) stores: Vec<AccountStore>,

@@ -14,7 +14,6 @@ use crate::options::Options;
 use crate::provider::{InitialState, Provider};
 use crate::{api, server, webhooks};
 
-/// The payment provider simulator.
 pub struct Simulator;
 
 /// A handle to a running simulator. Dropping it aborts the simulator's tasks without waiting for them.

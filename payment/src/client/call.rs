@@ -20,7 +20,6 @@ pub const BODY_VERSION: u16 = 2;
 /// Maximum number of objects in one page of a list.
 pub const PAGE_SIZE_MAX: usize = 100;
 
-/// One request to the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
     pub account: AccountName,

@@ -6,7 +6,6 @@ use http::Method;
 
 use crate::config::Timeouts;
 
-/// One of the provider's endpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Endpoint {
     /// `POST /v1/payment_intents`

@@ -19,7 +19,6 @@ pub const API_VERSION: &str = "2025-09-30.clover";
 
 const USER_AGENT_VALUE: &str = concat!("flashsale/", env!("CARGO_PKG_VERSION"));
 
-/// Client for the provider's API.
 #[derive(Clone, Debug)]
 pub struct Client {
     transport: Arc<dyn Transport>,

@@ -17,7 +17,6 @@ pub enum Object {
     Refunds(Page<Refund>),
 }
 
-/// Status of a payment intent.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(from = "String")]
 pub enum IntentStatus {
@@ -68,7 +67,6 @@ impl IntentStatus {
     }
 }
 
-/// A payment intent.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Intent {
     pub id: String,
@@ -134,7 +132,6 @@ pub enum Expandable<T> {
     Other(Value),
 }
 
-/// An intent's `last_payment_error`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct LastPaymentError {
     /// The provider's error code.
@@ -145,7 +142,6 @@ pub struct LastPaymentError {
     pub decline_code: Option<String>,
 }
 
-/// A charge.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Charge {
     pub id: String,
@@ -168,7 +164,6 @@ struct CardDetails {
     capture_before: Option<u64>,
 }
 
-/// Status of a refund.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(from = "Option<String>")]
 pub enum RefundState {
@@ -194,7 +189,6 @@ impl From<Option<String>> for RefundState {
     }
 }
 
-/// A refund.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Refund {
     pub id: String,

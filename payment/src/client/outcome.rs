@@ -20,7 +20,6 @@ pub enum CallOutcome {
     Retry(Retry),
 }
 
-/// Details of a card decline.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decline {
     /// The issuer's decline code, or else the provider's error code.
@@ -29,7 +28,6 @@ pub struct Decline {
     pub intent: Option<Box<Intent>>,
 }
 
-/// Details of a request that the provider refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusedRequest {
     pub status: u16,
@@ -54,7 +52,6 @@ impl ErrorCode {
     }
 }
 
-/// Details of a call that must be retried.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Retry {
     /// Minimum delay, if the provider sent `Retry-After`.
@@ -62,7 +59,6 @@ pub struct Retry {
     pub reason: RetryReason,
 }
 
-/// Reason that a call must be retried.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RetryReason {
     /// A concurrent request with the same idempotency key is in progress.
@@ -95,7 +91,6 @@ pub enum RetryReason {
     Cancelled,
 }
 
-/// Scope of the rate limit that was exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RateLimitScope {
     Account,

@@ -19,7 +19,6 @@ use crate::config::Config;
 const IDLE_CONNECTIONS_MAX: usize = 64;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// Future returned by [`Transport::round_trip`].
 pub type TransportFuture<'a> =
     Pin<Box<dyn Future<Output = Result<Response<Bytes>, RetryReason>> + Send + 'a>>;
 

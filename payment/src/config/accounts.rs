@@ -48,7 +48,6 @@ pub struct Account {
     pub is_retired: bool,
 }
 
-/// Invalid account configuration.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum AccountsError {
     #[error("no payment account accepts buyers: configure at least one that is not retired")]

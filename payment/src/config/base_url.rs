@@ -5,7 +5,6 @@ use std::net::IpAddr;
 
 use http::Uri;
 
-/// Invalid base URL.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum BaseUrlError {
     #[error("the provider's base URL must be https://HOST or https://HOST:PORT, with no path or query")]

@@ -13,7 +13,6 @@ use engine::types::text::AccountName;
 pub use secret::{InvalidSecret, Secret};
 pub use timeouts::Timeouts;
 
-/// A webhook signing secret.
 #[derive(Clone, Debug)]
 pub struct WebhookSecret {
     /// Account whose events the secret signs, or `None` for any account.
@@ -22,7 +21,6 @@ pub struct WebhookSecret {
     pub secret: Secret,
 }
 
-/// Payment provider settings.
 #[derive(Clone, Debug)]
 pub struct Config {
     pub base_url: BaseUrl,

@@ -5,7 +5,6 @@ use std::fmt;
 /// Maximum length of a secret, in bytes.
 const LENGTH_MAX: usize = 256;
 
-/// The string is not a valid secret.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("a secret must be 1 to 256 visible ASCII characters")]
 pub struct InvalidSecret;

@@ -19,7 +19,6 @@ const WAITING_MAX: usize = 50_000;
 /// Time that a payment needs besides waiting for permits: log commits and two provider round trips.
 const PAYMENT_OVERHEAD: Duration = Duration::from_secs(3);
 
-/// Reason that a permit was not granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PermitError {
     #[error("the call queue of this payment account is full; try again later")]

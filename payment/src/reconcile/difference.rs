@@ -57,7 +57,6 @@ pub enum Difference {
     },
 }
 
-/// Result of a reconciliation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reconciliation {
     /// The first 10,000 differences.

@@ -25,7 +25,6 @@ pub struct Period {
     pub until: u64,
 }
 
-/// The ledger could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the ledger of the payment account {account} cannot be read: {reason}")]
 pub struct LedgerReadError {

@@ -10,7 +10,6 @@ use super::order_source::{CaptureState, OrderSource, SaleRecord};
 use crate::client::{Intent, IntentStatus};
 use crate::provider::Provider;
 
-/// Reason that a reconciliation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReconcileError<E> {
     #[error(transparent)]

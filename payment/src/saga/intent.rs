@@ -65,7 +65,6 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decisi
     }
 }
 
-/// Handles a card decline.
 pub(super) fn on_declined(handler: &mut OutcomeHandler<'_>, code: &str, intent: Option<&Intent>) -> Decision {
     match handler.task.step {
         TaskStep::Confirm { .. } => match intent {

@@ -9,7 +9,6 @@ use super::progress::{FetchState, TaskProgress, keys_may_have_expired};
 use super::sanitize;
 use crate::client::Call;
 
-/// Next step of a task.
 #[derive(Debug)]
 pub(super) enum NextStep {
     /// Wait for a permit to start the payment.

@@ -87,7 +87,6 @@ impl TaskProgress {
     }
 }
 
-/// Returns whether the provider may have expired the task's idempotency keys.
 pub(super) fn keys_may_have_expired(task: &Task, now: LogTime) -> bool {
     now.since(task.step_started_at) >= KEY_LIFETIME
 }

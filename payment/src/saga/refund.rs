@@ -110,7 +110,6 @@ fn on_failed(handler: &mut OutcomeHandler<'_>, kind: &RefundKind, reason: &str) 
     }
 }
 
-/// Handles one page of the intent's refunds.
 pub(super) fn on_refund_page(handler: &mut OutcomeHandler<'_>, page: Page<Refund>) -> Decision {
     let has_more = page.has_more && !page.data.is_empty();
     handler.progress.refunds.extend(page.data);
@@ -195,7 +194,6 @@ fn find_operator_refund(handler: &mut OutcomeHandler<'_>, id: RefundId) -> Decis
     }
 }
 
-/// Handles a refund that the provider refused.
 pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decision {
     let is_recorded = match refund_kind(handler) {
         Some(RefundKind::Operator { .. }) if code != RESOURCE_MISSING => {

@@ -23,7 +23,6 @@ pub struct VerifiedEvent {
     pub kind: ProviderEventKind,
 }
 
-/// Category of a webhook event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProviderEventKind {
     /// An intent or its charge changed.

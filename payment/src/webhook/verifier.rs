@@ -10,7 +10,6 @@ pub const BODY_MAX: usize = 256 << 10;
 /// again.
 const TOLERANCE_SECS: u64 = 300;
 
-/// Reason that an event was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VerifyError {
     #[error("no webhook secret is configured: set payment.webhook_secrets")]

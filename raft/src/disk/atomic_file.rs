@@ -7,7 +7,6 @@ use primitives::codec;
 
 use super::Disk;
 
-/// Maximum file size.
 const BYTES_MAX: usize = 64 << 10;
 /// Size of the magic bytes and checksum that precede the content.
 const HEADER_BYTES: usize = 12;
@@ -22,7 +21,6 @@ pub(crate) struct AtomicFile {
     pub(crate) path: PathBuf,
 }
 
-/// An error reading or writing an [`AtomicFile`].
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("{path} is corrupt: {reason}")]

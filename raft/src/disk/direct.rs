@@ -13,7 +13,6 @@ use rustix::io::{pwrite, retry_on_intr};
 
 /// Required alignment of file offsets, buffer addresses and lengths. Devices need 512 or 4096.
 const BLOCK_BYTES: usize = 4096;
-/// Maximum size of a single write.
 pub(super) const WRITE_BYTES_MAX: usize = 256 << 10;
 
 thread_local! {

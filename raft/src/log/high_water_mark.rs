@@ -26,7 +26,6 @@ pub(super) struct SegmentHighWaterMark {
     latest: Slot,
 }
 
-/// The contents of one slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Slot {
     /// Update counter. The slot with the higher generation is current.

@@ -117,7 +117,6 @@ impl Segment {
     }
 }
 
-/// Returns the path of segment `number` in `dir`.
 pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:020}{SUFFIX}"))
 }

@@ -163,7 +163,6 @@ impl Drop for SegmentPool {
     }
 }
 
-/// State of the allocator thread.
 struct AllocatorThread {
     allocator: SegmentAllocator,
     allocated: Sender<Result<Segment, Error>>,

@@ -8,7 +8,6 @@ use super::{CallKind, FrameKind};
 const FRAME_KINDS: usize = 128;
 const CALL_KINDS: usize = 256;
 
-/// Direction of traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
     /// From another node to this one.

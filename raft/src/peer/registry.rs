@@ -52,7 +52,6 @@ struct RegistryData {
     replacements: ReplacementHistory,
 }
 
-/// Reason a peer was not accepted by the registry.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RegisterError {
     #[error(
@@ -90,7 +89,6 @@ pub enum RecordError {
     Write(Box<dyn std::error::Error + Send + Sync>),
 }
 
-/// Error reading the peer registry from the data directory.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}; this file records the data directory of each peer: {remedy}", remedy = crate::remedy::DAMAGED)]
 pub struct RegistryReadError(#[from] atomic_file::Error);

@@ -13,13 +13,11 @@ pub struct Stream {
     pub writer: Box<dyn AsyncWrite + Send + Unpin>,
 }
 
-/// Opens connections.
 pub trait Transport: fmt::Debug + Send + Sync {
     /// Connects to `host:port`, resolving the name each time. The caller must apply a timeout.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Stream>>;
 }
 
-/// Accepts incoming connections.
 pub trait Listener: Send + 'static {
     /// Returns the next connection and its remote address. Cancel safe.
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>>;
@@ -31,7 +29,6 @@ pub trait Listener: Send + 'static {
     fn address(&self) -> io::Result<SocketAddr>;
 }
 
-/// The TCP transport.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tcp;
 

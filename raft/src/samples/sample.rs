@@ -11,7 +11,6 @@ use smallvec::smallvec;
 use crate::peer::stream::{Body, FrameKind, FrameReader, Header, OutgoingFrame};
 use crate::peer::{CallKind, wire};
 
-/// A named sample frame.
 pub struct Sample {
     /// The key in the golden file.
     pub name: &'static str,

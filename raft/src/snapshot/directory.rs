@@ -17,7 +17,6 @@ use crate::disk::{Disk, File};
 /// File name suffix of a snapshot that is being written.
 const TEMP_SUFFIX: &str = ".unfinished";
 
-/// A node's snapshot directory.
 pub(super) struct Directory {
     disk: Arc<dyn Disk>,
     path: PathBuf,

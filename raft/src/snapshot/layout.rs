@@ -41,7 +41,6 @@ pub(super) fn encode_header(shard: ShardId, meta: &SnapshotMeta) -> (Vec<u8>, u3
     (bytes, crc)
 }
 
-/// An error decoding a header or footer.
 #[derive(Debug)]
 pub(super) enum LayoutError {
     UnknownFormat(u32),
@@ -79,7 +78,6 @@ pub(super) fn decode_header(header: &[u8]) -> Result<(ShardId, SnapshotMeta, u32
     Ok((shard, meta, crc))
 }
 
-/// Returns the checksum of chunk `number`.
 pub(super) fn chunk_checksum(header_crc: u32, number: u64, content: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c_append(header_crc, &number.to_le_bytes()), content)
 }

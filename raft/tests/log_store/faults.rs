@@ -140,7 +140,6 @@ struct FaultyFile {
     fail_writes: bool,
 }
 
-/// Opens a log on a new faulty disk.
 fn faulty_log(write_mode: WriteMode) -> (Arc<FaultyDisk>, Log, FatalErrors) {
     let (disk, fatal) = (Arc::new(FaultyDisk::default()), FatalErrors::default());
     let options = Options { on_fatal: fatal.hook(), ..options(write_mode) };

@@ -16,7 +16,6 @@ use raft::types::{Entry, LeaderId, LogId, Payload, Types, Vote};
 
 /// Page size, which is also the size of a segment header.
 pub(crate) const PAGE: usize = 4096;
-/// Size of the high-water mark file.
 pub(crate) const HIGH_WATER_MARK_BYTES: usize = 2 * PAGE;
 /// The minimum segment size, so that tests rotate segments often.
 pub(crate) const SEGMENT: u32 = 64 << 10;
@@ -158,7 +157,6 @@ pub(crate) fn frames(disk: &SimDisk, segment: &Path) -> Vec<(usize, usize)> {
     (PAGE..bytes.len()).step_by(PAGE).filter(is_frame).map(|offset| (offset, len(offset))).collect()
 }
 
-/// A seeded pseudorandom number generator.
 pub(crate) struct SeededRng(pub(crate) u64);
 
 impl SeededRng {

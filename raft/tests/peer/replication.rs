@@ -141,7 +141,6 @@ impl SnapshotSource for StalledSnapshot {
     }
 }
 
-/// A snapshot that cannot be read.
 struct UnreadableSnapshot;
 
 impl SnapshotSource for UnreadableSnapshot {

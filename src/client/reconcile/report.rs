@@ -66,7 +66,6 @@ fn describe(difference: &Difference, currencies: &HashMap<String, String>) -> St
     }
 }
 
-/// Formats the result as JSON.
 pub(super) fn to_json(result: &Reconciliation) -> Value {
     let differences: Vec<Value> = result.differences.iter().map(difference_json).collect();
     json!({

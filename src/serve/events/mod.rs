@@ -24,7 +24,6 @@ use crate::outbound;
 /// Name of the consumer that retains events for readers of `/v1/events`, which never acknowledge them.
 const READERS_CONSUMER: &str = "readers";
 
-/// Builds the HTTP client for the configured webhooks.
 pub(super) fn webhook_client(config: &Config) -> Result<Client, Error> {
     let urls = config.webhooks.iter().map(|webhook| &webhook.endpoint.url);
     outbound::client(urls, config.outbound.proxy.as_ref()).map_err(Error::Webhooks)

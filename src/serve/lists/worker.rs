@@ -20,7 +20,6 @@ const MAX_STALENESS: Duration = Duration::from_millis(500);
 /// memory.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A request to the list worker.
 pub(super) enum ListRequest {
     Reservations(PageRequest<ReservationStatus, ReservationId, ReservationView>),
     Orders(PageRequest<OrderStatus, OrderId, OrderView>),

@@ -46,7 +46,6 @@ pub(crate) async fn reserve_all(
 /// The product id and polling task of each hold.
 pub(crate) struct ExpiryPollers(Vec<(String, JoinHandle<ExpiryObservation>)>);
 
-/// Starts polling each hold.
 pub(crate) fn poll_until_expired(api: &Api, holds: Vec<GrantedHold>) -> ExpiryPollers {
     let spawn = |hold: GrantedHold| (hold.product.clone(), tokio::spawn(observe_expiry(api.clone(), hold)));
     ExpiryPollers(holds.into_iter().map(spawn).collect())

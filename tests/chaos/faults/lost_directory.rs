@@ -66,7 +66,6 @@ async fn node_with_outdated_data_exits_and_refuses_to_restart() {
     }
 }
 
-/// Copies a directory recursively.
 fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir(to).expect("directory is created");
     for entry in std::fs::read_dir(from).expect("a directory") {

@@ -23,7 +23,6 @@ const LONG_HOLD: Duration = Duration::from_secs(1_800);
 const LONG_HOLDS: u64 = 30;
 /// Time between the kill and the first expiry.
 const KILL_LEAD_TIME: Duration = Duration::from_millis(400);
-/// Interval between clock jumps.
 const JUMP_INTERVAL: Duration = Duration::from_millis(15);
 /// Allowed difference between an id's timestamp and the skewed time.
 const ID_TOLERANCE_MS: u64 = 2_000;

@@ -11,7 +11,6 @@ use tokio::task::JoinHandle;
 /// Stock of each round's product.
 const STOCK: u64 = 12;
 const CUSTOMERS: usize = 16;
-/// Number of concurrent customers.
 const CONCURRENCY: usize = 4;
 /// Time allowed for payment tasks to finish. Retry backoff doubles up to one minute.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);

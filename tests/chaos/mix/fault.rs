@@ -9,7 +9,6 @@ const DURATION_MS_MAX: u64 = 2_500;
 /// Clock skew magnitudes: none, 30 seconds, an hour and a day.
 const SKEWS_MS: [i64; 4] = [0, 30_000, 3_600_000, 86_400_000];
 
-/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fault {
     KillOne,

@@ -32,7 +32,6 @@ use super::settlement::{FinalState, SettlementReader};
 const PAYMENTS: usize = 150;
 /// Number of payments from which a run counts as long.
 const LONG_RUN_MIN: usize = 500;
-/// Number of concurrent checkouts.
 const CONCURRENCY: usize = 32;
 /// Minimum number of payments in flight before a kill cycle starts.
 const IN_FLIGHT_MIN: u64 = 8;

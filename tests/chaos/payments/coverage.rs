@@ -6,7 +6,6 @@ use super::forger::ForgeryResults;
 use super::session::BuyerSession;
 use super::settlement::FinalState;
 
-/// Number of payments per kill cycle.
 pub(crate) const PAYMENTS_PER_KILL_CYCLE: usize = 50;
 
 /// Number of times each scenario occurred.

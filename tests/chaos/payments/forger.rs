@@ -15,7 +15,6 @@ use serde_json::json;
 
 /// Delay between events. Shorter than a payment takes.
 const SEND_INTERVAL: Duration = Duration::from_millis(100);
-/// Event types to forge.
 const EVENT_TYPES: [&str; 5] = [
     "payment_intent.succeeded",
     "payment_intent.canceled",
@@ -35,7 +34,6 @@ pub(crate) struct ForgeryResults {
     pub(crate) violations: Vec<String>,
 }
 
-/// Kind of forged event.
 #[derive(Clone, Copy, Debug)]
 enum Forgery {
     WrongSecret,
@@ -45,7 +43,6 @@ enum Forgery {
     FalseContent,
 }
 
-/// Starts sending forged events.
 pub(crate) fn start_forging(
     cluster: &Cluster,
     provider: Arc<ProviderSimulator>,

@@ -62,7 +62,6 @@ struct ScriptRule {
     options: String,
 }
 
-/// The provider faults of a run.
 pub(crate) struct ProviderFaults {
     rules: Vec<ScriptRule>,
 }

@@ -67,7 +67,6 @@ const SCENARIOS: [StepScenario; 6] = [
 /// Refund of a payment that was captured manually while the node's cancel call was in flight.
 const COMPENSATE: &str = "compensate";
 
-/// The fault injected into the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LeaderFault {
     Killed,

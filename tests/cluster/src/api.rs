@@ -15,7 +15,6 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay between polls of the metrics, which are expensive to render.
 const SCRAPE_INTERVAL: Duration = Duration::from_millis(40);
 
-/// API client for a test cluster.
 #[derive(Clone, Debug)]
 pub struct Api {
     pub client: ClusterClient,
@@ -72,7 +71,6 @@ impl ReserveAttempt {
     }
 }
 
-/// Builds a request that cancels a reservation.
 pub fn cancel(reservation: &str, buyer: &str) -> ApiRequest {
     ApiRequest::new(Method::DELETE, format!("/v1/reservations/{reservation}")).buyer(buyer)
 }
@@ -84,7 +82,6 @@ pub fn confirm(reservation: &str, buyer: &str) -> ApiRequest {
     request.buyer(buyer).key(format!("confirm-{reservation}")).token(SERVICE_TOKEN).body(body)
 }
 
-/// Builds a request that refunds an order.
 pub fn refund(order: &str, key: &str, body: Value) -> ApiRequest {
     ApiRequest::post(format!("/v1/orders/{order}/refunds")).admin().key(key).body(body)
 }

@@ -11,7 +11,6 @@ use crate::wait::until_some;
 /// Time allowed for a command, long enough for a node replacement on a loaded machine.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The exit status and output of a process.
 #[derive(Debug)]
 pub struct CliOutput {
     /// The exit code, or 128 plus the signal that killed the process.

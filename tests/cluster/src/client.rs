@@ -32,7 +32,6 @@ pub struct ApiRequest {
     pub body: Option<Value>,
 }
 
-/// An HTTP response from a node.
 #[derive(Clone, Debug)]
 pub struct ApiResponse {
     pub node: u64,
@@ -64,7 +63,6 @@ pub struct RetryResult {
     pub failures: Vec<String>,
 }
 
-/// HTTP client for the nodes of a cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterClient {
     nodes: Vec<(u64, SocketAddr)>,

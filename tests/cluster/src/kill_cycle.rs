@@ -13,7 +13,6 @@ const DELAY_MS_MAX: u64 = 700;
 /// Upper bound of the random downtime.
 const DOWNTIME_MS_MAX: u64 = 1_500;
 
-/// Which nodes a kill cycle kills.
 #[derive(Clone, Copy, Debug)]
 pub enum KillTarget {
     Leader,

@@ -11,7 +11,6 @@ pub fn shard_of(product: &str) -> u16 {
     ProductId::new(product).expect("a well-formed id").shard(SHARDS).0
 }
 
-/// Definition of a test product.
 #[derive(Clone, Debug)]
 pub struct Product {
     pub id: String,

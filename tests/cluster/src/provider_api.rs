@@ -12,14 +12,12 @@ use crate::client::http_client_builder;
 use crate::intent::Intent;
 use crate::local::Cluster;
 
-/// HTTP client for the provider simulator.
 #[derive(Clone, Debug)]
 pub struct ProviderApi {
     url: String,
     http: reqwest::Client,
 }
 
-/// A response from the provider simulator.
 #[derive(Clone, Debug)]
 pub struct ProviderApiResponse {
     pub status: u16,

@@ -109,7 +109,6 @@ impl AttemptRecord {
     }
 }
 
-/// Returns the number of granted requests.
 pub fn count_granted(records: &[AttemptRecord]) -> u64 {
     records.iter().filter_map(AttemptRecord::reservation).count() as u64
 }

@@ -4,7 +4,6 @@ use std::cell::RefCell;
 use std::sync::{Arc, Mutex, Once};
 use std::time::Instant;
 
-/// Maximum number of violations printed.
 const VIOLATIONS_PRINTED_MAX: usize = 10;
 /// Maximum number of characters recorded of a panic message.
 const MESSAGE_CHARS_MAX: usize = 2_000;
@@ -41,7 +40,6 @@ impl Timeline {
     }
 }
 
-/// Panics if there are any violations.
 #[track_caller]
 pub fn assert_no_violations(violations: &[String]) {
     let printed = &violations[..violations.len().min(VIOLATIONS_PRINTED_MAX)];

@@ -11,7 +11,6 @@ use crate::wait::BackgroundTask;
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A running stock sampler.
 #[derive(Debug)]
 pub struct StockSampler {
     stock: u64,

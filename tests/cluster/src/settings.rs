@@ -10,7 +10,6 @@ use crate::slot::{MachineShare, SLOTS};
 
 /// Node ids of a cluster of the default size.
 pub const NODES: [u64; 3] = [1, 2, 3];
-/// Number of provider accounts.
 pub(crate) const ACCOUNTS: u16 = 4;
 /// Certificate directory, relative to the configuration file.
 pub(crate) const TLS_DIRECTORY: &str = "tls";
@@ -123,7 +122,6 @@ impl Settings {
     }
 }
 
-/// Admin token of every test cluster.
 pub const ADMIN_TOKEN: &str = "admin-token-of-a-test";
 pub(crate) const SERVICE_TOKEN: &str = "service-token-of-a-test";
 

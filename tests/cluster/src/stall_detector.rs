@@ -13,7 +13,6 @@ use std::time::{Duration, Instant};
 
 use crate::environment::scratch_dir;
 
-/// Delay between ticks.
 const TICK_INTERVAL: Duration = Duration::from_millis(50);
 /// Lateness above which a tick counts as a stall. Shorter waits for CPU or disk are normal under load.
 const STALL_MIN: Duration = Duration::from_millis(250);

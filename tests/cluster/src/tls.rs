@@ -17,7 +17,6 @@ use tokio_rustls::TlsConnector;
 
 use crate::environment::binary;
 
-/// Runs `flashsale certs`.
 pub fn run_certs(config: &Path, args: &[&str]) {
     let output =
         Command::new(binary()).arg("certs").arg("--config").arg(config).args(args).env_clear().output();

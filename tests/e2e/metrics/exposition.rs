@@ -11,7 +11,6 @@ pub(crate) struct Metric {
     pub(crate) samples: Vec<Sample>,
 }
 
-/// One value, with its labels.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Sample {
     pub(crate) labels: BTreeMap<String, String>,

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 /// Time limit for a payment without injected faults.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A client for a test cluster.
 #[derive(Clone, Copy)]
 pub(crate) struct ShopClient<'c> {
     pub(crate) cluster: &'c Cluster,

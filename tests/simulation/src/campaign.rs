@@ -58,7 +58,6 @@ fn parse_bug(name: &str) -> Result<Bug, String> {
     Bug::from_name(name).ok_or_else(|| format!("unknown bug; expected one of {names}"))
 }
 
-/// The aggregated results of a campaign.
 #[derive(Debug, Default, Serialize)]
 struct CampaignSummary {
     seeds: u64,

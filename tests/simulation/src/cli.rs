@@ -44,7 +44,6 @@ struct ReplayArgs {
 /// Stack size of the simulation thread, the same as a main thread's.
 const STACK_BYTES: usize = 8 << 20;
 
-/// Parses the command line and runs the subcommand.
 pub(crate) fn run() -> ExitCode {
     match Cli::parse().command {
         CliCommand::Run(args) => campaign::run(&args),

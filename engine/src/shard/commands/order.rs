@@ -7,7 +7,6 @@ use crate::state::order::{Charge, Order};
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{ConflictState, OrderId, PaymentMode, PaymentReference, Refusal};
 
-/// Refuses an order id that is already in use.
 pub(in crate::shard) fn check_id_unused(shard: &Shard, id: OrderId) -> Result<(), Refusal> {
     match shard.orders.find(id) {
         Some(slot) => Err(Refusal::Conflict(ConflictState::Order(shard.orders.at(slot).status))),
@@ -30,7 +29,6 @@ pub(super) fn check_external_payment(shard: &Shard, slot: Slot) -> Result<(), Re
     Ok(())
 }
 
-/// The way an order is paid.
 pub(in crate::shard) enum OrderPayment {
     Free,
     /// The shop collected the payment.

@@ -30,7 +30,6 @@ pub struct Mismatch {
     pub kind: MismatchKind,
 }
 
-/// The kind of a [`Mismatch`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum MismatchKind {
     /// An authorized or captured payment is not the charge of any order.

@@ -96,7 +96,6 @@ fn refusal_label(refusal: &Refusal) -> String {
     }
 }
 
-/// Returns the variant name from a value's `Debug` output.
 fn variant_name(value: &impl std::fmt::Debug) -> String {
     let debug = format!("{value:?}");
     let end = debug.find(|c: char| !c.is_ascii_alphanumeric()).unwrap_or(debug.len());

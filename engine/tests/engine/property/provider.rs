@@ -7,7 +7,6 @@ use engine::{IntentId, ProviderRefundId};
 
 use crate::fixtures::text;
 
-/// The status of an intent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IntentStatus {
     Open,

@@ -17,7 +17,6 @@ pub struct KeyFile {
     fingerprint: u64,
 }
 
-/// Error loading a key file.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
     /// The file cannot be read or is too large.

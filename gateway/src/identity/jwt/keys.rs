@@ -13,7 +13,6 @@ const KEYS_MAX: usize = 64;
 /// Maximum number of keys without a `kid` per algorithm. Verifying a token may have to try all of them.
 const UNNAMED_KEYS_MAX: usize = 4;
 
-/// Keys for verifying token signatures.
 #[derive(Clone, Debug, Default)]
 pub struct KeySet(Vec<VerificationKey>);
 

@@ -22,7 +22,6 @@ use gateway::{Backend, Config, Gateway};
 pub(crate) use payments::FakeProvider;
 use tokio::sync::Notify;
 
-/// Number of shards.
 pub(crate) const SHARDS: u16 = 3;
 
 /// Secret that every shard is initialized with.
@@ -31,7 +30,6 @@ const SECRET: [u8; 16] = [7; 16];
 /// A gateway that uses a [`FakeBackend`] for all four backend traits.
 pub(crate) type FakeGateway = Gateway<FakeBackend, FakeBackend, FakeBackend, FakeBackend>;
 
-/// Implementation of all backend traits.
 pub(crate) struct FakeBackend {
     state: Mutex<State>,
     change_notify: Notify,

@@ -11,7 +11,6 @@ use crate::store::{ObjectTable, StoredObject};
 const LIMIT_DEFAULT: i64 = 10;
 const LIMIT_MAX: i64 = 100;
 
-/// The pagination parameters of a list request.
 #[derive(Clone, Debug)]
 pub(crate) struct PageParams {
     limit: usize,

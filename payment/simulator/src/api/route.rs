@@ -11,7 +11,6 @@ use crate::object::{ApiError, ErrorType};
 /// Parses the id in the path and the request parameters into an operation.
 type ParseFn = fn(String, Fields) -> Result<Operation, ApiError>;
 
-/// An API route.
 pub(crate) struct Route {
     /// Method and path pattern, where `{id}` matches any id. It is also the key of the per-endpoint rate
     /// limit.

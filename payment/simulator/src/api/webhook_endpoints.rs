@@ -13,7 +13,6 @@ const ENDPOINTS_MAX: usize = 16;
 const URL_MAX: usize = 2_048;
 const EVENTS_MAX: usize = 250;
 
-/// Parameters for creating or updating an endpoint.
 struct EndpointParams {
     url: Option<String>,
     enabled_events: Option<Vec<String>>,

@@ -21,7 +21,6 @@ pub(super) fn fault_counts(provider: &Provider, fields: Fields) -> Result<Value,
     Ok(json!({ "struck": provider.lock().faults.fire_counts() }))
 }
 
-/// Returns the current time.
 pub(super) fn clock(provider: &Provider, fields: Fields) -> Result<Value, ApiError> {
     fields.finish()?;
     Ok(clock_json(provider))

@@ -52,7 +52,6 @@ pub(crate) struct RequestInfo {
     pub(crate) is_replay: bool,
 }
 
-/// The fault that a rule injects.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Effect {
     Request(RequestFault),

@@ -286,7 +286,6 @@ fn parse_step(step_name: &str, fault: &RequestFault) -> Result<ApiStep, String> 
     }
 }
 
-/// An error in loading a fault script.
 #[derive(Debug, thiserror::Error)]
 pub enum ScriptError {
     #[error("cannot read the fault script {path}: {source}", path = .path.display())]

@@ -226,7 +226,6 @@ impl Fields {
     }
 }
 
-/// A change to an object's metadata.
 #[derive(Debug)]
 pub(crate) enum MetadataUpdate {
     /// Sets these keys. An empty value unsets its key.

@@ -9,7 +9,6 @@ pub(super) const FRAME_HEADER_LEN: usize = 20;
 pub(super) const PAYLOAD_MAX: usize = 64 << 20;
 const FRAME_MAGIC: [u8; 4] = [0xf1, 0xa5, 0x5a, 0x1e];
 
-/// Appends a frame that contains `payload` to `out`.
 pub(super) fn encode(number: u64, payload: &[u8], out: &mut Vec<u8>) {
     let length = u32::try_from(payload.len()).expect("payloads are bounded far below 4 GiB");
     out.extend_from_slice(&FRAME_MAGIC);
@@ -50,7 +49,6 @@ fn checksum(length: u32, number: u64, payload: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c_append(crc, &number.to_le_bytes()), payload)
 }
 
-/// Parses the entries in a payload.
 pub(super) fn parse_entries(payload: &[u8]) -> Result<Vec<LedgerEntry>, String> {
     let lines = payload.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
     lines.map(|line| serde_json::from_slice(line).map_err(|error| error.to_string())).collect()

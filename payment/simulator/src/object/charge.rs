@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use super::intent::Metadata;
 
-/// The status of a charge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChargeStatus {

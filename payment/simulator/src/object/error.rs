@@ -2,7 +2,6 @@
 
 use serde_json::{Map, Value, json};
 
-/// The `type` of an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ErrorType {
     Api,

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// Key-value pairs that a client attaches to an object.
 pub(crate) type Metadata = BTreeMap<String, String>;
 
-/// The status of a payment intent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum IntentStatus {

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use super::intent::Metadata;
 
-/// The status of a refund.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RefundStatus {
@@ -26,7 +25,6 @@ impl RefundStatus {
     }
 }
 
-/// A scheduled status change of a refund.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ScheduledTransition {
     /// Due time in milliseconds on the simulator's clock.

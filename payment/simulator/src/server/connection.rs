@@ -35,7 +35,6 @@ const HEAD_MAX: usize = 32 << 10;
 const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
 /// Time that an unused connection gets at shutdown to send its first request.
 const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(200);
-/// Timeout for reading a request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Serves until the provider stops. All connections are closed when it returns.

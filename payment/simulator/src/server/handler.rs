@@ -14,7 +14,6 @@ use crate::object::ApiError;
 use crate::provider::Provider;
 use crate::{control, id};
 
-/// Handles one request.
 pub(crate) async fn handle(provider: Arc<Provider>, request: IncomingRequest) -> Reply {
     if let Some(reply) = control::handle(&provider, &request).await {
         return reply;

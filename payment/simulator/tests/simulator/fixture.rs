@@ -83,7 +83,6 @@ pub(crate) async fn create(client: &TestClient, extra: &[(&str, &str)]) -> TestR
     client.post("/v1/payment_intents", &[INTENT_PARAMS, extra].concat()).await
 }
 
-/// Returns the current status of an intent.
 pub(crate) async fn status(client: &TestClient, id: &str) -> String {
     client.get_ok(&format!("/v1/payment_intents/{id}")).await.str_at("/status").to_owned()
 }

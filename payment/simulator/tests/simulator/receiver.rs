@@ -16,7 +16,6 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// A received webhook.
 #[derive(Debug)]
 pub(crate) struct ReceivedWebhook {
     pub(crate) body: String,

@@ -13,7 +13,6 @@ async fn subscribe(client: &TestClient, url: &str, events: &str) -> TestResponse
     client.post_ok("/v1/webhook_endpoints", &[("url", url), ("enabled_events[]", events)]).await
 }
 
-/// Returns whether one of the delivery's signatures was made with `secret`.
 fn is_signed_with(delivery: &ReceivedWebhook, secret: &str) -> bool {
     let (time, signatures) = delivery.signature.split_once(',').expect("timestamp and signatures");
     let time = time.strip_prefix("t=").expect("t= prefix");

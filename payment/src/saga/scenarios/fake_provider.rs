@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use super::fixtures::{PRICE, intent_with, refused};
 use crate::client::{Call, CallOutcome, Endpoint, Object, RetryReason};
 
-/// Fault injected into a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     None,

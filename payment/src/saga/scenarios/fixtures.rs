@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 use crate::client::{CallOutcome, Decline, ErrorCode, Object, RefusedRequest, RetryReason};
 
 pub(super) const SHARD: ShardId = ShardId(3);
-/// Start time of every scenario.
 pub(super) const START: LogTime = LogTime(1_763_856_000_000);
 /// Authorization deadline.
 pub(super) const DEADLINE: LogTime = LogTime(START.0 + 120_000);

@@ -115,7 +115,6 @@ fn copy_into(target: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
     target[offset..end].copy_from_slice(bytes);
 }
 
-/// The SplitMix64 pseudorandom number generator.
 pub(super) struct SplitMix64(pub(super) u64);
 
 impl SplitMix64 {

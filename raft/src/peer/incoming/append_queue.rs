@@ -26,7 +26,6 @@ pub(super) struct IncomingAppend {
     pub(super) responder: Responder,
 }
 
-/// Queue of one shard's incoming appends.
 #[derive(Debug)]
 pub(super) struct AppendQueue {
     appends: mpsc::Sender<IncomingAppend>,
@@ -90,7 +89,6 @@ struct Pipeline {
     in_flight: VecDeque<Responder>,
 }
 
-/// Reason a pipeline stopped.
 enum PipelineExit {
     /// An append failed, which also fails all appends in flight.
     Failed,

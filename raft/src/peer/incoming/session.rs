@@ -24,7 +24,6 @@ use crate::peer::wire::{self, DecodeError, check_sender};
 use crate::peer::{CallKind, Counters, Options, Refusal};
 use crate::types::NodeId;
 
-/// Reason a session closed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CloseReason {
     #[error("the peer closed the connection")]

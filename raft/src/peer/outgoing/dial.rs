@@ -10,7 +10,6 @@ use crate::peer::tls::HandshakeError;
 use crate::peer::{Counters, Options, Stream};
 use crate::types::NodeId;
 
-/// Error opening a peer connection.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DialError {
     #[error("connecting to {address} failed: {error}")]

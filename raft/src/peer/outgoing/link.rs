@@ -255,7 +255,6 @@ pub(super) fn call_body(kind: CallKind, body: Bytes) -> Body {
     smallvec![Bytes::from_static(slice::from_ref(&KIND_BYTES[usize::from(kind.0)])), body]
 }
 
-/// Decodes the body of a response from `node`.
 pub(super) fn decode_response<T: Decode<()>>(node: NodeId, body: &[u8]) -> Result<T, Error> {
     wire::decode(body).map_err(|error| Error::InvalidResponse { node, reason: error.to_string().into() })
 }

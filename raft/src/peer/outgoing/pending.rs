@@ -11,7 +11,6 @@ use crate::blocking::lock;
 use crate::peer::Refusal;
 use crate::peer::stream::BudgetPermit;
 
-/// A response body or a refusal.
 pub(super) type ResponseResult = Result<Bytes, Refusal>;
 
 /// The pending requests of one connection, or the reason it closed.

@@ -16,7 +16,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-/// Size of the length field.
 pub(crate) const LENGTH_BYTES: usize = 4;
 /// Size of the header between the length field and the body.
 pub(crate) const HEADER_BYTES: usize = 15;
@@ -86,7 +85,6 @@ impl FrameKind {
     }
 }
 
-/// Frame header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) kind: FrameKind,
@@ -173,12 +171,10 @@ impl OutgoingFrame {
     }
 }
 
-/// Returns the total size of a body's parts.
 pub(crate) fn body_bytes(body: &[Bytes]) -> usize {
     body.iter().map(Bytes::len).sum()
 }
 
-/// Returns the maximum body size for a frame of `frame_bytes_max`.
 pub(crate) fn body_bytes_max(frame_bytes_max: usize) -> usize {
     frame_bytes_max - HEADER_BYTES
 }

@@ -21,7 +21,6 @@ use crate::types::NodeId;
 const MAGIC: [u8; 8] = *b"flashpee";
 /// Protocol version, sent in the hello. A newer release may fall back to this version for older peers.
 const PROTOCOL_VERSION: u16 = 1;
-/// Maximum size of a hello frame, in bytes.
 const HELLO_BYTES_MAX: usize = 1024;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -44,7 +43,6 @@ pub(crate) struct HelloRejection {
     pub(crate) is_permanent: bool,
 }
 
-/// Error in the hello exchange.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HelloError {
     #[error("the hello timed out after {0:?}")]

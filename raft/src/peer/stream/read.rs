@@ -9,10 +9,8 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use super::frame::{Frame, HEADER_BYTES, Header, LENGTH_BYTES};
 use crate::peer::counters::{Counters, Direction};
 
-/// Minimum growth of the read buffer, in bytes.
 const GROWTH_BYTES_MIN: usize = 64 << 10;
 
-/// Error reading a frame.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReadError {
     #[error("read failed: {0}")]

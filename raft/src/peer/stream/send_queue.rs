@@ -19,7 +19,6 @@ pub(crate) enum Priority {
 #[error("the connection is closed")]
 pub(crate) struct Closed;
 
-/// Sending half of the queue.
 #[derive(Debug)]
 pub(crate) struct SendQueue {
     urgent: mpsc::Sender<OutgoingFrame>,

@@ -21,7 +21,6 @@ pub struct Credentials {
     pub(super) client_verifier: Arc<dyn ClientCertVerifier>,
 }
 
-/// Error building [`Credentials`].
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
     #[error("invalid certificate or key: {0}")]

@@ -50,7 +50,6 @@ enum Content {
     Membership(Box<Membership>),
 }
 
-/// Response to an append.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum AppendResponse {
     /// The follower's log durably matches up to this log id.

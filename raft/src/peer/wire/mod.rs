@@ -46,12 +46,10 @@ pub(crate) enum DecodeError {
     HeartbeatWithEntries,
 }
 
-/// Encodes a message as a frame body.
 pub(crate) fn encode<T: Encode>(message: &T) -> Body {
     smallvec![Bytes::from(codec::encode(message))]
 }
 
-/// Decodes a frame body.
 pub(crate) fn decode<T: Decode<()>>(body: &[u8]) -> Result<T, DecodeError> {
     Ok(codec::decode(body)?)
 }

@@ -10,7 +10,6 @@ use tokio::sync::watch;
 
 use super::options;
 
-/// A certificate and its private key.
 pub(crate) type CertAndKey = (CertificateDer<'static>, PrivateKeyDer<'static>);
 
 /// A self-signed CA.

@@ -32,12 +32,10 @@ pub(crate) fn options(node: NodeId) -> Options {
     }
 }
 
-/// Returns the deadline `milliseconds` from now.
 pub(crate) fn deadline_in_ms(milliseconds: u64) -> Instant {
     Instant::now() + Duration::from_millis(milliseconds)
 }
 
-/// Waits until `condition` holds.
 pub(crate) async fn wait_until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let wait = timeout(TEST_TIMEOUT, async {
         while !condition().await {

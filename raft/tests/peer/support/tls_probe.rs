@@ -66,7 +66,6 @@ pub(crate) async fn probe_as_server(listener: &TcpListener, (certificate, key): 
     received
 }
 
-/// Accepts any server certificate.
 #[derive(Debug)]
 struct AcceptAnyCert(CryptoProvider);
 

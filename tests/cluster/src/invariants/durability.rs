@@ -13,7 +13,6 @@ use crate::wait::until_some;
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of reservations for which every node is queried.
 const READ_EVERYWHERE_MAX: usize = 1_000;
-/// Number of concurrent reads.
 const CONCURRENCY: usize = 16;
 
 /// Result of reading a reservation from one node.

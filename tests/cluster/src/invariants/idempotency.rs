@@ -9,7 +9,6 @@ use crate::api::{Api, ReserveAttempt};
 use crate::client::ApiResponse;
 use crate::record::{AttemptOutcome, AttemptRecord};
 
-/// Number of concurrent resends.
 const CONCURRENCY: usize = 8;
 /// Maximum number of grants to resend. Resending all would double the duration of a long test.
 const GRANTS_MAX: usize = 200;

@@ -7,7 +7,6 @@ use crate::api::Api;
 use crate::client::ApiRequest;
 use crate::record::{AttemptOutcome, AttemptRecord, HoldState};
 
-/// Units held and sold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Units {
     pub held: u64,

@@ -22,7 +22,6 @@ impl SimProduct {
     }
 }
 
-/// The products of a run.
 #[derive(Debug)]
 pub(crate) struct SimCatalog {
     pub(crate) products: Vec<SimProduct>,

@@ -15,7 +15,6 @@ use crate::machine::{ClientLink, ClientResult};
 use crate::provider::SimProvider;
 use crate::rng::SimRng;
 
-/// Timeout of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of times that an operation is sent.
 const SENDS_MAX: u32 = 60;

@@ -25,7 +25,6 @@ const CARDS: [(&str, u64); 6] = [
     ("pm_card_refundFail", 6),
     ("pm_card_pendingRefund", 6),
 ];
-/// Maximum number of cards that a buyer tries.
 const CARDS_MAX: u64 = 3;
 /// Maximum number of polls for a payment's outcome.
 const POLLS_MAX: u32 = 30;

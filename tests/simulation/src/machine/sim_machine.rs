@@ -27,7 +27,6 @@ pub(crate) enum CrashKind {
     PowerLoss(u64),
 }
 
-/// A simulated machine.
 pub(crate) struct SimMachine {
     pub(crate) node: u64,
     pub(crate) disk: SimDisk,

@@ -19,7 +19,6 @@ use crate::machine::{LiveProcesses, Liveness};
 
 const PORT: u16 = 9_000;
 
-/// Returns the peer address of `node`.
 pub(crate) fn address(node: u64) -> SocketAddr {
     let last_octet = u8::try_from(node).expect("node ids fit in u8");
     SocketAddr::from((Ipv4Addr::new(10, 0, 0, last_octet), PORT))

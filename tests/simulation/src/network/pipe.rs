@@ -146,7 +146,6 @@ impl Pipe {
     }
 }
 
-/// The read half of a pipe.
 pub(crate) struct PipeReader(pub(crate) Arc<Pipe>);
 
 impl AsyncRead for PipeReader {

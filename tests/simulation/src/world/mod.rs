@@ -15,7 +15,6 @@ use world::World;
 
 use crate::rng::SimRng;
 
-/// The result of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RunReport {
     pub(crate) seed: u64,

@@ -13,7 +13,6 @@ use crate::network::address;
 use crate::provider::fault_script;
 use crate::rng::SimRng;
 
-/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FaultKind {
     /// `kill -9` of a node between two steps.
@@ -119,7 +118,6 @@ impl FaultKind {
     }
 }
 
-/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct RunPlan {
     pub(crate) nodes: Vec<u64>,
@@ -139,7 +137,6 @@ pub(crate) struct RunPlan {
     retained_entries: u64,
 }
 
-/// The payment provider parameters of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct ProviderPlan {
     /// Faults inside the provider simulator.

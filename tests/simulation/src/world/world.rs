@@ -18,7 +18,6 @@ use crate::rng::SimRng;
 use crate::timeline::RunTimeline;
 use crate::watchdog::{self, Watchdog};
 
-/// Interval between checks of the provider's ledger.
 const LEDGER_CHECK_INTERVAL_MS: u64 = 100;
 
 /// A machine with its pending faults and restart time.

@@ -180,7 +180,6 @@ fn check_status(reservation: &Reservation, allowed: &[ReservationStatus], refusa
     );
 }
 
-/// Refuses an order id that is already in use.
 pub(crate) fn check_order_id_unused(shop: &Shop, id: OrderId, refusals: &mut Refusals) {
     if shop.orders.contains_key(&id) {
         refusals.add(Refusal::Conflict(ConflictState::Order(shop.order_status(id))));

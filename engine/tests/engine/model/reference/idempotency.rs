@@ -56,7 +56,6 @@ impl Shop {
     }
 }
 
-/// Returns the reservation that a result refers to.
 pub(crate) fn reservation_of(done: &Done) -> Option<engine::ReservationId> {
     match done {
         Done::Reserved(id)

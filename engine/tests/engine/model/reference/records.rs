@@ -68,7 +68,6 @@ pub(crate) struct Order {
     pub(crate) created_at: LogTime,
 }
 
-/// How an order was paid.
 #[derive(Clone)]
 pub(crate) enum OrderPayment {
     Free,

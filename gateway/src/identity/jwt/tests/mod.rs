@@ -16,7 +16,6 @@ const ALGORITHMS: [&str; 4] = ["HS256", "RS256", "ES256", "EdDSA"];
 /// A time in 2026.
 const NOW: LogTime = LogTime(1_790_000_000_000);
 
-/// Returns all keys of the test identity provider.
 fn all_keys() -> KeySet {
     let mut secret = KeySet::default();
     secret.add_secret(SECRET).expect("secret is long enough");

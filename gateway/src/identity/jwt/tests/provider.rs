@@ -42,7 +42,6 @@ pub(super) fn signed(header: &Value, claims: &Value, sign: impl Fn(&[u8]) -> Vec
     format!("{message}.{signature}")
 }
 
-/// Signs `message` with the key for `algorithm`.
 pub(super) fn sign(algorithm: &str, message: &[u8]) -> Vec<u8> {
     let random = SystemRandom::new();
     match algorithm {
@@ -67,7 +66,6 @@ pub(super) fn sign(algorithm: &str, message: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Signs `message` with an arbitrary HS256 secret.
 pub(super) fn hs256(secret: &[u8], message: &[u8]) -> Vec<u8> {
     hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), message).as_ref().to_vec()
 }

@@ -19,13 +19,11 @@ pub(super) fn unexpected_state_error(
     with_intent(txn, intent, ApiError::invalid(message).code("payment_intent_unexpected_state"))
 }
 
-/// Embeds the intent in an error.
 pub(super) fn with_intent(txn: &Transaction<'_>, intent: &Intent, error: ApiError) -> ApiError {
     let payment_intent = Some(txn.renderer().intent(intent, &Expand::default()));
     error.details(PaymentErrorDetails { payment_intent, ..PaymentErrorDetails::default() })
 }
 
-/// Returns whether an intent in this status can still be confirmed.
 pub(super) fn is_confirmable(status: IntentStatus) -> bool {
     matches!(
         status,
