@@ -22,7 +22,7 @@ pub(crate) enum Error {
     NotArchived { id: String, reason: String },
     #[error("interrupted")]
     Interrupted,
-    #[error("interrupted before all holds were cancelled; the rest expire within {} s", .hold.as_secs())]
+    #[error("interrupted before all holds were cancelled; the rest expire within {} s", .hold_duration.as_secs())]
     HoldsAbandoned { hold_duration: Duration },
     #[error(transparent)]
     Client(#[from] client::Error),

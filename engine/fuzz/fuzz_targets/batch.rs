@@ -6,8 +6,8 @@
 mod entry;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    entry::command(bytes);
-    if let Some(batch) = entry::batch(bytes) {
+    entry::decode_command(bytes);
+    if let Some(batch) = entry::decode_batch(bytes) {
         entry::apply(&batch);
     }
 });
