@@ -10,7 +10,7 @@ use raft::peer::{Direction, FrameKind, Stream, Tcp, Transport};
 use tokio::io::{copy, duplex, split};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{Cluster, TEST_TIMEOUT, TIMING, put_products, wait_until};
+use crate::cluster::{Cluster, TEST_TIMEOUT, TIMING, put_products, stats, wait_until};
 
 /// Returns the leader that each node currently knows.
 fn leaders<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Vec<Option<u64>> {
@@ -22,8 +22,14 @@ async fn departing_follower_lets_the_other_replace_dead_leader() {
     // Election timeouts exceed the test's timeout, so only fast failover can elect a leader.
     let timing = Timing { election_min: 10 * TEST_TIMEOUT, election_max: 20 * TEST_TIMEOUT, ..TIMING };
     for leaving in [0, 1] {
-        let Cluster { leader, followers, data_dir: _data } =
-            Cluster::start_with(timing, |_, _| Env::real()).await;
+        let cluster = Cluster::start_with(timing, |_, _| Env::real()).await;
+        // A follower with a longer log would deny its vote, so wait for the last entry that a new cluster writes.
+        wait_until("the newest rules version is active on all nodes", async || {
+            cluster.nodes().all(|node| stats(node).active_rules() == engine::MAX_RULES)
+        })
+        .await;
+        cluster.wait_applied().await;
+        let Cluster { leader, followers, data_dir: _data } = cluster;
         followers[leaving].transfer_leadership().await;
         leader.stop().await;
         let successor = followers[1 - leaving].config().node;
