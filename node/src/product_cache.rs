@@ -9,7 +9,7 @@ use engine::{ProductFilter, ProductId, ProductStatus, SalesStats, ShardId, Sku};
 
 use crate::changes::ChangeTracker;
 
-/// Product views by id. A read is one lookup under a read lock; writers lock only to swap `Arc`s.
+/// Product views by id. A read is one lookup under a read lock; writers allocate the views before locking.
 #[derive(Debug, Default)]
 pub struct ProductCache {
     products: RwLock<BTreeMap<ProductId, (ShardId, Arc<ProductView>)>>,

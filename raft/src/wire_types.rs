@@ -2,7 +2,7 @@
 //! either format.
 //!
 //! Write-ahead log records are encoded manually instead (`log/record.rs`): their fields have fixed widths,
-//! and each record starts with its own header instead of the codec's format byte.
+//! and each record has its own header.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 ///
 /// It is safe to interrupt this command or any one node: run the same command again to resume. If the new
 /// node is permanently lost before the replacement completes, start another and pass the lost new node as
-/// `--old`; the third node then replaces both.
+/// `--old`; the node just started then replaces both the original and the lost one.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The id of the node to remove.

@@ -1,7 +1,7 @@
 //! Lists of reservations and orders, newest first, built from state snapshots.
 //!
-//! The shard maintains no list indexes during apply. A reader takes a snapshot and indexes it: all records
-//! the first time, and afterwards only the pages that changed (ADR 22).
+//! Applying a command updates no list index. Instead, a reader takes a snapshot and indexes it: all records
+//! the first time, then only the copy-on-write storage pages that changed (ADR 22).
 
 mod cursor;
 mod index;

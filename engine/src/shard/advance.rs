@@ -71,8 +71,8 @@ impl Shard {
             return self.remove_reservation(slot);
         }
         let retained_until = self.now.after(RETENTION);
-        self.change_reservation(slot, |reservation| reservation.sequence_or_expiry = retained_until.0);
-        self.timers.retain(slot);
+        self.change_reservation(slot, |reservation| reservation.sequence_or_purge_time = retained_until.0);
+        self.timers.start_retention(slot);
     }
 }
 

@@ -162,8 +162,9 @@ impl<'a> ApplyContext<'a> {
         if reservation.status.is_live() || reservation.retained_until() == retained_until {
             return;
         }
-        self.shard.change_reservation(slot, |reservation| reservation.sequence_or_expiry = retained_until.0);
-        self.shard.timers.retain(slot);
+        self.shard
+            .change_reservation(slot, |reservation| reservation.sequence_or_purge_time = retained_until.0);
+        self.shard.timers.start_retention(slot);
     }
 }
 

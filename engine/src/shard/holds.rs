@@ -19,7 +19,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Checks that a live hold has no order and that its timer is armed.
+    /// Checks that a hold has no order and that its timer is armed.
     pub(crate) fn check_hold(&self, slot: Slot) -> Result<(), InvariantViolation> {
         let deadline = self.shard.reservation_deadline(slot).ok_or(InvariantViolation)?;
         if self.shard.reservations.at(slot).order != NO_SLOT {
@@ -86,9 +86,9 @@ impl ApplyContext<'_> {
         let retained_until = shard.now.after(RETENTION);
         shard.change_reservation(slot, |reservation| {
             reservation.status = status;
-            reservation.sequence_or_expiry = retained_until.0;
+            reservation.sequence_or_purge_time = retained_until.0;
         });
-        shard.timers.retain(slot);
+        shard.timers.start_retention(slot);
         self.emit_reservation(slot);
     }
 

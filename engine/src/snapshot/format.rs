@@ -75,7 +75,7 @@ pub(super) struct LaneRow {
 #[derive(Encode, Decode)]
 pub(super) struct ReservationRow {
     pub(super) id: ReservationId,
-    pub(super) sequence_or_expiry: u64,
+    pub(super) sequence_or_purge_time: u64,
     pub(super) created_at: LogTime,
     pub(super) price: Money,
     pub(super) metadata: Extension<Metadata>,

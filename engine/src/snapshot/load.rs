@@ -156,7 +156,7 @@ impl Loader {
             if reservation.status == ReservationStatus::Paid && reservation.order == NO_SLOT {
                 return Err(Error::DanglingReference);
             }
-            self.shard.timers.retain(slot);
+            self.shard.timers.start_retention(slot);
         }
         Ok(())
     }

@@ -63,7 +63,7 @@ impl Loader {
         check_absent(self.shard.reservations.find(row.id))?;
         let reservation = Reservation {
             id: row.id,
-            sequence_or_expiry: row.sequence_or_expiry,
+            sequence_or_purge_time: row.sequence_or_purge_time,
             created_at: row.created_at,
             amount: row.price.amount,
             annotations: Annotations::new(row.reference, row.metadata.0),
@@ -79,9 +79,9 @@ impl Loader {
         self.sagas_linked += usize::from(self.shard.sagas.find(row.id).is_some());
         let slot = self.shard.add_reservation(reservation);
         match deadline {
-            None => self.finished.push((row.sequence_or_expiry, slot)),
+            None => self.finished.push((row.sequence_or_purge_time, slot)),
             Some(deadline) => {
-                self.live.push((row.sequence_or_expiry, slot));
+                self.live.push((row.sequence_or_purge_time, slot));
                 self.shard.timers.arm(deadline, slot);
                 let usage_key = self.shard.usage_key(row.product);
                 self.shard.buyers.add_units(row.buyer, usage_key, row.quantity);

@@ -27,7 +27,7 @@ impl RankMaps {
     pub(super) fn reservation(&self, record: &Reservation) -> ReservationRow {
         ReservationRow {
             id: record.id,
-            sequence_or_expiry: record.sequence_or_expiry,
+            sequence_or_purge_time: record.sequence_or_purge_time,
             created_at: record.created_at,
             price: record.price(),
             metadata: Extension(record.annotations.metadata()),

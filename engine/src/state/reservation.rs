@@ -16,7 +16,7 @@ pub(crate) struct Reservation {
     pub(crate) id: ReservationId,
     /// While the reservation is live: the sequence number of its creation event, which orders reservations
     /// created at the same time. Once it is final: the time at which it will be purged.
-    pub(crate) sequence_or_expiry: u64,
+    pub(crate) sequence_or_purge_time: u64,
     pub(crate) created_at: LogTime,
     /// The total price, in minor units.
     pub(crate) amount: u64,
@@ -78,7 +78,7 @@ impl Reservation {
 
     /// Returns the end of a final reservation's retention.
     pub(crate) fn retained_until(&self) -> LogTime {
-        LogTime(self.sequence_or_expiry)
+        LogTime(self.sequence_or_purge_time)
     }
 
     /// Returns the timer deadline for the current status, or `None` if the reservation is final.
@@ -99,7 +99,7 @@ impl Reservation {
         let [a, b, c] = *self.currency.as_bytes();
         let mix = Mixer::new(Kind::Reservation)
             .id(self.id.0)
-            .word(self.sequence_or_expiry)
+            .word(self.sequence_or_purge_time)
             .word(self.created_at.0)
             .word(self.amount)
             .pair(self.quantity, self.hold_ms)

@@ -1,7 +1,7 @@
 //! Saga records: the state of each provider payment attempt of a reservation.
 //!
-//! Only reservations with a provider payment have a saga. It contains no slots, so snapshots encode it
-//! directly. A task is a pending call to the provider, and `release_by` is the deadline at which the
+//! Only reservations with a provider payment have a saga. It refers to other records by id, so snapshots
+//! encode it unchanged. A task is a pending call to the provider, and `release_by` is the deadline at which the
 //! reservation's units are released regardless of the payment.
 
 use bincode::{Decode, Encode};
@@ -36,13 +36,16 @@ pub(crate) enum Stage {
     Authorized,
     /// The amount was captured for the order.
     Captured,
-    /// Irrevocable: the intent is being cancelled, and the reservation stays `Paying` until that is done.
+    /// The intent is being cancelled, and the attempt can no longer succeed. The reservation stays `Paying`
+    /// until the provider confirms.
     Cancelling,
     /// The card was declined. The intent is being cancelled in the background.
     Declined,
-    /// The units were released or sold through another attempt, and the intent is still being cancelled.
+    /// The attempt timed out, its capture failed, or it was authorized after being abandoned. It holds no
+    /// units, and its intent is still being cancelled.
     Unsettled,
-    /// Irrevocable: the amount should not have been captured and is being refunded.
+    /// The amount was captured without a valid order and is being refunded. The attempt can no longer
+    /// succeed.
     Compensating,
     /// Nothing is authorized, and any captured amount was refunded.
     Closed,
@@ -111,8 +114,8 @@ impl PaymentAttempt {
         matches!(self.stage, Queued | Started | Created | Processing | RequiresAction(_))
     }
 
-    /// Returns the time until which the attempt has a task, or `None` if it has none. The time is `NEVER` (no
-    /// end), except that a succeeded compensating refund is polled for a limited period.
+    /// Returns when the attempt stops needing provider calls: `None` if it needs none, the end of the recheck
+    /// period after a successful compensating refund, and `LogTime::NEVER` while a call is outstanding.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         match self.stage {
             Stage::Captured => None,
@@ -135,7 +138,8 @@ impl PaymentAttempt {
         self.started_at.map_or(release_by, |started_at| started_at.after(PAYMENT_WINDOW).min(release_by))
     }
 
-    /// Returns the attempt's alarms, each 0 or 1. Refunding a late capture clears `capture_failed`.
+    /// Returns the conditions that need an operator, each as 0 or 1. A failed capture stops counting if the
+    /// amount was captured after all and then refunded.
     pub(crate) fn alarms(&self) -> Alarms {
         let capture_failed = matches!(self.error, Some(PaymentError::CaptureFailed(_)));
         let is_refunded = self.stage == Stage::Closed && self.compensation.is_some();
@@ -207,7 +211,8 @@ impl Saga {
         self.open_until().any(|until| now < until)
     }
 
-    /// Returns the timer deadline of a reservation that is `Paying` through this saga.
+    /// Returns when a `Paying` reservation times out: at the last attempt's authorization deadline if it can
+    /// still be authorized, otherwise at `release_by`.
     pub(crate) fn deadline(&self, release_by: LogTime) -> LogTime {
         self.attempts
             .last()

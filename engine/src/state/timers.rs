@@ -89,7 +89,7 @@ impl Timers {
     }
 
     /// Starts or restarts a final reservation's retention by moving it to the end of the list.
-    pub(crate) fn retain(&mut self, slot: Slot) {
+    pub(crate) fn start_retention(&mut self, slot: Slot) {
         self.lists.remove(&mut self.retained_head, slot);
         self.lists.push(&mut self.retained_head, slot);
     }
@@ -135,8 +135,8 @@ mod tests {
     #[test]
     fn retain_restarts_retention() {
         let mut timers = Timers::default();
-        (0..3).for_each(|slot| timers.retain(slot));
-        timers.retain(0);
+        (0..3).for_each(|slot| timers.start_retention(slot));
+        timers.start_retention(0);
         assert_eq!(timers.retained().collect::<Vec<_>>(), [1, 2, 0]);
         timers.end_retention(1);
         assert_eq!(timers.retained().next(), Some(2));

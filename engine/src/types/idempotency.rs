@@ -24,7 +24,7 @@ pub struct IdempotencyScope {
 pub struct Fingerprint {
     /// Hash of the scope.
     pub scope: [u8; 16],
-    /// Hash of the parsed request, which ignores whitespace and generated ids.
+    /// Hash of the parsed request, without the ids and the payment account that the server assigns.
     pub request: [u8; 16],
 }
 
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn fingerprint_ignores_only_generated_ids() {
+    fn fingerprint_ignores_generated_ids() {
         let secret = [7; 16];
         let first = Fingerprint::new(&secret, &scope("k"), &reserve(1, 1));
         assert_eq!(first, Fingerprint::new(&secret, &scope("k"), &reserve(2, 1)));

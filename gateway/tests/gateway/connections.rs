@@ -194,14 +194,7 @@ async fn connection_over_limit_gets_503() {
     assert!(second.is_closed().await);
     assert_eq!(first.request("GET /healthz HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n").await, 200);
     assert!(first.is_closed().await);
-    // The client sees the close shortly before the server releases the connection's slot.
-    let mut status = 503;
-    while status == 503 {
-        let mut next = server.connect().await;
-        next.try_send(HEALTHZ).await;
-        status = next.response().await.0;
-    }
-    assert_eq!(status, 200);
+    assert_eq!(server.first_status_other_than(503).await, 200);
     server.stop().await;
 }
 

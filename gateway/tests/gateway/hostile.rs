@@ -124,14 +124,7 @@ async fn connections_per_ip_are_limited() {
     assert!(status == 429 && body.contains(r#""policy":"connections""#), "{status} {body}");
     assert!(third.is_closed().await);
     drop(first);
-    // The server notices the closed connection after a short delay.
-    let mut status = 429;
-    while status == 429 {
-        let mut next = server.connect().await;
-        next.try_send(HEALTHZ).await;
-        status = next.response().await.0;
-    }
-    assert_eq!(status, 200);
+    assert_eq!(server.first_status_other_than(429).await, 200);
     server.stop().await;
 }
 

@@ -32,6 +32,18 @@ pub(crate) struct TestServer {
 }
 
 impl TestServer {
+    /// Reconnects while the status is `refusal`. The server frees a slot shortly after the client sees the close.
+    pub(crate) async fn first_status_other_than(&self, refusal: u16) -> u16 {
+        loop {
+            let mut next = self.connect().await;
+            next.try_send(HEALTHZ).await;
+            let (status, _) = next.response().await;
+            if status != refusal {
+                return status;
+            }
+        }
+    }
+
     pub(crate) async fn start(shop: &Fixture) -> TestServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("free port is available");
         let address = listener.local_addr().expect("valid address");

@@ -55,7 +55,10 @@ struct CachedAudit {
 
 impl AuditPageCache {
     /// Truncates `products` to the first page. If more pages follow, caches the full list.
-    pub(crate) fn first_page(&self, products: &mut Vec<ProductAudit>) -> Option<AuditContinuation> {
+    pub(crate) fn truncate_to_first_page(
+        &self,
+        products: &mut Vec<ProductAudit>,
+    ) -> Option<AuditContinuation> {
         let len = page_len(products);
         if products.len() == len {
             return None;
@@ -175,7 +178,7 @@ mod tests {
         let full: Vec<ProductAudit> = (0..PRODUCTS_PER_SHARD).map(audit).collect();
         assert!(codec::encode(&full).len() > frame_bytes_max, "the audit exceeds one frame");
         let mut products = full.clone();
-        let continuation = cache.first_page(&mut products).expect("paginated");
+        let continuation = cache.truncate_to_first_page(&mut products).expect("paginated");
         assert!(codec::encode(&products).len() < frame_bytes_max / 2);
         let mut pages = 0;
         while let Some(request) = continuation.next_page(&products) {
@@ -198,7 +201,7 @@ mod tests {
         let mut products = vec![audit(0); 3];
         products.iter_mut().for_each(|product| product.payments.totals = all_totals.clone());
         let (cache, full) = (AuditPageCache::default(), products.clone());
-        let continuation = cache.first_page(&mut products).expect("paginated");
+        let continuation = cache.truncate_to_first_page(&mut products).expect("paginated");
         assert_eq!(products.len(), 1);
         assert!(codec::encode(&products).len() < raft::peer::Options::new("test", 1).frame_bytes_max / 2);
         while let Some(request) = continuation.next_page(&products) {
@@ -211,9 +214,14 @@ mod tests {
     async fn cache_is_bounded_by_count_and_ttl() {
         let cache = AuditPageCache::default();
         let full: Vec<ProductAudit> = (0..=ROWS_PER_PAGE).map(audit).collect();
-        assert_eq!(cache.first_page(&mut full[1..].to_vec()), None, "a single page is not cached");
-        let continuations: Vec<AuditContinuation> =
-            (0..=CACHED_MAX).map(|_| cache.first_page(&mut full.clone()).expect("paginated")).collect();
+        assert_eq!(
+            cache.truncate_to_first_page(&mut full[1..].to_vec()),
+            None,
+            "a single page is not cached"
+        );
+        let continuations: Vec<AuditContinuation> = (0..=CACHED_MAX)
+            .map(|_| cache.truncate_to_first_page(&mut full.clone()).expect("paginated"))
+            .collect();
         let last_page = |continuation: &AuditContinuation| {
             cache.page(PageRequest { audit_id: continuation.audit_id, offset: ROWS_PER_PAGE as u64 })
         };

@@ -80,8 +80,10 @@ pub(crate) async fn local(replica: &Replica, request: ReportRequest) -> Option<R
 pub(crate) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let request = codec::decode(body).map_err(Refusal::failed)?;
     let mut report = local(replica, request).await.ok_or(Refusal::Stopping)?;
-    let continuation =
-        report.audit.as_mut().and_then(|audit| replica.audit_pages.first_page(&mut audit.products));
+    let continuation = report
+        .audit
+        .as_mut()
+        .and_then(|audit| replica.audit_pages.truncate_to_first_page(&mut audit.products));
     Ok(codec::encode(&ReportResponse { report, continuation }).into())
 }
 

@@ -3,7 +3,6 @@
 mod accounts;
 mod base_url;
 mod secret;
-mod timeouts;
 
 use std::time::Duration;
 
@@ -11,7 +10,6 @@ pub use accounts::{Account, AccountRateLimits, Accounts, AccountsError};
 pub use base_url::{BaseUrl, BaseUrlError};
 use engine::types::text::AccountName;
 pub use secret::{InvalidSecret, Secret};
-pub use timeouts::Timeouts;
 
 #[derive(Clone, Debug)]
 pub struct WebhookSecret {
@@ -31,4 +29,33 @@ pub struct Config {
     pub timeouts: Timeouts,
     /// Interval between polls of a succeeded refund, which can still fail at the bank.
     pub refund_recheck_interval: Duration,
+}
+
+/// Timeouts by kind of request.
+///
+/// A request that times out has an unknown result and is retried with the same idempotency key, so a short
+/// timeout costs a retry but never correctness. Stripe may take up to 80 seconds to respond.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timeouts {
+    pub connect: Duration,
+    /// Timeout for reading an object or a list.
+    pub read: Duration,
+    /// Timeout for creating an intent, which does not involve a bank.
+    pub create: Duration,
+    /// Timeout for confirming an intent, which contacts the bank while the buyer waits.
+    pub confirm: Duration,
+    /// Timeout for capturing, cancelling or refunding.
+    pub settle: Duration,
+}
+
+impl Default for Timeouts {
+    fn default() -> Timeouts {
+        Timeouts {
+            connect: Duration::from_secs(5),
+            read: Duration::from_secs(20),
+            create: Duration::from_secs(20),
+            confirm: Duration::from_secs(60),
+            settle: Duration::from_secs(80),
+        }
+    }
 }

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-/// The bucket runs at `UTILIZATION` times the limit. If a token is taken late, the next one stays on
-/// schedule, for a delay of up to `CATCH_UP_MAX`. That adds at most 20 ms worth of tokens to a second, which
-/// fits in the 2% headroom.
+/// Fraction of the limit at which the bucket runs. The other 2% leaves room for `CATCH_UP_MAX`.
 const UTILIZATION: f64 = 0.98;
+/// A token taken up to this late does not delay the next one. Catching up adds at most 2% to any second.
 const CATCH_UP_MAX: Duration = Duration::from_millis(20);
 /// Factor applied to the rate after a 429 response.
 const DECREASE_FACTOR: f64 = 0.5;

@@ -1,6 +1,5 @@
 //! Tests the log lines and trace spans that nodes emit for requests.
 
 mod buyer;
-mod collector;
 mod logs;
 mod traces;

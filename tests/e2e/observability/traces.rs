@@ -1,14 +1,46 @@
 //! Tests that traces follow a request to the shard's leader on another node, and a payment to the provider.
 
 use std::future::ready;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use axum::Router;
+use axum::routing::post;
+use bytes::Bytes;
 use cluster::{ADMIN_TOKEN, Card, Cluster, NODES, Product, ProviderSimulator, Settings, until};
 use engine::ReservationId;
 use reqwest::Method;
+use tokio::net::TcpListener;
 
 use crate::observability::buyer::Buyer;
-use crate::observability::collector::FakeCollector;
+
+/// The received batches. Each batch comes from one node.
+#[derive(Clone, Default)]
+struct FakeCollector(Arc<Mutex<Vec<Bytes>>>);
+
+impl FakeCollector {
+    /// Starts a collector and returns it with its URL.
+    async fn start() -> (FakeCollector, String) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a free port");
+        let url = format!("http://{}", listener.local_addr().expect("local address"));
+        let collector = FakeCollector::default();
+        let batches = Arc::clone(&collector.0);
+        let store = move |batch: Bytes| async move {
+            batches.lock().expect("lock is not poisoned").push(batch);
+            [("content-type", "application/x-protobuf")]
+        };
+        // The task stops with the test's runtime.
+        tokio::spawn(axum::serve(listener, Router::new().route("/v1/traces", post(store))).into_future());
+        (collector, url)
+    }
+
+    /// Returns whether any single batch contains all of `parts`.
+    fn has_batch_with(&self, parts: &[&[u8]]) -> bool {
+        let contains = |batch: &Bytes, part: &&[u8]| batch.windows(part.len()).any(|bytes| bytes == *part);
+        let batches = self.0.lock().expect("lock is not poisoned");
+        batches.iter().any(|batch| parts.iter().all(|part| contains(batch, part)))
+    }
+}
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const TRACE: u128 = 0x4bf9_2f35_77b3_4da6_a3ce_929d_0e0e_4736;

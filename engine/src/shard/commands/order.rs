@@ -37,7 +37,8 @@ pub(in crate::shard) enum OrderPayment {
     Provider(Box<Charge>),
 }
 
-/// Creates the order for a live reservation whose units are already marked as sold.
+/// Creates the order for a `Held` or `Paying` reservation and marks the reservation `Paid`. The caller must
+/// already have moved its units to `sold`.
 pub(in crate::shard) fn create(ctx: &mut ApplyContext<'_>, slot: Slot, id: OrderId, source: OrderPayment) {
     let (payment, charge) = match source {
         OrderPayment::Free => (None, None),

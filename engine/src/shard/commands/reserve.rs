@@ -62,7 +62,7 @@ pub(super) fn insert_reservation(
     let price = terms.price;
     let reservation = Reservation {
         id: command.reservation,
-        sequence_or_expiry: shard.event_sequence + 1,
+        sequence_or_purge_time: shard.event_sequence + 1,
         created_at: shard.now,
         // The price and quantity limits keep this below 2^53. Saturate in case those limits change.
         amount: price.amount.saturating_mul(u64::from(command.quantity)),

@@ -35,7 +35,7 @@ impl ApplyContext<'_> {
 
     /// Sells the units and creates the order. If that is impossible, starts undoing the payment.
     pub(super) fn place_order(&mut self, slot: Slot, attempt: u8, stage: Stage) {
-        let Some((id, charge)) = self.new_charge(slot, attempt, &stage) else { return };
+        let Some((id, charge)) = self.order_id_and_charge(slot, attempt, &stage) else { return };
         let is_captured = stage == Stage::Captured;
         if !self.try_sell_units(slot, attempt, id) {
             let cleanup_stage = if is_captured { Stage::Compensating } else { Stage::Cancelling };
@@ -59,7 +59,7 @@ impl ApplyContext<'_> {
         self.or_freeze(product, sold).is_ok()
     }
 
-    fn new_charge(&self, slot: Slot, attempt: u8, stage: &Stage) -> Option<(OrderId, Charge)> {
+    fn order_id_and_charge(&self, slot: Slot, attempt: u8, stage: &Stage) -> Option<(OrderId, Charge)> {
         let payment = self.payment_attempt(slot, attempt).ok()?;
         let capture =
             if *stage == Stage::Captured { CaptureStatus::Captured } else { CaptureStatus::Pending };

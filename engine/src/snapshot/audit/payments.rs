@@ -64,7 +64,7 @@ impl PaymentStats {
 }
 
 impl StateSnapshot {
-    /// Returns each product's statistics, indexed by slot. Product slots have no gaps.
+    /// Returns each product's statistics, at its index in `self.products`. Those indexes have no gaps.
     pub(super) fn recount_payments(&self) -> Vec<PaymentStats> {
         let mut by_product = self.products.iter().map(|_| PaymentStats::default()).collect::<Vec<_>>();
         for (reservation, saga) in self.reservations_with_saga() {

@@ -1,5 +1,5 @@
-//! The frame format: magic bytes, payload length, frame number and checksum, followed by the entries of one
-//! sync as JSON lines.
+//! A frame is a batch of ledger entries that is written and synced together. Layout: magic bytes, payload
+//! length, frame number, checksum, then the entries as JSON lines.
 
 use crate::store::LedgerEntry;
 

@@ -65,7 +65,8 @@ pub(super) fn print_report(report: &Report) {
     print_grouped("invalid", issues);
 }
 
-/// Prints each distinct message once, so that a missing flag does not produce a line per row.
+/// Prints each distinct message once, with its rows. One mistake, such as no `--currency`, can affect every
+/// row.
 fn print_grouped(label: &str, messages: impl Iterator<Item = (usize, String)>) {
     let mut groups: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     messages.for_each(|(row, message)| groups.entry(message).or_default().push(row));
