@@ -8,6 +8,7 @@ mod advance;
 mod apply;
 mod commands;
 mod context;
+mod history;
 mod holds;
 mod objects;
 mod outbox;
@@ -21,11 +22,13 @@ mod views;
 use std::collections::BTreeMap;
 
 pub use commands::attempt::{Availability, Claim};
-pub use outbox::OutboxReadError;
+
 pub use prefetch::PREFETCH_WINDOW;
 
+use crate::state::archive::{ArchiveManifest, ArchivedUnitsTable};
 use crate::state::buyer::Buyers;
 use crate::state::digest::{DigestSum, Kind, Mixer};
+use crate::state::erasures::Tombstones;
 use crate::state::idempotency::IdempotencyStore;
 use crate::state::order::Orders;
 use crate::state::outbox::Outbox;
@@ -38,7 +41,8 @@ use crate::state::stats::StatsByProduct;
 use crate::state::timers::Timers;
 use crate::types::view::ProductView;
 use crate::types::{
-    AccountName, INITIAL_RULES_VERSION, LogTime, MAX_RULES_VERSION, ProductId, SalesStats, ShardId,
+    AccountName, EventBlock, INITIAL_RULES_VERSION, LogTime, MAX_RULES_VERSION, ProductId, SalesStats,
+    ShardId,
 };
 
 /// The state of one shard. An unpaid reservation takes about 200 bytes with its indexes, timer and buyer, and
@@ -63,6 +67,11 @@ pub struct Shard {
     pub(crate) timers: Timers,
     pub(crate) pending_tasks: PendingTaskIndex,
     pub(crate) outbox: Outbox,
+    /// The events that the node has not taken for its journal yet. Not replicated.
+    pub(crate) event_blocks: Vec<EventBlock>,
+    pub(crate) archive: ArchiveManifest,
+    pub(crate) archived_units: ArchivedUnitsTable,
+    pub(crate) tombstones: Tombstones,
     /// For each provider account, the time up to which its events have been handled.
     pub(crate) provider_cursors: BTreeMap<AccountName, LogTime>,
     pub(crate) stats: StatsByProduct,
@@ -90,6 +99,10 @@ impl Shard {
             timers: Timers::default(),
             pending_tasks: PendingTaskIndex::default(),
             outbox: Outbox::default(),
+            event_blocks: Vec::new(),
+            archive: ArchiveManifest::default(),
+            archived_units: ArchivedUnitsTable::default(),
+            tombstones: Tombstones::default(),
             provider_cursors: BTreeMap::new(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),

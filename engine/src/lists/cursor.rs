@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use crate::shard::Shard;
+use crate::types::view::OrderView;
 use crate::types::{LogTime, OrderId, ReservationId};
 
 /// A record's position in every list: newest first, with ties broken by the random bits of the id. It never
@@ -17,8 +18,16 @@ impl ListCursor {
     /// The smallest cursor.
     pub(super) const FIRST: ListCursor = ListCursor { created_at: Reverse(LogTime(u64::MAX)), random: 0 };
 
-    pub(super) fn new(created_at: LogTime, random: u64) -> ListCursor {
+    pub(crate) fn new(created_at: LogTime, random: u64) -> ListCursor {
         ListCursor { created_at: Reverse(created_at), random }
+    }
+
+    pub fn of_order(order: &OrderView) -> ListCursor {
+        ListCursor::new(order.created_at, order.id.random())
+    }
+
+    pub fn created_at(self) -> LogTime {
+        self.created_at.0
     }
 }
 

@@ -6,7 +6,7 @@ use crate::state::Slot;
 use crate::state::order::Order;
 use crate::state::pages::PagesSnapshot;
 use crate::state::reservation::Reservation;
-use crate::types::view::{OrderStatus, ReservationStatus};
+use crate::types::view::{OrderStatus, OrderView, ReservationStatus};
 use crate::types::{BuyerId, GroupId, ProductId, Reference};
 
 pub(super) struct IndexKeys {
@@ -95,5 +95,16 @@ impl<S: Copy> Filter<S> {
             && self.group.as_deref().is_none_or(|group| state.products.at(keys.product).id.group() == group)
             && self.reference.as_ref().is_none_or(|reference| record.reference() == Some(reference))
             && self.buyer.as_ref().is_none_or(|buyer| state.buyers.at(keys.buyer) == buyer)
+    }
+}
+
+impl Filter<OrderStatus> {
+    /// Returns whether `order` matches every condition, for orders that do not come from a list index.
+    pub fn matches_view(&self, order: &OrderView) -> bool {
+        self.product.as_ref().is_none_or(|product| order.product == *product)
+            && self.group.as_deref().is_none_or(|group| order.product.group() == group)
+            && (self.reference.is_none() || order.reference == self.reference)
+            && self.buyer.as_ref().is_none_or(|buyer| order.buyer == *buyer)
+            && self.status.is_none_or(|status| order.status == status)
     }
 }

@@ -36,6 +36,11 @@ impl ShardLists {
         ShardLists { state, reservations, orders, products, sagas }
     }
 
+    /// Returns the snapshot that the lists reflect. It has no refunds or idempotency records.
+    pub fn state(&self) -> &StateSnapshot {
+        &self.state
+    }
+
     /// Updates the lists to a later snapshot. Cost: a few microseconds per changed record.
     pub fn update(&mut self, state: StateSnapshot) {
         let (old, new) = (&self.state, state.for_lists());

@@ -9,7 +9,10 @@ use crate::types::command::{Attempt, Command};
 use crate::types::limits::{KEYS_PER_BUYER, PROVIDER_GRACE};
 use crate::types::policy::{PaymentStart, Target};
 use crate::types::view::ReservationStatus;
-use crate::types::{AccountName, Done, Fingerprint, LogDuration, LogTime, Query, Refusal, ShardResponse};
+use crate::types::{
+    AccountName, Done, Fingerprint, INITIAL_RULES_VERSION, LogDuration, LogTime, Query, Refusal,
+    ShardResponse,
+};
 
 impl Shard {
     /// Returns the result recorded for an idempotency key, or [`Refusal::KeyReused`] if the key was used for
@@ -40,7 +43,14 @@ impl Shard {
     /// Refuses a new key if the buyer has reached the limit on idempotency records.
     pub(super) fn check_buyer_key_limit(&self, has_key: bool, buyer: Option<Slot>) -> Result<(), Refusal> {
         let key_count = buyer.map_or(0, |buyer| self.buyers.key_count(buyer));
-        if has_key && key_count >= KEYS_PER_BUYER { Err(Refusal::TooManyKeys) } else { Ok(()) }
+        // The placeholder for erased buyers owns the keys of many buyers, and of all refunds of their orders.
+        let is_placeholder =
+            |buyer| self.rules_version > INITIAL_RULES_VERSION && self.buyers.id(buyer).is_erased();
+        if has_key && key_count >= KEYS_PER_BUYER && !buyer.is_some_and(is_placeholder) {
+            Err(Refusal::TooManyKeys)
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the next time at which a reservation or payment times out, or a sale opens or closes. Purges

@@ -18,7 +18,7 @@ impl Shard {
         self.apply_batch(batch, outcomes, Some(events));
     }
 
-    /// Like [`Shard::apply`], without returning events. The outbox still receives them if it has consumers.
+    /// Like [`Shard::apply`], without returning events. The journal still receives them if the shard has consumers.
     pub fn apply_without_events(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>) {
         self.apply_batch(batch, outcomes, None);
     }

@@ -4,7 +4,7 @@ use super::Shard;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::{InvariantViolation, NO_SLOT, Slot};
 use crate::types::limits::{OPERATOR_KEYS_PER_SHARD, RETENTION};
-use crate::types::{Done, Event, EventPayload, Fingerprint, LogTime, Refusal};
+use crate::types::{Done, Event, EventBlock, EventPayload, Fingerprint, LogTime, Refusal};
 
 pub(crate) struct ApplyContext<'a> {
     pub(crate) shard: &'a mut Shard,
@@ -56,7 +56,7 @@ impl<'a> ApplyContext<'a> {
         self.shard.rules_version >= 2
     }
 
-    /// Emits an event. The payload is built only if the caller or an outbox consumer needs it.
+    /// Emits an event. The payload is built only if the caller or a consumer needs it.
     pub(crate) fn emit(&mut self, payload: impl FnOnce(&Shard) -> EventPayload) {
         self.shard.event_sequence += 1;
         let has_consumers = self.shard.outbox.has_consumers();
@@ -69,7 +69,10 @@ impl<'a> ApplyContext<'a> {
             payload: payload(self.shard),
         };
         if has_consumers {
-            self.shard.outbox.append(&event, &mut self.shard.digest);
+            EventBlock::append(&mut self.shard.event_blocks, &event);
+            if !self.has_rules_2() {
+                self.shard.outbox.append(&event, &mut self.shard.digest);
+            }
         }
         if let Some(events) = &mut self.events {
             events.push(event);

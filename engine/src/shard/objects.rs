@@ -2,6 +2,7 @@
 //! provider calls (tasks) in sync. A `Slot` is a record's index in the shard's storage.
 
 use super::Shard;
+use crate::state::archive::ArchivedUnits;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind, Subject, digest_of_result};
 use crate::state::order::{Charge, Order};
 use crate::state::provider_events::{SeenEvents, digest_of_cursor};
@@ -124,6 +125,38 @@ impl Shard {
         let order = self.orders.at(slot);
         if old_sync.or(order.pending_sync()).is_some() {
             self.pending_tasks.update_sync(order.reservation, slot, order.pending_sync().is_some());
+        }
+    }
+
+    /// Removes a settled order and its refunds. The statistics keep counting it.
+    pub(crate) fn remove_order_and_refunds(&mut self, slot: Slot) {
+        let Some(order) = self.orders.remove(slot) else { return };
+        for refund in self.refunds.of_order(slot, None).collect::<Vec<_>>() {
+            self.digest.subtract(self.refunds.remove(refund).map_or(0, |refund| refund.digest(order.id)));
+        }
+        self.digest.subtract(self.order_digest(&order));
+        self.buyers.remove_ref(order.buyer);
+    }
+
+    /// Sets the units that a buyer has in archived orders of `product`, and counts them against its limits.
+    pub(crate) fn set_archived_units(&mut self, buyer: Slot, product: Slot, units: u32) {
+        let old = ArchivedUnits { buyer, product, units: self.archived_units.get(buyer, product) };
+        if old.units == units {
+            return;
+        }
+        let new = ArchivedUnits { units, ..old };
+        let (product_hash, buyer_hash) = (self.products.at(product).hash, self.buyers.hash(buyer));
+        let usage_key = self.usage_key(product);
+        self.archived_units.set(new);
+        if new.units > 0 {
+            self.digest.add(new.digest(product_hash, buyer_hash));
+            self.buyers.add_units(buyer, usage_key, new.units);
+            self.buyers.add_ref(buyer);
+        }
+        if old.units > 0 {
+            self.digest.subtract(old.digest(product_hash, buyer_hash));
+            self.buyers.remove_units(buyer, usage_key, old.units);
+            self.buyers.remove_ref(buyer);
         }
     }
 

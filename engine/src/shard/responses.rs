@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use super::Shard;
+use super::commands::erase_buyer;
 use crate::state::Slot;
 use crate::state::saga::Saga;
 use crate::types::view::{PaymentView, RefundStatus, RefundView, ReservationStatus};
@@ -96,6 +97,8 @@ impl Shard {
                 })
             }
             Query::EventSequence => Some(ShardResponse::EventSequence(self.event_sequence)),
+            Query::ArchiveGeneration => Some(ShardResponse::ArchiveGeneration(self.archive.generation())),
+            Query::CanErase(buyer) => return erase_buyer::check(self, buyer).map(|()| ShardResponse::Empty),
         };
         response.ok_or(Refusal::NotFound)
     }

@@ -2,14 +2,14 @@
 //! product's stock, and a transfer moves units between lanes. A `Slot` is a record's index in storage.
 
 use super::Shard;
-use crate::codec::Extension;
+
 use crate::state::Slot;
 use crate::state::product::Product;
-use crate::state::refund::RefundOrigin;
+
 use crate::state::reservation::Reservation;
+use crate::types::ProductId;
 use crate::types::lane::{LaneView, Transfer};
 use crate::types::view::{OrderView, PaymentView, RefundView, ReservationStatus, ReservationView};
-use crate::types::{Money, ProductId};
 
 impl Shard {
     pub(crate) fn reservation_view(&self, slot: Slot) -> ReservationView {
@@ -43,16 +43,7 @@ impl Shard {
     pub(crate) fn refund_view(&self, slot: Slot) -> RefundView {
         let refund = self.refunds.at(slot);
         let order = self.orders.at(refund.order);
-        RefundView {
-            id: refund.id,
-            order: order.id,
-            price: Money { amount: refund.amount, currency: order.currency },
-            is_outside: Extension(refund.origin() == RefundOrigin::Outside),
-            restock: refund.wants_restock,
-            status: refund.status(),
-            error: refund.provider.as_ref().and_then(|provider_refund| provider_refund.error.clone()),
-            created_at: refund.created_at,
-        }
+        refund.view(order.id, order.currency)
     }
 
     /// Returns this shard's lane of a product in O(lanes), or `None` if the product is unknown or not split

@@ -8,10 +8,11 @@ use super::rows::{self, RankMaps};
 use super::state_snapshot::StateSnapshot;
 use crate::codec;
 use crate::state::Slot;
-use crate::state::outbox::Page as OutboxPage;
+use crate::state::outbox::{JournalState, Page as OutboxPage};
 use crate::state::page::{PAGE_LEN, Page};
 use crate::state::pages::PagesSnapshot;
 use crate::types::Done;
+use crate::types::archive::ArchiveFile;
 
 /// Large enough for nearly all chunks, which avoids repeated reallocation.
 const CHUNK_BYTES: usize = 96 << 10;
@@ -32,7 +33,12 @@ impl StateSnapshot {
         let charges = sparse_sections(&self.orders, 16, &ranks, Section::Charges, RankMaps::charge);
         let provider_refunds =
             sparse_sections(&self.refunds, 16, &ranks, Section::ProviderRefunds, RankMaps::provider_refund);
-        let (consumers, outbox) = (self.consumers(), self.outbox());
+        let (consumers, outbox, journal) = (self.consumers(), self.outbox(), self.journal());
+        let (archive_files, tombstones) = (self.archive_files(), self.tombstones());
+        let archived_units =
+            sparse_sections(&self.archived_units, 128, &ranks, Section::ArchivedUnits, |ranks, _, units| {
+                Some(ranks.archived_units(units))
+            });
         let cursors: Vec<_> = self.provider_cursors.clone().into_iter().collect();
         let (header, end) = (Section::Header(self.header()), Section::End(self.end()));
         let results =
@@ -59,6 +65,10 @@ impl StateSnapshot {
             .chain(consumers)
             .chain(outbox)
             .chain((!cursors.is_empty()).then_some(Section::ProviderCursors(cursors)))
+            .chain(journal)
+            .chain(archive_files)
+            .chain(archived_units)
+            .chain(tombstones)
             .chain(iter::once(end))
             .map(|section| codec::encode_with_capacity(&section, CHUNK_BYTES))
     }
@@ -72,6 +82,24 @@ impl StateSnapshot {
     fn outbox(&self) -> impl Iterator<Item = Section> + use<> {
         let pages: Vec<_> = self.outbox.pages().cloned().collect();
         pages.into_iter().map(|page| Section::Outbox(vec![OutboxPage::clone(&page)]))
+    }
+
+    fn journal(&self) -> Option<Section> {
+        let journal = self.outbox.journal();
+        (*journal != JournalState::default()).then(|| Section::Journal(journal.clone()))
+    }
+
+    fn archive_files(&self) -> impl Iterator<Item = Section> + use<> {
+        let generation = Some(self.archive.generation()).filter(|&generation| generation > 0);
+        let files = self.archive.files().map(|file| ArchiveFile::clone(file)).collect();
+        generation
+            .map(Section::ArchiveGeneration)
+            .into_iter()
+            .chain(split(files, 512).map(Section::ArchiveFiles))
+    }
+
+    fn tombstones(&self) -> impl Iterator<Item = Section> + use<> {
+        split(self.tombstones.iter().copied().collect(), 2_048).map(Section::Tombstones)
     }
 
     fn header(&self) -> Header {
@@ -143,6 +171,13 @@ fn sparse_sections<T, Row>(
     })
     .filter(|rows| !rows.is_empty())
     .map(section)
+}
+
+/// Splits `rows` into groups of `len`.
+fn split<Row>(rows: Vec<Row>, len: usize) -> impl Iterator<Item = Vec<Row>> {
+    let mut rows = rows.into_iter();
+    iter::repeat_with(move || rows.by_ref().take(len).collect::<Vec<_>>())
+        .take_while(|group| !group.is_empty())
 }
 
 /// Returns `true`, unless a test has injected the bug that omits these records.

@@ -9,12 +9,14 @@ use bincode::{Decode, Encode};
 
 use crate::codec::Extension;
 use crate::state::annotations::Edits;
+use crate::state::erasures::Tombstone;
 use crate::state::idempotency::ResultKind;
 use crate::state::lane::Lane;
 use crate::state::order::Charge;
-use crate::state::outbox::Page;
+use crate::state::outbox::{JournalState, Page};
 use crate::state::refund::ProviderRefund;
 use crate::state::saga::Saga;
+use crate::types::archive::ArchiveFile;
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{
     AccountName, BuyerId, ConsumerName, Details, Done, Fingerprint, LogTime, Metadata, Money, OrderId,
@@ -41,6 +43,11 @@ pub(super) enum Section {
     Consumers(Vec<(ConsumerName, u64)>),
     Outbox(Vec<Page>),
     ProviderCursors(Vec<(AccountName, LogTime)>),
+    Journal(JournalState),
+    ArchiveGeneration(u64),
+    ArchiveFiles(Vec<ArchiveFile>),
+    ArchivedUnits(Vec<ArchivedUnitsRow>),
+    Tombstones(Vec<Tombstone>),
 }
 
 /// The shard's scalar fields.
@@ -59,6 +66,7 @@ pub(super) struct ProductRow {
     pub(super) terms: SaleTerms,
     pub(super) details: Extension<Details>,
     pub(super) revision: u64,
+    pub(super) archived_at: Extension<Option<LogTime>>,
     pub(super) stock: Stock,
     pub(super) created_at: LogTime,
     pub(super) paused: bool,
@@ -132,6 +140,13 @@ pub(super) struct ProviderRefundRow {
 }
 
 #[derive(Encode, Decode)]
+pub(super) struct ArchivedUnitsRow {
+    pub(super) buyer: u32,
+    pub(super) product: u32,
+    pub(super) units: u32,
+}
+
+#[derive(Encode, Decode)]
 pub(super) struct IdempotencyRow {
     pub(super) key: Fingerprint,
     pub(super) created_at: LogTime,
@@ -178,7 +193,12 @@ impl Section {
             Section::Consumers(_) => 12,
             Section::Outbox(_) => 13,
             Section::ProviderCursors(_) => 14,
-            Section::End(_) => 15,
+            Section::Journal(_) => 15,
+            Section::ArchiveGeneration(_) => 16,
+            Section::ArchiveFiles(_) => 17,
+            Section::ArchivedUnits(_) => 18,
+            Section::Tombstones(_) => 19,
+            Section::End(_) => 20,
         }
     }
 }

@@ -70,6 +70,14 @@ impl Loader {
             Section::Consumers(rows) => rows.into_iter().try_for_each(|row| self.consumer(row)),
             Section::Outbox(pages) => pages.into_iter().try_for_each(|page| self.outbox_page(page)),
             Section::ProviderCursors(rows) => rows.into_iter().try_for_each(|row| self.provider_cursor(row)),
+            Section::Journal(journal) => self.journal(journal),
+            Section::ArchiveGeneration(generation) => {
+                self.shard.archive.set_generation(generation, &mut self.shard.digest);
+                Ok(())
+            }
+            Section::ArchiveFiles(rows) => rows.into_iter().try_for_each(|row| self.archive_file(row)),
+            Section::ArchivedUnits(rows) => rows.iter().try_for_each(|row| self.archived_units(row)),
+            Section::Tombstones(rows) => rows.into_iter().try_for_each(|row| self.tombstone(row)),
             Section::End(end) => {
                 self.end = Some(end);
                 Ok(())

@@ -6,6 +6,7 @@
 mod audit;
 mod encode;
 mod error;
+mod export;
 mod format;
 mod load;
 mod restore;

@@ -5,21 +5,24 @@
 
 use super::error::Error;
 use super::format::{
-    ChargeRow, IdempotencyRow, LaneRow, OrderRow, ProductRow, ProviderRefundRow, RefundRow, ReservationRow,
+    ArchivedUnitsRow, ChargeRow, IdempotencyRow, LaneRow, OrderRow, ProductRow, ProviderRefundRow, RefundRow,
+    ReservationRow,
 };
 use super::load::Loader;
 use crate::state::annotations::Annotations;
+use crate::state::erasures::Tombstone;
 use crate::state::idempotency::{IdempotencyRecord, Subject};
 use crate::state::order::Order;
-use crate::state::outbox::Page;
+use crate::state::outbox::{JournalState, Page};
 use crate::state::product::Product;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
 use crate::state::{NO_SLOT, Slot, hashing};
+use crate::types::archive::ArchiveFile;
 use crate::types::limits::CONSUMERS_MAX;
 use crate::types::view::ReservationStatus;
-use crate::types::{AccountName, BuyerId, ConsumerName, LogTime, ReservationId};
+use crate::types::{AccountName, BuyerId, ConsumerName, EventBlock, LogTime, ReservationId};
 
 impl Loader {
     pub(super) fn product(&mut self, row: ProductRow) -> Result<(), Error> {
@@ -31,6 +34,7 @@ impl Loader {
             paused: row.paused,
             frozen: row.frozen,
             archived: row.archived,
+            archived_at: *row.archived_at,
             ..Product::new(row.id, row.terms, row.created_at).with_details(row.details.0)
         };
         let slot = self.shard.products.add(&secret, product);
@@ -186,15 +190,46 @@ impl Loader {
     }
 
     pub(super) fn outbox_page(&mut self, page: Page) -> Result<(), Error> {
-        if !page.is_valid() || !self.shard.outbox.can_append_page(&page) || !self.shard.outbox.has_consumers()
-        {
-            return Err(Error::DanglingReference);
-        }
+        let is_expected = self.shard.outbox.can_append_page(&page) && self.shard.outbox.has_consumers();
+        let events = page.decode().filter(|_| is_expected).ok_or(Error::DanglingReference)?;
+        events.iter().for_each(|event| EventBlock::append(&mut self.shard.event_blocks, event));
         self.shard.digest.add(self.shard.outbox.restore_page(page));
         if self.shard.outbox.newest_sequence().is_some_and(|newest| newest > self.shard.event_sequence) {
             return Err(Error::DanglingReference);
         }
         Ok(())
+    }
+
+    pub(super) fn journal(&mut self, journal: JournalState) -> Result<(), Error> {
+        let is_consumer = |name| self.shard.consumer_cursor(name).is_some();
+        if journal.start > self.shard.event_sequence || !journal.replay_counts.keys().all(is_consumer) {
+            return Err(Error::DanglingReference);
+        }
+        self.shard.outbox.change_journal(&mut self.shard.digest, |state| *state = journal);
+        Ok(())
+    }
+
+    pub(super) fn archive_file(&mut self, file: ArchiveFile) -> Result<(), Error> {
+        check_absent(self.shard.archive.file(file.id.number))?;
+        let product =
+            self.shard.products.find(&self.secret(), &file.product).ok_or(Error::DanglingReference)?;
+        self.shard.stats.add_archived(product, &file);
+        self.shard.archive.put(file, &mut self.shard.digest);
+        Ok(())
+    }
+
+    pub(super) fn archived_units(&mut self, row: &ArchivedUnitsRow) -> Result<(), Error> {
+        check_in_range(row.product, self.shard.products.len())?;
+        check_in_range(row.buyer, self.shard.buyers.len())?;
+        if self.shard.archived_units.get(row.buyer, row.product) > 0 {
+            return Err(Error::Duplicate);
+        }
+        self.shard.set_archived_units(row.buyer, row.product, row.units);
+        Ok(())
+    }
+
+    pub(super) fn tombstone(&mut self, tombstone: Tombstone) -> Result<(), Error> {
+        check_absent(self.shard.tombstones.put(tombstone, &mut self.shard.digest))
     }
 
     pub(super) fn idempotency_record(&mut self, row: &IdempotencyRow) -> Result<(), Error> {

@@ -2,9 +2,11 @@
 //! (consecutive indexes).
 
 use super::format::{
-    ChargeRow, IdempotencyRow, LaneRow, OrderRow, ProductRow, ProviderRefundRow, RefundRow, ReservationRow,
+    ArchivedUnitsRow, ChargeRow, IdempotencyRow, LaneRow, OrderRow, ProductRow, ProviderRefundRow, RefundRow,
+    ReservationRow,
 };
 use crate::codec::Extension;
+use crate::state::archive::ArchivedUnits;
 use crate::state::idempotency::{IdempotencyRecord, Subject};
 use crate::state::order::Order;
 use crate::state::pages::Ranks;
@@ -72,6 +74,13 @@ impl RankMaps {
         }
     }
 
+    pub(super) fn archived_units(
+        &self,
+        &ArchivedUnits { buyer, product, units }: &ArchivedUnits,
+    ) -> ArchivedUnitsRow {
+        ArchivedUnitsRow { buyer: self.buyers.of(buyer), product: self.products.of(product), units }
+    }
+
     pub(super) fn lane(&self, slot: Slot, record: &Product) -> Option<LaneRow> {
         Some(LaneRow { lane: record.lane.as_deref()?.clone(), product: self.products.of(slot) })
     }
@@ -112,5 +121,6 @@ pub(super) fn product(record: &Product) -> ProductRow {
         paused: record.paused,
         frozen: record.frozen,
         archived: record.archived,
+        archived_at: Extension(record.archived_at),
     }
 }

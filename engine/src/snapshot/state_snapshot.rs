@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::shard::{Shard, scalars_digest};
+use crate::state::archive::{ArchiveManifest, ArchivedUnits};
 use crate::state::digest::{self, DigestSum};
+use crate::state::erasures::Tombstones;
 use crate::state::idempotency::{IdempotencyRecord, Subject, digest_of_result};
 use crate::state::order::Order;
 use crate::state::outbox::{Outbox, digest_of_consumer};
@@ -37,11 +39,14 @@ pub struct StateSnapshot {
     pub(super) idempotency_records: PagesSnapshot<IdempotencyRecord>,
     pub(super) stored_results: PagesSnapshot<Arc<Done>>,
     pub(super) outbox: Outbox,
+    pub(crate) archive: ArchiveManifest,
+    pub(super) archived_units: PagesSnapshot<ArchivedUnits>,
+    pub(super) tombstones: Tombstones,
     pub(super) provider_cursors: BTreeMap<AccountName, LogTime>,
 }
 
 impl Shard {
-    /// Takes a snapshot. Cost: one pointer per 2,048 records and per 32 KiB of outbox.
+    /// Takes a snapshot. Cost: one pointer per 2,048 records.
     pub fn snapshot(&self) -> StateSnapshot {
         let (idempotency_records, stored_results) = self.idempotency.snapshot();
         StateSnapshot {
@@ -60,6 +65,9 @@ impl Shard {
             idempotency_records,
             stored_results,
             outbox: self.outbox.clone(),
+            archive: self.archive.clone(),
+            archived_units: self.archived_units.snapshot(),
+            tombstones: self.tombstones.clone(),
             provider_cursors: self.provider_cursors.clone(),
         }
     }
@@ -101,6 +109,12 @@ impl StateSnapshot {
         self.provider_cursors
             .iter()
             .for_each(|(account, &cursor)| digest.add(digest_of_cursor(account, cursor)));
+        digest.add(self.outbox.journal().digest());
+        digest.add(self.archive.digest());
+        for units in self.archived_units.iter() {
+            digest.add(units.digest(self.product_hash(units.product), self.buyer_hash(units.buyer)));
+        }
+        self.tombstones.iter().for_each(|tombstone| digest.add(tombstone.digest()));
         scalars_digest(self.now, self.rules_version, self.secret, self.event_sequence)
             .wrapping_add(digest.sum())
     }

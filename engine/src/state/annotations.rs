@@ -26,7 +26,7 @@ struct All {
 const _: () = assert!(size_of::<Stored>() == size_of::<Reference>());
 
 /// What editing a reservation adds to it. Its order keeps only the charges.
-#[derive(Clone, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Edits {
     pub(crate) charges: Option<Vec<ChargeLine>>,
     pub(crate) original: Option<OriginalHold>,
@@ -34,7 +34,7 @@ pub(crate) struct Edits {
 }
 
 /// The values of a reservation before its first edit. A retry of an earlier request must still return them.
-#[derive(Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct OriginalHold {
     pub(crate) quantity: u32,
     pub(crate) amount: u64,
@@ -57,6 +57,13 @@ impl Annotations {
     pub(crate) fn for_order(&self) -> Annotations {
         let edits = Edits { charges: self.charges().map(<[_]>::to_vec), ..Edits::default() };
         Annotations::new(self.reference().cloned(), self.metadata(), edits)
+    }
+
+    /// Returns the annotations without the buyer's current and original metadata.
+    pub(crate) fn erased(&self) -> Annotations {
+        let mut edits = self.edits().cloned().unwrap_or_default();
+        edits.original.iter_mut().for_each(|original| original.metadata = Metadata::default());
+        Annotations::new(self.reference().cloned(), Metadata::default(), edits)
     }
 
     pub(crate) fn reference(&self) -> Option<&Reference> {

@@ -7,8 +7,8 @@ use super::chunked_vec::ChunkedVec;
 use super::hash_index::HashIndex;
 use super::pages::{Pages, PagesSnapshot};
 use super::slot_lists::SlotLists;
-use super::usage::{BuyerUsage, UsageKey};
-use super::{NO_SLOT, Slot};
+use super::usage::{BuyerUsage, ProductUsage, UsageKey};
+use super::{NO_SLOT, Slot, hashing};
 use crate::types::BuyerId;
 
 /// A buyer's counters, derived from the records that refer to the buyer.
@@ -66,6 +66,12 @@ impl Buyers {
         slot
     }
 
+    /// Finds or [adds](Buyers::add) a buyer.
+    pub(crate) fn find_or_add(&mut self, secret: &[u8; 16], id: &BuyerId) -> Slot {
+        let hash = hashing::of_text(secret, id);
+        self.find(hash, id).unwrap_or_else(|| self.add(hash, id))
+    }
+
     pub(crate) fn id(&self, slot: Slot) -> &BuyerId {
         self.ids.at(slot)
     }
@@ -115,6 +121,11 @@ impl Buyers {
     /// Like [`Buyers::units`], across all products of a group.
     pub(crate) fn units_of_group(&self, slot: Slot, group: u32) -> u64 {
         self.usage(slot).map_or(0, |usage| usage.units_of_group(group))
+    }
+
+    /// Returns the buyer's usage of every product.
+    pub(crate) fn all_usage(&self, slot: Slot) -> Vec<ProductUsage> {
+        self.usage(slot).map(BuyerUsage::to_vec).unwrap_or_default()
     }
 
     pub(crate) fn add_units(&mut self, slot: Slot, usage_key: UsageKey, units: u32) {

@@ -30,6 +30,11 @@ pub(crate) enum Kind {
     Outbox,
     Consumer,
     ProviderCursor,
+    Journal,
+    ArchiveGeneration,
+    ArchiveFile,
+    ArchivedUnits,
+    Erasure,
 }
 
 /// Computes the digest of one object.

@@ -60,6 +60,12 @@ impl<T> PageDirectory<T> {
         self.len += 1;
     }
 
+    /// Replaces an existing page with one that may be shared.
+    pub(crate) fn replace(&mut self, number: usize, page: Arc<Page<T>>) {
+        let index = number + self.head_offset;
+        Arc::make_mut(&mut self.groups[index / GROUP_LEN]).pages[index % GROUP_LEN] = Some(page);
+    }
+
     pub(crate) fn pop_front(&mut self) {
         let Some(first) = self.groups.front_mut().filter(|_| self.len > 0) else { return };
         Arc::make_mut(first).pages[self.head_offset] = None;

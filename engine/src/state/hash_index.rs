@@ -18,6 +18,9 @@ const BUCKET_WIDTH: usize = 10;
 /// A partition grows when its buckets would average more than this many entries.
 const BUCKET_LOAD_MAX: usize = 8;
 
+/// A partition with more buckets than this shrinks when they average less than one entry.
+const SHRINK_BUCKETS_MIN: usize = 8;
+
 /// Maps hashes to slots. The caller supplies the hash and compares the records.
 pub(crate) struct HashIndex {
     partitions: Box<[Partition]>,
@@ -107,7 +110,8 @@ impl Partition {
 
     fn insert(&mut self, tag: u16, slot: Slot) {
         if self.len >= self.buckets.len() * BUCKET_LOAD_MAX {
-            self.grow();
+            // Grow by a quarter.
+            self.resize(self.buckets.len() + self.buckets.len() / 4 + 1);
         }
         self.len += 1;
         self.put(tag, slot);
@@ -128,11 +132,13 @@ impl Partition {
         }
         self.buckets[(home + distance) % bucket_count].remove_at(position);
         self.len -= 1;
+        if bucket_count > SHRINK_BUCKETS_MIN && self.len < bucket_count {
+            self.resize(bucket_count / 4);
+        }
     }
 
-    /// Grows by a quarter. Entries keep their order, so reads and writes are sequential.
-    fn grow(&mut self) {
-        let bucket_count = self.buckets.len() + self.buckets.len() / 4 + 1;
+    /// Entries keep their order, so reads and writes are sequential.
+    fn resize(&mut self, bucket_count: usize) {
         let old_buckets = std::mem::replace(&mut self.buckets, vec![Bucket::default(); bucket_count].into());
         for bucket in old_buckets {
             (0..usize::from(bucket.len))

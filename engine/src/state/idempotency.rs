@@ -148,6 +148,24 @@ impl IdempotencyStore {
         Some(self.records.nth(self.records.len().checked_sub(1)?)?.created_at)
     }
 
+    pub(crate) fn at(&self, slot: Slot) -> &IdempotencyRecord {
+        self.records.get(slot).expect("a referenced slot is occupied")
+    }
+
+    /// Scans all records.
+    pub(crate) fn slots_where(&self, is_match: impl Fn(&IdempotencyRecord) -> bool) -> Vec<Slot> {
+        self.records.enumerate().filter(|(_, record)| is_match(record)).map(|(slot, _)| slot).collect()
+    }
+
+    /// Moves a record from one buyer to another.
+    pub(crate) fn set_owner(&mut self, slot: Slot, owner: Slot) {
+        self.records.get_mut(slot).into_iter().for_each(|record| record.owner = owner);
+    }
+
+    pub(crate) fn replace_result(&mut self, slot: Slot, done: Done) {
+        *self.stored_results.at_mut(slot) = Arc::new(done);
+    }
+
     pub(crate) fn operator_key_count(&self) -> u32 {
         self.operator_key_count
     }

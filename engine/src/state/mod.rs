@@ -5,10 +5,13 @@
 //! are derived from the records and are not part of snapshots. All structures grow incrementally.
 
 pub(crate) mod annotations;
+pub(crate) mod archive;
+pub(crate) mod archived_order;
 pub(crate) mod buyer;
 pub(crate) mod chunked_vec;
 pub(crate) mod digest;
 pub(crate) mod directory;
+pub(crate) mod erasures;
 pub(crate) mod hash_index;
 pub(crate) mod hashing;
 pub(crate) mod idempotency;

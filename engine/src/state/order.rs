@@ -1,23 +1,27 @@
-//! Order records, addressed by [`Slot`], and their index by id. Orders are never removed.
+//! Order records, addressed by [`Slot`], and their indexes. An order is removed only when it is archived.
+
+use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
 
 use super::annotations::Annotations;
+use super::chunked_vec::ChunkedVec;
 use super::digest::{Kind, Mixer};
 use super::hash_index::HashIndex;
 use super::pages::{Pages, PagesSnapshot};
 use super::product::Product;
 use super::provider_events::{ProviderEventCounter, SeenEvents};
-use super::{Slot, hashing};
+use super::slot_lists::SlotLists;
+use super::{NO_SLOT, Slot, hashing};
 use crate::codec::Extension;
 use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView};
 use crate::types::{
     AccountName, BuyerId, Currency, INITIAL_RULES_VERSION, IntentId, LogTime, Money, OrderId,
-    PaymentReference, ReservationId, Sku,
+    PaymentReference, ProductId, ReservationId, Sku,
 };
 
 /// An order's payment through the payment provider.
-#[derive(Clone, Debug, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Charge {
     pub(crate) account: AccountName,
     pub(crate) intent: IntentId,
@@ -147,6 +151,17 @@ impl Order {
     }
 
     pub(crate) fn view(&self, product: &Product, buyer: &BuyerId, rules_version: u16) -> OrderView {
+        self.view_as(&product.id, product.details.sku.as_ref(), buyer, rules_version)
+    }
+
+    /// Like [`Order::view`], for callers that have no product record.
+    pub(crate) fn view_as(
+        &self,
+        product: &ProductId,
+        product_sku: Option<&Sku>,
+        buyer: &BuyerId,
+        rules_version: u16,
+    ) -> OrderView {
         // Under rules version 1, views are part of events that older replicas must encode identically.
         let returned =
             if rules_version > INITIAL_RULES_VERSION { self.quantity - self.sold_units() } else { 0 };
@@ -154,8 +169,8 @@ impl Order {
         OrderView {
             id: self.id,
             reservation: self.reservation,
-            sku: Extension(self.sku.as_ref().or(product.details.sku.as_ref()).cloned()),
-            product: product.id.clone(),
+            sku: Extension(self.sku.as_ref().or(product_sku).cloned()),
+            product: product.clone(),
             buyer: buyer.clone(),
             charges: Extension(self.annotations.charges().map(<[_]>::to_vec)),
             quantity: self.quantity,
@@ -211,6 +226,12 @@ pub(crate) struct Orders {
     index: HashIndex,
     /// The orders that have a charge, by reservation id. The provider's events identify an order that way.
     charged_by_reservation: HashIndex,
+    /// Each buyer's orders, so that reading or erasing them needs no scan.
+    buyer_lists: SlotLists,
+    /// The first slot of each list, indexed by the buyer's slot.
+    buyer_heads: ChunkedVec<Option<Slot>>,
+    /// The number of orders of each product that has any.
+    counts_by_product: BTreeMap<Slot, u64>,
     returned_refund_count: u64,
     disputed_count: u64,
 }
@@ -237,8 +258,13 @@ impl Orders {
         let order = self.pages.at_mut(slot);
         self.returned_refund_count -= u64::from(order.has_returned_refund());
         self.disputed_count -= u64::from(order.has_open_dispute());
-        let had_charge = order.charge.is_some();
+        let (had_charge, old_buyer) = (order.charge.is_some(), order.buyer);
         change(order);
+        let new_buyer = order.buyer;
+        if new_buyer != old_buyer {
+            self.change_buyer_list(old_buyer, slot, SlotLists::remove);
+            self.change_buyer_list(new_buyer, slot, SlotLists::push);
+        }
         self.index_and_count(slot, had_charge);
     }
 
@@ -249,10 +275,42 @@ impl Orders {
     /// Adds an order. Its id must be unused.
     pub(crate) fn add(&mut self, order: Order) -> Slot {
         let hash = hashing::of_random(order.id.random());
+        let buyer = order.buyer;
+        *self.counts_by_product.entry(order.product).or_default() += 1;
         let slot = self.pages.insert(order);
         self.index.insert(hash, slot);
+        self.change_buyer_list(buyer, slot, SlotLists::push);
         self.index_and_count(slot, false);
         slot
+    }
+
+    /// Removes an order that raises no alarm.
+    pub(crate) fn remove(&mut self, slot: Slot) -> Option<Order> {
+        let order = self.pages.remove(slot)?;
+        self.index.remove(hashing::of_random(order.id.random()), slot);
+        if order.charge.is_some() {
+            self.charged_by_reservation.remove(hashing::of_random(order.reservation.random()), slot);
+        }
+        self.change_buyer_list(order.buyer, slot, SlotLists::remove);
+        if let Some(count) = self.counts_by_product.remove(&order.product).filter(|&count| count > 1) {
+            self.counts_by_product.insert(order.product, count - 1);
+        }
+        Some(order)
+    }
+
+    /// Iterates over a buyer's orders, in an order that can differ between replicas.
+    pub(crate) fn of_buyer(&self, buyer: Slot) -> impl Iterator<Item = Slot> {
+        self.buyer_lists.iter(self.buyer_heads.get(buyer).copied().flatten().unwrap_or(NO_SLOT))
+    }
+
+    /// Iterates over the products that have orders.
+    pub(crate) fn products(&self) -> impl Iterator<Item = Slot> {
+        self.counts_by_product.keys().copied()
+    }
+
+    fn change_buyer_list(&mut self, buyer: Slot, order: Slot, change: fn(&mut SlotLists, &mut Slot, Slot)) {
+        let head = self.buyer_heads.at_mut(buyer);
+        change(&mut self.buyer_lists, head.get_or_insert(NO_SLOT), order);
     }
 
     /// Adds a new or changed order to the alarm counts, and indexes its charge unless it had one before.

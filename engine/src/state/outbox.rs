@@ -1,8 +1,8 @@
-//! The outbox: events that external consumers have not acknowledged yet.
+//! The replicated state of event consumers.
 //!
-//! Events are retained only while there is a consumer. They are stored encoded, in append-only pages. A page
-//! is dropped as a whole, when all consumers have acknowledged it or the outbox is full. The set of retained
-//! events is replicated state, so page boundaries depend only on the events themselves.
+//! Under rules version 1, it also holds the events that a consumer has not acknowledged, encoded in append-only
+//! pages. A page is dropped as a whole, when all consumers have acknowledged it or the outbox is full. Later
+//! versions keep events only in each node's journal.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -56,15 +56,13 @@ impl Page {
         digests.fold(0, u64::wrapping_add)
     }
 
-    /// Returns whether the page holds only consecutive, decodable events, as [`Outbox::append`] writes them.
-    pub(crate) fn is_valid(&self) -> bool {
+    /// Decodes the events. Returns `None` unless they are consecutive, as [`Outbox::append`] writes them.
+    pub(crate) fn decode(&self) -> Option<Vec<Event>> {
         let fits = self.first_sequence.checked_add(self.ends.len() as u64).is_some();
         let is_complete = fits && self.ends.last().is_some_and(|&last| last as usize == self.bytes.len());
-        let has_sequence =
-            |sequence, bytes| codec::decode(bytes).is_ok_and(|event: Event| event.sequence == sequence);
-        is_complete
-            && self.ends.is_sorted()
-            && self.events().all(|(sequence, bytes)| has_sequence(sequence, bytes))
+        let decode =
+            |(sequence, bytes)| codec::decode(bytes).ok().filter(|event: &Event| event.sequence == sequence);
+        (is_complete && self.ends.is_sorted()).then(|| self.events().map(decode).collect())?
     }
 }
 
@@ -81,6 +79,23 @@ pub(crate) struct Outbox {
     total_bytes: usize,
     /// Each consumer's cursor: the sequence number of the last event that it acknowledged.
     consumers: BTreeMap<ConsumerName, u64>,
+    journal: JournalState,
+}
+
+/// The consumer state that rules version 2 adds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct JournalState {
+    /// The sequence number since which the shard has had a consumer, and so has journaled every event.
+    pub(crate) start: u64,
+    /// How often each consumer's cursor was moved by a replay.
+    pub(crate) replay_counts: BTreeMap<ConsumerName, u32>,
+}
+
+impl JournalState {
+    /// The default contributes nothing, which keeps the hashes of earlier releases.
+    pub(crate) fn digest(&self) -> u64 {
+        if *self == JournalState::default() { 0 } else { Mixer::new(Kind::Journal).encoded(self).finish() }
+    }
 }
 
 impl Outbox {
@@ -90,6 +105,27 @@ impl Outbox {
 
     pub(crate) fn consumers(&self) -> &BTreeMap<ConsumerName, u64> {
         &self.consumers
+    }
+
+    pub(crate) fn journal(&self) -> &JournalState {
+        &self.journal
+    }
+
+    pub(crate) fn change_journal(
+        &mut self,
+        state_hash: &mut DigestSum,
+        change: impl FnOnce(&mut JournalState),
+    ) {
+        let old_digest = self.journal.digest();
+        change(&mut self.journal);
+        state_hash.replace(old_digest, self.journal.digest());
+    }
+
+    /// Drops the pages of rules version 1. Every replica has already handed their events to its journal.
+    pub(crate) fn drop_pages(&mut self, state_hash: &mut DigestSum) {
+        while !self.pages.is_empty() {
+            self.drop_oldest_page(state_hash);
+        }
     }
 
     pub(crate) fn pages(&self) -> impl Iterator<Item = &Arc<Page>> {
@@ -108,6 +144,7 @@ impl Outbox {
     pub(crate) fn remove_consumer(&mut self, consumer: &ConsumerName, state_hash: &mut DigestSum) {
         let Some(sequence) = self.consumers.remove(consumer) else { return };
         state_hash.subtract(digest_of_consumer(consumer, sequence));
+        self.change_journal(state_hash, |journal| journal.replay_counts.retain(|name, _| name != consumer));
         self.drop_acknowledged(state_hash);
     }
 
@@ -131,19 +168,6 @@ impl Outbox {
         }
     }
 
-    /// Returns up to `limit` events after `cursor`, oldest first, or `None` if some of them were dropped.
-    pub(crate) fn events_after(&self, cursor: u64, limit: usize) -> Option<Vec<Event>> {
-        let Some(oldest) = self.oldest_sequence() else { return Some(Vec::new()) };
-        if cursor.saturating_add(1) < oldest {
-            return None;
-        }
-        let skipped_pages =
-            self.pages.partition_point(|entry| entry.page.end_sequence() <= cursor.saturating_add(1));
-        let events = self.pages().skip(skipped_pages).flat_map(|page| page.events());
-        let wanted = events.filter(|(sequence, _)| *sequence > cursor).take(limit);
-        Some(wanted.map(|(_, bytes)| decode_event(bytes)).collect())
-    }
-
     /// Appends a page from a snapshot. Returns the digest to add to the state hash.
     pub(crate) fn restore_page(&mut self, page: Page) -> u64 {
         self.total_bytes += page.bytes.len();
@@ -154,11 +178,6 @@ impl Outbox {
 
     pub(crate) fn can_append_page(&self, page: &Page) -> bool {
         self.pages.back().is_none_or(|last| last.page.end_sequence() == page.first_sequence)
-    }
-
-    /// Returns whether the size limit will soon drop the oldest events.
-    pub(crate) fn is_nearly_full(&self) -> bool {
-        self.total_bytes > OUTBOX_BYTES_MAX / 8 * 7
     }
 
     pub(crate) fn oldest_sequence(&self) -> Option<u64> {
@@ -185,10 +204,6 @@ impl Outbox {
         self.total_bytes -= page.bytes.len();
         state_hash.subtract(digest);
     }
-}
-
-fn decode_event(bytes: &[u8]) -> Event {
-    codec::decode(bytes).expect("stored events were encoded here or validated on load")
 }
 
 fn digest_of_event(sequence: u64, bytes: &[u8]) -> u64 {

@@ -5,17 +5,28 @@ use std::collections::BTreeSet;
 use super::Slot;
 use super::directory::PageDirectory;
 use super::page::{PAGE_LEN, Page, locate};
+use std::sync::Arc;
 
 /// A slab of records, each with a stable index: its slot. Free slots are reused lowest page first.
 pub(crate) struct Pages<T> {
     pages: PageDirectory<T>,
     pages_with_vacancy: BTreeSet<usize>,
     len: usize,
+    /// The slot that [`Pages::append`] uses next.
+    next_appended: Slot,
+    /// Stands in for every page that became empty, so that their memory is released.
+    empty_page: Option<Arc<Page<T>>>,
 }
 
 impl<T> Default for Pages<T> {
     fn default() -> Pages<T> {
-        Pages { pages: PageDirectory::default(), pages_with_vacancy: BTreeSet::new(), len: 0 }
+        Pages {
+            pages: PageDirectory::default(),
+            pages_with_vacancy: BTreeSet::new(),
+            len: 0,
+            next_appended: 0,
+            empty_page: None,
+        }
     }
 }
 
@@ -55,6 +66,19 @@ impl<T: Clone> Pages<T> {
         slot_of(number, offset)
     }
 
+    /// Stores `value` in a slot above all that were ever used, so that slot order is insertion order. A slab
+    /// must use either this or [`Pages::insert`].
+    pub(crate) fn append(&mut self, value: T) -> Slot {
+        let (number, offset) = locate(self.next_appended);
+        if number == self.pages.len() {
+            self.pages.push(Page::new());
+        }
+        self.pages.get_mut(number).expect("the page exists").put(offset, value);
+        self.len += 1;
+        self.next_appended += 1;
+        slot_of(number, offset)
+    }
+
     pub(crate) fn remove(&mut self, slot: Slot) -> Option<T> {
         self.get(slot)?;
         let (number, offset) = locate(slot);
@@ -63,7 +87,13 @@ impl<T: Clone> Pages<T> {
             self.pages_with_vacancy.insert(number);
         }
         self.len -= 1;
-        page.take(offset)
+        let record = page.take(offset);
+        // The next insert uses the lowest page, so keep that one.
+        if page.len() == 0 && self.pages_with_vacancy.first() != Some(&number) {
+            self.pages
+                .replace(number, Arc::clone(self.empty_page.get_or_insert_with(|| Arc::new(Page::new()))));
+        }
+        record
     }
 
     /// Takes a snapshot that can be sent to another thread. Cost: one pointer per page group.
@@ -120,6 +150,10 @@ impl<T> PagesSnapshot<T> {
     pub(crate) fn enumerate(&self) -> impl Iterator<Item = (Slot, &T)> {
         let pages = (0..).step_by(PAGE_LEN).zip(self.pages.iter());
         pages.flat_map(|(first, page)| page.enumerate().map(move |(offset, record)| (first + offset, record)))
+    }
+
+    pub(crate) fn slots_where(self, is_match: impl Fn(&T) -> bool) -> Vec<Slot> {
+        self.enumerate().filter(|(_, record)| is_match(record)).map(|(slot, _)| slot).collect()
     }
 
     /// Iterates over the records in pages that are not shared with `old`, as (slot, old record, new record).

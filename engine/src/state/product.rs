@@ -25,6 +25,8 @@ pub(crate) struct Product {
     pub(crate) paused: bool,
     pub(crate) frozen: bool,
     pub(crate) archived: bool,
+    /// When the product was archived, or when rules version 2 was activated if that was later.
+    pub(crate) archived_at: Option<LogTime>,
     /// The local number of the product's group (the products whose ids share the part before the first dot).
     pub(crate) group: u32,
     /// The keyed hash of the id.
@@ -63,6 +65,7 @@ impl Product {
             paused: false,
             frozen: false,
             archived: false,
+            archived_at: None,
             group: 0,
             hash: 0,
             tracking: ChangeTracking::default(),
@@ -120,6 +123,11 @@ impl Product {
         }
     }
 
+    /// Returns whether the product was archived by `archived_by` and holds no units.
+    pub(crate) fn is_finished(&self, archived_by: LogTime) -> bool {
+        self.archived_at.is_some_and(|time| time <= archived_by) && self.stock.held == 0 && !self.frozen
+    }
+
     /// Returns the refusal for a command that the product's payment mode does not support.
     pub(crate) fn payment_mode_mismatch(&self, now: LogTime) -> Refusal {
         Refusal::Conflict(ConflictState::PaymentModeMismatch(self.status(now), self.terms.payment))
@@ -152,6 +160,7 @@ impl Product {
             flags,
         ];
         let mix = numbers.into_iter().fold(Mixer::new(Kind::Product), Mixer::word);
+        let mix = self.archived_at.map_or(mix, |time| mix.word(time.0));
         self.lane.as_ref().map_or(mix, |lane| lane.digest(mix)).finish()
     }
 }
@@ -233,6 +242,17 @@ impl Products {
         slot
     }
 
+    /// Records `now` as the time of archiving, if the product is archived and has none. Clients see no change.
+    pub(crate) fn date_archiving(&mut self, slot: Slot, now: LogTime) {
+        if self.at(slot).archived {
+            let product = self.pages.at_mut(slot);
+            product.archived_at.get_or_insert(now);
+            if !std::mem::replace(&mut product.tracking.is_dirty, true) {
+                self.dirty.push(slot);
+            }
+        }
+    }
+
     pub(crate) fn set_lane(&mut self, slot: Slot, lane: Lane) {
         self.pages.at_mut(slot).lane = Some(Box::new(lane));
     }
@@ -300,6 +320,20 @@ impl Products {
     /// Returns the products of a group, in id order.
     pub(crate) fn of_group(&self, group: &GroupId) -> Vec<Slot> {
         group.members(&self.by_id, None).copied().collect()
+    }
+
+    /// Iterates over the products that share a group with the one in `slot`, including it.
+    pub(crate) fn in_group_of(&self, slot: Slot) -> impl Iterator<Item = &Product> {
+        // An id that starts with a dot has no valid group name.
+        let group = GroupId::new(self.at(slot).id.group()).ok();
+        let members =
+            group.map_or_else(|| self.slots_in_group(self.at(slot).group), |group| self.of_group(&group));
+        members.into_iter().map(|slot| self.at(slot))
+    }
+
+    /// Scans all products.
+    fn slots_in_group(&self, group: u32) -> Vec<Slot> {
+        self.snapshot().slots_where(|product| product.group == group)
     }
 
     pub(crate) fn snapshot(&self) -> PagesSnapshot<Product> {

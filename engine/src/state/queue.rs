@@ -53,6 +53,17 @@ impl<T: Clone> PagedQueue<T> {
         self.pages.get(page)?.get(offset)
     }
 
+    pub(crate) fn get_mut(&mut self, slot: Slot) -> Option<&mut T> {
+        let (page, offset) = self.locate(slot);
+        self.pages.get_mut(page)?.get_mut(offset)
+    }
+
+    /// Iterates over the records with their slots, oldest first.
+    pub(crate) fn enumerate(&self) -> impl Iterator<Item = (Slot, &T)> {
+        let slots = (0..self.len).map(|n| self.first.wrapping_add(n));
+        slots.zip(self.pages.iter().flat_map(Page::iter))
+    }
+
     /// Returns the `n`th oldest record, counting from 0.
     pub(crate) fn nth(&self, n: u32) -> Option<&T> {
         self.get(self.first.wrapping_add(n))

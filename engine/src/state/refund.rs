@@ -1,4 +1,4 @@
-//! Refund records, addressed by [`Slot`], and their indexes. Refunds are never removed.
+//! Refund records, addressed by [`Slot`], and their indexes. A refund is removed only with its order.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +11,11 @@ use super::provider_events::{ProviderEventCounter, SeenEvents};
 use super::{Slot, hashing};
 use crate::codec::Extension;
 use crate::types::limits::REFUND_RECHECK_PERIOD;
-use crate::types::view::RefundStatus;
-use crate::types::{DeclineCode, LogTime, OrderId, ProviderRefundId, RefundId};
+use crate::types::view::{RefundStatus, RefundView};
+use crate::types::{Currency, DeclineCode, LogTime, Money, OrderId, ProviderRefundId, RefundId};
 
 /// The provider-side state of a refund.
-#[derive(Clone, Debug, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ProviderRefund {
     pub(crate) status: RefundStatus,
     pub(crate) origin: Extension<RefundOrigin>,
@@ -118,6 +118,20 @@ impl Refund {
         self.open_until().is_some_and(|until| now < until)
     }
 
+    /// `currency` is that of the order.
+    pub(crate) fn view(&self, order: OrderId, currency: Currency) -> RefundView {
+        RefundView {
+            id: self.id,
+            order,
+            price: Money { amount: self.amount, currency },
+            is_outside: Extension(self.origin() == RefundOrigin::Outside),
+            restock: self.wants_restock,
+            status: self.status(),
+            error: self.provider.as_ref().and_then(|provider| provider.error.clone()),
+            created_at: self.created_at,
+        }
+    }
+
     pub(crate) fn digest(&self, order: OrderId) -> u64 {
         let mix = Mixer::new(Kind::Refund)
             .id(self.id.0)
@@ -133,7 +147,7 @@ impl Refund {
 pub(crate) struct Refunds {
     pages: Pages<Refund>,
     index: HashIndex,
-    /// (order, refund) pairs. Refunds are never removed, so slot order is creation order on every replica.
+    /// (order, refund) pairs. Slots are not reused, so an order's refunds are in creation order on every replica.
     by_order: BTreeSet<(Slot, Slot)>,
 }
 
@@ -154,10 +168,17 @@ impl Refunds {
     pub(crate) fn add(&mut self, refund: Refund) -> Slot {
         let hash = hashing::of_random(refund.id.random());
         let order = refund.order;
-        let slot = self.pages.insert(refund);
+        let slot = self.pages.append(refund);
         self.by_order.insert((order, slot));
         self.index.insert(hash, slot);
         slot
+    }
+
+    pub(crate) fn remove(&mut self, slot: Slot) -> Option<Refund> {
+        let refund = self.pages.remove(slot)?;
+        self.by_order.remove(&(refund.order, slot));
+        self.index.remove(hashing::of_random(refund.id.random()), slot);
+        Some(refund)
     }
 
     /// Iterates over an order's refunds that are older than the refund `before`, newest first.

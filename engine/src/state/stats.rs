@@ -5,6 +5,7 @@ use super::Slot;
 use super::order::Order;
 use super::pages::Pages;
 use crate::types::SalesStats;
+use crate::types::archive::ArchiveFile;
 use crate::types::view::{OrderStatus, ReservationStatus};
 
 #[derive(Default)]
@@ -44,6 +45,20 @@ impl StatsByProduct {
             let revenue = stats.revenue_mut(order.currency);
             revenue.ordered = revenue.ordered.saturating_add(order.paid());
             revenue.refunded = revenue.refunded.saturating_add(order.refunded);
+        }
+    }
+
+    /// Adds the orders of an archive file of `product`.
+    pub(crate) fn add_archived(&mut self, product: Slot, ArchiveFile { totals, currency, .. }: &ArchiveFile) {
+        use OrderStatus::{Cancelled, Confirmed, PartiallyRefunded, Refunded};
+        let stats = self.change(product);
+        for status in [Confirmed, PartiallyRefunded, Refunded, Cancelled] {
+            *stats.orders_mut(status) = stats.orders(status).saturating_add(totals.order_count(Some(status)));
+        }
+        if totals.order_count(None) > totals.order_count(Some(Cancelled)) {
+            let revenue = stats.revenue_mut(*currency);
+            revenue.ordered = revenue.ordered.saturating_add(totals.ordered_amount);
+            revenue.refunded = revenue.refunded.saturating_add(totals.refunded_amount);
         }
     }
 

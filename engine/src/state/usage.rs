@@ -52,6 +52,15 @@ impl BuyerUsage {
         }
     }
 
+    pub(crate) fn to_vec(&self) -> Vec<ProductUsage> {
+        match self {
+            BuyerUsage::None => Vec::new(),
+            BuyerUsage::One(entry) => vec![*entry],
+            BuyerUsage::Few(entries) => entries.clone(),
+            BuyerUsage::Many(tree) => tree.entries.values().copied().collect(),
+        }
+    }
+
     pub(crate) fn units_of_group(&self, group: u32) -> u64 {
         match self {
             BuyerUsage::Many(tree) => tree.units_by_group.get(&group).copied().unwrap_or(0),

@@ -6,6 +6,7 @@
 
 use bincode::{Decode, Encode};
 
+use super::archive::{ArchiveFileId, ArchiveOrders, RestoreOrder};
 use super::edit::EditReservation;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::Transfer;
@@ -73,6 +74,15 @@ pub enum Command {
     PaymentChanged(Box<PaymentChanged>),
     /// Records that an account's events at the provider have been handled up to this time.
     AdvanceProviderCursor(AccountName, LogTime),
+    /// Moves a consumer's cursor, usually back, so that the events after it are delivered again.
+    Replay(Replay),
+    ArchiveOrders(Box<ArchiveOrders>),
+    RestoreOrder(Box<RestoreOrder>),
+    /// Replaces an archive file with this version, which omits the restored orders. Its version must be the
+    /// archive's current generation. Propose it only after a quorum has synced it.
+    RewriteArchiveFile(ArchiveFileId),
+    /// Removes a buyer's id and metadata from the shard's records.
+    EraseBuyer(BuyerId),
 }
 
 /// A reservation request, standalone or as the first half of a purchase. "Attempt" does not imply a retry.
@@ -315,6 +325,8 @@ pub struct Purchase {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Acknowledge {
     pub consumer: ConsumerName,
+    /// The consumer's replay count when it read the events. After a later replay, the command has no effect.
+    pub replay_count: Extension<u32>,
     /// The sequence number of the last processed event.
     pub sequence: u64,
 }
@@ -355,4 +367,12 @@ pub struct PaymentChanged {
     /// The order's reservation, which need not be retained any more.
     pub reservation: ReservationId,
     pub intent: IntentId,
+}
+
+/// Sets a consumer's cursor and increments its replay count.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Replay {
+    pub consumer: ConsumerName,
+    /// The sequence number after which delivery continues.
+    pub sequence: u64,
 }

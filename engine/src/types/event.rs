@@ -3,6 +3,7 @@
 use bincode::{Decode, Encode};
 
 use super::id::{EventId, ShardId};
+use super::text::BuyerId;
 use super::time::LogTime;
 use super::view::{Adjustment, DisputeView, OrderView, ProductView, RefundView, ReservationView, ReturnView};
 
@@ -42,4 +43,7 @@ pub enum EventPayload {
     Dispute(Box<DisputeView>),
     /// Units of an order were returned. This is not an order event either.
     Return(Box<ReturnView>),
+    /// A buyer was erased. Only a sink that stores the buyer's rows may use this event: it names the buyer, so
+    /// it is never published.
+    Erasure(BuyerId),
 }

@@ -44,7 +44,7 @@ impl Fingerprint {
     }
 }
 
-fn keyed_hash(secret: &[u8; 16], bytes: &[u8]) -> [u8; 16] {
+pub(crate) fn keyed_hash(secret: &[u8; 16], bytes: &[u8]) -> [u8; 16] {
     let mut hasher = SipHasher24::new_with_key(secret);
     hasher.write(bytes);
     hasher.finish128().as_bytes()

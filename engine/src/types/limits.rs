@@ -67,8 +67,7 @@ pub const METADATA_VALUE_CHARS_MAX: usize = 500;
 pub const METADATA_BYTES_MAX: usize = 32 << 10;
 /// Maximum consumers of a shard's event outbox.
 pub const CONSUMERS_MAX: usize = 16;
-/// Maximum size of the unacknowledged events in a shard's outbox: a few hundred thousand events. A consumer
-/// that lags further must resynchronize from the state.
+/// Maximum size of the events that a shard keeps in its state under rules version 1.
 pub const OUTBOX_BYTES_MAX: usize = 32 << 20;
 /// Maximum lanes per product. A lane is one shard's share of a product's stock.
 pub const LANES_MAX: u16 = 64;
@@ -80,3 +79,11 @@ pub const DUE_TIMERS_MAX: usize = 5_000;
 
 /// Maximum changes that a buyer can make to one hold. Each emits an event with the whole reservation.
 pub const BUYER_EDITS_MAX: u8 = 100;
+/// Maximum orders in one archive file. One command archives them, within a few milliseconds.
+pub const ARCHIVE_FILE_ORDERS_MAX: usize = 2_048;
+/// Size of the encoded orders at which an archive file is full. Its last order may exceed it.
+pub const ARCHIVE_FILE_BYTES: usize = 1 << 20;
+/// Maximum refunds of an archived order, so that it fits in one command. An order with more stays in memory.
+pub const ARCHIVED_REFUNDS_MAX: usize = 100;
+/// Maximum erased buyers per shard.
+pub const ERASURES_MAX: usize = 10_000_000;

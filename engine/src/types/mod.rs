@@ -1,9 +1,11 @@
 //! Domain types: ids, products, money, commands, refusals, events and views.
 
+pub mod archive;
 pub mod batch;
 pub mod command;
 pub mod edit;
 pub mod event;
+pub mod event_block;
 pub mod id;
 pub mod idempotency;
 pub mod lane;
@@ -25,6 +27,7 @@ pub use batch::{Batch, INITIAL_RULES_VERSION, MAX_RULES_VERSION, Proposal};
 pub use command::Command;
 pub use edit::{ChargeKind, ChargeLine, EditReservation, MetadataPatch};
 pub use event::{Event, EventPayload};
+pub use event_block::EventBlock;
 pub use id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
 pub use idempotency::{Fingerprint, IdempotencyScope};
 pub use metadata::{InvalidMetadata, Metadata};

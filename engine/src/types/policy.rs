@@ -79,7 +79,19 @@ impl Command {
             | Command::AbandonPayment(_)
             | Command::SyncOrder(_)
             | Command::PaymentChanged(_)
-            | Command::AdvanceProviderCursor(..) => 2,
+            | Command::AdvanceProviderCursor(..)
+            | Command::Replay(_)
+            | Command::ArchiveOrders(_)
+            | Command::RestoreOrder(_)
+            | Command::RewriteArchiveFile(_)
+            | Command::EraseBuyer(_) => 2,
+            Command::Acknowledge(acknowledge) => {
+                if *acknowledge.replay_count == 0 {
+                    1
+                } else {
+                    2
+                }
+            }
             Command::InitShard(_)
             | Command::ActivateRules(_)
             | Command::PauseProduct(_)
@@ -92,7 +104,6 @@ impl Command {
             | Command::ReceiveUnits(_)
             | Command::SettleUnits(_)
             | Command::Subscribe(_)
-            | Command::Acknowledge(_)
             | Command::Unsubscribe(_) => 1,
         }
     }
@@ -127,7 +138,11 @@ impl Command {
             Command::Report(_)
             | Command::ProviderEvent(_)
             | Command::PaymentChanged(_)
-            | Command::AdvanceProviderCursor(..) => Policy { is_idempotent: true, ..base },
+            | Command::AdvanceProviderCursor(..)
+            | Command::ArchiveOrders(_)
+            | Command::RestoreOrder(_)
+            | Command::RewriteArchiveFile(_)
+            | Command::EraseBuyer(_) => Policy { is_idempotent: true, ..base },
             Command::InitShard(_)
             | Command::ActivateRules(_)
             | Command::PutProduct(_)
@@ -145,7 +160,8 @@ impl Command {
             | Command::SaveProduct(_)
             | Command::ChangeStatus(_)
             | Command::ChangeGroup(_)
-            | Command::ChangeStock(_) => base,
+            | Command::ChangeStock(_)
+            | Command::Replay(_) => base,
         }
     }
 
@@ -206,7 +222,12 @@ impl Command {
             | Command::AbandonPayment(_)
             | Command::SyncOrder(_)
             | Command::PaymentChanged(_)
-            | Command::AdvanceProviderCursor(..) => {}
+            | Command::AdvanceProviderCursor(..)
+            | Command::Replay(_)
+            | Command::ArchiveOrders(_)
+            | Command::RestoreOrder(_)
+            | Command::RewriteArchiveFile(_)
+            | Command::EraseBuyer(_) => {}
         }
         command
     }

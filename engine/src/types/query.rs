@@ -25,6 +25,11 @@ pub enum Query {
     /// The sequence number of the newest event. A replica that has reached it has applied every change that
     /// was acknowledged before the query.
     EventSequence,
+    /// The archive's generation. A replica that has reached it knows every order that was archived before the
+    /// query.
+    ArchiveGeneration,
+    /// Whether the buyer can be erased now. The response is empty, or the refusal that the command would get.
+    CanErase(BuyerId),
 }
 
 impl Query {
@@ -33,7 +38,7 @@ impl Query {
         match self {
             Query::Product(_) | Query::Refund(_) => 1,
             Query::Reservation(_, buyer) | Query::Order(_, buyer) => rules_for_id(buyer.as_deref()),
-            Query::Refunds { .. } | Query::EventSequence => 2,
+            Query::Refunds { .. } | Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_) => 2,
         }
     }
 }
@@ -54,4 +59,5 @@ pub enum ShardResponse {
     /// The sequence number of the newest event.
     EventSequence(u64),
     Return(Box<ReturnView>),
+    ArchiveGeneration(u64),
 }

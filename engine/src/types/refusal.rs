@@ -105,6 +105,14 @@ pub enum ConflictState {
     NoProviderPayment(OrderStatus),
     /// The buyer has changed the hold [`BUYER_EDITS_MAX`](super::limits::BUYER_EDITS_MAX) times.
     BuyerEditsExhausted,
+    /// The archive or one of the orders is not as the command describes it.
+    ArchiveChanged,
+    /// The buyer to erase has a reservation that is held or being paid.
+    BuyerHasOpenHold,
+    /// The buyer to erase has a payment or refund that has not finished at the provider.
+    BuyerHasOpenPayment,
+    /// The buyer to erase has units that count against a limit of a product that is not closed or archived.
+    BuyerCountsAgainstLimit,
 }
 
 /// The invalid field in a [`Refusal::Invalid`].
@@ -162,4 +170,8 @@ pub enum Field {
     ReturnQuantity { returnable: u32 },
     /// The limit on provider cursors per shard.
     ProviderCursors,
+    /// The buyer to erase: not the placeholder for erased buyers.
+    Buyer,
+    /// The limit on erased buyers per shard.
+    Erasures,
 }

@@ -28,7 +28,7 @@ impl SalesStats {
         self.reservations[status as usize]
     }
 
-    /// Returns the number of orders in `status`. Orders are never removed.
+    /// Returns the number of orders in `status`. Archived orders are included.
     pub fn orders(&self, status: OrderStatus) -> u64 {
         self.orders[status as usize]
     }

@@ -367,6 +367,20 @@ impl From<&IntentId> for PaymentReference {
     }
 }
 
+/// The id that replaces the id of an erased buyer.
+const ERASED_BUYER: &str = "[erased]";
+
+impl BuyerId {
+    /// Returns the placeholder that owns the records of all erased buyers. No client may act as this buyer.
+    pub fn erased() -> BuyerId {
+        BuyerId::new(ERASED_BUYER).expect("the placeholder is a valid id")
+    }
+
+    pub fn is_erased(&self) -> bool {
+        &**self == ERASED_BUYER
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,5 +1,6 @@
 //! Raises the rules version: the version of the state machine with which all replicas apply later commands.
 
+use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::ActivateRules;
 use crate::types::{Field, Refusal};
@@ -12,6 +13,21 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ActivateRules) -> Handle
         return Err(Refusal::Invalid(Field::Rules));
     }
     ctx.check_key_unused()?;
+    if !ctx.has_rules_2() && command.version >= 2 {
+        migrate_to_rules_2(ctx.shard);
+    }
     ctx.shard.rules_version = command.version;
     OK_NO_RESPONSE
+}
+
+/// Moves the events out of the replicated state, and dates the products that are already archived.
+fn migrate_to_rules_2(shard: &mut Shard) {
+    if shard.outbox.has_consumers() {
+        let start = shard.oldest_cursor();
+        shard.outbox.change_journal(&mut shard.digest, |journal| journal.start = start);
+        shard.outbox.drop_pages(&mut shard.digest);
+    }
+    for slot in shard.products.snapshot().slots_where(|product| product.archived) {
+        shard.products.date_archiving(slot, shard.now);
+    }
 }

@@ -22,6 +22,9 @@ pub(super) fn run(
         if !product.archived {
             ctx.shard.products.unschedule(slot);
             ctx.shard.products.change(slot).archived = true;
+            if ctx.has_rules_2() {
+                ctx.shard.products.date_archiving(slot, ctx.shard.now);
+            }
             ctx.emit_product(slot);
         }
     } else if product.archived || product.frozen {

@@ -1,8 +1,8 @@
-//! Manages the consumers of the event outbox. Each has a cursor: the sequence number of the last event that
+//! Manages event consumers. Each has a cursor: the sequence number of the last event that
 //! it acknowledged.
 
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::types::command::Acknowledge;
+use crate::types::command::{Acknowledge, Replay};
 use crate::types::limits::CONSUMERS_MAX;
 use crate::types::{ConsumerName, Field, Refusal};
 
@@ -16,6 +16,9 @@ pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> 
     ctx.check_key_unused()?;
     if is_new {
         let sequence = ctx.shard.event_sequence;
+        if ctx.has_rules_2() && !ctx.shard.outbox.has_consumers() {
+            ctx.shard.outbox.change_journal(&mut ctx.shard.digest, |journal| journal.start = sequence);
+        }
         ctx.shard.set_cursor(consumer, sequence);
     }
     OK_NO_RESPONSE
@@ -29,9 +32,25 @@ pub(super) fn acknowledge(ctx: &mut ApplyContext<'_>, command: &Acknowledge) -> 
     }
     let cursor = ctx.shard.consumer_cursor(&command.consumer).ok_or(Refusal::NotFound)?;
     ctx.check_key_unused()?;
-    if command.sequence > cursor {
+    if command.sequence > cursor && *command.replay_count == ctx.shard.replay_count(&command.consumer) {
         ctx.shard.set_cursor(&command.consumer, command.sequence);
     }
+    OK_NO_RESPONSE
+}
+
+/// Moves a consumer's cursor in either direction, and invalidates the acknowledgements that are in flight.
+pub(super) fn replay(ctx: &mut ApplyContext<'_>, Replay { consumer, sequence }: &Replay) -> HandlerResult {
+    ctx.check_operator_key_limit()?;
+    if *sequence > ctx.shard.event_sequence {
+        return Err(Refusal::Invalid(Field::Sequence));
+    }
+    ctx.shard.consumer_cursor(consumer).ok_or(Refusal::NotFound)?;
+    ctx.check_key_unused()?;
+    ctx.shard.set_cursor(consumer, *sequence);
+    ctx.shard.outbox.change_journal(&mut ctx.shard.digest, |journal| {
+        let count = journal.replay_counts.entry(consumer.clone()).or_default();
+        *count = count.wrapping_add(1);
+    });
     OK_NO_RESPONSE
 }
 

@@ -1,9 +1,9 @@
 //! Routes each command to its handler.
 
 use super::{
-    abandon_payment, activate_rules, adjust_stock, cancel, change_group, change_status, checkout, confirm,
-    consumers, edit_reservation, init_shard, pay, provider_event, purchase, put_product, refund, release,
-    report, reserve, return_units, sync_order, transfer,
+    abandon_payment, activate_rules, adjust_stock, archive, cancel, change_group, change_status, checkout,
+    confirm, consumers, edit_reservation, erase_buyer, init_shard, pay, provider_event, purchase,
+    put_product, refund, release, report, reserve, return_units, sync_order, transfer,
 };
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::types::command::{Command, StatusChange};
@@ -48,5 +48,10 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::SyncOrder(order) => sync_order::run(ctx, *order),
         Command::PaymentChanged(command) => sync_order::on_event(ctx, command),
         Command::AdvanceProviderCursor(account, cursor) => sync_order::advance_cursor(ctx, account, *cursor),
+        Command::Replay(command) => consumers::replay(ctx, command),
+        Command::ArchiveOrders(command) => archive::archive_orders(ctx, command),
+        Command::RestoreOrder(command) => archive::restore_order(ctx, command),
+        Command::RewriteArchiveFile(file) => archive::rewrite_file(ctx, *file),
+        Command::EraseBuyer(buyer) => erase_buyer::run(ctx, buyer),
     }
 }

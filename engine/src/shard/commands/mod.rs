@@ -3,6 +3,7 @@
 mod abandon_payment;
 mod activate_rules;
 mod adjust_stock;
+mod archive;
 pub(super) mod attempt;
 mod cancel;
 mod change_group;
@@ -12,6 +13,7 @@ mod confirm;
 mod consumers;
 mod dispatch;
 mod edit_reservation;
+pub(super) mod erase_buyer;
 mod init_shard;
 pub(super) mod order;
 mod pay;

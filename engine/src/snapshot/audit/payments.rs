@@ -6,6 +6,7 @@ use crate::snapshot::StateSnapshot;
 use crate::state::order::{Charge, Order};
 use crate::state::refund::ProviderRefund;
 use crate::types::Currency;
+use crate::types::archive::ArchiveFile;
 use crate::types::view::{Alarms, CaptureStatus, RefundStatus, ReservationStatus};
 
 /// Counts and totals of provider payments. Payments that the shop collects itself, and their refunds, are
@@ -42,6 +43,26 @@ impl PaymentStats {
         counts.into_iter().for_each(|(count, added)| *count = count.saturating_add(added));
         self.alarms = self.alarms.saturating_add(other.alarms);
         other.totals.iter().for_each(|totals| totals.add_to(&mut self.totals));
+    }
+
+    pub(super) fn of_archive_file(ArchiveFile { totals, currency, .. }: &ArchiveFile) -> PaymentStats {
+        let amounts = PaymentTotals {
+            currency: *currency,
+            pending: 0,
+            captured: totals.captured_amount,
+            refunded: totals.provider_refunded_amount,
+            refunding: 0,
+        };
+        PaymentStats {
+            captured: totals.captures,
+            failed: totals.failed_captures,
+            refunds_failed: totals.failed_refunds,
+            totals: (totals.captures > 0 || totals.failed_captures > 0)
+                .then_some(amounts)
+                .into_iter()
+                .collect(),
+            ..PaymentStats::default()
+        }
     }
 
     fn count_order(&mut self, order: &Order, charge: &Charge) {

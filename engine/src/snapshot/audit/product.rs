@@ -53,7 +53,22 @@ impl StateSnapshot {
             .for_each(|(audit, payments)| audit.payments = payments);
         audits.retain(|audit| product.is_none_or(|product| audit.product == *product));
         audits.sort_by(|a, b| a.product.cmp(&b.product));
+        self.add_archived(&mut audits);
         audits
+    }
+
+    /// Adds the totals of the archive files to `audits`, which must be in id order. The node checks each file
+    /// against its totals.
+    fn add_archived(&self, audits: &mut [ProductAudit]) {
+        for file in self.archive.files() {
+            let Ok(index) = audits.binary_search_by(|audit| audit.product.cmp(&file.product)) else {
+                continue;
+            };
+            let audit = &mut audits[index];
+            audit.orders = audit.orders.saturating_add(file.totals.order_count(None));
+            audit.counted_sold = audit.counted_sold.saturating_add(file.totals.sold_units);
+            audit.payments.add(&PaymentStats::of_archive_file(file));
+        }
     }
 
     /// `audits[i]` is for the product stored at index `i`. Products are never removed, so there are no gaps.

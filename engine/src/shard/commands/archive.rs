@@ -1,0 +1,154 @@
+//! Moves settled orders between memory and archive files. Sales statistics and stock do not change, and no
+//! event is emitted.
+
+use std::collections::BTreeSet;
+
+use itertools::Itertools;
+
+use crate::shard::Shard;
+use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
+use crate::state::Slot;
+use crate::state::archived_order::{ArchivedOrder, is_settled};
+use crate::state::refund::Refund;
+use crate::types::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchiveTotals, RestoreOrder};
+use crate::types::limits::ARCHIVE_FILE_ORDERS_MAX;
+use crate::types::{ConflictState, OrderId, Refusal};
+
+const STALE: Refusal = Refusal::Conflict(ConflictState::ArchiveChanged);
+
+pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders) -> HandlerResult {
+    ctx.check_operator_key_limit()?;
+    ctx.check_key_unused()?;
+    let shard = &mut *ctx.shard;
+    let generation = shard.archive.generation();
+    if (command.file.number, command.file.version) != (generation, generation)
+        || command.orders.len() > ARCHIVE_FILE_ORDERS_MAX
+    {
+        return Err(STALE);
+    }
+    let found = command.orders.iter().map(|&id| find_archivable(shard, id));
+    let (slots, orders): (Vec<Slot>, Vec<ArchivedOrder>) = found.collect::<Option<_>>().ok_or(STALE)?;
+    let is_distinct = slots.iter().collect::<BTreeSet<_>>().len() == slots.len();
+    let file = describe(command.file, &orders)
+        .filter(|_| is_distinct && ArchiveOrders::new(command.file, &orders) == *command)
+        .ok_or(STALE)?;
+
+    let keeps_units = may_count_in_group(shard, shard.orders.at(slots[0]).product);
+    slots.into_iter().for_each(|slot| remove_order(shard, slot, keeps_units));
+    shard.archive.put(file, &mut shard.digest);
+    shard.archive.advance_generation(&mut shard.digest);
+    OK_NO_RESPONSE
+}
+
+fn find_archivable(shard: &Shard, id: OrderId) -> Option<(Slot, ArchivedOrder)> {
+    let slot = shard.orders.find(id)?;
+    let order = shard.orders.at(slot);
+    let product = shard.products.at(order.product);
+    let mut refunds: Vec<&Refund> =
+        shard.refunds.of_order(slot, None).map(|slot| shard.refunds.at(slot)).collect();
+    refunds.reverse();
+    let is_archivable = product.archived
+        && shard.reservations.find(order.reservation).is_none()
+        && is_settled(order, &refunds, shard.now);
+    is_archivable.then(|| (slot, ArchivedOrder::new(order, product, shard.buyers.id(order.buyer), &refunds)))
+}
+
+/// Returns `None` unless there are orders, all of one product and currency.
+fn describe(id: ArchiveFileId, orders: &[ArchivedOrder]) -> Option<ArchiveFile> {
+    let (product, currency) =
+        orders.iter().map(|order| (&order.product, order.price.currency)).all_equal_value().ok()?;
+    let (oldest_at, newest_at) = orders.iter().map(|order| order.created_at).minmax().into_option()?;
+    Some(ArchiveFile {
+        id,
+        product: product.clone(),
+        currency,
+        len: u16::try_from(orders.len()).ok()?,
+        restored: BTreeSet::new(),
+        newest_at,
+        oldest_at,
+        totals: ArchiveTotals::of(orders),
+    })
+}
+
+/// Returns whether a product's group has a limit, or a product that can still be given one.
+fn may_count_in_group(shard: &Shard, product: Slot) -> bool {
+    let mut members = shard.products.in_group_of(product);
+    members.any(|member| !member.archived || member.terms.max_per_buyer_in_group.is_some())
+}
+
+fn remove_order(shard: &mut Shard, slot: Slot, keeps_units: bool) {
+    let order = shard.orders.at(slot);
+    let (buyer, product, units) = (order.buyer, order.product, order.sold_units());
+    shard.buyers.remove_units(buyer, shard.usage_key(product), units);
+    if keeps_units {
+        shard.set_archived_units(
+            buyer,
+            product,
+            shard.archived_units.get(buyer, product).saturating_add(units),
+        );
+    }
+    shard.remove_order_and_refunds(slot);
+}
+
+pub(super) fn restore_order(ctx: &mut ApplyContext<'_>, command: &RestoreOrder) -> HandlerResult {
+    ctx.check_operator_key_limit()?;
+    ctx.check_key_unused()?;
+    let shard = &mut *ctx.shard;
+    let secret = shard.secret.ok_or(Refusal::NotReady)?;
+    let mut order = command.order.clone();
+    let file = shard.archive.file(command.file.number).filter(|file| {
+        file.id == command.file
+            && command.position < file.len
+            && !file.restored.contains(&command.position)
+            && (&file.product, file.currency) == (&order.product, order.price.currency)
+    });
+    let mut file = ArchiveFile::clone(file.ok_or(STALE)?);
+    let product = shard.products.find(&secret, &order.product).ok_or(STALE)?;
+    let mut refund_ids = BTreeSet::new();
+    if shard.orders.find(order.id()).is_some()
+        || !order.refund_ids().all(|id| refund_ids.insert(id) && shard.refunds.find(id).is_none())
+    {
+        return Err(STALE);
+    }
+
+    shard.erasures().redact_order(file.id.number, &mut order);
+    add_order(shard, &secret, product, &order);
+    file.restored.insert(command.position);
+    file.totals = file.totals.minus(&order.totals());
+    shard.archive.put(file, &mut shard.digest);
+    shard.archive.advance_generation(&mut shard.digest);
+    OK_NO_RESPONSE
+}
+
+fn add_order(shard: &mut Shard, secret: &[u8; 16], product: Slot, archived: &ArchivedOrder) {
+    let buyer = shard.buyers.find_or_add(secret, archived.buyer());
+    let order = archived.to_order(product, buyer);
+    let units = order.sold_units();
+    let slot = shard.add_order(order);
+    // The statistics kept counting the order while it was archived.
+    shard.stats.remove_order(shard.orders.at(slot));
+    for refund in archived.to_refunds(slot) {
+        shard.add_refund(refund);
+    }
+    if units > 0 {
+        shard.buyers.add_units(buyer, shard.usage_key(product), units);
+        shard.set_archived_units(
+            buyer,
+            product,
+            shard.archived_units.get(buyer, product).saturating_sub(units),
+        );
+    }
+}
+
+/// Replaces a file with a version in which the restored positions are empty.
+pub(super) fn rewrite_file(ctx: &mut ApplyContext<'_>, id: ArchiveFileId) -> HandlerResult {
+    ctx.check_operator_key_limit()?;
+    ctx.check_key_unused()?;
+    let shard = &mut *ctx.shard;
+    let old =
+        shard.archive.file(id.number).filter(|_| id.version == shard.archive.generation()).ok_or(STALE)?;
+    let file = ArchiveFile { id, restored: BTreeSet::new(), ..ArchiveFile::clone(old) };
+    shard.archive.put(file, &mut shard.digest);
+    shard.archive.advance_generation(&mut shard.digest);
+    OK_NO_RESPONSE
+}

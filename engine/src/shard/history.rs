@@ -1,0 +1,46 @@
+//! Reads that the node needs to maintain and query the archive, and to hide erased buyers.
+
+use super::Shard;
+use crate::state::archive::ArchiveManifest;
+use crate::state::erasures::Erasures;
+use crate::state::hashing;
+use crate::types::view::OrderView;
+use crate::types::{BuyerId, LogTime};
+
+impl Shard {
+    pub fn archive(&self) -> &ArchiveManifest {
+        &self.archive
+    }
+
+    pub fn erasures(&self) -> Erasures {
+        Erasures { secret: self.secret.unwrap_or_default(), tombstones: self.tombstones.clone() }
+    }
+
+    /// Returns the number of orders in memory.
+    pub fn order_count(&self) -> usize {
+        self.orders.len()
+    }
+
+    /// Returns whether a product that was archived by `archived_by` holds no units and has orders in memory.
+    /// Cost: O(products).
+    pub fn has_finished_sales(&self, archived_by: LogTime) -> bool {
+        let mut products = self.orders.products().map(|slot| self.products.at(slot));
+        products.any(|product| product.is_finished(archived_by))
+    }
+
+    /// Returns when the next reservation or idempotency record can be purged. Only a batch purges them, so an
+    /// idle shard needs one before its orders can be archived.
+    pub fn next_purge(&self) -> Option<LogTime> {
+        let reservation =
+            self.timers.retained().next().map(|slot| self.reservations.at(slot).retained_until());
+        reservation.into_iter().chain(self.idempotency.nth_expiry(0)).min()
+    }
+
+    /// Returns a buyer's orders in memory, in no particular order, or `None` if there are more than `max`.
+    /// Cost: O(max).
+    pub fn orders_of_buyer(&self, buyer: &BuyerId, max: usize) -> Option<Vec<OrderView>> {
+        let buyer = self.buyers.find(hashing::of_text(&self.secret.unwrap_or_default(), buyer), buyer);
+        let slots = || buyer.into_iter().flat_map(|buyer| self.orders.of_buyer(buyer));
+        slots().nth(max).is_none().then(|| slots().map(|slot| self.order_view(slot)).collect())
+    }
+}

@@ -1,0 +1,94 @@
+//! Reads all records of a snapshot, to backfill a sink or to write archive files.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::StateSnapshot;
+use crate::codec;
+use crate::lists::ListCursor;
+use crate::state::Slot;
+use crate::state::archive::ArchiveManifest;
+use crate::state::archived_order::{ArchivedOrder, is_settled};
+use crate::state::erasures::Erasures;
+use crate::state::refund::Refund;
+use crate::types::LogTime;
+use crate::types::limits::{ARCHIVE_FILE_BYTES, ARCHIVE_FILE_ORDERS_MAX};
+use crate::types::view::{OrderView, ProductView, RefundView, ReservationView};
+
+impl StateSnapshot {
+    /// Returns the sequence number of the newest event that the snapshot reflects.
+    pub fn event_sequence(&self) -> u64 {
+        self.event_sequence
+    }
+
+    pub fn archive(&self) -> &ArchiveManifest {
+        &self.archive
+    }
+
+    pub fn erasures(&self) -> Erasures {
+        Erasures { secret: self.hash_key(), tombstones: self.tombstones.clone() }
+    }
+
+    pub fn product_views(&self) -> impl Iterator<Item = ProductView> {
+        self.products.iter().map(|product| product.view(self.now))
+    }
+
+    pub fn reservation_views(&self) -> impl Iterator<Item = ReservationView> {
+        let sagas = self.sagas_by_reservation();
+        self.reservations.iter().map(move |hold| self.reservation_view(hold, sagas.get(&hold.id).copied()))
+    }
+
+    /// Iterates over the orders in memory. The others are in the files of [`StateSnapshot::archive`].
+    pub fn order_views(&self) -> impl Iterator<Item = OrderView> {
+        self.orders.iter().map(|order| self.order_view(order))
+    }
+
+    /// Iterates over the refunds of the orders in memory.
+    pub fn refund_views(&self) -> impl Iterator<Item = RefundView> {
+        self.refunds.iter().map(|refund| {
+            let order = self.orders.at(refund.order);
+            refund.view(order.id, order.currency)
+        })
+    }
+
+    /// Returns the content of the archive files for the settled orders of the products that were archived by
+    /// `archived_by`. The call sorts those orders, and the iterator builds one file at a time.
+    pub fn into_archive_files(self, archived_by: LogTime) -> impl Iterator<Item = Vec<ArchivedOrder>> + Send {
+        let mut refunds = BTreeMap::<Slot, Vec<Refund>>::new();
+        self.refunds.iter().for_each(|refund| refunds.entry(refund.order).or_default().push(refund.clone()));
+        let is_finished = |product: Slot| self.products.at(product).is_finished(archived_by);
+        let retained = self.reservations.iter().filter(|reservation| is_finished(reservation.product));
+        let retained: BTreeSet<_> = retained.map(|reservation| reservation.id).collect();
+        let settled = self.orders.enumerate().filter(|&(slot, order)| {
+            is_finished(order.product)
+                && !retained.contains(&order.reservation)
+                && is_settled(order, &refunds_of(&refunds, slot), self.now)
+        });
+        let mut settled: Vec<_> = settled
+            .map(|(slot, order)| {
+                ((order.product, order.currency), ListCursor::new(order.created_at, order.id.random()), slot)
+            })
+            .collect();
+        settled.sort_unstable();
+
+        let (state, mut settled) = (self.for_lists(), settled.into_iter().peekable());
+        std::iter::from_fn(move || {
+            let (file_key, ..) = *settled.peek()?;
+            let (mut file, mut bytes) = (Vec::new(), 0);
+            while file.len() < ARCHIVE_FILE_ORDERS_MAX
+                && bytes < ARCHIVE_FILE_BYTES
+                && let Some((.., slot)) = settled.next_if(|(key, ..)| *key == file_key)
+            {
+                let order = state.orders.at(slot);
+                let (product, buyer) = (state.products.at(order.product), state.buyers.at(order.buyer));
+                let archived = ArchivedOrder::new(order, product, buyer, &refunds_of(&refunds, slot));
+                bytes += codec::encoded_len(&archived);
+                file.push(archived);
+            }
+            Some(file)
+        })
+    }
+}
+
+fn refunds_of(refunds: &BTreeMap<Slot, Vec<Refund>>, order: Slot) -> Vec<&Refund> {
+    refunds.get(&order).into_iter().flatten().collect()
+}

@@ -1,0 +1,125 @@
+//! The part of the archive that stays in memory: the list of files, and the units that group limits need.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::digest::{DigestSum, Kind, Mixer};
+use super::hash_index::HashIndex;
+use super::pages::{Pages, PagesSnapshot};
+use super::{Slot, hashing};
+use crate::types::archive::ArchiveFile;
+
+/// A shard's archive files. Cloning costs O(1).
+#[derive(Clone, Debug, Default)]
+pub struct ArchiveManifest {
+    generation: u64,
+    files: Arc<BTreeMap<u64, Arc<ArchiveFile>>>,
+}
+
+impl ArchiveManifest {
+    /// Returns the number of commands that have archived, restored, rewritten or erased something.
+    pub fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// Iterates over the files by number.
+    pub fn files(&self) -> impl ExactSizeIterator<Item = &Arc<ArchiveFile>> {
+        self.files.values()
+    }
+
+    pub fn file(&self, number: u64) -> Option<&Arc<ArchiveFile>> {
+        self.files.get(&number)
+    }
+
+    pub(crate) fn set_generation(&mut self, generation: u64, state_hash: &mut DigestSum) {
+        state_hash.replace(digest_of_generation(self.generation), digest_of_generation(generation));
+        self.generation = generation;
+    }
+
+    pub(crate) fn advance_generation(&mut self, state_hash: &mut DigestSum) {
+        self.set_generation(self.generation.saturating_add(1), state_hash);
+    }
+
+    /// Adds or replaces a file, or removes it if it has no orders left.
+    pub(crate) fn put(&mut self, file: ArchiveFile, state_hash: &mut DigestSum) {
+        let files = Arc::make_mut(&mut self.files);
+        if let Some(old) = files.remove(&file.id.number) {
+            state_hash.subtract(digest_of_file(&old));
+        }
+        if file.totals.order_count(None) > 0 {
+            state_hash.add(digest_of_file(&file));
+            files.insert(file.id.number, Arc::new(file));
+        }
+    }
+
+    /// Recomputes the manifest's contribution to the state hash.
+    pub(crate) fn digest(&self) -> u64 {
+        let digests = self.files().map(|file| digest_of_file(file));
+        digests.fold(digest_of_generation(self.generation), u64::wrapping_add)
+    }
+}
+
+/// An unused archive contributes nothing, which keeps the hashes of earlier releases.
+fn digest_of_generation(generation: u64) -> u64 {
+    if generation == 0 { 0 } else { Mixer::new(Kind::ArchiveGeneration).word(generation).finish() }
+}
+
+fn digest_of_file(file: &ArchiveFile) -> u64 {
+    Mixer::new(Kind::ArchiveFile).encoded(file).finish()
+}
+
+/// The units that a buyer has in archived orders of one product. They count against the group's limit.
+#[derive(Clone, Copy)]
+pub(crate) struct ArchivedUnits {
+    pub(crate) buyer: Slot,
+    pub(crate) product: Slot,
+    pub(crate) units: u32,
+}
+
+impl ArchivedUnits {
+    pub(crate) fn digest(&self, product_hash: u64, buyer_hash: u64) -> u64 {
+        Mixer::new(Kind::ArchivedUnits).word(product_hash).word(buyer_hash).word(self.units.into()).finish()
+    }
+}
+
+/// All [`ArchivedUnits`], by buyer and product.
+#[derive(Default)]
+pub(crate) struct ArchivedUnitsTable {
+    pages: Pages<ArchivedUnits>,
+    /// Created on first use, because an empty index is large and most shards never need it.
+    index: Option<HashIndex>,
+}
+
+impl ArchivedUnitsTable {
+    pub(crate) fn get(&self, buyer: Slot, product: Slot) -> u32 {
+        self.find(buyer, product).map_or(0, |slot| self.pages.at(slot).units)
+    }
+
+    /// Stores `entry`, or removes it if it has no units.
+    pub(crate) fn set(&mut self, entry: ArchivedUnits) {
+        let (old, hash) = (self.find(entry.buyer, entry.product), hash(entry.buyer, entry.product));
+        let index = self.index.get_or_insert_default();
+        if let Some(slot) = old {
+            index.remove(hash, slot);
+            self.pages.remove(slot);
+        }
+        if entry.units > 0 {
+            index.insert(hash, self.pages.insert(entry));
+        }
+    }
+
+    pub(crate) fn snapshot(&self) -> PagesSnapshot<ArchivedUnits> {
+        self.pages.snapshot()
+    }
+
+    fn find(&self, buyer: Slot, product: Slot) -> Option<Slot> {
+        self.index.as_ref()?.find(hash(buyer, product), |slot| {
+            let entry = self.pages.at(slot);
+            (entry.buyer, entry.product) == (buyer, product)
+        })
+    }
+}
+
+fn hash(buyer: Slot, product: Slot) -> u64 {
+    hashing::of_random(u64::from(buyer) << 32 | u64::from(product))
+}

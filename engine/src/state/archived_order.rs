@@ -1,0 +1,197 @@
+//! An order with its refunds, in the form that archive files store. It refers to no record in memory.
+
+use bincode::{Decode, Encode};
+
+use super::annotations::{Annotations, Edits};
+use super::digest::{Kind, Mixer};
+use super::order::{Charge, Order};
+use super::product::Product;
+use super::refund::{ProviderRefund, Refund};
+use super::{NO_SLOT, Slot};
+use crate::types::archive::ArchiveTotals;
+use crate::types::limits::{ARCHIVED_REFUNDS_MAX, RETENTION};
+use crate::types::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, RefundView};
+use crate::types::{
+    BuyerId, IntentId, LogTime, MAX_RULES_VERSION, Metadata, Money, OrderId, PaymentReference, ProductId,
+    Reference, RefundId, ReservationId, Sku,
+};
+
+/// An archived order with its refunds. The layout is stored in archive files and in the log.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ArchivedOrder {
+    id: OrderId,
+    reservation: ReservationId,
+    pub(crate) product: ProductId,
+    buyer: BuyerId,
+    sku: Option<Sku>,
+    reference: Option<Reference>,
+    metadata: Metadata,
+    edits: Edits,
+    payment_reference: Option<PaymentReference>,
+    pub(crate) created_at: LogTime,
+    pub(crate) price: Money,
+    refunded: u64,
+    quantity: u32,
+    returned: u32,
+    status: OrderStatus,
+    restocked: bool,
+    charge: Option<Box<Charge>>,
+    /// Oldest first.
+    refunds: Vec<ArchivedRefund>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+struct ArchivedRefund {
+    id: RefundId,
+    created_at: LogTime,
+    amount: u64,
+    wants_restock: bool,
+    provider: Option<Box<ProviderRefund>>,
+}
+
+impl ArchivedOrder {
+    /// `refunds` must be oldest first.
+    pub(crate) fn new(
+        order: &Order,
+        product: &Product,
+        buyer: &BuyerId,
+        refunds: &[&Refund],
+    ) -> ArchivedOrder {
+        let archived_refund = |refund: &&Refund| ArchivedRefund {
+            id: refund.id,
+            created_at: refund.created_at,
+            amount: refund.amount,
+            wants_restock: refund.wants_restock,
+            provider: refund.provider.clone(),
+        };
+        ArchivedOrder {
+            id: order.id,
+            reservation: order.reservation,
+            product: product.id.clone(),
+            buyer: buyer.clone(),
+            sku: order.sku.as_ref().or(product.details.sku.as_ref()).cloned(),
+            reference: order.annotations.reference().cloned(),
+            metadata: order.annotations.metadata(),
+            edits: order.annotations.edits().cloned().unwrap_or_default(),
+            payment_reference: order.payment_reference.clone(),
+            created_at: order.created_at,
+            price: order.price(),
+            refunded: order.refunded,
+            quantity: order.quantity,
+            returned: order.returned,
+            status: order.status,
+            restocked: order.restocked,
+            charge: order.charge.clone(),
+            refunds: refunds.iter().map(archived_refund).collect(),
+        }
+    }
+
+    pub fn id(&self) -> OrderId {
+        self.id
+    }
+
+    pub fn buyer(&self) -> &BuyerId {
+        &self.buyer
+    }
+
+    pub fn reference(&self) -> Option<&Reference> {
+        self.reference.as_ref()
+    }
+
+    /// Returns the ids by which the provider's events name the order, if it was paid through the provider.
+    pub fn payment(&self) -> Option<(ReservationId, &IntentId)> {
+        self.charge.as_ref().map(|charge| (self.reservation, &charge.intent))
+    }
+
+    pub fn refund_ids(&self) -> impl Iterator<Item = RefundId> {
+        self.refunds.iter().map(|refund| refund.id)
+    }
+
+    pub fn view(&self) -> OrderView {
+        self.to_order(NO_SLOT, NO_SLOT).view_as(&self.product, None, &self.buyer, MAX_RULES_VERSION)
+    }
+
+    /// Returns the order's refunds, newest first.
+    pub fn refund_views(&self) -> Vec<RefundView> {
+        self.to_refunds(NO_SLOT).rev().map(|refund| refund.view(self.id, self.price.currency)).collect()
+    }
+
+    /// Returns the record for the product and buyer in the given slots.
+    pub(crate) fn to_order(&self, product: Slot, buyer: Slot) -> Order {
+        Order {
+            id: self.id,
+            reservation: self.reservation,
+            sku: self.sku.clone(),
+            annotations: Annotations::new(self.reference.clone(), self.metadata.clone(), self.edits.clone()),
+            payment_reference: self.payment_reference.clone(),
+            created_at: self.created_at,
+            amount: self.price.amount,
+            refunded: self.refunded,
+            product,
+            buyer,
+            quantity: self.quantity,
+            returned: self.returned,
+            currency: self.price.currency,
+            status: self.status,
+            restocked: self.restocked,
+            charge: self.charge.clone(),
+        }
+    }
+
+    /// Returns the refund records for the order in slot `order`, oldest first.
+    pub(crate) fn to_refunds(&self, order: Slot) -> impl DoubleEndedIterator<Item = Refund> {
+        self.refunds.iter().cloned().map(
+            move |ArchivedRefund { id, created_at, amount, wants_restock, provider }| Refund {
+                id,
+                created_at,
+                amount,
+                order,
+                wants_restock,
+                provider,
+            },
+        )
+    }
+
+    pub(crate) fn erase_buyer(&mut self) {
+        (self.buyer, self.metadata) = (BuyerId::erased(), Metadata::default());
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        Mixer::new(Kind::Order).encoded(self).finish()
+    }
+
+    pub(crate) fn totals(&self) -> ArchiveTotals {
+        let order = self.to_order(NO_SLOT, NO_SLOT);
+        let (is_active, capture) = (order.status != OrderStatus::Cancelled, order.capture());
+        let amount_if = |is_counted: bool, amount: u64| if is_counted { amount } else { 0 };
+        let failed_refunds =
+            self.to_refunds(NO_SLOT).filter(|refund| refund.status() == RefundStatus::Failed);
+        ArchiveTotals {
+            orders: std::array::from_fn(|status| u64::from(status == order.status as usize)),
+            sold_units: order.sold_units().into(),
+            ordered_amount: amount_if(is_active, order.paid()),
+            refunded_amount: amount_if(is_active, order.refunded),
+            captures: u64::from(capture == CaptureStatus::Captured),
+            failed_captures: u64::from(capture == CaptureStatus::Failed),
+            failed_refunds: failed_refunds.count() as u64,
+            captured_amount: amount_if(capture == CaptureStatus::Captured, order.paid()),
+            provider_refunded_amount: amount_if(order.charge.is_some(), order.refunded),
+        }
+    }
+}
+
+/// Returns whether an order whose reservation was purged can leave memory: it needs no call to the provider,
+/// raises no alarm, and no idempotency record refers to one of its refunds.
+pub(crate) fn is_settled(order: &Order, refunds: &[&Refund], now: LogTime) -> bool {
+    let is_refund_settled = |refund: &&Refund| {
+        refund.status() != RefundStatus::Pending
+            && !refund.is_open(now)
+            && refund.created_at.after(RETENTION) <= now
+    };
+    order.capture() != CaptureStatus::Pending
+        && order.pending_sync().is_none()
+        && !order.has_open_dispute()
+        && !order.has_returned_refund()
+        && refunds.len() <= ARCHIVED_REFUNDS_MAX
+        && refunds.iter().all(is_refund_settled)
+}

@@ -1,0 +1,112 @@
+//! Tombstones of erased buyers. They hide a buyer in copies that the engine cannot change: journal segments
+//! and archive files. A tombstone is found by a keyed hash of the buyer's id, and does not store the id.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bincode::{Decode, Encode};
+
+use super::archived_order::ArchivedOrder;
+use super::digest::{DigestSum, Kind, Mixer};
+use crate::types::idempotency::keyed_hash;
+use crate::types::limits::ERASURES_MAX;
+use crate::types::{BuyerId, Done, Event, EventPayload, Metadata};
+
+/// The position of a buyer's latest erasure. Data created after it is not affected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Tombstone {
+    pub(crate) buyer_hash: [u8; 16],
+    pub(crate) event_sequence: u64,
+    pub(crate) archive_generation: u64,
+}
+
+impl Tombstone {
+    pub(crate) fn digest(&self) -> u64 {
+        Mixer::new(Kind::Erasure).encoded(self).finish()
+    }
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Tombstones(Arc<BTreeMap<[u8; 16], Tombstone>>);
+
+impl Tombstones {
+    pub(crate) fn has_room_for(&self, buyer_hash: &[u8; 16]) -> bool {
+        self.0.len() < ERASURES_MAX || self.0.contains_key(buyer_hash)
+    }
+
+    /// Adds or replaces a tombstone, and returns the replaced one.
+    pub(crate) fn put(&mut self, tombstone: Tombstone, state_hash: &mut DigestSum) -> Option<Tombstone> {
+        let old = Arc::make_mut(&mut self.0).insert(tombstone.buyer_hash, tombstone);
+        state_hash.replace(old.map_or(0, |old| old.digest()), tombstone.digest());
+        old
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Tombstone> {
+        self.0.values()
+    }
+}
+
+/// A shard's erased buyers. Apply it to every event and archived order read from disk. Cloning costs O(1).
+#[derive(Clone)]
+pub struct Erasures {
+    pub(crate) secret: [u8; 16],
+    pub(crate) tombstones: Tombstones,
+}
+
+impl Erasures {
+    /// Returns the sequence number of the event of the buyer's latest erasure.
+    pub fn erased_at(&self, buyer: &BuyerId) -> Option<u64> {
+        self.find(buyer).map(|tombstone| tombstone.event_sequence)
+    }
+
+    /// Removes the buyer's id and metadata from `event` if the buyer was erased after it.
+    pub fn redact_event(&self, event: &mut Event) {
+        let (buyer, metadata) = match &mut event.payload {
+            EventPayload::Reservation(view) => (&mut view.buyer, &mut view.metadata.0),
+            EventPayload::Order(view) => (&mut view.buyer, &mut view.metadata.0),
+            EventPayload::Dispute(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
+            EventPayload::Return(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
+            EventPayload::Product(_)
+            | EventPayload::Adjustment(_)
+            | EventPayload::Refund(_)
+            | EventPayload::Erasure(_) => return,
+        };
+        if self.erased_at(buyer).is_some_and(|erased_at| event.sequence < erased_at) {
+            (*buyer, *metadata) = (BuyerId::erased(), Metadata::default());
+        }
+    }
+
+    /// Like [`Erasures::redact_event`], for an order from the archive file with the number `file_number`.
+    pub fn redact_order(&self, file_number: u64, order: &mut ArchivedOrder) {
+        if self.find(order.buyer()).is_some_and(|tombstone| file_number < tombstone.archive_generation) {
+            order.erase_buyer();
+        }
+    }
+
+    fn find(&self, buyer: &BuyerId) -> Option<&Tombstone> {
+        let tombstones = Some(&self.tombstones.0).filter(|tombstones| !tombstones.is_empty())?;
+        tombstones.get(&buyer_hash(&self.secret, buyer))
+    }
+}
+
+pub(crate) fn buyer_hash(secret: &[u8; 16], buyer: &BuyerId) -> [u8; 16] {
+    keyed_hash(secret, buyer.as_bytes())
+}
+
+/// Returns a copy of a stored result without the id and metadata of `buyer`, or `None` if it has neither.
+pub(crate) fn redacted_result(done: &Done, buyer: &BuyerId) -> Option<Done> {
+    let mut done = match done {
+        Done::Reservation(view) if view.buyer == *buyer => done.clone(),
+        Done::Returned(view) if view.order.buyer == *buyer => done.clone(),
+        Done::SyncRequested(view) if view.buyer == *buyer => done.clone(),
+        _ => return None,
+    };
+    let (buyer, metadata) = match &mut done {
+        Done::Reservation(view) => (&mut view.buyer, &mut view.metadata.0),
+        Done::Returned(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
+        Done::SyncRequested(view) => (&mut view.buyer, &mut view.metadata.0),
+        _ => return None,
+    };
+    (*buyer, *metadata) = (BuyerId::erased(), Metadata::default());
+    Some(done)
+}

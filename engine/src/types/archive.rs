@@ -1,0 +1,124 @@
+//! The archive: settled orders that have left memory for files on each replica's disk.
+//!
+//! The engine never reads a file. It records which files exist, and commands carry the orders that move. The
+//! archive's generation counts these commands, so that one prepared from an older state is refused.
+
+use std::collections::BTreeSet;
+
+use bincode::{Decode, Encode};
+
+use super::id::OrderId;
+use super::money::Currency;
+use super::text::ProductId;
+use super::time::LogTime;
+use super::view::OrderStatus;
+pub use crate::state::archived_order::ArchivedOrder;
+
+/// Identifies one version of an archive file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct ArchiveFileId {
+    /// The generation in which the file was first written. A rewrite keeps it.
+    pub number: u64,
+    /// The generation in which this version was written. If the generation has passed it and the state does
+    /// not list this id, it never will, and the file can be deleted.
+    pub version: u64,
+    /// A hash of the file's content.
+    pub checksum: [u8; 16],
+}
+
+/// The replicated description of an archive file. It holds orders of one product and currency, in list order.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ArchiveFile {
+    pub id: ArchiveFileId,
+    pub product: ProductId,
+    pub currency: Currency,
+    /// The number of positions. An order keeps its position in every version of the file.
+    pub len: u16,
+    /// The positions of orders that returned to memory. Readers must skip them, and a rewrite empties them.
+    pub restored: BTreeSet<u16>,
+    /// Bounds on the creation times of the orders.
+    pub newest_at: LogTime,
+    pub oldest_at: LogTime,
+    /// The totals of the orders that were not restored.
+    pub totals: ArchiveTotals,
+}
+
+/// The sums that statistics and audits need from archived orders. Amounts are in minor units.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ArchiveTotals {
+    /// Indexed by [`OrderStatus`].
+    pub(crate) orders: [u64; 4],
+    pub(crate) sold_units: u64,
+    /// The amounts of the orders that were not cancelled.
+    pub(crate) ordered_amount: u64,
+    pub(crate) refunded_amount: u64,
+    /// The remaining fields count only payments through the provider.
+    pub(crate) captures: u64,
+    pub(crate) failed_captures: u64,
+    pub(crate) failed_refunds: u64,
+    pub(crate) captured_amount: u64,
+    pub(crate) provider_refunded_amount: u64,
+}
+
+impl ArchiveTotals {
+    /// Recounts `orders`.
+    pub fn of<'a>(orders: impl IntoIterator<Item = &'a ArchivedOrder>) -> ArchiveTotals {
+        orders.into_iter().fold(ArchiveTotals::default(), |sum, order| sum.plus(&order.totals()))
+    }
+
+    /// Returns the number of orders with `status`, or of all orders.
+    pub fn order_count(&self, status: Option<OrderStatus>) -> u64 {
+        let all = || self.orders.iter().copied().fold(0, u64::saturating_add);
+        status.map_or_else(all, |status| self.orders[status as usize])
+    }
+
+    pub(crate) fn plus(&self, other: &ArchiveTotals) -> ArchiveTotals {
+        self.combine(other, u64::saturating_add)
+    }
+
+    pub(crate) fn minus(&self, other: &ArchiveTotals) -> ArchiveTotals {
+        self.combine(other, u64::saturating_sub)
+    }
+
+    fn combine(&self, other: &ArchiveTotals, op: fn(u64, u64) -> u64) -> ArchiveTotals {
+        ArchiveTotals {
+            orders: std::array::from_fn(|status| op(self.orders[status], other.orders[status])),
+            sold_units: op(self.sold_units, other.sold_units),
+            ordered_amount: op(self.ordered_amount, other.ordered_amount),
+            refunded_amount: op(self.refunded_amount, other.refunded_amount),
+            captures: op(self.captures, other.captures),
+            failed_captures: op(self.failed_captures, other.failed_captures),
+            failed_refunds: op(self.failed_refunds, other.failed_refunds),
+            captured_amount: op(self.captured_amount, other.captured_amount),
+            provider_refunded_amount: op(self.provider_refunded_amount, other.provider_refunded_amount),
+        }
+    }
+}
+
+/// Removes orders and their refunds from memory. Propose it only after a quorum has synced the file.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ArchiveOrders {
+    /// Its number and version must both be the current generation.
+    pub file: ArchiveFileId,
+    /// The orders, by position in the file.
+    pub orders: Vec<OrderId>,
+    /// A hash of the orders as they were written. The command is refused if one has changed since.
+    pub digest: u64,
+}
+
+impl ArchiveOrders {
+    /// Creates the command for a file that holds `orders`.
+    pub fn new(file: ArchiveFileId, orders: &[ArchivedOrder]) -> ArchiveOrders {
+        let digest = orders.iter().map(ArchivedOrder::digest).fold(0, u64::wrapping_add);
+        ArchiveOrders { file, orders: orders.iter().map(ArchivedOrder::id).collect(), digest }
+    }
+}
+
+/// Returns an archived order and its refunds to memory, so that other commands can change it.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RestoreOrder {
+    /// The current version of the file that the order was read from.
+    pub file: ArchiveFileId,
+    pub position: u16,
+    pub order: ArchivedOrder,
+}

@@ -1,0 +1,90 @@
+//! Blocks of encoded events: the unit that a shard hands to its journal, and that the journal stores.
+
+use std::ops::RangeInclusive;
+
+use bincode::{Decode, Encode};
+
+use super::event::Event;
+use super::time::LogTime;
+use crate::codec;
+
+/// The size at which a block is full. Its last event may exceed it.
+const BLOCK_BYTES: usize = 60 << 10;
+
+/// Consecutive events of one shard, at least one. Replicas encode an event identically, but may split their
+/// events into blocks differently.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct EventBlock {
+    pub first_sequence: u64,
+    pub count: u32,
+    /// No event in the block is later than this.
+    pub newest_at: LogTime,
+    /// For each event, its length as a little-endian `u32`, then its [`codec::encode`] output.
+    pub bytes: Vec<u8>,
+}
+
+impl EventBlock {
+    /// Appends `event` to the last of `blocks`, or to a new block if that one is full or ends elsewhere.
+    pub fn append(blocks: &mut Vec<EventBlock>, event: &Event) {
+        let last = blocks.last().filter(|last| last.last_sequence().saturating_add(1) == event.sequence);
+        if last.is_none_or(|last| last.bytes.len() >= BLOCK_BYTES) {
+            // After a full block, more events are likely, so avoid growing the next one in steps.
+            let bytes = Vec::with_capacity(if last.is_some() { BLOCK_BYTES + 4096 } else { 1024 });
+            blocks.push(EventBlock {
+                first_sequence: event.sequence,
+                count: 0,
+                newest_at: LogTime(0),
+                bytes,
+            });
+        }
+        let Some(block) = blocks.last_mut() else { return };
+        let start = block.bytes.len();
+        block.bytes.extend_from_slice(&[0, 0, 0, 0, codec::FORMAT]);
+        codec::encode_into(event, &mut block.bytes);
+        let len = u32::try_from(block.bytes.len() - start - 4).unwrap_or(u32::MAX);
+        block.bytes[start..start + 4].copy_from_slice(&len.to_le_bytes());
+        block.count += 1;
+        block.newest_at = event.occurred_at;
+    }
+
+    pub fn last_sequence(&self) -> u64 {
+        self.first_sequence.saturating_add(self.count.into()).saturating_sub(1)
+    }
+
+    /// Returns whether `bytes` holds exactly `count` events. It does not decode them.
+    pub fn is_well_formed(&self) -> bool {
+        let (count, len) =
+            self.records().fold((0, 0), |(count, len), record| (count + 1, len + record.len()));
+        let is_in_range = self.first_sequence > 0 && self.first_sequence.checked_add(count).is_some();
+        is_in_range && count > 0 && count == u64::from(self.count) && len == self.bytes.len()
+    }
+
+    /// Decodes the events whose sequence number is above `cursor`.
+    pub fn events_after(&self, cursor: u64) -> impl Iterator<Item = Result<Event, codec::Error>> {
+        let skipped = cursor.saturating_add(1).saturating_sub(self.first_sequence);
+        self.records()
+            .skip(usize::try_from(skipped).unwrap_or(usize::MAX))
+            .map(|record| codec::decode(&record[4..]))
+    }
+
+    /// Copies the events in `range` to a new block, or returns `None` if there are none.
+    pub fn slice(&self, range: &RangeInclusive<u64>) -> Option<EventBlock> {
+        let first_sequence = self.first_sequence.max(*range.start());
+        let numbered = (self.first_sequence..=self.last_sequence()).zip(self.records());
+        let records: Vec<&[u8]> =
+            numbered.filter(|(sequence, _)| range.contains(sequence)).map(|(_, record)| record).collect();
+        let count = u32::try_from(records.len()).ok().filter(|&count| count > 0)?;
+        Some(EventBlock { first_sequence, count, newest_at: self.newest_at, bytes: records.concat() })
+    }
+
+    /// Iterates over the events with their length prefixes. Stops at a truncated one.
+    fn records(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = self.bytes.as_slice();
+        std::iter::from_fn(move || {
+            let len = u32::from_le_bytes(*rest.first_chunk()?) as usize;
+            let (record, tail) = rest.split_at_checked(len.checked_add(4)?)?;
+            rest = tail;
+            Some(record)
+        })
+    }
+}
