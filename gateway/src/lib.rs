@@ -53,4 +53,4 @@ pub use limits::{ForwardedHeader, Limits, ParseRateError, Rate, TrustedProxies};
 pub use problem::{Code, Explanation, UnknownCode};
 pub use request_id::RequestId;
 pub use server::{ConnectionConfig, DrainReport, HttpsAcceptor, serve};
-pub use view::{EventType, UnknownEventType, webhook_body};
+pub use view::{EventType, UnknownEventType, event_body, webhook_body};

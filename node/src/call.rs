@@ -23,6 +23,12 @@ pub const CAN_LEAD: CallKind = CallKind(7);
 pub const RULES_VERSION: CallKind = CallKind(8);
 /// Fetches from a shard's leader the highest log index that the caller has acknowledged to it.
 pub const MATCH_INDEX: CallKind = CallKind(9);
+/// Fetches events from the replica's journal, or the ranges that it lacks.
+pub const JOURNAL: CallKind = CallKind(10);
+/// Stores, fetches or lists the replica's archive files.
+pub const ARCHIVE: CallKind = CallKind(11);
+/// Checks whether the node is short of memory. Not specific to a shard.
+pub const MEMORY_SHORTAGE: CallKind = CallKind(12);
 /// Fetches the node's status and group memberships. Not specific to a shard.
 pub const NODE_STATUS: CallKind = CallKind(16);
 /// Requests the next step of a node replacement from a shard's leader.

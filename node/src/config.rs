@@ -10,6 +10,9 @@ use raft::log::{OnFatal, WriteMode};
 use raft::peer::{Tcp, Tls, Transport};
 use raft::types::NodeId;
 
+use crate::archive::IndexStorage;
+use crate::journal::Retention;
+
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Cluster name. Peers from a different cluster are rejected.
@@ -34,6 +37,9 @@ pub struct Config {
     /// Number of log entries to keep after a snapshot covers them. A follower that lags further receives the
     /// snapshot instead of entries. Normally [`Config::RETAINED_ENTRIES`].
     pub retained_entries: u64,
+    pub journal: Retention,
+    /// Time after a product is archived at which its orders move to disk. `None` keeps them in memory.
+    pub archive_after: Option<Duration>,
     /// Newest version of the state machine's logic that this node supports, normally [`engine::MAX_RULES_VERSION`].
     /// Tests override it to simulate an older or newer release during a rolling upgrade.
     pub max_rules: u16,
@@ -103,6 +109,7 @@ pub struct Env {
     pub transport: Arc<dyn Transport>,
     /// Mutual TLS for peer connections, if enabled.
     pub tls: Option<Tls>,
+    pub archive_index: IndexStorage,
 }
 
 impl Env {
@@ -114,6 +121,7 @@ impl Env {
             on_fatal: OnFatal::exit_process(),
             transport: Arc::new(Tcp),
             tls: None,
+            archive_index: IndexStorage::Disk,
         }
     }
 }

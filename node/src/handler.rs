@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use engine::{ShardId, codec};
@@ -13,6 +14,7 @@ use telemetry::traces::{Span, TraceParent};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::archive::Archive;
 use crate::audit::{consistency_check, log_loss_check, report};
 use crate::call;
 use crate::failover::disk_space::DiskShortage;
@@ -34,6 +36,8 @@ pub(crate) struct NodeHandler {
     pub(crate) peers: Peers,
     pub(crate) registry: PeerRegistry,
     pub(crate) snapshots: SnapshotStore,
+    pub(crate) archive: Archive,
+    pub(crate) is_short_of_memory: Arc<AtomicBool>,
     pub(crate) disk_shortage: DiskShortage,
     /// Cancelled when a graceful shutdown starts.
     pub(crate) draining: CancellationToken,
@@ -101,6 +105,9 @@ impl Handler for NodeHandler {
         match kind {
             call::NODE_STATUS => return self.handle_status(&body).await,
             call::RULES_VERSION => return Ok(codec::encode(&self.max_rules).into()),
+            call::MEMORY_SHORTAGE => {
+                return Ok(codec::encode(&self.is_short_of_memory.load(Ordering::Relaxed)).into());
+            }
             call::REPLACEMENT_HISTORY => {
                 let update = codec::decode(&body).map_err(Refusal::failed)?;
                 let conflict =
@@ -116,6 +123,7 @@ impl Handler for NodeHandler {
             call::STATE_HASHES => consistency_check::handle_request(replica, &body).await,
             call::MATCH_INDEX => Ok(codec::encode(&self.match_index(from, shard)).into()),
             call::CAN_LEAD => Ok(codec::encode(&self.can_accept_leadership()).into()),
+            call::ARCHIVE => self.archive.handle_call(replica, &body).await,
             call::REPORT => report::handle_request(replica, &body).await,
             call::REPORT_PAGE => report::handle_page_request(replica, &body),
             call::MEMBERSHIP_CHANGE => replace::handle_request(replica, &self.peers, &body).await,

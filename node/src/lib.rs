@@ -9,11 +9,13 @@
 //! - [`Node`] assembles these parts on top of the `raft` crate.
 
 pub mod actors;
+pub mod archive;
 mod audit;
 mod backup;
 pub mod call;
 pub mod changes;
 mod config;
+pub mod delivery;
 pub mod entry;
 mod error;
 mod failover;
@@ -21,7 +23,9 @@ mod failover;
 pub mod fuzzing;
 mod handler;
 mod inspect;
+pub mod journal;
 mod membership;
+mod memory;
 pub mod payment_tasks;
 pub mod payments;
 pub mod product_cache;

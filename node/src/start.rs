@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use engine::{CommandResult, LogTime, ShardId, SubmitError};
@@ -18,6 +19,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::archive::Archive;
 use crate::audit::report::{self, ReplicaReport, ReportRequest};
 use crate::audit::{consistency_check, log_loss_check};
 use crate::failover::disk_space::{DiskShortage, DiskSpaceMonitor};
@@ -32,7 +34,7 @@ use crate::shard::clock::ClockReading;
 use crate::shard::payment_admission::SharedPaymentAdmission;
 use crate::shard::request::ShardOp;
 use crate::shard::stats::ShardStats;
-use crate::{Config, Env, Error};
+use crate::{Config, Env, Error, memory};
 
 /// Interval between checks for connected peers during the shutdown leadership transfer.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -54,6 +56,8 @@ pub struct Node {
     log: Log,
     disk_shortage: DiskShortage,
     pub(crate) snapshots: SnapshotStore,
+    pub(crate) archive: Archive,
+    pub(crate) is_short_of_memory: Arc<AtomicBool>,
     tasks: TaskTracker,
     stop: CancellationToken,
     /// Cancelled at the start of shutdown. Disables leader balancing and incoming leadership transfers.
@@ -110,7 +114,7 @@ impl Node {
     ) -> Result<Node, Error> {
         #[cfg(feature = "injected-bugs")]
         inject_bug_from_env();
-        let Env { disk, write_mode, on_fatal, transport, tls } = env;
+        let Env { disk, write_mode, on_fatal, transport, tls, archive_index } = env;
         let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
         let data_dir = DataDir::open(&disk, &config.data_dir, &owner)?;
         let options = log::Options {
@@ -123,6 +127,9 @@ impl Node {
         let log = Log::open(disk.clone(), &data_dir.log_dir(), options)?;
         data_dir.mark_log_created(&*disk)?;
         let snapshots = SnapshotStore::open(disk.clone(), &data_dir.snapshot_dir())?;
+        let archive = Archive::open(disk.clone(), data_dir.path(), config.shards, archive_index)
+            .map_err(Error::State)?;
+        let is_short_of_memory = Arc::new(AtomicBool::new(false));
         let product_cache = Arc::new(ProductCache::default());
         let payment_tasks = Arc::new(PaymentTaskQueue::default());
         let registry = PeerRegistry::open(disk.clone(), data_dir.path(), data_dir.instance_id())?;
@@ -169,6 +176,8 @@ impl Node {
             peers: peers.clone(),
             registry: registry.clone(),
             snapshots: snapshots.clone(),
+            archive: archive.clone(),
+            is_short_of_memory: Arc::clone(&is_short_of_memory),
             disk_shortage: disk_monitor.published.subscribe(),
             draining: draining.clone(),
         };
@@ -187,6 +196,8 @@ impl Node {
             log,
             disk_shortage,
             snapshots,
+            archive,
+            is_short_of_memory,
             tasks,
             stop,
             draining,
@@ -216,6 +227,20 @@ impl Node {
             Arc::clone(&self.replicas),
             self.peers.clone(),
             self.config.max_rules,
+            self.stop.clone(),
+        )));
+        self.tasks.spawn(abort_on_panic(self.archive.clone().run(
+            Arc::clone(&self.replicas),
+            self.peers.clone(),
+            self.router.clone(),
+            self.config.archive_after,
+            self.stop.clone(),
+        )));
+        self.tasks.spawn(abort_on_panic(memory::run(
+            self.config.node,
+            Arc::clone(&self.is_short_of_memory),
+            Arc::clone(&self.replicas),
+            self.peers.clone(),
             self.stop.clone(),
         )));
         let configured = Arc::new(self.config.members.clone());

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use engine::view::ProductView;
 use engine::{CommandResult, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse, SubmitError};
 use gateway::port::{EventPage, EventPosition, Inventory, ReadEventsError, StateChanges, Submission};
+use node::journal::ReadError;
 use node::shard::request::ShardOp;
 use node::{Node, changes};
 
@@ -85,13 +86,25 @@ impl Inventory for NodeInventory {
         position: EventPosition,
         limit: usize,
     ) -> Result<EventPage, ReadEventsError> {
-        let page = self.node.inspect(shard, move |engine| EventPage::read(engine, position, limit)).await;
-        if position == EventPosition::Newest {
-            // A reader that skips to the newest event gets the earlier state from the list endpoints, so
-            // their cache must be refreshed.
-            self.lists.invalidate();
-        }
-        page.unwrap_or(Err(ReadEventsError::Unavailable))
+        let read_error = |error| match error {
+            ReadError::Missed { .. } => ReadEventsError::Missed,
+            ReadError::Unavailable => ReadEventsError::Unavailable,
+        };
+        let after = match position {
+            EventPosition::Oldest => self.node.oldest_event_cursor(shard).await.map_err(read_error)?,
+            EventPosition::After(sequence) => sequence,
+            EventPosition::Newest => {
+                let newest = self.node.inspect(shard, engine::Shard::event_sequence).await;
+                // A reader that skips to the newest event gets the earlier state from the list endpoints, so
+                // their cache must be refreshed.
+                self.lists.invalidate();
+                return Ok(EventPage {
+                    after: newest.ok_or(ReadEventsError::Unavailable)?,
+                    events: Vec::new(),
+                });
+            }
+        };
+        Ok(EventPage { after, events: self.node.read_events(shard, after, limit).await.map_err(read_error)? })
     }
 
     async fn ticket_key(&self, shard: ShardId) -> Option<[u8; 32]> {

@@ -40,6 +40,8 @@ fn config(id: u64, members: &BTreeMap<u64, String>, data: &Path) -> Config {
         cache_bytes: 1 << 20,
         snapshot_log_bytes: 1 << 20,
         retained_entries: Config::RETAINED_ENTRIES,
+        journal: node::journal::Retention::default(),
+        archive_after: None,
         max_rules: engine::MAX_RULES_VERSION,
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use engine::view::ProductView;
 use engine::{
     Command, CommandResult, Event, IdempotencyScope, ProductFilter, ProductId, Query, Refusal, ReservationId,
-    Shard, ShardId, ShardResponse, SubmitError,
+    ShardId, ShardResponse, SubmitError,
 };
 
 /// A command addressed to a shard.
@@ -127,21 +127,4 @@ pub enum ReadEventsError {
     Missed,
     #[error("events are temporarily unavailable on this node")]
     Unavailable,
-}
-
-impl EventPage {
-    /// Reads up to `limit` events of `shard` after `position`. A position beyond the newest event yields an
-    /// empty page, because this replica may be lagging.
-    ///
-    /// # Errors
-    /// Returns [`ReadEventsError::Missed`] if some of the events are no longer retained.
-    pub fn read(shard: &Shard, position: EventPosition, limit: usize) -> Result<EventPage, ReadEventsError> {
-        let after = match position {
-            EventPosition::Oldest => shard.earliest_safe_cursor(),
-            EventPosition::Newest => shard.event_sequence(),
-            EventPosition::After(sequence) => sequence,
-        };
-        let events = shard.events_after(after, limit).map_err(|_| ReadEventsError::Missed)?;
-        Ok(EventPage { after, events })
-    }
 }

@@ -172,6 +172,28 @@ fn conflict(state: ConflictState) -> Problem {
                  `pending` or `captured` can be synced";
             return conflict_at(status, detail);
         }
+        ConflictState::BuyerHasOpenHold => {
+            return Problem::new(
+                Code::Conflict,
+                "the buyer has an open hold; cancel it or wait until it ends",
+            );
+        }
+        ConflictState::BuyerHasOpenPayment => {
+            return Problem::new(
+                Code::Conflict,
+                "the buyer has a payment or refund in progress; wait until it ends",
+            );
+        }
+        ConflictState::BuyerCountsAgainstLimit => {
+            return Problem::new(
+                Code::Conflict,
+                "the buyer's orders count against the limit of a running sale; wait until the sale closes, or archive its products",
+            );
+        }
+        // Only the node's own commands cause this, so clients should never see it.
+        ConflictState::ArchiveChanged => {
+            return Problem::new(Code::Conflict, "the archive changed during the request; retry it");
+        }
         // Only internal transfers between lanes (per-shard shares of a product's stock) cause this, so
         // clients should never see it.
         ConflictState::TransferMismatch { last_number: newest } => {
@@ -286,6 +308,8 @@ fn invalid(field: Field) -> Problem {
             &format!("an integer from 1 to {returnable}, the units of this order that are not back on sale"),
         ),
         Field::ProviderCursors => Problem::invalid_field("account", "one of at most 10000 provider accounts"),
+        Field::Buyer => Problem::invalid_field("buyer", "the id of a buyer, not the placeholder `[erased]`"),
+        Field::Erasures => Problem::invalid_field("buyer", "one of at most 10000000 erased buyers"),
     }
 }
 

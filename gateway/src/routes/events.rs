@@ -100,7 +100,11 @@ async fn scan<P: Ports>(
         let EventPage { after, events } = read_events(context, shard, position, count, deadline).await?;
         scan.last_sequence = events.last().map_or(after, |event| event.sequence);
         scan.has_reached_end = events.len() < count;
-        scan.matches.extend(events.into_iter().filter(|event| types.contains(&(&event.payload).into())));
+        scan.matches.extend(
+            events
+                .into_iter()
+                .filter(|event| EventType::of(&event.payload).is_some_and(|found| types.contains(&found))),
+        );
         if scan.has_reached_end || scan.matches.len() > limit {
             break;
         }
@@ -125,7 +129,7 @@ fn merge(scans: Vec<Scan>, history: HistoryId, limit: usize) -> Response {
         sequences[usize::from(shard.0)] = event.sequence - 1;
     }
     let cursor = EventCursor { history, sequences }.to_string();
-    let data = page.iter().map(|(shard, event)| EventJson::new(*shard, event)).collect();
+    let data = page.iter().filter_map(|(shard, event)| EventJson::new(*shard, event)).collect();
     json(StatusCode::OK, &ListJson::with_cursor(data, has_unread || !rest.is_empty(), cursor))
 }
 

@@ -42,8 +42,8 @@ enum PayloadJson<'a> {
 
 impl<'a> EventJson<'a> {
     /// Renders an event with only the fields that operators may see. Stream URLs are omitted because they
-    /// expire, and every delivery of an event must be identical.
-    pub(crate) fn new(shard: ShardId, event: &'a Event) -> EventJson<'a> {
+    /// expire, and every delivery of an event must be identical. Returns `None` for an internal event.
+    pub(crate) fn new(shard: ShardId, event: &'a Event) -> Option<EventJson<'a>> {
         let signer = &UrlSigner::NONE;
         let payload = match &event.payload {
             EventPayload::Product(product) => PayloadJson::Product(ProductJson::new(product, signer)),
@@ -55,9 +55,15 @@ impl<'a> EventJson<'a> {
             EventPayload::Refund(refund) => PayloadJson::Refund((&**refund).into()),
             EventPayload::Dispute(view) => PayloadJson::Dispute(DisputeJson::new(&view.dispute, &view.order)),
             EventPayload::Return(returned) => PayloadJson::Return((&**returned).into()),
+            EventPayload::Erasure(_) => return None,
         };
-        EventJson { id: event.id(shard).to_string(), created_at: Timestamp(event.occurred_at), payload }
+        Some(EventJson { id: event.id(shard).to_string(), created_at: Timestamp(event.occurred_at), payload })
     }
+}
+
+/// Serializes one event as the feed returns it, or returns `None` for an internal event.
+pub fn event_body(shard: ShardId, event: &Event) -> Option<Vec<u8>> {
+    Some(serde_json::to_vec(&EventJson::new(shard, event)?).expect("events always serialize to JSON"))
 }
 
 /// A batch of events in the Standard Webhooks envelope.
@@ -75,7 +81,7 @@ struct DeliveryJson<'a> {
 /// Serializes a webhook body with `events` of `shard`, oldest first. `missed` is the number of earlier events
 /// that the receiver will never get.
 pub fn webhook_body(shard: ShardId, events: &[&Event], missed: u64, timestamp: LogTime) -> Vec<u8> {
-    let data = events.iter().map(|event| EventJson::new(shard, event)).collect();
+    let data = events.iter().filter_map(|event| EventJson::new(shard, event)).collect();
     let delivery = DeliveryJson { kind: "events", timestamp: Timestamp(timestamp), missed, data };
     serde_json::to_vec(&delivery).expect("events always serialize to JSON")
 }
@@ -134,9 +140,10 @@ impl EventType {
     }
 }
 
-impl From<&EventPayload> for EventType {
-    fn from(payload: &EventPayload) -> EventType {
-        match payload {
+impl EventType {
+    /// Returns the type of an event, or `None` for an internal event, which is never published.
+    pub fn of(payload: &EventPayload) -> Option<EventType> {
+        Some(match payload {
             EventPayload::Product(_) => EventType::Product,
             EventPayload::Adjustment(_) => EventType::Adjustment,
             EventPayload::Reservation(_) => EventType::Reservation,
@@ -144,7 +151,8 @@ impl From<&EventPayload> for EventType {
             EventPayload::Refund(_) => EventType::Refund,
             EventPayload::Dispute(_) => EventType::Dispute,
             EventPayload::Return(_) => EventType::Return,
-        }
+            EventPayload::Erasure(_) => return None,
+        })
     }
 }
 

@@ -7,7 +7,7 @@ mod product;
 mod reservation;
 
 pub(crate) use event::EventJson;
-pub use event::{EventType, UnknownEventType, webhook_body};
+pub use event::{EventType, UnknownEventType, event_body, webhook_body};
 pub(crate) use order::{OrderJson, RefundJson, ReturnJson};
 pub(crate) use product::{AdjustmentJson, GroupJson, ProductJson, StockJson};
 pub(crate) use reservation::ReservationJson;

@@ -54,6 +54,7 @@ pub struct Core<R> {
     timeouts_checked_at_ms: u64,
     /// Whether applying entries collects their events for live update streams.
     should_collect_events: bool,
+    is_short_of_memory: bool,
 }
 
 impl<R> Core<R> {
@@ -76,6 +77,7 @@ impl<R> Core<R> {
             clock_polled_at_ms: 0,
             timeouts_checked_at_ms: 0,
             should_collect_events: true,
+            is_short_of_memory: false,
         }
     }
 
@@ -97,6 +99,7 @@ impl<R> Core<R> {
             Message::Committed(entries) => self.on_committed(&mut ctx, entries),
             Message::Requests { arrived_at, is_confirmed, requests } => match &mut self.leader {
                 Some(leader) => {
+                    leader.is_short_of_memory = self.is_short_of_memory;
                     leader.admit_all(&self.engine, &mut ctx, (arrived_at, is_confirmed), requests)
                 }
                 None => requests.into_iter().for_each(|(_, reply_to)| {
@@ -121,6 +124,7 @@ impl<R> Core<R> {
                     leader.should_advance_time = true;
                 }
             }
+            Message::MemoryShortage(is_short) => self.is_short_of_memory = is_short,
             Message::Tick => self.on_tick(&mut ctx),
         }
     }

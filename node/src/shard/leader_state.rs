@@ -50,6 +50,8 @@ pub(super) struct LeaderState<R> {
     pub(super) is_confirmed: bool,
     /// Whether the next flush proposes a batch even if it has no commands.
     pub(super) should_advance_time: bool,
+    /// Whether a node is short of memory, so that new holds are refused.
+    pub(super) is_short_of_memory: bool,
     /// Set when Raft fails to commit a batch, which suggests that this node is no longer the leader. Suspends
     /// proposing until the next timer tick, to avoid a tight loop of failures.
     pub(super) is_backing_off: bool,
@@ -83,6 +85,7 @@ impl<R> LeaderState<R> {
             current_arrived_at: 0,
             is_confirmed: false,
             should_advance_time: false,
+            is_short_of_memory: false,
             is_backing_off: false,
             batch_weight_max,
         }

@@ -52,6 +52,8 @@ pub enum Message<R> {
     },
     /// Requests a batch, even an empty one, so that due timers fire. Ignored while a batch is in flight.
     AdvanceTime,
+    /// Whether a node is short of memory. While one is, the leader refuses new holds.
+    MemoryShortage(bool),
     Tick,
 }
 

@@ -98,6 +98,8 @@ pub(crate) fn config(node: u64, members: BTreeMap<u64, String>, data_dir: &Path)
         cache_bytes: 16 << 20,
         snapshot_log_bytes: 64 << 20,
         retained_entries: Config::RETAINED_ENTRIES,
+        journal: node::journal::Retention::default(),
+        archive_after: None,
         max_rules: engine::MAX_RULES_VERSION,
     }
 }

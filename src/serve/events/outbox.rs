@@ -74,7 +74,8 @@ impl Outbox for NodeOutbox {
 
     async fn acknowledge(&self, shard: ShardId, sequence: u64) -> bool {
         let Some(node) = self.node.upgrade() else { return false };
-        let acknowledge = Acknowledge { consumer: self.consumer.clone(), sequence };
+        let acknowledge =
+            Acknowledge { consumer: self.consumer.clone(), replay_count: engine::Extension(0), sequence };
         propose(&node, shard, Command::Acknowledge(acknowledge)).await
     }
 }
@@ -88,19 +89,16 @@ impl NodeOutbox {
 
     async fn read_run(&self, shard: ShardId, cursor: u64) -> Option<EventRun> {
         let node = self.node.upgrade()?;
-        let read_events = move |engine: &engine::Shard| {
-            let after = cursor.max(engine.oldest_cursor());
-            let events = engine.events_after(after, BATCH_EVENTS_MAX).unwrap_or_default();
-            EventRun { missed: after - cursor, events }
-        };
-        node.inspect(shard, read_events).await
+        Some(EventRun { missed: 0, events: node.read_events(shard, cursor, BATCH_EVENTS_MAX).await.ok()? })
     }
 
     /// Builds a batch, or returns `None` if there are no events. The batch has a body only if it includes a
     /// subscribed event or reports missed ones.
     fn build_batch(&self, shard: ShardId, EventRun { missed, events }: &EventRun) -> Option<EventBatch> {
         let last = events.last()?;
-        let is_subscribed = |event: &&Event| self.event_types.contains(&EventType::from(&event.payload));
+        let is_subscribed = |event: &&Event| {
+            EventType::of(&event.payload).is_some_and(|found| self.event_types.contains(&found))
+        };
         let subscribed: Vec<&Event> = events.iter().filter(is_subscribed).collect();
         let id = format!("{}_{}", last.id(shard), subscribed.len());
         let has_body = !subscribed.is_empty() || *missed > 0;

@@ -90,6 +90,7 @@ impl SimMachine {
         let disk = self.disk.process_handle();
         disk.create_dir(Path::new("/")).expect("the disk has power");
         let node_env = Env {
+            archive_index: node::archive::IndexStorage::Memory,
             disk,
             write_mode: WriteMode::Deferred,
             on_fatal: SimProcess::on_fatal(&self.liveness),

@@ -195,6 +195,8 @@ impl RunPlan {
             cache_bytes: self.cache_bytes,
             snapshot_log_bytes: self.snapshot_log_bytes,
             retained_entries: self.retained_entries,
+            journal: node::journal::Retention::default(),
+            archive_after: None,
             max_rules: if is_old { engine::INITIAL_RULES_VERSION } else { engine::MAX_RULES_VERSION },
         }
     }

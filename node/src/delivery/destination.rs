@@ -1,0 +1,56 @@
+//! The interface that webhooks and sinks implement.
+
+use engine::{Event, ShardId};
+
+/// A consumer's replicated position in one shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// The sequence number of the last event that was delivered.
+    pub cursor: u64,
+    /// How often an operator has moved the cursor.
+    pub replay_count: u32,
+}
+
+/// Consecutive events of one shard, of all types.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EventBatch {
+    pub shard: ShardId,
+    /// The position before this batch and before any missed events.
+    pub after: Position,
+    /// The number of events before the first one that were dropped without being delivered.
+    pub missed: u64,
+    /// Never empty.
+    pub events: Vec<Event>,
+}
+
+/// A failed delivery. The text names the cause and the remedy, and has no secrets.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DeliveryError {
+    /// The destination responded with an error. The same batch is retried.
+    #[error("{0}")]
+    Refused(String),
+    /// The destination did not respond. The same batch is retried.
+    #[error("{0}")]
+    Unreachable(String),
+    /// The destination stores its own cursor and cannot continue with this batch. Delivery resumes anew.
+    #[error("the destination's cursor has moved")]
+    CursorMoved,
+}
+
+/// A receiver of events. Calls for different shards run concurrently, and any call may be cancelled.
+pub trait Destination: Send + Sync + 'static {
+    fn batch_events_max(&self) -> usize;
+
+    /// Returns the cursor after which to deliver. It is called when this node becomes the shard's leader, after
+    /// a replay, and after [`DeliveryError::CursorMoved`]. It may take long, and is retried if it fails.
+    fn resume(
+        &self,
+        _shard: ShardId,
+        position: Position,
+    ) -> impl Future<Output = Result<u64, DeliveryError>> + Send {
+        async move { Ok(position.cursor) }
+    }
+
+    /// Delivers `batch` durably, or fails within a bounded time.
+    fn deliver(&self, batch: &EventBatch) -> impl Future<Output = Result<(), DeliveryError>> + Send;
+}

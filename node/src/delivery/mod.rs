@@ -1,0 +1,5 @@
+//! Delivers each shard's events to webhooks and sinks: in order, and at least once.
+
+mod destination;
+
+pub use destination::{DeliveryError, Destination, EventBatch, Position};

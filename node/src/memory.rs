@@ -1,0 +1,64 @@
+//! Stops new holds while any node is short of memory. Every node stores every hold, so the leader's own
+//! memory is not enough to decide.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use engine::codec;
+use futures_util::future::join_all;
+use raft::peer::Peers;
+use raft::types::NodeId;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use crate::replica::Replica;
+use crate::shard::inbox::Work;
+use crate::shard::message::Message;
+use crate::{Node, call};
+
+/// At full load, a node's memory grows by about 50 MB in this time.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Node {
+    /// Records whether this node is short of memory. Within a second or two, every leader follows it.
+    pub fn set_memory_shortage(&self, is_short: bool) {
+        self.is_short_of_memory.store(is_short, Ordering::Relaxed);
+    }
+}
+
+/// Keeps the local replicas informed until `stop` is cancelled. A peer that does not respond is not short.
+pub(crate) async fn run(
+    own_id: NodeId,
+    is_short_of_memory: Arc<AtomicBool>,
+    replicas: Arc<[Replica]>,
+    peers: Peers,
+    stop: CancellationToken,
+) {
+    let mut was_short = false;
+    while stop.run_until_cancelled(sleep(POLL_INTERVAL)).await.is_some() {
+        let polls = peers.connected_nodes().into_iter().map(|node| poll(&peers, node));
+        let Some(short_peers) = stop.run_until_cancelled(join_all(polls)).await else { return };
+        let own = is_short_of_memory.load(Ordering::Relaxed).then_some(own_id);
+        let short_node = own.or(short_peers.into_iter().flatten().next());
+        if short_node.is_some() == was_short {
+            continue;
+        }
+        was_short = short_node.is_some();
+        for replica in replicas.iter() {
+            replica.inbox.push_work(Work::Message(Message::MemoryShortage(was_short)));
+        }
+        match short_node {
+            Some(short_node) => warn!(short_node, "refusing new holds, because a node is short of memory"),
+            None => info!("accepting new holds again"),
+        }
+    }
+}
+
+/// Returns `node` if it is short of memory.
+async fn poll(peers: &Peers, node: NodeId) -> Option<NodeId> {
+    let deadline = Instant::now() + POLL_INTERVAL;
+    let response = peers.call(node, 0, call::MEMORY_SHORTAGE, Vec::new().into(), deadline).await.ok()?;
+    codec::decode::<bool>(&response).ok()?.then_some(node)
+}
