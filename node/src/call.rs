@@ -29,6 +29,8 @@ pub const JOURNAL: CallKind = CallKind(10);
 pub const ARCHIVE: CallKind = CallKind(11);
 /// Checks whether the node is short of memory. Not specific to a shard.
 pub const MEMORY_SHORTAGE: CallKind = CallKind(12);
+/// Fetches the errors of the deliveries that the node makes as a leader.
+pub const DELIVERY_STATUS: CallKind = CallKind(13);
 /// Fetches the node's status and group memberships. Not specific to a shard.
 pub const NODE_STATUS: CallKind = CallKind(16);
 /// Requests the next step of a node replacement from a shard's leader.

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::archive::Archive;
 use crate::audit::{consistency_check, log_loss_check, report};
 use crate::call;
+use crate::delivery::DeliveryStatus;
 use crate::failover::disk_space::DiskShortage;
 use crate::membership::{replace, status};
 use crate::replica::Replica;
@@ -37,6 +38,7 @@ pub(crate) struct NodeHandler {
     pub(crate) registry: PeerRegistry,
     pub(crate) snapshots: SnapshotStore,
     pub(crate) archive: Archive,
+    pub(crate) delivery_status: DeliveryStatus,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
     pub(crate) disk_shortage: DiskShortage,
     /// Cancelled when a graceful shutdown starts.
@@ -124,6 +126,7 @@ impl Handler for NodeHandler {
             call::MATCH_INDEX => Ok(codec::encode(&self.match_index(from, shard)).into()),
             call::CAN_LEAD => Ok(codec::encode(&self.can_accept_leadership()).into()),
             call::ARCHIVE => self.archive.handle_call(replica, &body).await,
+            call::DELIVERY_STATUS => self.delivery_status.handle_call(replica.shard, &body),
             call::REPORT => report::handle_request(replica, &body).await,
             call::REPORT_PAGE => report::handle_page_request(replica, &body),
             call::MEMBERSHIP_CHANGE => replace::handle_request(replica, &self.peers, &body).await,

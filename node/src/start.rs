@@ -22,6 +22,7 @@ use tokio_util::task::TaskTracker;
 use crate::archive::Archive;
 use crate::audit::report::{self, ReplicaReport, ReportRequest};
 use crate::audit::{consistency_check, log_loss_check};
+use crate::delivery::DeliveryStatus;
 use crate::failover::disk_space::{DiskShortage, DiskSpaceMonitor};
 use crate::failover::{fast_failover, leadership};
 use crate::handler::NodeHandler;
@@ -57,6 +58,7 @@ pub struct Node {
     disk_shortage: DiskShortage,
     pub(crate) snapshots: SnapshotStore,
     pub(crate) archive: Archive,
+    pub(crate) delivery_status: DeliveryStatus,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -129,6 +131,7 @@ impl Node {
         let snapshots = SnapshotStore::open(disk.clone(), &data_dir.snapshot_dir())?;
         let archive = Archive::open(disk.clone(), data_dir.path(), config.shards, archive_index)
             .map_err(Error::State)?;
+        let delivery_status = DeliveryStatus::default();
         let is_short_of_memory = Arc::new(AtomicBool::new(false));
         let product_cache = Arc::new(ProductCache::default());
         let payment_tasks = Arc::new(PaymentTaskQueue::default());
@@ -177,6 +180,7 @@ impl Node {
             registry: registry.clone(),
             snapshots: snapshots.clone(),
             archive: archive.clone(),
+            delivery_status: delivery_status.clone(),
             is_short_of_memory: Arc::clone(&is_short_of_memory),
             disk_shortage: disk_monitor.published.subscribe(),
             draining: draining.clone(),
@@ -197,6 +201,7 @@ impl Node {
             disk_shortage,
             snapshots,
             archive,
+            delivery_status,
             is_short_of_memory,
             tasks,
             stop,

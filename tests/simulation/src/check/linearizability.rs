@@ -172,7 +172,13 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
             Command::SyncOrder(id) => Some(order(id)),
             _ => None,
         },
-        ShardOp::Query(Query::Refund(_) | Query::Refunds { .. } | Query::EventSequence) => None,
+        ShardOp::Query(
+            Query::Refund(_)
+            | Query::Refunds { .. }
+            | Query::EventSequence
+            | Query::ArchiveGeneration
+            | Query::CanErase(_),
+        ) => None,
     }
 }
 
