@@ -1,1 +1,11 @@
-//! The Kafka sink.
+//! The Kafka sink. Its options exist in every build, so that a build without the `kafka` feature can explain
+//! why it refuses them.
+
+mod options;
+
+pub use options::{
+    INVENTORY_RESERVED, InvalidOptions, Mechanism, Options, Sasl, TYPES, Tls, UnknownMechanism,
+};
+
+/// Whether this build has the `kafka` feature.
+pub const IS_AVAILABLE: bool = cfg!(feature = "kafka");

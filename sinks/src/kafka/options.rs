@@ -1,0 +1,249 @@
+//! The settings of a Kafka sink, and their validation.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::Ipv6Addr;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+/// The type that selects the reservation events of new holds.
+pub const INVENTORY_RESERVED: &str = "inventory-reserved";
+
+/// The keys of [`Options::topics`]: the event types and [`INVENTORY_RESERVED`].
+pub const TYPES: [&str; 8] =
+    ["product", "adjustment", "reservation", "order", "refund", "dispute", "return", INVENTORY_RESERVED];
+
+/// Kafka's limit on the length of a topic name.
+const TOPIC_CHARS_MAX: usize = 249;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Options {
+    /// Bootstrap addresses, each `HOST` or `HOST:PORT`.
+    pub brokers: Vec<String>,
+    /// The topic for each of the [`TYPES`] to send. If it is empty, all types go to their default topics.
+    pub topics: BTreeMap<String, String>,
+    pub tls: Option<Tls>,
+    pub sasl: Option<Sasl>,
+}
+
+/// Paths of PEM files.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tls {
+    /// The certificates to trust instead of the system's.
+    pub ca: Option<PathBuf>,
+    /// The client's certificate, for mutual TLS.
+    pub certificate: Option<PathBuf>,
+    pub key: Option<PathBuf>,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub struct Sasl {
+    pub mechanism: Mechanism,
+    pub username: String,
+    pub password: String,
+}
+
+impl fmt::Debug for Sasl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sasl")
+            .field("mechanism", &self.mechanism)
+            .field("username", &self.username)
+            .finish_non_exhaustive()
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mechanism {
+    Plain,
+    ScramSha256,
+    ScramSha512,
+}
+
+impl Mechanism {
+    /// Returns the mechanism's name in Kafka.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Mechanism::Plain => "PLAIN",
+            Mechanism::ScramSha256 => "SCRAM-SHA-256",
+            Mechanism::ScramSha512 => "SCRAM-SHA-512",
+        }
+    }
+}
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("unsupported SASL mechanism; use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")]
+pub struct UnknownMechanism;
+
+impl FromStr for Mechanism {
+    type Err = UnknownMechanism;
+
+    fn from_str(text: &str) -> Result<Mechanism, UnknownMechanism> {
+        let name = text.trim().replace('_', "-");
+        [Mechanism::Plain, Mechanism::ScramSha256, Mechanism::ScramSha512]
+            .into_iter()
+            .find(|mechanism| mechanism.as_str().eq_ignore_ascii_case(&name))
+            .ok_or(UnknownMechanism)
+    }
+}
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{key}: {message}")]
+pub struct InvalidOptions {
+    /// The configuration key within the sink's section.
+    pub key: &'static str,
+    pub message: String,
+}
+
+impl Options {
+    /// Checks everything that needs neither a file nor a broker.
+    pub fn validate(&self) -> Result<(), InvalidOptions> {
+        let invalid = |key, message: &str| Err(InvalidOptions { key, message: message.to_owned() });
+        if self.addresses().next().is_none() {
+            return invalid("brokers", "list at least one broker, such as \"kafka-1:9092\"");
+        }
+        for address in self.addresses() {
+            check_address(address).or_else(|message| invalid("brokers", &message))?;
+        }
+        for (event_type, topic) in &self.topics {
+            check_topic(event_type, topic).or_else(|message| invalid("topics", &message))?;
+        }
+        match &self.tls {
+            Some(Tls { certificate: Some(_), key: None, .. }) => {
+                return invalid("key", "`certificate` needs its private key; set `key` to that PEM file");
+            }
+            Some(Tls { certificate: None, key: Some(_), .. }) => {
+                return invalid(
+                    "certificate",
+                    "`key` needs its certificate; set `certificate` to that PEM file",
+                );
+            }
+            _ => {}
+        }
+        let Some(sasl) = &self.sasl else { return Ok(()) };
+        for (key, value) in [("sasl_username", &sasl.username), ("sasl_password", &sasl.password)] {
+            if value.is_empty() || value.contains('\0') {
+                return invalid(key, "SASL needs a value that is not empty and has no NUL character");
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the topic for one of the [`TYPES`], or `None` if that type is not sent.
+    pub fn topic(&self, event_type: &str) -> Option<String> {
+        match event_type {
+            _ if !self.topics.is_empty() => self.topics.get(event_type).cloned(),
+            INVENTORY_RESERVED => Some(INVENTORY_RESERVED.to_owned()),
+            _ => Some(format!("flashsale.{event_type}")),
+        }
+    }
+
+    /// Iterates over the brokers. An entry may be a comma-separated list, as in `bootstrap.servers`.
+    pub(super) fn addresses(&self) -> impl Iterator<Item = &str> {
+        self.brokers
+            .iter()
+            .flat_map(|list| list.split(','))
+            .map(str::trim)
+            .filter(|address| !address.is_empty())
+    }
+}
+
+fn check_address(address: &str) -> Result<(), String> {
+    // This message omits the address, which may contain a password.
+    if address.contains(['/', '@']) {
+        return Err("write a broker as HOST:PORT, without a scheme or credentials; \
+                    set `tls` and `sasl_mechanism` to choose the protocol"
+            .to_owned());
+    }
+    let (host, port) = match address.rsplit_once(':') {
+        Some(parts) if !address.ends_with(']') => parts,
+        _ => (address, "9092"),
+    };
+    let is_host = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        Some(ip) => ip.parse::<Ipv6Addr>().is_ok(),
+        None => is_name(host),
+    };
+    if is_host && port.parse::<u16>().is_ok_and(|port| port > 0) {
+        return Ok(());
+    }
+    Err(format!(
+        "{address:?} is not a broker address; write HOST:PORT, such as \"kafka-1:9092\" or \"[::1]:9092\""
+    ))
+}
+
+fn check_topic(event_type: &str, topic: &str) -> Result<(), String> {
+    if !TYPES.contains(&event_type) {
+        return Err(format!("unknown event type {event_type:?}; use one of {}", TYPES.join(", ")));
+    }
+    if !is_name(topic) || topic.len() > TOPIC_CHARS_MAX || matches!(topic, "." | "..") {
+        return Err(format!(
+            "{topic:?} is not a Kafka topic name; use 1 to {TOPIC_CHARS_MAX} ASCII letters, digits, '.', '_' and '-'"
+        ));
+    }
+    Ok(())
+}
+
+fn is_name(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn options(broker: &str) -> Options {
+        Options { brokers: vec![broker.to_owned()], ..Options::default() }
+    }
+
+    fn invalid_key(options: &Options) -> &'static str {
+        options.validate().expect_err("the options are invalid").key
+    }
+
+    #[test]
+    fn brokers_are_hosts_with_optional_ports() {
+        for broker in ["kafka", "kafka-1.example.net:9093", "10.0.0.1:9092", "[::1]", "[::1]:1", "a:1, b:2,"]
+        {
+            assert_eq!(options(broker).validate(), Ok(()), "{broker}");
+        }
+        for broker in
+            ["", " , ", ":9092", "a:", "a:0", "a:65536", "::1", "[a]:1", "a b", "a:1,b:x", "SSL://a:1"]
+        {
+            assert_eq!(invalid_key(&options(broker)), "brokers", "{broker}");
+        }
+    }
+
+    #[test]
+    fn listed_topics_replace_the_defaults_and_are_checked() {
+        let with = |event_type: &str, topic: &str| Options {
+            topics: [(event_type.to_owned(), topic.to_owned())].into(),
+            ..options("kafka")
+        };
+        assert_eq!(options("kafka").topic("order").as_deref(), Some("flashsale.order"));
+        assert_eq!(options("kafka").topic(INVENTORY_RESERVED).as_deref(), Some("inventory-reserved"));
+        assert_eq!(with("order", "shop.orders").topic("order").as_deref(), Some("shop.orders"));
+        assert_eq!(with("order", "shop.orders").topic("refund"), None);
+        assert_eq!(with("order", &"a".repeat(249)).validate(), Ok(()));
+        for (event_type, topic) in
+            [("orders", "a"), ("order", ""), ("order", ".."), ("order", "a b"), ("order", &"a".repeat(250))]
+        {
+            assert_eq!(invalid_key(&with(event_type, topic)), "topics", "{event_type}={topic}");
+        }
+    }
+
+    #[test]
+    fn credentials_must_be_complete_and_are_never_printed() {
+        let tls = |tls| Options { tls: Some(tls), ..options("kafka") };
+        assert_eq!(invalid_key(&tls(Tls { certificate: Some("a".into()), ..Tls::default() })), "key");
+        assert_eq!(invalid_key(&tls(Tls { key: Some("a".into()), ..Tls::default() })), "certificate");
+
+        let mechanism = "scram_sha_512".parse().expect("case and separators do not matter");
+        let sasl = |password: &str| Options {
+            sasl: Some(Sasl { mechanism, username: "shop".to_owned(), password: password.to_owned() }),
+            ..options("kafka")
+        };
+        assert_eq!(invalid_key(&sasl("")), "sasl_password");
+        assert!(!format!("{:?}", sasl("hunter2")).contains("hunter2"));
+        let error = options("shop:hunter2@kafka:9092").validate().expect_err("a broker has no credentials");
+        assert!(!error.message.contains("hunter2"));
+        assert_eq!("GSSAPI".parse::<Mechanism>(), Err(UnknownMechanism));
+    }
+}
