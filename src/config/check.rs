@@ -9,13 +9,14 @@ use super::auth::BuyerAuthConfig;
 use super::error::Error;
 use super::model::Config;
 use super::nodes::NodeSection;
-use super::schema::{ACCOUNTS, DefaultValue, NODES, SETTINGS, Setting, WEBHOOKS};
+use super::schema::{ACCOUNTS, DefaultValue, NODES, SETTINGS, SINKS, Setting, WEBHOOKS};
 use super::settings::{Settings, mask, show};
+use super::sink::{self, SinkKind};
 use super::{sources, warnings};
 use crate::tls::inspect::{self, CertificateSummary};
 
 /// Key prefixes of the settings that must be the same on all nodes.
-const CLUSTER_SCOPE: [&str; 4] = ["cluster.", "auth.", "payment.", "webhook."];
+const CLUSTER_SCOPE: [&str; 6] = ["cluster.", "history.", "auth.", "payment.", "webhook.", "sink."];
 
 /// Output of `flashsale config check`.
 #[derive(Debug, Serialize)]
@@ -59,13 +60,14 @@ pub(crate) fn report(path: &Path, node: Option<u64>) -> Result<ConfigReport, Err
     warnings.extend(certificate_warnings);
     let unrepeated = SETTINGS.iter().filter(|setting| !setting.key.contains('*'));
     let mut rows: Vec<_> = unrepeated.map(|setting| row(setting, "", &config, &settings)).collect();
-    let items = [&ACCOUNTS, &WEBHOOKS]
+    let items = [&ACCOUNTS, &WEBHOOKS, &SINKS]
         .into_iter()
         .flat_map(|list| settings.items(list).iter().map(move |name| (list, name.clone())));
     for (list, name) in items.chain(nodes.iter().map(|node| (&NODES, node.id.to_string()))) {
         let in_list = SETTINGS.iter().filter(|setting| list.split(setting.key).is_some());
         rows.extend(in_list.map(|setting| row(setting, &name, &config, &settings)));
     }
+    rows.retain(|row| !sink::is_for_other_type(&settings, &row.key));
     Ok(ConfigReport { ok: true, path: path.display().to_string(), warnings, settings: rows, certificates })
 }
 
@@ -79,6 +81,7 @@ fn row(setting: &Setting, item: &str, config: &Config, settings: &Settings) -> S
             (derived.unwrap_or_else(|| setting.default_value()), "default".to_owned())
         }
     };
+    let value = setting.kind.normalize(value);
     let shown = match (&value, setting.default) {
         (Json::Null, DefaultValue::Derived(description)) => description.to_owned(),
         (Json::Null, _) => String::new(),
@@ -99,6 +102,11 @@ fn derived_value(setting: &Setting, item: &str, config: &Config) -> Option<Json>
         "auth.jwt.issuers" => {
             let BuyerAuthConfig::Jwt(jwt) = &config.auth.buyers else { return None };
             jwt.policy.issuers.clone().into()
+        }
+        "events.retention" if !config.cluster.keep_events => "0s".into(),
+        "sink.*.tls" => {
+            let sink = config.sinks.iter().find(|sink| sink.name == item)?;
+            matches!(&sink.kind, SinkKind::Kafka(options) if options.tls.is_some()).into()
         }
         "limits.idle_timeout" => format!("{}s", config.limits.idle_timeout.as_secs_f64()).into(),
         "payment.account.*.requests_per_second" => {

@@ -30,6 +30,9 @@ pub(crate) struct LimitsConfig {
     /// Number of worker threads; at least one.
     #[serde(deserialize_with = "threads")]
     pub(crate) threads: usize,
+    /// Memory that the node may use, or 0 to detect it.
+    #[serde(deserialize_with = "memory_bytes")]
+    pub(crate) memory_bytes: u64,
     /// How long connections are still accepted after the shutdown signal, while `/readyz` fails.
     #[serde(deserialize_with = "duration::<_, 0, 300_000>")]
     pub(crate) drain_notice: Duration,
@@ -133,6 +136,11 @@ fn threads<'de, D: Deserializer<'de>>(input: D) -> Result<usize, D::Error> {
         0 => std::thread::available_parallelism().map_or(1, usize::from),
         threads => threads,
     })
+}
+
+/// The lower bound catches a number that was meant as MiB or GiB, with which the node would refuse every hold.
+fn memory_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
+    convert(input, |bytes: u64| (bytes == 0 || (1 << 20..=1 << 50).contains(&bytes)).then_some(bytes))
 }
 
 /// Deserializes a list of product ids or product group names, which have the same syntax.

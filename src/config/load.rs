@@ -5,7 +5,7 @@ use std::path::Path;
 use super::error::Error;
 use super::model::{ClusterSection, Config, StorageConfig, Topology};
 use super::settings::Settings;
-use super::{auth, limits, nodes, outbound, provider, sources, tls, validate, webhook};
+use super::{auth, limits, nodes, outbound, provider, retention, sink, sources, tls, validate, webhook};
 
 impl Config {
     /// Loads the file at `path` and applies environment overrides.
@@ -27,6 +27,9 @@ impl Config {
             outbound: outbound::read(settings)?,
             payment: provider::read(settings, cluster.insecure)?,
             webhooks: webhook::read(settings)?,
+            sinks: sink::read(settings)?,
+            journal: retention::read_journal(settings, cluster.keep_events)?,
+            archive_after: retention::read_archive_after(settings)?,
             cluster,
         };
         validate::check(&config, settings)?;

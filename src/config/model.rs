@@ -10,6 +10,7 @@ use super::error::Error;
 use super::limits::LimitsConfig;
 use super::nodes::NodeSection;
 use super::outbound::{OutboundConfig, TracesConfig};
+use super::sink::SinkConfig;
 use super::tls::TlsConfig;
 use super::values::{convert, duration, number};
 use super::webhook::WebhookConfig;
@@ -33,6 +34,10 @@ pub(crate) struct Config {
     pub(crate) payment: Option<payment::config::Config>,
     /// Outbound webhook endpoints.
     pub(crate) webhooks: Vec<WebhookConfig>,
+    pub(crate) sinks: Vec<SinkConfig>,
+    pub(crate) journal: node::journal::Retention,
+    /// Time after which a finished sale's orders leave memory, or `None` if they never do.
+    pub(crate) archive_after: Option<Duration>,
 }
 
 /// The part of the configuration that can be loaded without the cluster's secrets.

@@ -3,7 +3,10 @@
 use serde_json::Value as Json;
 
 use self::DefaultValue::{Derived, Required, Value};
-use self::Kind::{Flag, Integer, PublicKey, Secret, Secrets, Text, Texts, Url};
+use self::Kind::{
+    Addresses, Flag, Integer, Pairs, PublicKey, Secret, SecretText, Secrets, Size, Text, Texts, Url,
+};
+use super::values::parse_size;
 
 pub(super) struct Setting {
     /// Dotted path in the file. `*` stands for the name of a repeated section, such as a node's id.
@@ -31,9 +34,17 @@ pub(super) enum Kind {
     /// Text that is not printed if it is invalid, because it may be a secret pasted by mistake.
     PublicKey,
     Integer,
+    /// A number of bytes, or text with a unit.
+    Size,
     Flag,
     Texts,
+    /// A list, or one comma-separated text.
+    Addresses,
+    /// A list of `KEY=VALUE`, which the file may give as a table.
+    Pairs,
     Secret,
+    /// A secret that may be any line of text, such as a password or a connection string.
+    SecretText,
     Secrets,
 }
 
@@ -41,10 +52,12 @@ impl Kind {
     /// Returns whether a value from the file has this type.
     pub(super) fn accepts(self, value: &Json) -> bool {
         match self {
-            Text | Url | PublicKey | Secret => value.is_string(),
+            Text | Url | PublicKey | Secret | SecretText => value.is_string(),
             Integer => value.is_i64(),
+            Size => value.is_i64() || value.is_string(),
             Flag => value.is_boolean(),
-            Texts | Secrets => value.is_array(),
+            Addresses => value.is_array() || value.is_string(),
+            Texts | Pairs | Secrets => value.is_array(),
         }
     }
 
@@ -52,11 +65,25 @@ impl Kind {
     pub(super) fn parse(self, text: &str) -> Option<Json> {
         Some(match self {
             Text | Url | PublicKey => text.into(),
-            Secret => text.trim().into(),
+            Secret | SecretText => text.trim().into(),
+            Size => text.trim().parse::<i64>().map_or_else(|_| text.into(), Json::from),
             Integer => text.trim().parse::<i64>().ok()?.into(),
             Flag => text.trim().parse::<bool>().ok()?.into(),
-            Texts | Secrets => text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect(),
+            Texts | Addresses | Pairs | Secrets => {
+                text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
+            }
         })
+    }
+
+    /// Converts a size with a unit to bytes, and comma-separated addresses to a list. Returns any other value,
+    /// including an invalid one, unchanged.
+    pub(super) fn normalize(self, value: Json) -> Json {
+        let normalized = match (self, value.as_str()) {
+            (Size, Some(text)) => parse_size(text).map(Json::from),
+            (Addresses, Some(text)) => self.parse(text),
+            _ => None,
+        };
+        normalized.unwrap_or(value)
     }
 }
 
@@ -84,7 +111,7 @@ pub(super) struct SectionList {
     pub(super) expected: &'static str,
 }
 
-pub(super) const LISTS: &[SectionList] = &[NODES, ACCOUNTS, WEBHOOKS];
+pub(super) const LISTS: &[SectionList] = &[NODES, ACCOUNTS, WEBHOOKS, SINKS];
 pub(super) const NODES: SectionList =
     SectionList { path: "node", name_key: "id", expected: "[[node]] sections, one for each node" };
 /// Payment provider accounts.
@@ -97,6 +124,8 @@ pub(super) const ACCOUNTS: SectionList = SectionList {
 /// Outbound webhook endpoints.
 pub(super) const WEBHOOKS: SectionList =
     SectionList { path: "webhook", name_key: "name", expected: "[[webhook]] sections, one for each URL" };
+pub(super) const SINKS: SectionList =
+    SectionList { path: "sink", name_key: "name", expected: "[[sink]] sections, one for each destination" };
 
 impl SectionList {
     /// Returns the section key of the item `name`.
@@ -116,6 +145,7 @@ const EXPECTED_ADVERTISE: &str = "a host and a port from 1 to 65535, like \"node
 const SAME_AS_LISTEN: &str = "same as `listen`, unless that is a wildcard";
 const EXPECTED_PEM_FILE: &str =
     "a PEM file, relative to `tls.directory`; {node} is replaced with the node id";
+const EXPECTED_SINK_PEM_FILE: &str = "a PEM file, relative to the configuration file";
 const EXPECTED_SECRET: &str = "a secret: plain, \"file:PATH\" or \"env:NAME\"";
 const EXPECTED_PROVIDER_SECRETS: &str =
     "a list of webhook signing secrets (whsec_..., no API keys), each plain, \"file:PATH\" or \"env:NAME\"";
@@ -150,10 +180,13 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("node.*.admin.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISE),
     setting("node.*.data", Text, Derived("node-ID in `storage.data`"), "a directory"),
     setting("storage.data", Text, Required, "a directory, relative to the configuration file"),
-    setting("storage.segment_bytes", Integer, Value("67108864"), "a multiple of 4096 bytes from 1048576 to 1073741824"),
-    setting("storage.cache_bytes", Integer, Value("67108864"), "a number of bytes from 1048576 to 68719476736"),
-    setting("storage.snapshot_log_bytes", Integer, Value("67108864"), "a number of bytes from 1048576 to 68719476736"),
-    setting("storage.prefault_bytes", Integer, Value("0"), "a number of bytes from 0 to 68719476736"),
+    setting("storage.segment_bytes", Size, Value("67108864"), "a multiple of 4096 bytes from 1048576 to 1073741824"),
+    setting("storage.cache_bytes", Size, Value("67108864"), "a number of bytes from 1048576 to 68719476736"),
+    setting("storage.snapshot_log_bytes", Size, Value("67108864"), "a number of bytes from 1048576 to 68719476736"),
+    setting("storage.prefault_bytes", Size, Value("0"), "a number of bytes from 0 to 68719476736"),
+    setting("events.retention", Text, Value("7d"), "a duration like \"7d\" or \"36h\", from \"0s\" to \"100y\""),
+    setting("events.retention_bytes", Size, Value("10GiB"), "a size like \"10GiB\" or a number of bytes, from 1 MiB to 1024 TiB"),
+    setting("history.archive_after", Text, Value("30d"), "a duration like \"30d\", from \"0s\" to \"100y\", or \"off\""),
     setting("auth.buyers", Text, Value("service"), "\"service\", \"jwt\" or \"open\""),
     setting("tls.directory", Text, Derived("none: TLS is disabled"), "a directory, relative to the configuration file"),
     setting("tls.ca", Text, Value(DEFAULT_CA), EXPECTED_PEM_FILE),
@@ -175,12 +208,13 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("auth.jwt.required_claims", Texts, EMPTY, "a list of rules like \"is_anonymous != true\" or \"token_use == access\""),
     setting("auth.jwt.leeway", Text, Value("30s"), "a duration from \"0s\" to \"5m\""),
     setting("cors.origins", Texts, EMPTY, "a list of origins like \"https://shop.example\", or \"*\" for all"),
-    setting("limits.body_bytes", Integer, Value("16384"), "a number of bytes from 1024 to 1048576"),
+    setting("limits.body_bytes", Size, Value("16384"), "a number of bytes from 1024 to 1048576"),
     setting("limits.in_flight", Integer, Value("20000"), "a number from 1 to 1000000"),
     setting("limits.request_timeout", Text, Value("5s"), "a duration from \"100ms\" to \"60s\""),
     setting("limits.connections", Integer, Value("20000"), "a number from 1 to 1000000"),
     setting("limits.streams", Integer, Value("10000"), "a number from 0 to 1000000"),
     setting("limits.threads", Integer, Value("0"), "a number from 1 to 1024, or 0 for one per CPU"),
+    setting("limits.memory_bytes", Size, Value("0"), "a size like \"4GiB\" or a number of bytes, from 1 MiB to 1024 TiB, or 0 to detect it"),
     setting("limits.drain_notice", Text, Value("0s"), "a duration from \"0s\" to \"5m\""),
     setting("limits.client_timeout", Text, Value("30s"), "a duration from \"1s\" to \"10m\""),
     setting("limits.idle_timeout", Text, Derived("75s, or `limits.client_timeout` if longer"), "a duration from \"1s\" to \"2h\""),
@@ -219,6 +253,19 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("webhook.*.url", Url, Required, "an https:// or http:// URL"),
     setting("webhook.*.secrets", Secrets, Required, EXPECTED_WEBHOOK_SECRETS),
     setting("webhook.*.events", Texts, EMPTY, "a list of \"product\", \"adjustment\", \"reservation\", \"order\", \"refund\", \"dispute\" and \"return\"; empty means the first five"),
+    setting("webhook.*.batch_size", Integer, Value("100"), "a number from 1 to 10000"),
+    setting("sink.*.name", Text, Required, "1 to 48 characters of a-z 0-9 _ -"),
+    setting("sink.*.type", Text, Required, "\"postgres\" or \"kafka\""),
+    setting("sink.*.url", SecretText, Required, "a URL like \"postgres://USER:PASSWORD@HOST/DATABASE\"; plain, \"file:PATH\" or \"env:NAME\""),
+    setting("sink.*.brokers", Addresses, Required, "a list of addresses like \"kafka-1:9092\""),
+    setting("sink.*.topics", Pairs, EMPTY, "a table of topics by event type like { order = \"orders\" }, or a list like [\"order=orders\"]; empty means every type"),
+    setting("sink.*.tls", Flag, Derived("true if a PEM file is set"), "true or false"),
+    setting("sink.*.ca", Text, Derived("none: the system's certificates"), EXPECTED_SINK_PEM_FILE),
+    setting("sink.*.certificate", Text, Derived("none"), EXPECTED_SINK_PEM_FILE),
+    setting("sink.*.key", Text, Derived("none"), EXPECTED_SINK_PEM_FILE),
+    setting("sink.*.sasl_mechanism", Text, Derived("none: SASL is disabled"), "\"PLAIN\", \"SCRAM-SHA-256\" or \"SCRAM-SHA-512\""),
+    setting("sink.*.sasl_username", Text, Derived("none"), "a user name"),
+    setting("sink.*.sasl_password", SecretText, Derived("none"), EXPECTED_SECRET),
 ];
 
 /// Returns the setting for a concrete key like `node.1.http.listen`.
@@ -254,7 +301,7 @@ pub(super) fn may_hold_secrets(key: &str) -> bool {
     let is_within = |setting: &Setting| {
         setting.key.strip_prefix(&pattern).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
-    SETTINGS.iter().any(|setting| matches!(setting.kind, Secret | Secrets) && is_within(setting))
+    SETTINGS.iter().any(|setting| matches!(setting.kind, Secret | SecretText | Secrets) && is_within(setting))
 }
 
 /// Returns the known section or setting with the smallest edit distance to `key`.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 
 const LENGTH_MAX: usize = 256;
+const TEXT_BYTES_MAX: usize = 4_096;
 
 /// A secret string, redacted in `Debug` output. Deserialize it only from the result of [`Secret::resolve`].
 #[derive(Clone, PartialEq, Eq, Deserialize)]
@@ -22,6 +23,8 @@ pub(crate) enum Error {
     Empty,
     #[error("the secret must be 1 to 256 visible ASCII characters")]
     Malformed,
+    #[error("the secret must be one line of at most 4096 bytes")]
+    MalformedText,
     #[error("invalid signing key; generate one with `echo whsec_$(openssl rand -base64 32)`")]
     InvalidSigningKey,
 }
@@ -29,7 +32,22 @@ pub(crate) enum Error {
 impl Secret {
     /// Resolves `text`, which is a literal secret, `file:PATH` (relative to `base`) or `env:NAME`.
     pub(super) fn resolve(text: &str, base: &Path) -> Result<Secret, Error> {
-        let value = if !is_reference(text) {
+        Secret::new(&Secret::read(text, base)?)
+    }
+
+    /// Like [`Secret::resolve`], for a secret that is not sent in an HTTP header and so may be any line of text.
+    pub(super) fn resolve_text(text: &str, base: &Path) -> Result<Secret, Error> {
+        match Secret::read(text, base)?.trim_start_matches('\u{feff}').trim() {
+            "" => Err(Error::Empty),
+            line if line.len() > TEXT_BYTES_MAX || line.contains(char::is_control) => {
+                Err(Error::MalformedText)
+            }
+            line => Ok(Secret(line.to_owned())),
+        }
+    }
+
+    fn read(text: &str, base: &Path) -> Result<String, Error> {
+        Ok(if !is_reference(text) {
             text.to_owned()
         } else if let Some(path) = text.strip_prefix("file:") {
             let path = base.join(path);
@@ -37,8 +55,7 @@ impl Secret {
         } else {
             let name = text.trim_start_matches("env:");
             env_var(name).ok_or_else(|| Error::Env { name: name.to_owned() })?
-        };
-        Secret::new(&value)
+        })
     }
 
     /// Creates a secret, which must be valid in an HTTP header. Drops a byte order mark and surrounding

@@ -51,16 +51,19 @@ impl Settings {
     /// Returns the value of `key` with its secrets resolved, or its default, or null.
     fn resolve(&self, key: &str) -> Result<Json, Error> {
         let setting = schema::find(key).expect("the schema lists every key that is read");
-        let Some((value, _)) = self.entries.get(key) else { return Ok(setting.default_value()) };
-        let resolve = |text: &Json| match Secret::resolve(text.as_str().unwrap_or_default(), self.base_dir())
-        {
+        let Some((value, _)) = self.entries.get(key) else {
+            return Ok(setting.kind.normalize(setting.default_value()));
+        };
+        let read =
+            if matches!(setting.kind, Kind::SecretText) { Secret::resolve_text } else { Secret::resolve };
+        let resolve = |text: &Json| match read(text.as_str().unwrap_or_default(), self.base_dir()) {
             Ok(secret) => Ok(Json::from(secret.expose())),
             Err(source) => Err(self.secret_error(key, source)),
         };
         match (setting.kind, value) {
-            (Kind::Secret, _) => resolve(value),
+            (Kind::Secret | Kind::SecretText, _) => resolve(value),
             (Kind::Secrets, Json::Array(items)) => items.iter().map(resolve).collect(),
-            _ => Ok(value.clone()),
+            (kind, _) => Ok(kind.normalize(value.clone())),
         }
     }
 
@@ -95,12 +98,14 @@ impl Settings {
         Some(match kind {
             // The URL may be malformed, so assume that any `@` marks credentials.
             Kind::Url if value.as_str()?.contains('@') => "a URL with credentials".to_owned(),
-            Kind::Texts if value.to_string().contains('@') && value.to_string().contains(':') => {
+            Kind::Texts | Kind::Addresses | Kind::Pairs
+                if value.to_string().contains('@') && value.to_string().contains(':') =>
+            {
                 "a list with credentials".to_owned()
             }
             Kind::PublicKey => HIDDEN.to_owned(),
             Kind::Secrets if value.as_array()?.is_empty() => "an empty list".to_owned(),
-            Kind::Secret | Kind::Secrets => show(&mask(kind, value)),
+            Kind::Secret | Kind::SecretText | Kind::Secrets => show(&mask(kind, value)),
             _ => quote(value),
         })
     }
@@ -130,7 +135,7 @@ impl Settings {
 /// Masks literal secrets, and URLs that contain credentials.
 pub(super) fn mask(kind: Kind, value: &Json) -> Json {
     match (kind, value) {
-        (Kind::Secret, Json::String(text)) => Secret::mask(text).into(),
+        (Kind::Secret | Kind::SecretText, Json::String(text)) => Secret::mask(text).into(),
         (Kind::Secrets, Json::Array(items)) => items.iter().map(|item| mask(Kind::Secret, item)).collect(),
         (Kind::Url, Json::String(url)) if url.parse().is_ok_and(|url| values::has_credentials(&url)) => {
             Secret::mask(url).into()

@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 use toml::de::{DeTable, DeValue};
 
 use super::error::{Error, Origin};
-use super::schema::{self, LISTS, SectionList};
+use super::schema::{self, Kind, LISTS, SectionList};
 use super::secret;
 use super::settings::{HIDDEN, Settings, quote};
 
@@ -107,7 +107,8 @@ impl FileReader<'_> {
         let Some(setting) = schema::find(&key) else {
             return Err(Error::Unknown { origin, nearest: schema::nearest(&key), key });
         };
-        let Some(value) = to_json(value).filter(|value| setting.kind.accepts(value)) else {
+        let pairs = value.as_table().filter(|_| matches!(setting.kind, Kind::Pairs)).and_then(to_pairs);
+        let Some(value) = pairs.or_else(|| to_json(value)).filter(|value| setting.kind.accepts(value)) else {
             return Err(self.wrong_type(start, &key, value, setting.expected));
         };
         self.settings.entries.insert(key, (value, origin));
@@ -165,6 +166,14 @@ fn is_valid_item_name(text: &str) -> bool {
     let is_allowed =
         |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'_' | b'-');
     (1..=64).contains(&text.len()) && text.bytes().all(is_allowed) && !text.contains("__")
+}
+
+/// Converts a table of strings to a list of `KEY=VALUE`.
+fn to_pairs(table: &DeTable<'_>) -> Option<Json> {
+    table
+        .iter()
+        .map(|(key, value)| Some(format!("{}={}", key.get_ref(), value.get_ref().as_str()?)))
+        .collect()
 }
 
 /// Converts a TOML value, or returns `None` if no setting has that type.

@@ -1,10 +1,12 @@
 //! Warnings about valid but risky configurations.
 
 use payment::config::{Accounts, KeyMode};
+use sinks::kafka::Mechanism;
 
 use super::auth::BuyerAuthConfig;
 use super::model::Config;
 use super::nodes::NodeSection;
+use super::sink::{SinkConfig, SinkKind};
 use super::tls::TlsConfig;
 use super::validate::{TOKEN_LENGTH_MIN, short_tokens, tokens};
 
@@ -30,6 +32,7 @@ pub(super) fn collect(config: &Config, nodes: &[&NodeSection]) -> Vec<String> {
         .chain(listener_warnings)
         .chain(audience_warning(config))
         .chain(config.payment.iter().flat_map(|payment| key_mode_warnings(&payment.accounts)))
+        .chain(config.sinks.iter().filter_map(plain_password_warning))
         .chain(single_node_warnings(config))
         .collect()
 }
@@ -58,6 +61,16 @@ fn key_mode_warnings(accounts: &Accounts) -> impl Iterator<Item = String> {
         )
     });
     within_accounts.chain(between_accounts)
+}
+
+fn plain_password_warning(sink: &SinkConfig) -> Option<String> {
+    let SinkKind::Kafka(options) = &sink.kind else { return None };
+    (options.sasl.as_ref()?.mechanism == Mechanism::Plain && options.tls.is_none()).then(|| {
+        format!(
+            "the sink {} sends its SASL password unencrypted; set `tls = true` or use a SCRAM mechanism",
+            sink.name
+        )
+    })
 }
 
 fn single_node_warnings(config: &Config) -> Vec<String> {

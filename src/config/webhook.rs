@@ -9,11 +9,11 @@ use super::error::Error;
 use super::schema::WEBHOOKS;
 use super::secret::{self, Secret};
 use super::settings::Settings;
-use super::values::{convert, has_credentials};
+use super::values::{consumer_name, convert, has_credentials, number};
 
-/// Maximum number of webhooks. A shard tracks a limited number of event consumers: each webhook is one, and
-/// `GET /v1/events` is another.
-const COUNT_MAX: usize = engine::limits::CONSUMERS_MAX - 1;
+/// Maximum number of webhooks and sinks. A shard tracks a limited number of event consumers: each of these is
+/// one, and `GET /v1/events` is another.
+pub(super) const COUNT_MAX: usize = engine::limits::CONSUMERS_MAX - 1;
 
 /// An outbound webhook.
 #[derive(Clone, Debug)]
@@ -22,17 +22,21 @@ pub(crate) struct WebhookConfig {
     pub(crate) endpoint: Endpoint,
     /// Event types to deliver.
     pub(crate) events: Vec<EventType>,
+    /// Maximum number of events in a delivery.
+    pub(crate) batch_size: usize,
 }
 
 #[derive(Deserialize)]
 struct WebhookSection {
-    #[serde(deserialize_with = "name")]
+    #[serde(deserialize_with = "consumer_name")]
     name: String,
     #[serde(deserialize_with = "url")]
     url: Uri,
     secrets: Vec<Secret>,
     #[serde(deserialize_with = "events")]
     events: Vec<EventType>,
+    #[serde(deserialize_with = "number::<_, _, 1, 10_000>")]
+    batch_size: usize,
 }
 
 /// Reads all webhooks in file order.
@@ -46,18 +50,14 @@ pub(super) fn read(settings: &Settings) -> Result<Vec<WebhookConfig>, Error> {
 }
 
 fn read_webhook(settings: &Settings, section: &str) -> Result<WebhookConfig, Error> {
-    let WebhookSection { name, url, secrets, events } = settings.section(section)?;
+    let WebhookSection { name, url, secrets, events, batch_size } = settings.section(section)?;
     let key = format!("{section}.secrets");
     if secrets.is_empty() {
         return Err(settings.invalid(&key));
     }
     let keys = secrets.iter().map(|secret| secret.expose().parse()).collect::<Result<_, _>>();
     let keys = keys.map_err(|_| settings.secret_error(&key, secret::Error::InvalidSigningKey))?;
-    Ok(WebhookConfig { endpoint: Endpoint { name, url, keys }, events })
-}
-
-fn name<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
-    convert(input, |name: String| (name.len() <= 48).then_some(name))
+    Ok(WebhookConfig { endpoint: Endpoint { name, url, keys }, events, batch_size })
 }
 
 /// Rejects credentials in the URL, because they would not be sent.

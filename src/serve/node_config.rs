@@ -21,8 +21,8 @@ pub(super) fn build(config: &Config, node: &NodeSection) -> NodeConfig {
         cache_bytes: usize::try_from(config.storage.cache_bytes).unwrap_or(usize::MAX),
         snapshot_log_bytes: config.storage.snapshot_log_bytes,
         retained_entries: NodeConfig::RETAINED_ENTRIES,
-        journal: node::journal::Retention::default(),
-        archive_after: None,
+        journal: config.journal,
+        archive_after: config.archive_after,
         max_rules: engine::MAX_RULES_VERSION,
     }
 }

@@ -8,6 +8,7 @@ mod lists;
 mod payment_audit;
 mod payments;
 mod replacement;
+mod sinks;
 mod verifier;
 
 pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
@@ -23,4 +24,5 @@ pub use payment_audit::{
 };
 pub use payments::{PaymentAccount, Payments, ProviderWebhookError, ProviderWebhookOutcome};
 pub use replacement::{Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus};
+pub use sinks::{ReplayError, ReplayFrom, SinkShardStatus, SinkStatus, SinkType, Sinks};
 pub use verifier::{CaptchaVerifier, VerifyFuture};

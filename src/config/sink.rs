@@ -1,0 +1,165 @@
+//! The `[[sink]]` sections.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use sinks::{kafka, postgres};
+
+use super::error::Error;
+use super::schema::{self, SINKS, WEBHOOKS};
+use super::secret::Secret;
+use super::settings::Settings;
+use super::values::{consumer_name, non_empty};
+use super::webhook::COUNT_MAX;
+
+const POSTGRES: &str = "postgres";
+const KAFKA: &str = "kafka";
+
+/// A database or message broker that receives events.
+#[derive(Clone, Debug)]
+pub(crate) struct SinkConfig {
+    pub(crate) name: String,
+    pub(crate) kind: SinkKind,
+}
+
+#[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant, reason = "there are at most 15 sinks")]
+pub(crate) enum SinkKind {
+    Postgres(postgres::Options),
+    Kafka(kafka::Options),
+}
+
+#[derive(Deserialize)]
+struct KafkaSection {
+    brokers: Vec<String>,
+    topics: Vec<String>,
+    tls: Option<bool>,
+}
+
+/// Reads all sinks in file order.
+pub(super) fn read(settings: &Settings) -> Result<Vec<SinkConfig>, Error> {
+    let (names, webhooks) = (settings.items(&SINKS), settings.items(&WEBHOOKS));
+    let count = names.len() + webhooks.len();
+    if count > COUNT_MAX {
+        let message = format!(
+            "found {count} [[webhook]] and [[sink]] sections; at most {COUNT_MAX} are allowed in total"
+        );
+        return Err(settings.reject("sink", message));
+    }
+    if let Some(name) = names.iter().find(|name| webhooks.contains(name)) {
+        let message = format!("{name} is the name of a [[sink]] and of a [[webhook]]; rename the newer one");
+        return Err(settings.reject(&format!("{}.name", SINKS.item(name)), message));
+    }
+    names.iter().map(|name| read_sink(settings, &SINKS.item(name))).collect()
+}
+
+/// Returns the type of sink that has the setting `name`, or `None` if every sink has it.
+fn type_with_setting(name: &str) -> Option<&'static str> {
+    match name {
+        "name" | "type" => None,
+        "url" => Some(POSTGRES),
+        _ => Some(KAFKA),
+    }
+}
+
+/// Returns whether `key` is a setting of a sink whose type does not have that setting.
+pub(super) fn is_for_other_type(settings: &Settings, key: &str) -> bool {
+    let Some((sink, name)) = SINKS.split(key) else { return false };
+    let sink_type = settings.value(&format!("{}.type", SINKS.item(sink)), non_empty);
+    type_with_setting(name).is_some_and(|owner| sink_type.is_ok_and(|sink_type| sink_type != owner))
+}
+
+fn read_sink(settings: &Settings, section: &str) -> Result<SinkConfig, Error> {
+    let name = settings.value(&format!("{section}.name"), consumer_name)?;
+    let type_key = format!("{section}.type");
+    let sink_type = settings.value(&type_key, non_empty)?;
+    let read_kind = match sink_type.as_str() {
+        POSTGRES => read_postgres,
+        KAFKA => read_kafka,
+        _ => return Err(settings.invalid(&type_key)),
+    };
+    for setting in schema::setting_names(section) {
+        let key = format!("{section}.{setting}");
+        if let Some(owner) = type_with_setting(setting)
+            && owner != sink_type
+            && settings.is_set(&key)
+        {
+            let message = format!(
+                "`{key}` is a setting of {owner} sinks, but this sink's type is {sink_type:?}; remove it or \
+                 change `type`"
+            );
+            return Err(settings.reject(&key, message));
+        }
+    }
+    Ok(SinkConfig { name, kind: read_kind(settings, section)? })
+}
+
+fn read_postgres(settings: &Settings, section: &str) -> Result<SinkKind, Error> {
+    let key = format!("{section}.url");
+    let options = settings.value(&key, Secret::deserialize)?.expose().parse();
+    options.map(SinkKind::Postgres).map_err(|error| settings.reject(&key, format!("`{key}`: {error}")))
+}
+
+fn read_kafka(settings: &Settings, section: &str) -> Result<SinkKind, Error> {
+    let KafkaSection { brokers, topics, tls } = settings.section(section)?;
+    let options = kafka::Options {
+        brokers,
+        topics: parse_topics(settings, &format!("{section}.topics"), &topics)?,
+        tls: read_tls(settings, section, tls)?,
+        sasl: read_sasl(settings, section)?,
+    };
+    options.validate().map_err(|kafka::InvalidOptions { key, message }| {
+        let key = format!("{section}.{key}");
+        settings.reject(&key, format!("`{key}`: {message}"))
+    })?;
+    if !kafka::IS_AVAILABLE {
+        let message = format!(
+            "`{section}.type` is \"kafka\", but this build of flashsale has no Kafka support; install a \
+             package, or build with `cargo build --release --features kafka`"
+        );
+        return Err(settings.reject(&format!("{section}.type"), message));
+    }
+    Ok(SinkKind::Kafka(options))
+}
+
+/// Parses `TYPE=TOPIC` pairs.
+fn parse_topics(settings: &Settings, key: &str, pairs: &[String]) -> Result<BTreeMap<String, String>, Error> {
+    let mut topics = BTreeMap::new();
+    for pair in pairs {
+        let (event_type, topic) = pair.split_once('=').ok_or_else(|| settings.invalid(key))?;
+        let event_type = event_type.trim();
+        if topics.insert(event_type.to_owned(), topic.trim().to_owned()).is_some() {
+            let message = format!("`{key}` lists the type {event_type:?} twice; give each type one topic");
+            return Err(settings.reject(key, message));
+        }
+    }
+    Ok(topics)
+}
+
+/// Setting a PEM file enables TLS, so that a forgotten `tls = true` cannot cause a plaintext connection.
+fn read_tls(settings: &Settings, section: &str, flag: Option<bool>) -> Result<Option<kafka::Tls>, Error> {
+    let path = |name: &str| {
+        let key = format!("{section}.{name}");
+        if flag == Some(false) && settings.is_set(&key) {
+            let message = format!("`{key}` is set, but `tls` is false; remove one of them");
+            return Err(settings.reject(&key, message));
+        }
+        settings.is_set(&key).then(|| settings.path(&key)).transpose()
+    };
+    let tls = kafka::Tls { ca: path("ca")?, certificate: path("certificate")?, key: path("key")? };
+    Ok((flag == Some(true) || tls != kafka::Tls::default()).then_some(tls))
+}
+
+fn read_sasl(settings: &Settings, section: &str) -> Result<Option<kafka::Sasl>, Error> {
+    let keys = ["mechanism", "username", "password"].map(|name| format!("{section}.sasl_{name}"));
+    let Some(present) = keys.iter().find(|key| settings.is_set(key)) else { return Ok(None) };
+    if let Some(absent) = keys.iter().find(|key| !settings.is_set(key)) {
+        return Err(settings.missing(absent, present));
+    }
+    let [mechanism, username, password] = &keys;
+    Ok(Some(kafka::Sasl {
+        mechanism: settings.value(mechanism, non_empty)?.parse().map_err(|_| settings.invalid(mechanism))?,
+        username: settings.value(username, non_empty)?,
+        password: settings.value(password, non_empty)?,
+    }))
+}
