@@ -25,6 +25,9 @@ pub enum Error {
     /// A snapshot does not contain a valid shard state.
     #[error("{0}")]
     State(#[source] io::Error),
+    /// The event journal's directory cannot be read or changed.
+    #[error("{0}")]
+    Journal(#[source] io::Error),
     /// The log has purged entries that no snapshot covers.
     #[error(
         "the log of shard {shard} starts after entry {purged_index}, but no snapshot in {path} covers that entry: \

@@ -7,6 +7,7 @@ use raft::replacement_history::ReplacementUpdate;
 
 use crate::audit::pages::PageRequest;
 use crate::audit::report::{ReportRequest, ReportResponse};
+use crate::journal::repair::{FetchResponse, JournalRequest};
 use crate::membership::change::MembershipChangeRequest;
 use crate::membership::status::{PeerStatus, StatusRequest};
 use crate::route::{ForwardRequest, ForwardResponse};
@@ -32,6 +33,8 @@ fn count_decodable(body: &[u8]) -> usize {
         codec::decode::<ReplaceStage>(body).is_ok(),
         codec::decode::<ReplacementUpdate>(call_body).is_ok(),
         codec::decode::<Option<String>>(body).is_ok(),
+        codec::decode::<JournalRequest>(call_body).is_ok(),
+        codec::decode::<FetchResponse>(body).is_ok(),
     ];
     results.into_iter().filter(|is_ok| *is_ok).count()
 }
@@ -45,7 +48,7 @@ pub fn decodes_as_log(bytes: &[u8]) -> bool {
 #[cfg(test)]
 #[path = "../../raft/tests/peer/support/random.rs"]
 #[allow(dead_code, unreachable_pub, reason = "the peer tests use the remaining items")]
-mod random;
+pub(crate) mod random;
 
 #[cfg(test)]
 mod tests {

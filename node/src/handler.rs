@@ -19,6 +19,7 @@ use crate::audit::{consistency_check, log_loss_check, report};
 use crate::call;
 use crate::delivery::DeliveryStatus;
 use crate::failover::disk_space::DiskShortage;
+use crate::journal::repair;
 use crate::membership::{replace, status};
 use crate::replica::Replica;
 use crate::route::{ForwardRequest, ForwardResponse};
@@ -125,11 +126,14 @@ impl Handler for NodeHandler {
             call::STATE_HASHES => consistency_check::handle_request(replica, &body).await,
             call::MATCH_INDEX => Ok(codec::encode(&self.match_index(from, shard)).into()),
             call::CAN_LEAD => Ok(codec::encode(&self.can_accept_leadership()).into()),
+            call::JOURNAL => repair::handle_call(replica, &body).await,
             call::ARCHIVE => self.archive.handle_call(replica, &body).await,
             call::DELIVERY_STATUS => self.delivery_status.handle_call(replica.shard, &body),
             call::REPORT => report::handle_request(replica, &body).await,
             call::REPORT_PAGE => report::handle_page_request(replica, &body),
-            call::MEMBERSHIP_CHANGE => replace::handle_request(replica, &self.peers, &body).await,
+            call::MEMBERSHIP_CHANGE => {
+                replace::handle_request(replica, &self.peers, &self.archive, &body).await
+            }
             _ => Err(Refusal::UnknownCallKind),
         }
     }

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use engine::ShardId;
 use openraft::storage::RaftLogStorage;
 use raft::blocking;
+use raft::disk::Disk;
 use raft::log::Log;
 use raft::members::{Members, SharedMembership};
 use raft::peer::{NetworkFactory, Peers};
@@ -16,6 +17,7 @@ use tokio::task::spawn_local;
 use crate::actors::expiry::ExpiryActor;
 use crate::actors::inventory::{InventoryActor, InventoryDeps};
 use crate::audit::pages::AuditPageCache;
+use crate::journal::Journal;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
 use crate::shard::clock_poller::ClockPoller;
@@ -39,6 +41,7 @@ pub(crate) struct Replica {
     pub(crate) leader_info: watch::Receiver<Option<LeaderInfo>>,
     pub(crate) leader: watch::Sender<Option<NodeId>>,
     pub(crate) stats: Arc<ShardStats>,
+    pub(crate) journal: Journal,
     pub(crate) audit_pages: AuditPageCache,
     pub(crate) membership: SharedMembership,
     pub(crate) leadership_check: Arc<LeadershipCheck>,
@@ -48,6 +51,7 @@ pub(crate) struct Replica {
 pub(crate) struct ReplicaDeps<'a> {
     pub(crate) config: &'a Config,
     pub(crate) raft_config: Arc<openraft::Config>,
+    pub(crate) disk: &'a Arc<dyn Disk>,
     pub(crate) log: &'a Log,
     pub(crate) snapshots: &'a SnapshotStore,
     pub(crate) peers: &'a Peers,
@@ -75,6 +79,8 @@ impl Replica {
             .await?
             .with_entry_bytes_max(deps.log.entry_bytes_max())
             .with_payment_admission(SharedPaymentAdmission::clone(deps.payment_admission));
+        let journal =
+            Journal::open(Arc::clone(deps.disk), deps.config, shard).await.map_err(Error::Journal)?;
         let inbox = Arc::new(Inbox::default());
         let raft_cell = Arc::new(OnceLock::new());
         let stats = Arc::new(ShardStats::default());
@@ -92,6 +98,7 @@ impl Replica {
             clock_poller: ClockPoller::new(deps.peers.clone(), shard, deps.config.node, membership.clone()),
             leadership_check: Arc::clone(&leadership_check),
             product_cache: Arc::clone(deps.product_cache),
+            journal: journal.clone(),
             payment_tasks: Arc::clone(deps.payment_tasks),
             leader_info: leader_info_tx,
             deadlines,
@@ -105,9 +112,14 @@ impl Replica {
         };
         spawn_local(actors::run(InventoryActor::new(core, inventory_deps)));
         spawn_local(actors::run(expiry));
-        let machine =
-            ShardStateMachine::new(shard, Arc::clone(&inbox), deps.snapshots.clone(), meta.as_ref())
-                .with_max_rules(deps.config.max_rules);
+        let machine = ShardStateMachine::new(
+            shard,
+            Arc::clone(&inbox),
+            deps.snapshots.clone(),
+            journal.clone(),
+            meta.as_ref(),
+        )
+        .with_max_rules(deps.config.max_rules);
         let raft = Raft::new(
             deps.config.node,
             Arc::clone(&deps.raft_config),
@@ -127,13 +139,14 @@ impl Replica {
             leader_info,
             leader,
             stats,
+            journal,
             audit_pages,
             membership,
             leadership_check,
         })
     }
 
-    /// Stops the Raft group and the inventory actor. The expiry actor stops with it.
+    /// Stops the Raft group and the inventory actor, then closes the journal. The expiry actor stops too.
     pub(crate) async fn stop(&self) {
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(shard = %self.shard, %error, "the Raft group did not shut down cleanly");
@@ -143,6 +156,7 @@ impl Replica {
         if stopped.await.is_err() {
             tracing::warn!(shard = %self.shard, "the inventory actor had already stopped");
         }
+        self.journal.close().await;
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use engine::{CommandResult, LogTime, ShardId, SubmitError};
 use futures_util::future::LocalBoxFuture;
 use raft::data_dir::{DataDir, Owner};
+use raft::disk::Disk;
 use raft::log::{self, Log};
 use raft::members::Members;
 use raft::peer::{self, Listener, PeerRegistry, Peers, Server};
@@ -35,7 +36,7 @@ use crate::shard::clock::ClockReading;
 use crate::shard::payment_admission::SharedPaymentAdmission;
 use crate::shard::request::ShardOp;
 use crate::shard::stats::ShardStats;
-use crate::{Config, Env, Error, memory};
+use crate::{Config, Env, Error, journal, memory};
 
 /// Interval between checks for connected peers during the shutdown leadership transfer.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -146,6 +147,7 @@ impl Node {
         let deps = ReplicaDeps {
             config: &config,
             raft_config: Arc::new(config.raft_config().validate()?),
+            disk: &disk,
             log: &log,
             snapshots: &snapshots,
             peers: &peers,
@@ -208,11 +210,11 @@ impl Node {
             draining,
             data_dir,
         };
-        node.spawn_tasks(disk_monitor);
+        node.spawn_tasks(disk, disk_monitor);
         Ok(node)
     }
 
-    fn spawn_tasks(&self, disk_monitor: DiskSpaceMonitor) {
+    fn spawn_tasks(&self, disk: Arc<dyn Disk>, disk_monitor: DiskSpaceMonitor) {
         let disk_monitor =
             disk_monitor.run(Arc::clone(&self.replicas), self.peers.clone(), self.stop.clone());
         self.tasks.spawn(abort_on_panic(disk_monitor));
@@ -239,6 +241,13 @@ impl Node {
             self.peers.clone(),
             self.router.clone(),
             self.config.archive_after,
+            self.stop.clone(),
+        )));
+        self.tasks.spawn(abort_on_panic(journal::run(
+            Arc::clone(&self.replicas),
+            self.peers.clone(),
+            disk,
+            self.config.clone(),
             self.stop.clone(),
         )));
         self.tasks.spawn(abort_on_panic(memory::run(

@@ -30,10 +30,12 @@ pub enum Bug {
     ChargeOnCreate,
     /// A refund restocks the order's whole quantity, including units that were already returned.
     RestockReturned,
+    /// A snapshot does not wait for the event journal's sync, so the log is purged ahead of the journal.
+    PurgeBeforeJournal,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 12] = [
+    pub const ALL: [Bug; 13] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -46,6 +48,7 @@ impl Bug {
         Bug::NewKeyPerCall,
         Bug::ChargeOnCreate,
         Bug::RestockReturned,
+        Bug::PurgeBeforeJournal,
     ];
 
     pub fn name(self) -> &'static str {
@@ -62,6 +65,7 @@ impl Bug {
             Bug::NewKeyPerCall => "fresh-keys",
             Bug::ChargeOnCreate => "charged-at-once",
             Bug::RestockReturned => "restocked-twice",
+            Bug::PurgeBeforeJournal => "purge-before-journal",
         }
     }
 

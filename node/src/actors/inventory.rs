@@ -13,6 +13,7 @@ use tokio::sync::{oneshot, watch};
 use tracing::{debug, error, warn};
 
 use super::expiry::DeadlineSender;
+use crate::journal::Journal;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
 use crate::shard::clock::ClockReading;
@@ -47,6 +48,7 @@ pub(crate) struct InventoryDeps {
     /// Quorum check that this node is still the leader.
     pub(crate) leadership_check: Arc<LeadershipCheck>,
     pub(crate) product_cache: Arc<ProductCache>,
+    pub(crate) journal: Journal,
     /// Queue for the work with the payment provider that is pending while this node leads.
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     /// Channel for the term, clock and hashing secret, which are `Some` while this node is ready to lead.
@@ -81,7 +83,8 @@ fn signal_done(done: oneshot::Sender<()>) {
 }
 
 impl InventoryActor {
-    pub(crate) fn new(core: Core<ReplyTo>, deps: InventoryDeps) -> InventoryActor {
+    pub(crate) fn new(mut core: Core<ReplyTo>, deps: InventoryDeps) -> InventoryActor {
+        deps.journal.record(core.engine_mut());
         let proposer = Proposer::new(Arc::clone(&deps.raft), Arc::clone(&deps.inbox));
         InventoryActor {
             core,
@@ -133,6 +136,7 @@ impl InventoryActor {
                 let observed = crate::simulation::ObservedEntries::capture(&entries);
                 self.core.set_collect_events(self.deps.product_cache.changes().has_consumer());
                 self.core.on_message(reading, Message::Committed(entries), &mut self.actions);
+                self.deps.journal.record(self.core.engine_mut());
                 #[cfg(feature = "simulation")]
                 observed
                     .into_iter()
@@ -143,6 +147,7 @@ impl InventoryActor {
             }
             Work::InstallSnapshot { engine, applied, done } => {
                 self.core.install_snapshot(reading, *engine, applied, &mut self.actions);
+                self.deps.journal.record(self.core.engine_mut());
                 #[cfg(feature = "simulation")]
                 crate::simulation::on_installed(self.deps.shard, applied, self.core.engine().hash());
                 self.deps.snapshot_trigger.reset();

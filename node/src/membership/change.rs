@@ -1,7 +1,8 @@
 //! Replaces one member of a shard's Raft group, one step at a time, on the shard's leader.
 //!
-//! The new node is added as a learner, catches up and replaces the old voter through joint consensus. Each
-//! step depends only on the logged membership and the request, so any leader can resume at any time.
+//! The new node is added as a learner, catches up, copies the journal and the archive, and replaces the old
+//! voter through joint consensus. Each step depends only on the logged membership and the request, so any
+//! leader can resume at any time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,9 @@ use raft::peer::Peers;
 use raft::types::{NodeId, Types};
 use tracing::info;
 
+use crate::archive::Archive;
 use crate::failover::leadership;
+use crate::journal::repair;
 use crate::membership::status;
 use crate::replica::Replica;
 
@@ -68,6 +71,7 @@ pub enum ReplaceStage {
 pub(crate) async fn step(
     replica: &Replica,
     peers: &Peers,
+    archive: &Archive,
     request: &MembershipChangeRequest,
 ) -> ReplaceStage {
     let raft = &replica.raft;
@@ -86,7 +90,22 @@ pub(crate) async fn step(
     {
         return stage;
     }
-    match next_step(&members, request, metrics.id, leadership::lag(raft, request.new), &connected) {
+    let new = request.new;
+    let next_step = next_step(&members, request, metrics.id, leadership::lag(raft, new), &connected);
+    // An outgoing leader checks too, because it may have files that its successor lacks.
+    let is_promoting = matches!(
+        next_step,
+        ChangeStep::Change(ChangeMembers::ReplaceAllVoters(_), ..) | ChangeStep::TransferLeadership
+    );
+    if is_promoting && !members.is_joint() {
+        if !repair::is_copied_to(replica, peers, new).await {
+            return ReplaceStage::Waiting(format!("node {new} is copying the event journal"));
+        }
+        if !archive.is_copied_to(replica, peers, new).await {
+            return ReplaceStage::Waiting(format!("node {new} is copying the archive"));
+        }
+    }
+    match next_step {
         ChangeStep::Report(stage) => stage,
         ChangeStep::Change(change, keep_as_learners, stage) => {
             info!(shard = %replica.shard, outgoing = ?request.outgoing, new = request.new, ?change, "changing membership");

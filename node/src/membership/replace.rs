@@ -18,6 +18,7 @@ use raft::types::NodeId;
 use tokio::time::Instant;
 use tracing::info;
 
+use crate::archive::Archive;
 use crate::membership::change::{self, MembershipChangeRequest, PriorState, ReplaceStage};
 use crate::membership::preflight::ReplacementPreflight;
 use crate::membership::status::{self, PeerShardStatus, STATUS_TIMEOUT, StatusRequest};
@@ -261,7 +262,7 @@ impl Node {
         match leader {
             None => ReplaceStage::Waiting("no leader is known".into()),
             Some(leader) if leader == self.config.node => {
-                let step = change::step(replica, &self.peers, &request);
+                let step = change::step(replica, &self.peers, &self.archive, &request);
                 tokio::time::timeout_at(deadline, step).await.unwrap_or_else(|_| timed_out())
             }
             Some(leader) => {
@@ -316,9 +317,14 @@ fn subject_phrase(nodes: &BTreeSet<NodeId>) -> String {
 }
 
 /// Handles a peer's request to take the next membership change step in a shard.
-pub(crate) async fn handle_request(replica: &Replica, peers: &Peers, body: &[u8]) -> Result<Bytes, Refusal> {
+pub(crate) async fn handle_request(
+    replica: &Replica,
+    peers: &Peers,
+    archive: &Archive,
+    body: &[u8],
+) -> Result<Bytes, Refusal> {
     let request: MembershipChangeRequest = codec::decode(body).map_err(Refusal::failed)?;
-    Ok(codec::encode(&change::step(replica, peers, &request).await).into())
+    Ok(codec::encode(&change::step(replica, peers, archive, &request).await).into())
 }
 
 /// Persists a replacement update and disconnects from the nodes that it retires. If it retires this node,

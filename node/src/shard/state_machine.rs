@@ -21,6 +21,7 @@ use tracing::warn;
 
 use super::inbox::{Inbox, Work};
 use super::message::CommittedEntry;
+use crate::journal::Journal;
 
 /// One shard's Raft handle.
 pub type Raft = openraft::Raft<Types, ShardStateMachine>;
@@ -42,6 +43,7 @@ pub struct ShardStateMachine {
     shard: ShardId,
     inbox: Arc<Inbox>,
     snapshots: SnapshotStore,
+    journal: Journal,
     max_rules: u16,
     applied: Option<LogId>,
     membership: StoredMembership,
@@ -51,10 +53,11 @@ pub struct ShardStateMachine {
 
 impl ShardStateMachine {
     /// Creates a state machine for the actor behind `inbox`, whose state is loaded from `snapshot` or empty.
-    pub fn new(
+    pub(crate) fn new(
         shard: ShardId,
         inbox: Arc<Inbox>,
         snapshots: SnapshotStore,
+        journal: Journal,
         snapshot: Option<&SnapshotMeta>,
     ) -> ShardStateMachine {
         let applied = snapshot.and_then(|meta| meta.last_log_id);
@@ -64,6 +67,7 @@ impl ShardStateMachine {
             shard,
             inbox,
             snapshots,
+            journal,
             max_rules: MAX_RULES_VERSION,
             applied,
             membership,
@@ -81,6 +85,7 @@ impl ShardStateMachine {
         if pending.is_empty() {
             return Ok(());
         }
+        self.journal.wait_for_room().await;
         let (done, applied) = oneshot::channel();
         let (entries, responders): (Vec<CommittedEntry>, Vec<_>) =
             pending.drain(..).map(|pending| (pending.committed, pending.responder)).unzip();
@@ -173,6 +178,7 @@ impl RaftStateMachine<Types> for ShardStateMachine {
             shard: self.shard,
             inbox: Arc::clone(&self.inbox),
             snapshots: self.snapshots.clone(),
+            journal: self.journal.clone(),
             state: self.inbox.inspect(|core| core.engine().snapshot()).await,
             meta,
             shutdown: self.shutdown.clone(),
@@ -205,12 +211,13 @@ impl RaftStateMachine<Types> for ShardStateMachine {
     }
 }
 
-/// Writer of one snapshot from a captured state. A full disk is not fatal, because the log retains the
-/// entries that the snapshot would cover.
+/// Writer of one snapshot from a captured state. A full disk or a failing journal is not fatal, because
+/// the log retains the entries that the snapshot would cover.
 pub struct ShardSnapshotBuilder {
     shard: ShardId,
     inbox: Arc<Inbox>,
     snapshots: SnapshotStore,
+    journal: Journal,
     state: Option<StateSnapshot>,
     meta: SnapshotMeta,
     shutdown: CancellationToken,
@@ -230,29 +237,37 @@ impl RaftSnapshotBuilder<Types> for ShardSnapshotBuilder {
     }
 }
 
+const DISK_FULL: &str = "not enough disk space for a snapshot";
+
+/// The reason why a snapshot cannot be written now.
+struct Postponed {
+    cause: &'static str,
+    error: String,
+}
+
 impl ShardSnapshotBuilder {
-    /// Builds a snapshot to replace `current`. On a full disk, returns `current` instead. It then reports a
+    /// Builds a snapshot to replace `current`. If postponed, returns `current` instead. It then reports a
     /// size of zero, which lowers the actor's threshold for the next snapshot to the minimum.
     async fn build_next(&self, state: StateSnapshot, current: SnapshotFile) -> Result<Snapshot, io::Error> {
         match self.write(state).await? {
             Ok(snapshot) => Ok(snapshot),
-            Err(disk_full) => {
+            Err(Postponed { cause, error }) => {
                 self.inbox.push_work(Work::SnapshotSaved(0));
-                warn!(shard = %self.shard, "not enough disk space for a snapshot, keeping the previous one: {disk_full}");
+                warn!(shard = %self.shard, "{cause}, keeping the previous one: {error}");
                 Ok(Snapshot { meta: current.meta().clone(), snapshot: current })
             }
         }
     }
 
-    /// Builds the first snapshot, retrying on a full disk. Memory grows meanwhile, because `state` is a
+    /// Builds the first snapshot, retrying while postponed. Memory grows meanwhile, because `state` is a
     /// copy-on-write view that keeps the old version of every page that the shard modifies.
     async fn build_first(&self, state: StateSnapshot) -> Result<Snapshot, io::Error> {
         let mut backoff = DISK_FULL_BACKOFF_MIN;
         loop {
             match self.write(state.clone()).await? {
                 Ok(snapshot) => return Ok(snapshot),
-                Err(disk_full) => {
-                    warn!(shard = %self.shard, "not enough disk space for a snapshot, retrying in {backoff:?}: {disk_full}");
+                Err(Postponed { cause, error }) => {
+                    warn!(shard = %self.shard, "{cause}, retrying in {backoff:?}: {error}");
                 }
             }
             tokio::select! {
@@ -263,8 +278,21 @@ impl ShardSnapshotBuilder {
         }
     }
 
-    /// Writes the snapshot. The inner error means that the disk is full.
-    async fn write(&self, state: StateSnapshot) -> io::Result<Result<Snapshot, snapshot::Error>> {
+    /// Makes the snapshot's events durable. Once the snapshot exists, a restart no longer reproduces them.
+    async fn sync_journal(&self) -> io::Result<()> {
+        #[cfg(feature = "injected-bugs")]
+        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::PurgeBeforeJournal) {
+            return Ok(());
+        }
+        self.journal.sync().await
+    }
+
+    async fn write(&self, state: StateSnapshot) -> io::Result<Result<Snapshot, Postponed>> {
+        if let Err(error) = self.sync_journal().await {
+            let is_full = error.kind() == io::ErrorKind::StorageFull;
+            let cause = if is_full { DISK_FULL } else { "cannot sync the event journal for a snapshot" };
+            return Ok(Err(Postponed { cause, error: error.to_string() }));
+        }
         let (snapshots, shard, meta) = (self.snapshots.clone(), self.shard, self.meta.clone());
         let shutdown = self.shutdown.clone();
         let write_result =
@@ -275,7 +303,9 @@ impl ShardSnapshotBuilder {
                 self.inbox.push_work(Work::SnapshotSaved(snapshot.file_bytes()));
                 Ok(Ok(Snapshot { meta: self.meta.clone(), snapshot }))
             }
-            Err(error) if error.is_out_of_space() => Ok(Err(error)),
+            Err(error) if error.is_out_of_space() => {
+                Ok(Err(Postponed { cause: DISK_FULL, error: error.to_string() }))
+            }
             Err(error) => Err(io::Error::other(error)),
         }
     }

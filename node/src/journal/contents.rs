@@ -1,0 +1,186 @@
+//! Tracks which events a shard's journal holds, and which it lacks. Does no I/O.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use engine::EventBlock;
+
+use super::ranges::{RangeSet, Sequences};
+use super::segment::Segment;
+use super::{JournalStats, READERS_CONSUMER, ReadError};
+
+/// The parts of a replica's applied state that the journal depends on.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Progress {
+    /// Sequence number of the newest applied event.
+    pub(super) applied: u64,
+    /// See [`engine::Shard::oldest_cursor`].
+    pub(super) oldest_cursor: u64,
+    /// Sequence number up to which every webhook and sink has acknowledged the events.
+    pub(super) acknowledged: u64,
+}
+
+impl Progress {
+    pub(super) fn of(engine: &engine::Shard) -> Progress {
+        let applied = engine.event_sequence();
+        let cursors = engine.consumers().filter(|(name, _)| &***name != READERS_CONSUMER);
+        let acknowledged = cursors.map(|(_, cursor)| cursor).fold(applied, u64::min);
+        Progress { applied, oldest_cursor: engine.oldest_cursor(), acknowledged }
+    }
+}
+
+/// Where an event is stored.
+pub(super) enum Location {
+    Queue(Arc<EventBlock>),
+    Disk(Segment),
+}
+
+/// Each event is in at most one segment or queued block.
+#[derive(Default)]
+pub(super) struct Contents {
+    pub(super) progress: Progress,
+    /// Sequence number up to which retention has dropped the events.
+    pub(super) floor: u64,
+    /// Events that no peer could supply when they were last requested.
+    pub(super) lost: RangeSet,
+    pub(super) damaged_segments: u64,
+    pub(super) is_write_failing: bool,
+    /// Segments by their first sequence number.
+    segments: BTreeMap<u64, Segment>,
+    /// Blocks that are not synced yet, by their first sequence number.
+    queue: BTreeMap<u64, Arc<EventBlock>>,
+    /// Memory that `queue` uses.
+    queued_bytes: usize,
+    /// The events in `segments` and `queue`.
+    held: RangeSet,
+}
+
+impl Contents {
+    pub(super) fn segments(&self) -> impl DoubleEndedIterator<Item = &Segment> {
+        self.segments.values()
+    }
+
+    pub(super) fn queue(&self) -> Vec<Arc<EventBlock>> {
+        self.queue.values().cloned().collect()
+    }
+
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.queued_bytes
+    }
+
+    /// Returns the first of the events in `within` that the journal holds.
+    pub(super) fn first_held(&self, within: &Sequences) -> Option<u64> {
+        self.held.first_in(within).map(|held| *held.start())
+    }
+
+    pub(super) fn locate(&self, sequence: u64) -> Option<Location> {
+        let queued = self.queue.range(..=sequence).next_back().map(|(_, block)| block);
+        if let Some(block) = queued.filter(|block| block.last_sequence() >= sequence) {
+            return Some(Location::Queue(Arc::clone(block)));
+        }
+        self.segment_with(sequence).map(Location::Disk)
+    }
+
+    pub(super) fn segment_with(&self, sequence: u64) -> Option<Segment> {
+        let (_, segment) = self.segments.range(..=sequence).next_back()?;
+        (segment.last >= sequence).then_some(*segment)
+    }
+
+    /// Queues the events of `block` that are neither held nor dropped.
+    pub(super) fn enqueue(&mut self, block: EventBlock) {
+        let (first, last) = (block.first_sequence, block.last_sequence());
+        if first > self.floor && self.first_held(&(first..=last)).is_none() {
+            return self.push(block);
+        }
+        let new: Vec<Sequences> = self.held.gaps(first.max(self.floor + 1)..=last).collect();
+        new.iter().filter_map(|range| block.slice(range)).for_each(|part| self.push(part));
+    }
+
+    fn push(&mut self, block: EventBlock) {
+        let sequences = block.first_sequence..=block.last_sequence();
+        self.lost.remove(&sequences);
+        self.held.insert(sequences);
+        self.queued_bytes += block.bytes.capacity();
+        self.queue.insert(block.first_sequence, Arc::new(block));
+    }
+
+    /// Adds or updates a segment, and removes its events from the queue.
+    pub(super) fn put_segment(&mut self, segment: Segment) {
+        self.dequeue(segment.sequences());
+        self.held.insert(segment.sequences());
+        self.segments.insert(segment.first, segment);
+    }
+
+    fn dequeue(&mut self, sequences: Sequences) {
+        let removed = self.queue.extract_if(sequences, |_, _| true);
+        self.queued_bytes -= removed.map(|(_, block)| block.bytes.capacity()).sum::<usize>();
+    }
+
+    pub(super) fn remove_segment(&mut self, segment: &Segment) {
+        self.segments.remove(&segment.first);
+        self.held.remove(&segment.sequences());
+    }
+
+    /// Drops the segments that end by `sequence` and all earlier events. Returns those segments.
+    pub(super) fn drop_through(&mut self, sequence: u64) -> Vec<Segment> {
+        let dropped = self.segments.extract_if(..=sequence, |_, segment| segment.last <= sequence);
+        let dropped: Vec<Segment> = dropped.map(|(_, segment)| segment).collect();
+        if let Some(newest) = dropped.last() {
+            self.floor = self.floor.max(newest.last);
+            self.dequeue(0..=self.floor);
+            self.held.remove(&(0..=self.floor));
+            self.lost.remove(&(0..=self.floor));
+        }
+        dropped
+    }
+
+    /// Returns the cursor after which the journal should hold every applied event.
+    fn complete_after(&self) -> u64 {
+        self.floor.max(self.progress.oldest_cursor)
+    }
+
+    /// Iterates over the events after `cursor` that the journal should hold and lacks, including lost ones.
+    pub(super) fn gaps(&self, cursor: u64) -> impl Iterator<Item = Sequences> {
+        self.held.gaps(self.complete_after().max(cursor).saturating_add(1)..=self.progress.applied)
+    }
+
+    /// Iterates over the gaps that a peer may still fill.
+    pub(super) fn pending_gaps(&self) -> impl Iterator<Item = Sequences> {
+        self.gaps(0).flat_map(|gap| self.lost.gaps(gap))
+    }
+
+    /// Explains why the applied event `sequence` is not held.
+    pub(super) fn absence(&self, sequence: u64) -> ReadError {
+        let later = sequence..=self.progress.applied;
+        let pending = self.pending_gaps().find(|gap| *gap.end() >= sequence).map(|gap| *gap.start());
+        match pending.into_iter().chain(self.first_held(&later)).min() {
+            Some(next) if next <= sequence => ReadError::Unavailable,
+            Some(next) => ReadError::Missed { resume_after: next - 1 },
+            None => ReadError::Missed { resume_after: self.progress.applied },
+        }
+    }
+
+    /// Returns the first cursor, from `cursor` on, at which a read does not miss events.
+    pub(super) fn skip_missed(&self, cursor: u64) -> u64 {
+        match self.absence(cursor.saturating_add(1)) {
+            ReadError::Missed { resume_after } => resume_after,
+            ReadError::Unavailable => cursor,
+        }
+    }
+
+    pub(super) fn stats(&self) -> JournalStats {
+        // Events have similar sizes, so a partly acknowledged segment counts in proportion.
+        let unacknowledged_bytes = |segment: &Segment| {
+            let count = segment.last - segment.first + 1;
+            let unacknowledged = segment.last.saturating_sub(self.progress.acknowledged).min(count);
+            segment.bytes.saturating_mul(unacknowledged) / count
+        };
+        JournalStats {
+            bytes: self.segments().map(|segment| segment.bytes).sum(),
+            unacknowledged_bytes: self.segments().map(unacknowledged_bytes).sum(),
+            missing_events: self.pending_gaps().map(|gap| gap.end() - gap.start() + 1).sum(),
+            damaged_segments: self.damaged_segments,
+            is_write_failing: self.is_write_failing,
+        }
+    }
+}

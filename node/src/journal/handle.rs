@@ -1,0 +1,156 @@
+//! The asynchronous interface of one shard's journal, and its background writer.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::{Event, EventBlock, ShardId};
+use raft::blocking;
+use raft::disk::Disk;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tracing::error;
+
+use super::ReadError;
+use super::contents::Progress;
+use super::ranges::Sequences;
+use super::store::Store;
+use crate::Config;
+
+pub(super) const SEGMENT_BYTES_MAX: u64 = 16 << 20;
+const SEGMENT_BYTES_MIN: u64 = 64 << 10;
+/// Minimum number of segments in a shard's share of the size limit, so that dropping one loses little.
+const SEGMENTS_PER_SHARD: u64 = 8;
+/// Queue size that starts a flush. It is small, because a sync of the Raft log may wait behind the write.
+pub(super) const FLUSH_BYTES: usize = 1 << 20;
+/// Time after which a smaller queue is flushed. It grows with the number of shards, to limit the sync rate.
+const FLUSH_DELAY_MIN: Duration = Duration::from_secs(1);
+const FLUSH_DELAY_PER_SHARD: Duration = Duration::from_millis(20);
+/// Queue size above which the replica stops applying entries.
+pub(super) const QUEUED_BYTES_MAX: usize = 32 << 20;
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Approximate size of the result of [`Journal::read_blocks`].
+const READ_BYTES: usize = 1 << 20;
+
+/// One shard's journal on this node. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Journal {
+    pub(super) store: Arc<Store>,
+    flush_delay: Duration,
+    closed: CancellationToken,
+}
+
+impl Journal {
+    pub(crate) async fn open(disk: Arc<dyn Disk>, config: &Config, shard: ShardId) -> io::Result<Journal> {
+        let share = config.journal.max_bytes / u64::from(config.shards);
+        let segment_bytes = (share / SEGMENTS_PER_SHARD).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
+        let data_dir = config.data_dir.clone();
+        let store = blocking::run(move || Store::open(disk, &data_dir, shard, segment_bytes)).await??;
+        Ok(Journal::new(store, config.shards))
+    }
+
+    pub(super) fn new(store: Store, shards: u16) -> Journal {
+        let flush_delay = FLUSH_DELAY_MIN.max(FLUSH_DELAY_PER_SHARD * u32::from(shards));
+        Journal { store: Arc::new(store), flush_delay, closed: CancellationToken::new() }
+    }
+
+    /// Takes the new events of `engine`. Call it after every change to the state. Does not block.
+    pub(crate) fn record(&self, engine: &mut engine::Shard) {
+        let (blocks, progress) = (engine.take_event_blocks(), Progress::of(engine));
+        let mut contents = self.store.contents();
+        let (bytes_before, applied_before) = (contents.queued_bytes(), contents.progress.applied);
+        blocks.into_iter().for_each(|block| contents.enqueue(block));
+        contents.progress = progress;
+        if [1, FLUSH_BYTES].iter().any(|limit| (bytes_before + 1..=contents.queued_bytes()).contains(limit)) {
+            self.store.flush_needed.notify_one();
+        }
+        if contents.gaps(applied_before).next().is_some() {
+            self.store.repair_needed.notify_one();
+        }
+    }
+
+    pub(super) async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Store) -> T + Send + 'static,
+    ) -> io::Result<T> {
+        let store = Arc::clone(&self.store);
+        Ok(blocking::run(move || work(&store)).await?)
+    }
+
+    /// Makes every recorded event durable. The journal logs a failure.
+    pub(crate) async fn sync(&self) -> io::Result<()> {
+        self.blocking(Store::flush).await?
+    }
+
+    /// Waits until the queue is within its limit, or the journal is closed.
+    pub(crate) async fn wait_for_room(&self) {
+        // Flush here, because the writer does not run yet while the log is replayed at startup.
+        while self.queued_bytes() > QUEUED_BYTES_MAX && !self.closed.is_cancelled() {
+            if self.sync().await.is_err() {
+                self.closed.run_until_cancelled(sleep(RETRY_INTERVAL)).await;
+            }
+        }
+    }
+
+    /// Syncs the queued events. No file changes after this returns.
+    pub(crate) async fn close(&self) {
+        self.closed.cancel();
+        if let Err(error) = self.blocking(Store::close).await {
+            error!(shard = %self.store.shard, %error, "cannot close the event journal");
+        }
+    }
+
+    fn queued_bytes(&self) -> usize {
+        self.store.contents().queued_bytes()
+    }
+
+    /// Flushes the queue whenever it is large or old enough. Never returns.
+    pub(super) async fn write_continuously(&self) {
+        loop {
+            if self.queued_bytes() == 0 {
+                self.store.flush_needed.notified().await;
+            }
+            let large_enough = async {
+                while self.queued_bytes() < FLUSH_BYTES {
+                    self.store.flush_needed.notified().await;
+                }
+            };
+            let _large_or_old = timeout(self.flush_delay, large_enough).await;
+            while self.sync().await.is_err() {
+                sleep(RETRY_INTERVAL).await;
+            }
+        }
+    }
+
+    /// Returns the applied events from `after + 1` to `last`.
+    pub(super) fn applied_range(&self, after: u64, last: u64) -> Sequences {
+        after.saturating_add(1)..=last.min(self.store.contents().progress.applied)
+    }
+
+    /// Reads consecutive events from the start of `sequences`, about [`READ_BYTES`] at most.
+    pub(super) async fn read_blocks(&self, sequences: Sequences) -> Result<Vec<EventBlock>, ReadError> {
+        let read = move |store: &Store| {
+            let blocks = store.read(&sequences, READ_BYTES)?;
+            Ok(blocks.iter().filter_map(|block| block.slice(&sequences)).collect())
+        };
+        self.blocking(read).await.map_err(|_| ReadError::Unavailable)?
+    }
+
+    /// Like [`crate::Node::read_events`], but does not redact.
+    pub(super) async fn read_events(&self, after: u64, limit: usize) -> Result<Vec<Event>, ReadError> {
+        let sequences = self.applied_range(after, after.saturating_add(limit as u64));
+        if sequences.is_empty() {
+            return Ok(Vec::new());
+        }
+        let read = move |store: &Store| {
+            let blocks = store.read(&sequences, usize::MAX)?;
+            let events = blocks.iter().flat_map(|block| block.events_after(after));
+            let events: Result<Vec<Event>, _> = sequences.zip(events).map(|(_, event)| event).collect();
+            events.map_err(|error| {
+                error!(shard = %store.shard, after, %error, "cannot decode an event in the journal");
+                ReadError::Unavailable
+            })
+        };
+        self.blocking(read).await.map_err(|_| ReadError::Unavailable)?
+    }
+}

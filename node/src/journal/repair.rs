@@ -1,0 +1,199 @@
+//! Fills the gaps in a journal from peers, and serves their requests ([`call::JOURNAL`]).
+
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::{EventBlock, codec};
+use raft::peer::{Error, Peers, Refusal};
+use raft::types::NodeId;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+use tracing::warn;
+
+use super::ranges::Sequences;
+use crate::call;
+use crate::replica::Replica;
+
+const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Well below the timeout of a replacement step.
+const GAPS_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum number of gaps in a response.
+const GAPS_MAX: usize = 4_096;
+/// Backoff between attempts while a gap is neither filled nor lost.
+const RETRY_MIN: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_secs(2);
+/// Interval between requests for lost events, which a peer that was down may have.
+const LOST_RETRY_INTERVAL: Duration = Duration::from_secs(300);
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum JournalRequest {
+    /// Requests a [`FetchResponse`] for these events.
+    Fetch(Sequences),
+    /// Requests the ranges of applied events that the replica lacks, as a `Vec<Sequences>`.
+    Gaps,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct FetchResponse {
+    /// The first of the requested events that the replica holds. Empty if it holds none of them.
+    pub(crate) blocks: Vec<EventBlock>,
+    /// Sequence number of the newest event that the replica has applied.
+    pub(crate) applied: u64,
+    /// Sequence number up to which its retention has dropped the events.
+    pub(crate) floor: u64,
+}
+
+pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
+    let (journal, store) = (&replica.journal, &replica.journal.store);
+    match codec::decode(body).map_err(Refusal::failed)? {
+        JournalRequest::Fetch(sequences) => {
+            let (first_held, applied, floor) = {
+                let contents = store.contents();
+                (contents.first_held(&sequences), contents.progress.applied, contents.floor)
+            };
+            let blocks = match first_held {
+                Some(first) => {
+                    journal.read_blocks(first..=*sequences.end()).await.map_err(Refusal::failed)?
+                }
+                None => Vec::new(),
+            };
+            Ok(codec::encode(&FetchResponse { blocks, applied, floor }).into())
+        }
+        JournalRequest::Gaps => {
+            let gaps: Vec<Sequences> = store.contents().gaps(0).take(GAPS_MAX).collect();
+            // The caller may hold events that this replica considers lost.
+            store.repair_needed.notify_one();
+            journal.sync().await.map_err(Refusal::failed)?;
+            Ok(codec::encode(&gaps).into())
+        }
+    }
+}
+
+/// Returns whether `node` lacks no event of the shard that this node holds. A release without a journal has
+/// its events in the replicated state.
+pub(crate) async fn is_copied_to(replica: &Replica, peers: &Peers, node: NodeId) -> bool {
+    let (body, deadline) = (codec::encode(&JournalRequest::Gaps).into(), Instant::now() + GAPS_TIMEOUT);
+    match peers.call(node, replica.shard.0, call::JOURNAL, body, deadline).await {
+        Ok(response) => codec::decode::<Vec<Sequences>>(&response).is_ok_and(|gaps| {
+            let contents = replica.journal.store.contents();
+            gaps.iter().all(|gap| contents.first_held(gap).is_none())
+        }),
+        Err(error) => matches!(error, Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
+    }
+}
+
+/// Fills the replica's gaps as they appear. Each fetch takes one of `permits`. Never returns.
+pub(super) async fn run(replica: &Replica, peers: &Peers, permits: &Semaphore) {
+    let (store, mut backoff) = (&replica.journal.store, RETRY_MIN);
+    loop {
+        let mut cursor = 0;
+        while let Some(gap) = next_gap(replica, cursor) {
+            let _permit = permits.acquire().await;
+            if !fetch(replica, peers, &gap).await {
+                cursor = *gap.end();
+            }
+        }
+        let is_pending = store.contents().pending_gaps().next().is_some();
+        let delay = if is_pending { backoff } else { LOST_RETRY_INTERVAL };
+        backoff = if is_pending { (backoff * 2).min(RETRY_MAX) } else { RETRY_MIN };
+        let _notified_or_due = timeout(delay, store.repair_needed.notified()).await;
+    }
+}
+
+fn next_gap(replica: &Replica, cursor: u64) -> Option<Sequences> {
+    replica.journal.store.contents().gaps(cursor).next()
+}
+
+/// A member's response to a request for events, if it supplied none.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Absence {
+    /// The member holds none of the events.
+    Lacks {
+        applied: u64,
+        floor: u64,
+    },
+    Unreachable,
+    /// The member is running and may hold the events.
+    Failed,
+}
+
+/// Returns the sequence number up to which the requested events are lost, given all other members' responses.
+pub(super) fn lost_through(absences: &[Absence]) -> u64 {
+    let (mut applied_by_all, mut dropped_by_any) = (u64::MAX, 0);
+    for absence in absences {
+        match *absence {
+            Absence::Lacks { applied, floor } => {
+                (applied_by_all, dropped_by_any) = (applied_by_all.min(applied), dropped_by_any.max(floor));
+            }
+            Absence::Unreachable => applied_by_all = 0,
+            Absence::Failed => return 0,
+        }
+    }
+    applied_by_all.max(dropped_by_any)
+}
+
+/// Stores a part of `gap` from the first member that has one, and returns whether it did. Otherwise, records
+/// which part is lost.
+async fn fetch(replica: &Replica, peers: &Peers, gap: &Sequences) -> bool {
+    let (journal, members) = (&replica.journal, replica.membership.get());
+    // Fetched events would only add to a queue that cannot be written.
+    if journal.store.contents().is_write_failing {
+        return false;
+    }
+    let mut nodes: Vec<NodeId> = members.nodes().filter(|node| node != replica.raft.node_id()).collect();
+    let connected = peers.connected_nodes();
+    nodes.sort_by_key(|node| !connected.contains(node));
+    let mut absences = Vec::new();
+    for node in nodes {
+        match fetch_from(replica, peers, node, gap).await {
+            Ok(blocks) => {
+                blocks.into_iter().for_each(|block| journal.store.contents().enqueue(block));
+                journal.store.flush_needed.notify_one();
+                return journal.sync().await.is_ok();
+            }
+            Err(absence) => absences.push(absence),
+        }
+    }
+    // Until the log's membership is known, a member that has the events may not have been queried.
+    if members.log_index.is_some() {
+        let (first, last) = (*gap.start(), lost_through(&absences).min(*gap.end()));
+        let mut contents = journal.store.contents();
+        if contents.lost.gaps(first..=last).next().is_some() {
+            warn!(shard = %replica.shard, first, last, "no reachable node has these events; readers will miss them");
+            contents.lost.insert(first..=last);
+        }
+    }
+    false
+}
+
+/// Returns at least one block within `gap`.
+async fn fetch_from(
+    replica: &Replica,
+    peers: &Peers,
+    node: NodeId,
+    gap: &Sequences,
+) -> Result<Vec<EventBlock>, Absence> {
+    let body = codec::encode(&JournalRequest::Fetch(gap.clone())).into();
+    let response =
+        peers.call(node, replica.shard.0, call::JOURNAL, body, Instant::now() + FETCH_TIMEOUT).await;
+    let response = response.map_err(|error| match error {
+        // A release without a journal will never serve the events.
+        Error::Refused { refusal: Refusal::UnknownCallKind, .. } => {
+            Absence::Lacks { applied: u64::MAX, floor: 0 }
+        }
+        Error::Unreachable { .. } | Error::NoAddress { .. } => Absence::Unreachable,
+        _ => Absence::Failed,
+    })?;
+    let FetchResponse { blocks, applied, floor } = codec::decode(&response).map_err(|_| Absence::Failed)?;
+    let is_valid = |block: &EventBlock| {
+        block.is_well_formed() && gap.contains(&block.first_sequence) && gap.contains(&block.last_sequence())
+    };
+    if blocks.is_empty() {
+        Err(Absence::Lacks { applied, floor })
+    } else if blocks.iter().all(is_valid) {
+        Ok(blocks)
+    } else {
+        Err(Absence::Failed)
+    }
+}

@@ -1,0 +1,138 @@
+//! Drops the oldest segments of a node's journals by age, total size and free disk space.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::LogTime;
+use raft::blocking;
+use raft::disk::Disk;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use super::contents::Contents;
+use super::{Journal, Retention};
+use crate::Config;
+use crate::shard::clock::ClockReading;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between checks of the free disk space while the journals do not change.
+const IDLE_SPACE_INTERVAL: Duration = Duration::from_secs(15);
+/// Minimum interval between warnings that events were dropped early.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// Free disk space, in Raft log segments, below which acknowledged events are dropped early.
+const FREE_LOG_SEGMENTS_MIN: u64 = 4;
+/// Number of each shard's newest segments that a disk shortage does not drop, so that polling clients that
+/// keep up miss nothing.
+const NEWEST_SEGMENTS_KEPT: usize = 2;
+
+/// Returns the end of the segments that are both acknowledged and older than `max_age`, or 0.
+pub(super) fn expired_through(contents: &Contents, max_age: Duration, now: LogTime) -> u64 {
+    let expired = contents.segments().take_while(|segment| {
+        segment.last <= contents.progress.acknowledged
+            && Duration::from_millis(now.since(segment.newest_at).0) >= max_age
+    });
+    expired.last().map_or(0, |segment| segment.last)
+}
+
+/// A segment that has not expired. Candidates sort in the order in which they are dropped.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    is_unacknowledged: bool,
+    newest_at: LogTime,
+    journal: usize,
+    last: u64,
+    bytes: u64,
+    is_among_newest: bool,
+}
+
+/// The segments to drop.
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    /// The last sequence number to drop, by the journal's position.
+    pub(super) drop_through: BTreeMap<usize, u64>,
+    warning: Option<&'static str>,
+}
+
+/// Selects the segments to drop. `shortage_bytes` is the disk space that should be freed.
+pub(super) fn plan(journals: &[Journal], retention: Retention, now: LogTime, shortage_bytes: u64) -> Plan {
+    let (mut plan, mut candidates, mut freed_bytes) = (Plan::default(), Vec::new(), 0);
+    for (position, journal) in journals.iter().enumerate() {
+        let contents = journal.store.contents();
+        let expired_through = expired_through(&contents, retention.max_age, now);
+        // Only a journal's oldest segments can be dropped, so their times must not decrease.
+        let mut newest_at = LogTime::NEVER;
+        for (rank, segment) in contents.segments().rev().enumerate() {
+            newest_at = newest_at.min(segment.newest_at);
+            if segment.last <= expired_through {
+                freed_bytes += segment.bytes;
+                plan.drop_through.insert(position, expired_through);
+                continue;
+            }
+            candidates.push(Candidate {
+                is_unacknowledged: segment.last > contents.progress.acknowledged,
+                newest_at,
+                journal: position,
+                last: segment.last,
+                bytes: segment.bytes,
+                is_among_newest: rank < NEWEST_SEGMENTS_KEPT,
+            });
+        }
+    }
+    let mut kept_bytes: u64 = candidates.iter().map(|candidate| candidate.bytes).sum();
+    if kept_bytes <= retention.max_bytes && freed_bytes >= shortage_bytes {
+        return plan;
+    }
+    candidates.sort_unstable();
+    for Candidate { is_unacknowledged, journal, last, bytes, is_among_newest, .. } in candidates {
+        if kept_bytes <= retention.max_bytes {
+            if freed_bytes >= shortage_bytes || is_unacknowledged || is_among_newest {
+                continue;
+            }
+            plan.warning.get_or_insert(
+                "dropping acknowledged events early because the disk is nearly full; free disk space or lower \
+                 events.retention_bytes",
+            );
+        } else if is_unacknowledged {
+            plan.warning = Some(
+                "dropping events that a webhook or sink has not acknowledged because the journal exceeds \
+                 events.retention_bytes; run `flashsale sink status` and repair the consumer, or raise the limit",
+            );
+        }
+        plan.drop_through.insert(journal, last);
+        (kept_bytes, freed_bytes) = (kept_bytes - bytes, freed_bytes + bytes);
+    }
+    plan
+}
+
+/// Enforces the retention of all `journals`. Never returns.
+pub(super) async fn run(journals: &[Journal], disk: &Arc<dyn Disk>, config: &Config) {
+    let free_bytes_min = FREE_LOG_SEGMENTS_MIN * u64::from(config.segment_bytes);
+    let (mut previous_bytes, mut next_space_check, mut next_warning) = (0, Instant::now(), Instant::now());
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let bytes: u64 = journals.iter().map(|journal| journal.store.contents().stats().bytes).sum();
+        let mut shortage_bytes = 0;
+        if bytes > 0 && (bytes != previous_bytes || Instant::now() >= next_space_check) {
+            let free_bytes = available_space(Arc::clone(disk), config.data_dir.clone()).await;
+            shortage_bytes = free_bytes.map_or(0, |free_bytes| free_bytes_min.saturating_sub(free_bytes));
+            (previous_bytes, next_space_check) = (bytes, Instant::now() + IDLE_SPACE_INTERVAL);
+        }
+        let plan = plan(journals, config.journal, LogTime(ClockReading::now().wall_ms), shortage_bytes);
+        if let Some(warning) = plan.warning.filter(|_| Instant::now() >= next_warning) {
+            warn!("{warning}");
+            next_warning = Instant::now() + WARNING_INTERVAL;
+        }
+        for (position, last) in plan.drop_through {
+            let journal = &journals[position];
+            if let Err(error) = journal.blocking(move |store| store.drop_through(last)).await.flatten() {
+                warn!(shard = %journal.store.shard, %error, "cannot remove old journal segments");
+            }
+        }
+    }
+}
+
+async fn available_space(disk: Arc<dyn Disk>, dir: PathBuf) -> Option<u64> {
+    blocking::run(move || disk.available_space(&dir)).await.ok()?.ok()?
+}

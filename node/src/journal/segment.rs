@@ -1,0 +1,234 @@
+//! The format and names of segment files. A segment holds consecutive events of one shard.
+//!
+//! A file starts with [`FILE_HEADER`], followed by frames. A frame is an [`EventBlock`]'s bytes after this
+//! header, in little-endian order:
+//!
+//! | Bytes | Content |
+//! |---|---|
+//! | 8 | Sequence number of the first event |
+//! | 8 | Time that no event in the frame is later than |
+//! | 4 | Number of events |
+//! | 4 | Length of the body |
+//! | 4 | CRC-32C of the body |
+//! | 4 | CRC-32C of the shard id and the preceding fields |
+//!
+//! The name of a sealed segment states its last event. Bytes after that event are left from a failed or
+//! interrupted write, and are ignored.
+
+use std::io;
+use std::sync::Arc;
+
+use engine::{EventBlock, LogTime, ShardId};
+use raft::disk::File;
+
+use super::ranges::Sequences;
+
+/// The magic bytes and the format version.
+pub(super) const FILE_HEADER: &[u8; 12] = b"FLASHJNL\x01\0\0\0";
+const FRAME_HEADER_BYTES: usize = 32;
+/// Size up to which small blocks are merged into one frame. A read costs at least one frame.
+const FRAME_BYTES: usize = 64 << 10;
+
+/// A segment file, as far as it is synced.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Segment {
+    pub(super) first: u64,
+    pub(super) last: u64,
+    pub(super) newest_at: LogTime,
+    pub(super) bytes: u64,
+    pub(super) status: Status,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Status {
+    /// Events can be appended. The time is that of its first block.
+    Open(LogTime),
+    /// A write or sync failed, so the file must not be written again. It is not renamed yet.
+    Failed,
+    Sealed,
+}
+
+impl Segment {
+    pub(super) fn sequences(&self) -> Sequences {
+        self.first..=self.last
+    }
+
+    pub(super) fn file_name(&self) -> String {
+        let Segment { first, last, newest_at: LogTime(newest_at), .. } = self;
+        match self.status {
+            Status::Sealed => format!("{first:020}-{last:020}-{newest_at}.events"),
+            Status::Open(_) | Status::Failed => format!("{first:020}.open"),
+        }
+    }
+
+    /// Parses the name of a sealed segment. `bytes` is zero.
+    pub(super) fn from_sealed_name(name: &str) -> Option<Segment> {
+        let mut numbers = name.strip_suffix(".events")?.split('-').map(|number| number.parse().ok());
+        let (first, last, newest_at) = (numbers.next()??, numbers.next()??, LogTime(numbers.next()??));
+        let segment = Segment { first, last, newest_at, bytes: 0, status: Status::Sealed };
+        (0 < first && first <= last && last < u64::MAX && segment.file_name() == name).then_some(segment)
+    }
+}
+
+/// Appends the frames of `blocks`, which must be consecutive, to `buffer`.
+pub(super) fn encode(shard: ShardId, mut blocks: &[Arc<EventBlock>], buffer: &mut Vec<u8>) {
+    while let Some(first) = blocks.first() {
+        let (merged, rest) = blocks.split_at(count_fitting(blocks, FRAME_BYTES));
+        let start = buffer.len();
+        buffer.extend_from_slice(&[0; FRAME_HEADER_BYTES]);
+        merged.iter().for_each(|block| buffer.extend_from_slice(&block.bytes));
+        let (header, body) = buffer[start..].split_at_mut(FRAME_HEADER_BYTES);
+        let newest_at = merged.iter().map(|block| block.newest_at.0).fold(0, u64::max);
+        let count: u32 = merged.iter().map(|block| block.count).sum();
+        let body_len = u32::try_from(body.len()).expect("blocks are about 64 KiB");
+        header[..8].copy_from_slice(&first.first_sequence.to_le_bytes());
+        header[8..16].copy_from_slice(&newest_at.to_le_bytes());
+        header[16..20].copy_from_slice(&count.to_le_bytes());
+        header[20..24].copy_from_slice(&body_len.to_le_bytes());
+        header[24..28].copy_from_slice(&crc32c::crc32c(body).to_le_bytes());
+        let header_crc = header_crc(shard, header);
+        header[28..].copy_from_slice(&header_crc.to_le_bytes());
+        blocks = rest;
+    }
+}
+
+/// Returns how many of the leading `blocks` are consecutive and fit in `bytes_max`, but at least one.
+pub(super) fn count_fitting(blocks: &[Arc<EventBlock>], bytes_max: usize) -> usize {
+    let mut bytes = blocks.first().map_or(0, |block| block.bytes.len());
+    let fitting = blocks.windows(2).take_while(|pair| {
+        bytes += pair[1].bytes.len();
+        bytes <= bytes_max && pair[0].last_sequence() + 1 == pair[1].first_sequence
+    });
+    1 + fitting.count()
+}
+
+fn header_crc(shard: ShardId, header: &[u8]) -> u32 {
+    crc32c::crc32c_append(crc32c::crc32c(&shard.0.to_le_bytes()), &header[..28])
+}
+
+/// Returns whether `error` means that the file's content is lost, so that a retry cannot succeed.
+pub(super) fn is_damage(error: &io::Error) -> bool {
+    use io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
+    matches!(error.kind(), InvalidData | NotFound | UnexpectedEof)
+        || rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::IO)
+}
+
+fn damage(reason: &str, offset: u64) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("{reason} at offset {offset}"))
+}
+
+/// A verified frame header.
+#[derive(Clone, Copy)]
+struct Frame {
+    first_sequence: u64,
+    newest_at: LogTime,
+    count: u32,
+    body_len: u32,
+    body_crc: u32,
+    body_offset: u64,
+}
+
+impl Frame {
+    fn end_offset(&self) -> u64 {
+        self.body_offset + u64::from(self.body_len)
+    }
+
+    fn end_sequence(&self) -> u64 {
+        self.first_sequence.saturating_add(self.count.into())
+    }
+}
+
+/// The frames of one segment that reads have passed so far.
+#[derive(Default)]
+pub(super) struct FrameIndex(Vec<Frame>);
+
+pub(super) struct SegmentReader {
+    shard: ShardId,
+    file: Arc<dyn File>,
+    len: u64,
+}
+
+impl SegmentReader {
+    pub(super) fn new(shard: ShardId, file: Arc<dyn File>) -> io::Result<SegmentReader> {
+        Ok(SegmentReader { shard, len: file.len()?, file })
+    }
+
+    /// Reads the block that contains `sequence`, which must be in `segment`, and extends `index` up to it.
+    pub(super) fn read(
+        &self,
+        segment: &Segment,
+        index: &mut FrameIndex,
+        sequence: u64,
+    ) -> io::Result<EventBlock> {
+        let frames = &mut index.0;
+        while frames.last().is_none_or(|frame| frame.end_sequence() <= sequence) {
+            let (offset, expected) = match frames.last() {
+                Some(frame) => (frame.end_offset(), frame.end_sequence()),
+                None => (self.check_file_header()?, segment.first),
+            };
+            let frame = self.frame_at(offset)?;
+            if frame.first_sequence != expected {
+                return Err(damage("unexpected sequence number", offset));
+            }
+            frames.push(frame);
+        }
+        self.block_of(&frames[frames.partition_point(|frame| frame.end_sequence() <= sequence)])
+    }
+
+    /// Reads every intact block up to the first damaged frame header.
+    pub(super) fn intact_blocks(&self) -> io::Result<Vec<EventBlock>> {
+        let (mut blocks, mut offset) = (Vec::new(), FILE_HEADER.len() as u64);
+        while let Some(frame) = unless_damaged(self.frame_at(offset))? {
+            blocks.extend(unless_damaged(self.block_of(&frame))?);
+            offset = frame.end_offset();
+        }
+        Ok(blocks)
+    }
+
+    /// Returns the offset of the first frame.
+    pub(super) fn check_file_header(&self) -> io::Result<u64> {
+        let mut header = [0; FILE_HEADER.len()];
+        self.file.read_at(0, &mut header)?;
+        if header == *FILE_HEADER { Ok(header.len() as u64) } else { Err(damage("invalid file header", 0)) }
+    }
+
+    fn frame_at(&self, offset: u64) -> io::Result<Frame> {
+        let mut header = [0; FRAME_HEADER_BYTES];
+        self.file.read_at(offset, &mut header)?;
+        let u32_at = |at: usize| u32::from_le_bytes(std::array::from_fn(|byte| header[at + byte]));
+        let u64_at = |at: usize| u64::from_le_bytes(std::array::from_fn(|byte| header[at + byte]));
+        let frame = Frame {
+            first_sequence: u64_at(0),
+            newest_at: LogTime(u64_at(8)),
+            count: u32_at(16),
+            body_len: u32_at(20),
+            body_crc: u32_at(24),
+            body_offset: offset + FRAME_HEADER_BYTES as u64,
+        };
+        if u32_at(28) != header_crc(self.shard, &header) {
+            return Err(damage("frame header checksum mismatch", offset));
+        }
+        if frame.end_offset() > self.len {
+            return Err(damage("truncated frame", offset));
+        }
+        Ok(frame)
+    }
+
+    fn block_of(&self, frame: &Frame) -> io::Result<EventBlock> {
+        let Frame { first_sequence, newest_at, count, body_len, body_crc, body_offset } = *frame;
+        let mut block = EventBlock { first_sequence, count, newest_at, bytes: vec![0; body_len as usize] };
+        self.file.read_at(body_offset, &mut block.bytes)?;
+        if crc32c::crc32c(&block.bytes) != body_crc || !block.is_well_formed() {
+            return Err(damage("frame checksum mismatch", body_offset));
+        }
+        Ok(block)
+    }
+}
+
+/// Converts damage to `None`, and keeps the errors that may be temporary.
+pub(super) fn unless_damaged<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if is_damage(&error) => Ok(None),
+        result => result.map(Some),
+    }
+}

@@ -1,0 +1,445 @@
+//! One shard's journal files. The functions that use the disk block the thread.
+//!
+//! The directory holds segments, damaged segments whose intact events are not rewritten yet, and an empty
+//! file whose name is the retention floor. Renaming that file needs no free space.
+
+use std::collections::VecDeque;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use engine::{EventBlock, LogDuration, ShardId};
+use raft::disk::Disk;
+use tokio::sync::Notify;
+use tracing::{error, info, warn};
+
+use super::ReadError;
+use super::contents::{Contents, Location};
+use super::ranges::Sequences;
+use super::segment::{self, FILE_HEADER, FrameIndex, Segment, SegmentReader, Status};
+
+const DAMAGED_SUFFIX: &str = ".damaged";
+const FLOOR_SUFFIX: &str = ".floor";
+/// Longest time between a segment's events. Retention drops whole segments, so it is late by at most this.
+const SEGMENT_SPAN_MAX: LogDuration = LogDuration::from_secs(3_600);
+/// Number of segments whose frame index is cached: one for each consumer.
+const INDEXES_MAX: usize = engine::limits::CONSUMERS_MAX;
+
+pub(super) struct Store {
+    pub(super) shard: ShardId,
+    disk: Arc<dyn Disk>,
+    dir: PathBuf,
+    /// Size at which a segment is sealed.
+    segment_bytes: u64,
+    /// Never locked during I/O, so the shard's actor can use it.
+    contents: Mutex<Contents>,
+    /// Locked, before `contents`, for every change to the files.
+    files: Mutex<Files>,
+    /// Frame indexes by their segment's first sequence number, most recently used last.
+    indexes: Mutex<VecDeque<(u64, Arc<Mutex<FrameIndex>>)>>,
+    /// Notified when the queue needs a flush.
+    pub(super) flush_needed: Notify,
+    /// Notified when events should be requested from peers.
+    pub(super) repair_needed: Notify,
+}
+
+#[derive(Default)]
+struct Files {
+    floor: Option<PathBuf>,
+    /// Damaged segments to remove after the next flush.
+    damaged: Vec<PathBuf>,
+    is_closed: bool,
+}
+
+impl Store {
+    /// Opens the journal of `shard`. Of the segments, it reads only those that were not sealed.
+    pub(super) fn open(
+        disk: Arc<dyn Disk>,
+        data_dir: &Path,
+        shard: ShardId,
+        segment_bytes: u64,
+    ) -> io::Result<Store> {
+        let store = Store {
+            shard,
+            disk,
+            dir: data_dir.join("journal").join(shard.0.to_string()),
+            segment_bytes,
+            contents: Mutex::default(),
+            files: Mutex::default(),
+            indexes: Mutex::default(),
+            flush_needed: Notify::new(),
+            repair_needed: Notify::new(),
+        };
+        store.recover().map_err(|error| {
+            io::Error::new(
+                error.kind(),
+                format!("cannot open the event journal in {}: {error}", store.dir.display()),
+            )
+        })?;
+        Ok(store)
+    }
+
+    fn recover(&self) -> io::Result<()> {
+        let names = match self.disk.list(&self.dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            names => names?,
+        };
+        let mut files = locked(&self.files);
+        // Names are sorted, so the highest floor comes last.
+        for name in &names {
+            if let Some(Ok(floor)) = name.strip_suffix(FLOOR_SUFFIX).map(str::parse::<u64>) {
+                self.contents().floor = floor.min(u64::MAX - 1);
+                files.floor.replace(self.dir.join(name)).map_or(Ok(()), |older| self.disk.remove(&older))?;
+            }
+        }
+        for name in &names {
+            let path = self.dir.join(name);
+            if let Some(segment) = Segment::from_sealed_name(name) {
+                let segment = Segment { bytes: self.disk.open(&path)?.len()?, ..segment };
+                self.adopt(&mut files, &path, Some(segment))?;
+            } else if name.ends_with(".open") {
+                self.adopt(&mut files, &path, self.scan_unsealed(&path)?)?;
+            } else if name.ends_with(DAMAGED_SUFFIX) {
+                files.damaged.push(path);
+            }
+        }
+        for path in &files.damaged {
+            self.intact_blocks(path)?.into_iter().for_each(|block| self.contents().enqueue(block));
+        }
+        self.disk.sync_dir(&self.dir)
+    }
+
+    /// Syncs an unsealed segment and describes it. Returns `None` unless its intact events are consecutive.
+    fn scan_unsealed(&self, path: &Path) -> io::Result<Option<Segment>> {
+        let file = self.disk.open(path)?;
+        file.sync()?;
+        // After a failed sync in an earlier run, the cache may hold events that the device lacks.
+        file.drop_cache()?;
+        let bytes = file.len()?;
+        let reader = SegmentReader::new(self.shard, file)?;
+        let blocks = reader.intact_blocks()?;
+        let (Some(first), Some(last)) = (blocks.first(), blocks.last()) else { return Ok(None) };
+        let segment = Segment {
+            first: first.first_sequence,
+            last: last.last_sequence(),
+            newest_at: blocks.iter().map(|block| block.newest_at).fold(last.newest_at, Ord::max),
+            bytes,
+            status: Status::Sealed,
+        };
+        let is_consecutive =
+            blocks.windows(2).all(|pair| pair[0].last_sequence() + 1 == pair[1].first_sequence);
+        let first_block = reader.read(&segment, &mut FrameIndex::default(), segment.first);
+        Ok(segment::unless_damaged(first_block)?.filter(|_| is_consecutive).map(|_| segment))
+    }
+
+    /// Adds the file at `path` as a sealed segment. If that is impossible, marks it as damaged.
+    fn adopt(&self, files: &mut Files, path: &Path, segment: Option<Segment>) -> io::Result<()> {
+        let floor = self.contents().floor;
+        match segment {
+            Some(segment) if segment.last <= floor => self.disk.remove(path),
+            Some(segment)
+                if segment.first > floor && self.contents().first_held(&segment.sequences()).is_none() =>
+            {
+                if self.path_of(&segment) != path {
+                    self.disk.rename(path, &self.path_of(&segment))?;
+                }
+                self.contents().put_segment(segment);
+                Ok(())
+            }
+            _ => self.mark_damaged(files, path),
+        }
+    }
+
+    fn mark_damaged(&self, files: &mut Files, path: &Path) -> io::Result<()> {
+        // An earlier damaged file with the same name may still be the only copy of some events.
+        let mut target = path.as_os_str().to_owned();
+        target.push(DAMAGED_SUFFIX);
+        while self.disk.open(Path::new(&target)).is_ok() {
+            target.push(DAMAGED_SUFFIX);
+        }
+        if segment::unless_damaged(self.disk.rename(path, Path::new(&target)))?.is_some() {
+            files.damaged.push(target.into());
+        }
+        Ok(())
+    }
+
+    fn intact_blocks(&self, path: &Path) -> io::Result<Vec<EventBlock>> {
+        let blocks = self.reader(path).and_then(|reader| reader.intact_blocks());
+        Ok(segment::unless_damaged(blocks)?.unwrap_or_default())
+    }
+
+    pub(super) fn contents(&self) -> MutexGuard<'_, Contents> {
+        locked(&self.contents)
+    }
+
+    /// Fails after [`Store::close`], when another process may own the directory.
+    fn files(&self) -> io::Result<MutexGuard<'_, Files>> {
+        let files = locked(&self.files);
+        if files.is_closed { Err(io::Error::other("the event journal is closed")) } else { Ok(files) }
+    }
+
+    fn path_of(&self, segment: &Segment) -> PathBuf {
+        self.dir.join(segment.file_name())
+    }
+
+    fn reader(&self, path: &Path) -> io::Result<SegmentReader> {
+        SegmentReader::new(self.shard, self.disk.open(path)?)
+    }
+
+    /// Writes and syncs the queued events. After an error, the unsynced ones are still queued.
+    pub(super) fn flush(&self) -> io::Result<()> {
+        let mut files = self.files()?;
+        let result = self.write_queue(&mut files);
+        let was_failing = std::mem::replace(&mut self.contents().is_write_failing, result.is_err());
+        match &result {
+            Err(error) if !was_failing => error!(
+                shard = %self.shard,
+                "cannot write the event journal in {}: {error}; no event is lost, but the shard stops on this \
+                 node if this persists; free disk space or repair the disk",
+                self.dir.display()
+            ),
+            Ok(()) if was_failing => info!(shard = %self.shard, "the event journal is writable again"),
+            _ => {}
+        }
+        result
+    }
+
+    /// Flushes the queue and refuses later changes.
+    pub(super) fn close(&self) {
+        // `flush` logs a failure, and the Raft log still has the applied events.
+        let _logged = self.flush();
+        locked(&self.files).is_closed = true;
+    }
+
+    fn write_queue(&self, files: &mut Files) -> io::Result<()> {
+        let queue = self.contents().queue();
+        let mut rest = queue.as_slice();
+        while let Some(block) = rest.first() {
+            let segment = self.segment_for(block);
+            let room =
+                usize::try_from(self.segment_bytes.saturating_sub(segment.bytes)).unwrap_or(usize::MAX);
+            let (blocks, later) = rest.split_at(segment::count_fitting(rest, room));
+            self.append(segment, blocks).inspect_err(|_| self.abandon(segment))?;
+            rest = later;
+        }
+        self.seal_finished()?;
+        while let Some(path) = files.damaged.last() {
+            segment::unless_damaged(self.disk.remove(path))?;
+            files.damaged.pop();
+        }
+        Ok(())
+    }
+
+    /// Returns the open segment that `block` continues, or a new one with no bytes.
+    fn segment_for(&self, block: &EventBlock) -> Segment {
+        let EventBlock { first_sequence: first, newest_at, .. } = *block;
+        let has_room = |segment: &Segment| {
+            segment.bytes + block.bytes.len() as u64 <= self.segment_bytes
+                && matches!(segment.status, Status::Open(since) if newest_at.since(since) < SEGMENT_SPAN_MAX)
+        };
+        let previous = self.contents().segment_with(first - 1).filter(has_room);
+        previous.unwrap_or(Segment {
+            first,
+            last: first,
+            newest_at,
+            bytes: 0,
+            status: Status::Open(newest_at),
+        })
+    }
+
+    fn append(&self, mut segment: Segment, blocks: &[Arc<EventBlock>]) -> io::Result<()> {
+        let (path, is_new) = (self.path_of(&segment), segment.bytes == 0);
+        let body_bytes: usize = blocks.iter().map(|block| block.bytes.len()).sum();
+        let mut buffer = Vec::with_capacity(body_bytes + body_bytes / 512 + 128);
+        let file = if is_new {
+            buffer.extend_from_slice(FILE_HEADER);
+            self.disk.create_dir(&self.dir)?;
+            self.disk.create(&path)?
+        } else {
+            self.disk.open(&path)?
+        };
+        segment::encode(self.shard, blocks, &mut buffer);
+        file.write_at(segment.bytes, &buffer)?;
+        file.sync()?;
+        if is_new {
+            self.disk.sync_dir(&self.dir)?;
+        }
+        segment.bytes += buffer.len() as u64;
+        for block in blocks {
+            (segment.last, segment.newest_at) =
+                (block.last_sequence(), segment.newest_at.max(block.newest_at));
+        }
+        self.contents().put_segment(segment);
+        Ok(())
+    }
+
+    /// Stops writing to a segment after a failure, because a later sync could succeed without effect.
+    fn abandon(&self, segment: Segment) {
+        if segment.bytes == 0 {
+            // If the file remains, the next attempt truncates it.
+            let _ignored = self.disk.remove(&self.path_of(&segment));
+        } else {
+            self.contents().put_segment(Segment { status: Status::Failed, ..segment });
+        }
+    }
+
+    /// Seals the segments that failed, or whose next event is in another segment.
+    fn seal_finished(&self) -> io::Result<()> {
+        let contents = self.contents();
+        let is_finished = |segment: &&Segment| match segment.status {
+            Status::Open(_) => contents.segment_with(segment.last + 1).is_some(),
+            Status::Failed => true,
+            Status::Sealed => false,
+        };
+        let finished: Vec<Segment> = contents.segments().filter(is_finished).copied().collect();
+        drop(contents);
+        for segment in finished {
+            let sealed = Segment { status: Status::Sealed, ..segment };
+            // If the file is missing, the next read or scrub reports that.
+            match self.disk.rename(&self.path_of(&segment), &self.path_of(&sealed)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => self.contents().put_segment(sealed),
+            }
+            self.disk.sync_dir(&self.dir)?;
+        }
+        Ok(())
+    }
+
+    /// Removes the segments that end by `sequence`, and raises the floor to the end of the last one.
+    pub(super) fn drop_through(&self, sequence: u64) -> io::Result<()> {
+        let mut files = self.files()?;
+        let dropped = self.contents().drop_through(sequence);
+        let Some(newest) = dropped.last() else { return Ok(()) };
+        // Remove the segments even if the floor cannot be saved, because the disk may be full.
+        let mut result = self.save_floor(&mut files, newest.last);
+        for segment in &dropped {
+            result = result.and(segment::unless_damaged(self.disk.remove(&self.path_of(segment))).map(drop));
+        }
+        result.and(self.disk.sync_dir(&self.dir))
+    }
+
+    /// Sets the floor of an empty journal.
+    pub(super) fn start_after(&self, floor: u64) -> io::Result<()> {
+        self.contents().floor = floor.min(u64::MAX - 1);
+        self.disk.create_dir(&self.dir)?;
+        self.save_floor(&mut *self.files()?, floor)
+    }
+
+    fn save_floor(&self, files: &mut Files, floor: u64) -> io::Result<()> {
+        let path = self.dir.join(format!("{floor:020}{FLOOR_SUFFIX}"));
+        match files.floor.take() {
+            Some(previous) => self.disk.rename(&previous, &path)?,
+            None => drop(self.disk.create(&path)?),
+        }
+        files.floor = Some(path);
+        self.disk.sync_dir(&self.dir)
+    }
+
+    /// Reads consecutive blocks until they reach the end of `sequences`, a gap or `bytes_max`. The first and
+    /// last block may extend beyond `sequences`.
+    ///
+    /// # Errors
+    /// Fails if the first event cannot be read.
+    pub(super) fn read(
+        &self,
+        sequences: &Sequences,
+        bytes_max: usize,
+    ) -> Result<Vec<Arc<EventBlock>>, ReadError> {
+        let (mut blocks, mut bytes, mut next) = (Vec::new(), 0, *sequences.start());
+        while next <= *sequences.end() && bytes < bytes_max {
+            let block = match self.block_with(next) {
+                Ok(block) => block,
+                Err(error) if blocks.is_empty() => return Err(error),
+                Err(_) => break,
+            };
+            (bytes, next) = (bytes + block.bytes.len(), block.last_sequence() + 1);
+            blocks.push(block);
+        }
+        Ok(blocks)
+    }
+
+    fn block_with(&self, sequence: u64) -> Result<Arc<EventBlock>, ReadError> {
+        let locate = || {
+            let contents = self.contents();
+            contents.locate(sequence).ok_or_else(|| contents.absence(sequence))
+        };
+        let mut files = None;
+        loop {
+            let segment = match locate()? {
+                Location::Queue(block) => return Ok(block),
+                Location::Disk(segment) => segment,
+            };
+            let index = if files.is_none() { self.index_of(&segment) } else { Arc::default() };
+            let reader = self.reader(&self.path_of(&segment));
+            let result = reader.and_then(|reader| reader.read(&segment, &mut locked(&index), sequence));
+            match (result, &mut files) {
+                (Ok(block), _) => return Ok(Arc::new(block)),
+                // The segment may have been sealed, dropped or replaced meanwhile. Retry while none can be.
+                (Err(_), None) => {
+                    files = Some(self.files().map_err(|_| ReadError::Unavailable)?);
+                    locked(&self.indexes).retain(|(first, _)| *first != segment.first);
+                }
+                (Err(error), Some(files)) => self.salvage(files, &segment, error).map_err(|error| {
+                    warn!(shard = %self.shard, "cannot read {}: {error}", self.path_of(&segment).display());
+                    ReadError::Unavailable
+                })?,
+            }
+        }
+    }
+
+    fn index_of(&self, segment: &Segment) -> Arc<Mutex<FrameIndex>> {
+        let mut indexes = locked(&self.indexes);
+        let position = indexes.iter().position(|(first, _)| *first == segment.first);
+        let cached = position.and_then(|position| indexes.remove(position));
+        let index = cached.map(|(_, index)| index).unwrap_or_default();
+        if indexes.len() == INDEXES_MAX {
+            indexes.pop_front();
+        }
+        indexes.push_back((segment.first, Arc::clone(&index)));
+        index
+    }
+
+    /// Replaces a segment that failed with `error` by its intact events. Returns `error` unless it is damage.
+    fn salvage(&self, files: &mut Files, segment: &Segment, error: io::Error) -> io::Result<()> {
+        if !segment::is_damage(&error) {
+            return Err(error);
+        }
+        let path = self.path_of(segment);
+        let blocks = self.intact_blocks(&path)?;
+        self.mark_damaged(files, &path)?;
+        error!(
+            shard = %self.shard,
+            "journal segment {} is damaged: {error}; keeping its intact events and requesting the others from \
+             peers; check the disk",
+            path.display()
+        );
+        let mut contents = self.contents();
+        contents.remove_segment(segment);
+        contents.damaged_segments += 1;
+        blocks.into_iter().for_each(|block| contents.enqueue(block));
+        self.flush_needed.notify_one();
+        self.repair_needed.notify_one();
+        Ok(())
+    }
+
+    /// Verifies the first segment after `cursor` on the device. Returns its last sequence number, or `None`
+    /// if there is no such segment.
+    pub(super) fn scrub_after(&self, cursor: u64) -> Option<u64> {
+        let segment = *self.contents().segments().find(|segment| segment.first > cursor)?;
+        // The reads below report any problem with the file.
+        let _ignored = self.disk.open(&self.path_of(&segment)).and_then(|file| file.drop_cache());
+        locked(&self.indexes).retain(|(first, _)| *first != segment.first);
+        let mut next = segment.first;
+        while next <= segment.last
+            && let Ok(block) = self.block_with(next)
+        {
+            next = block.last_sequence() + 1;
+        }
+        Some(segment.last)
+    }
+}
+
+/// Ignores poisoning, since no code panics while it holds these locks.
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
