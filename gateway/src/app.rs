@@ -144,7 +144,7 @@ impl App {
         if !tracing::enabled!(tracing::Level::DEBUG) {
             return Either::Left(self.with_rate_limits(peer, request));
         }
-        let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+        let (method, path) = (request.method().clone(), loggable_path(request.uri().path()).to_owned());
         let started_at = Instant::now();
         Either::Right(Box::pin(self.with_rate_limits(peer, request)).map(move |response| {
             let (status, micros) = (response.status().as_u16(), started_at.elapsed().as_micros());
@@ -256,6 +256,15 @@ fn trim_trailing_slash(uri: &mut http::Uri) {
     }
 }
 
+/// Hides the buyer id in a path, because it would outlive the buyer's erasure in the log. This includes
+/// mistyped paths that match no route.
+fn loggable_path(path: &str) -> &str {
+    match path.trim_start_matches('/').trim_start_matches("v1/").split_once('/') {
+        Some(("buyer" | "buyers", rest)) if rest != "erase" => "/v1/buyers/{id}/erase",
+        _ => path,
+    }
+}
+
 /// Returns whether `path` is a health probe or the metrics endpoint.
 fn is_monitoring(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz" | "/metrics")
@@ -310,5 +319,21 @@ impl Service<Request<Body>> for App {
     fn call(&mut self, request: Request) -> Self::Future {
         let peer = request.extensions().get().map(|ConnectInfo(peer): &ConnectInfo<SocketAddr>| peer.ip());
         Box::pin(self.clone().respond(peer, request).map(Ok))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn buyer_ids_are_not_logged() {
+        for path in ["/v1/buyers/ann/erase", "/v1/buyers/a/ann/erase", "//v1/buyer/ann", "/buyers/ann/erase"]
+        {
+            assert_eq!(loggable_path(path), "/v1/buyers/{id}/erase");
+        }
+        for path in ["/", "/v1/buyers/erase", "/v1/products/buyers/stock"] {
+            assert_eq!(loggable_path(path), path);
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::port::{ClusterAdmin, Inventory, Lists, Payments};
+use crate::port::{ClusterAdmin, Inventory, Lists, Payments, Sinks};
 
 /// Access to each backend trait implementation.
 pub(crate) trait Ports: Send + Sync + 'static {
@@ -15,6 +15,7 @@ pub(crate) trait Ports: Send + Sync + 'static {
     fn lists(&self) -> &Self::Lists;
     fn cluster_admin(&self) -> &Self::ClusterAdmin;
     fn payments(&self) -> &Self::Payments;
+    fn sinks(&self) -> &dyn Sinks;
 }
 
 /// The backend implementations that a gateway calls.
@@ -26,6 +27,7 @@ pub struct Backend<I, L, C, P> {
     pub cluster_admin: Arc<C>,
     /// The payment provider.
     pub payments: Arc<P>,
+    pub sinks: Arc<dyn Sinks>,
 }
 
 impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Ports for Backend<I, L, C, P> {
@@ -48,5 +50,9 @@ impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Ports for Backend<I, 
 
     fn payments(&self) -> &P {
         &self.payments
+    }
+
+    fn sinks(&self) -> &dyn Sinks {
+        &*self.sinks
     }
 }

@@ -110,18 +110,47 @@ impl<P: Ports> Context<P> {
         scope: Option<IdempotencyScope>,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
+        let submission = self.submission(shard, command, scope, deadline);
+        self.command_output(shard, deadline, self.ports.inventory().submit(submission))
+    }
+
+    /// Like [`Context::submit`], for a command that changes an order, which may be archived.
+    pub(crate) fn submit_for_order(
+        &self,
+        shard: ShardId,
+        command: Command,
+        scope: Option<IdempotencyScope>,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<CommandOutput, Problem>> {
+        let submission = self.submission(shard, command, scope, deadline);
+        self.command_output(shard, deadline, self.ports.inventory().submit_for_order(submission))
+    }
+
+    fn submission(
+        &self,
+        shard: ShardId,
+        command: Command,
+        scope: Option<IdempotencyScope>,
+        deadline: Instant,
+    ) -> Submission {
         // The deadline was set to the arrival time plus `request_timeout`.
         let arrived_at = deadline.checked_sub(self.request_timeout).unwrap_or(deadline);
-        let submission = Submission { shard, command, scope, arrived_at, deadline };
-        with_deadline(deadline, self.ports.inventory().submit(submission)).then(async move |result| {
-            match result {
-                None => Err(SubmitError::OutcomeUnknown.into()),
-                Some(Err(error)) => Err(self.limiter.submit_error(shard, error)),
-                Some(Ok(CommandResult::Refused(refusal))) => Err(refusal.into()),
-                Some(Ok(CommandResult::Done { response, replayed })) => {
-                    self.load_ticket_key(shard).await;
-                    Ok(CommandOutput { response, replayed })
-                }
+        Submission { shard, command, scope, arrived_at, deadline }
+    }
+
+    fn command_output(
+        &self,
+        shard: ShardId,
+        deadline: Instant,
+        result: impl Future<Output = Result<CommandResult, SubmitError>>,
+    ) -> impl Future<Output = Result<CommandOutput, Problem>> {
+        with_deadline(deadline, result).then(async move |result| match result {
+            None => Err(SubmitError::OutcomeUnknown.into()),
+            Some(Err(error)) => Err(self.limiter.submit_error(shard, error)),
+            Some(Ok(CommandResult::Refused(refusal))) => Err(refusal.into()),
+            Some(Ok(CommandResult::Done { response, replayed })) => {
+                self.load_ticket_key(shard).await;
+                Ok(CommandOutput { response, replayed })
             }
         })
     }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::request::Parts;
-use engine::{GroupId, OrderId, ProductId, RefundId, ReservationId};
+use engine::{BuyerId, ConsumerName, GroupId, OrderId, ProductId, RefundId, ReservationId};
 
 use crate::problem::Problem;
 
@@ -40,6 +40,16 @@ impl PathParam for ProductId {
 impl PathParam for GroupId {
     const NAME: &'static str = "group";
     const EXPECTED: &'static str = GroupId::EXPECTED;
+}
+
+impl PathParam for BuyerId {
+    const NAME: &'static str = "buyer id";
+    const EXPECTED: &'static str = BuyerId::EXPECTED;
+}
+
+impl PathParam for ConsumerName {
+    const NAME: &'static str = "name";
+    const EXPECTED: &'static str = "the name of a webhook or sink";
 }
 
 impl PathParam for ReservationId {

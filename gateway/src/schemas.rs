@@ -67,6 +67,16 @@ pub(crate) fn buyer_id() -> Object {
     bounded_string(VISIBLE_ASCII, 255).examples(["alice"]).build()
 }
 
+/// Excludes `.` and `..`, as [`product_id`] does.
+pub(crate) fn buyer_id_in_path() -> Object {
+    bounded_string(r"^(?!\.{1,2}$)[!-~]*$", 255).examples(["alice"]).build()
+}
+
+/// The name of a webhook or sink.
+pub(crate) fn sink_name() -> Object {
+    bounded_string("^[a-z0-9_-]*$", 48).examples(["reports"]).build()
+}
+
 pub(crate) fn currency() -> Object {
     string().pattern(Some("^[a-z]{3}$")).examples(["usd"]).build()
 }

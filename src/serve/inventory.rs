@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::view::ProductView;
-use engine::{CommandResult, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse, SubmitError};
+use engine::{
+    BuyerId, CommandResult, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse, SubmitError,
+};
 use gateway::port::{EventPage, EventPosition, Inventory, ReadEventsError, StateChanges, Submission};
 use node::journal::ReadError;
 use node::shard::request::ShardOp;
@@ -29,13 +31,34 @@ impl Inventory for NodeInventory {
         self.node.router().request_without_timeout(shard, ShardOp::Command(command, scope), deadline.into())
     }
 
+    async fn submit_for_order(&self, submission: Submission) -> Result<CommandResult, SubmitError> {
+        let Submission { shard, command, scope, arrived_at, deadline } = submission;
+        self.node.record_gateway_latency(shard, arrived_at.elapsed());
+        self.node.request_with_archive(shard, ShardOp::Command(command, scope), deadline.into()).await
+    }
+
+    async fn erase_buyer(
+        &self,
+        buyer: &BuyerId,
+        deadline: Instant,
+    ) -> Result<Result<(), Refusal>, SubmitError> {
+        let result = self.node.erase_buyer(buyer, deadline.into()).await;
+        self.lists.invalidate();
+        result
+    }
+
     async fn query(
         &self,
         shard: ShardId,
         query: Query,
         deadline: Instant,
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
-        let result = self.node.request(shard, ShardOp::Query(query), deadline.into()).await?;
+        let result = if matches!(query, Query::Order(..) | Query::Refund(_) | Query::Refunds { .. }) {
+            // Boxed so that it does not enlarge the future of reservation requests, which may query a product.
+            Box::pin(self.node.request_with_archive(shard, ShardOp::Query(query), deadline.into())).await?
+        } else {
+            self.node.request(shard, ShardOp::Query(query), deadline.into()).await?
+        };
         Ok(match result {
             CommandResult::Done { response, .. } => Ok(response),
             CommandResult::Refused(refusal) => Err(refusal),

@@ -108,15 +108,8 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let (tls, has_admin_listener) =
         (certificates.as_ref().and_then(NodeCertificates::http), settings.admin.is_some());
     let gateway_settings = gateway_config::build(config, has_admin_listener, tls, workers, verifier);
-    let gateway = build_gateway(
-        registry,
-        config,
-        gateway_settings,
-        &node,
-        lists,
-        &is_draining,
-        payment_worker.as_ref(),
-    );
+    let backend = build_backend(config, &node, lists, &is_draining, payment_worker.as_ref(), &feed);
+    let gateway = Gateway::new(gateway_settings, backend, Arc::new(Mutex::new(registry)));
     let peer = settings.peer.as_ref().map(|peer| tracing::field::display(peer.listen));
     info!(node = id, http = %settings.http.listen, peer, "serving requests");
 
@@ -188,18 +181,17 @@ fn build_registry(
     registry
 }
 
-type NodeGateway =
-    Gateway<inventory::NodeInventory, NodeLists, cluster_admin::NodeClusterAdmin, payments::NodePayments>;
+type NodeBackend =
+    Backend<inventory::NodeInventory, NodeLists, cluster_admin::NodeClusterAdmin, payments::NodePayments>;
 
-fn build_gateway(
-    registry: Registry,
+fn build_backend(
     config: &Config,
-    gateway_settings: gateway::Config,
     node: &Arc<Node>,
     lists: NodeLists,
     is_draining: &Arc<AtomicBool>,
     payment_worker: Option<&Arc<PaymentWorker>>,
-) -> NodeGateway {
+    feed: &EventFeed,
+) -> NodeBackend {
     let http_addresses: BTreeMap<u64, String> =
         config.nodes.iter().map(|node| (node.id, node.http.advertise.clone())).collect();
     let cluster_admin = cluster_admin::NodeClusterAdmin {
@@ -209,7 +201,7 @@ fn build_gateway(
         is_draining: Arc::clone(is_draining),
         was_ready: AtomicBool::new(false),
     };
-    let backend = Backend {
+    Backend {
         inventory: Arc::new(inventory::NodeInventory { node: Arc::clone(node), lists: lists.clone() }),
         lists: Arc::new(lists),
         cluster_admin: Arc::new(cluster_admin),
@@ -217,8 +209,8 @@ fn build_gateway(
             node: Arc::clone(node),
             provider_handle: payment_worker.map(|worker| worker.provider_handle.clone()),
         }),
-    };
-    Gateway::new(gateway_settings, backend, Arc::new(Mutex::new(registry)))
+        sinks: feed.sinks(),
+    }
 }
 
 /// A node's sockets. They are bound before storage is opened, so that a port conflict fails fast.

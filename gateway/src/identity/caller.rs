@@ -74,7 +74,14 @@ impl Authenticator {
 
     /// Authorizes a read. A buyer sees only their own records; a token without `Buyer-Id` sees all records.
     pub(crate) fn authorize_reader(&self, headers: &HeaderMap) -> Result<Reader, Problem> {
-        let Caller { role, buyer } = self.caller(headers)?;
+        let Caller { role, buyer } = self.credentials(headers)?;
+        if buyer.as_ref().is_some_and(BuyerId::is_erased) {
+            // Operators may filter by the placeholder. A service token relays the ids of the shop's users.
+            let is_operator = matches!(role, Some(Role::Viewer | Role::Admin));
+            return is_operator
+                .then_some(Reader { buyer, audience: Audience::Observer })
+                .ok_or_else(erased_buyer);
+        }
         let acts_as_buyer = buyer.is_some() && role.is_none_or(|role| self.can_act_as_buyer(role));
         match (role, acts_as_buyer) {
             (_, true) => Ok(Reader { buyer, audience: Audience::Buyer }),
@@ -97,7 +104,7 @@ impl Authenticator {
 
     /// Authorizes reading products and stock. Requires credentials, except with [`BuyerAuth::Open`].
     pub(crate) fn authorize_catalog_read(&self, headers: &HeaderMap) -> Result<(), Problem> {
-        match (&self.buyer_auth, self.caller(headers)?) {
+        match (&self.buyer_auth, self.credentials(headers)?) {
             (BuyerAuth::Service | BuyerAuth::Jwt(_), Caller { role: None, buyer: None }) => {
                 Err(self.missing_credentials())
             }
@@ -111,7 +118,9 @@ impl Authenticator {
         headers: &HeaderMap,
         required: Role,
     ) -> Result<Operator, Problem> {
-        let Caller { role, buyer } = self.caller(headers)?;
+        // A viewer only reads, so its `Buyer-Id` is at most a filter.
+        let Caller { role, buyer } =
+            if required == Role::Viewer { self.credentials(headers) } else { self.caller(headers) }?;
         match (role, &self.buyer_auth) {
             (Some(role), _) if role >= required => Ok(Operator { role, buyer }),
             (Some(_), _) => Err(forbidden(required)),
@@ -132,7 +141,13 @@ impl Authenticator {
         matches!(self.buyer_auth, BuyerAuth::Open) || role >= Role::Service
     }
 
+    /// Refuses the placeholder for erased buyers, which owns all of their records.
     fn caller(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
+        let caller = self.credentials(headers)?;
+        if caller.buyer.as_ref().is_some_and(BuyerId::is_erased) { Err(erased_buyer()) } else { Ok(caller) }
+    }
+
+    fn credentials(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
         // Parse `Buyer-Id` first: a malformed header takes precedence over bad credentials.
         let claimed_buyer = buyer_id(headers)?;
         let Some(value) = single(headers, &header::AUTHORIZATION, "Bearer and one token")? else {
@@ -194,6 +209,10 @@ fn buyer_id(headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
 
 fn unauthenticated(detail: impl Into<Cow<'static, str>>) -> Problem {
     Problem::new(Code::Unauthenticated, detail)
+}
+
+fn erased_buyer() -> Problem {
+    Problem::new(Code::Forbidden, "the buyer id `[erased]` is reserved for erased buyers; use another id")
 }
 
 fn forbidden(required: Role) -> Problem {

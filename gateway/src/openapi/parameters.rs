@@ -85,6 +85,8 @@ pub(super) fn in_path(path: &str) -> Option<Parameter> {
         "reservations" => (schemas::id(), "The ID of the reservation."),
         "orders" => (schemas::id(), "The ID of the order."),
         "refunds" => (schemas::id(), "The ID of the refund."),
+        "buyers" => (schemas::buyer_id_in_path(), "The ID of the buyer, percent-encoded."),
+        "sinks" => (schemas::sink_name(), "The name of the webhook or sink."),
         "nodes" => (schemas::integer(1, u64::from(u32::MAX)), "The ID of the node."),
         "shards" => (schemas::integer(0, u64::from(u16::MAX)), "The shard number."),
         _ => (schemas::problem_code(), "The error code."),

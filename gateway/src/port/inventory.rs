@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use engine::view::ProductView;
 use engine::{
-    Command, CommandResult, Event, IdempotencyScope, ProductFilter, ProductId, Query, Refusal, ReservationId,
-    ShardId, ShardResponse, SubmitError,
+    BuyerId, Command, CommandResult, Event, IdempotencyScope, ProductFilter, ProductId, Query, Refusal,
+    ReservationId, ShardId, ShardResponse, SubmitError,
 };
 
 /// A command addressed to a shard.
@@ -34,7 +34,21 @@ pub trait Inventory: Send + Sync + 'static {
         submission: Submission,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
 
-    /// Runs a linearizable query, which sees every write acknowledged before it.
+    /// Like [`Inventory::submit`], for a command that changes an order, which may be archived. It is separate
+    /// so that it does not enlarge the future of every reservation request.
+    fn submit_for_order(
+        &self,
+        submission: Submission,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
+
+    /// Erases a buyer on every shard. After an error, the erasure may be incomplete.
+    fn erase_buyer(
+        &self,
+        buyer: &BuyerId,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Result<(), Refusal>, SubmitError>> + Send;
+
+    /// Runs a linearizable query, which sees every write acknowledged before it, and archived orders.
     fn query(
         &self,
         shard: ShardId,
@@ -70,8 +84,8 @@ pub trait Inventory: Send + Sync + 'static {
     /// because each call consumes the changes. Cancel safe.
     fn next_changes(&self) -> impl Future<Output = StateChanges> + Send;
 
-    /// Reads up to `limit` events after `position` from this node's replica. Costs one message to the shard
-    /// actor, plus copying the events.
+    /// Reads up to `limit` events after `position` from this node's journal. They include internal
+    /// events, which must not be published.
     ///
     /// # Errors
     /// Fails if some of the events are no longer retained, or if the replica is unavailable.

@@ -1,12 +1,12 @@
 //! The paginated event feed.
 
-use std::iter::{once, repeat};
-use std::time::Instant;
+use std::iter::successors;
+use std::time::{Duration, Instant};
 
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{Event, ShardId};
+use engine::{Event, LogTime, ShardId};
 use futures_util::future::try_join_all;
 
 use super::table::{RouteGroup, RouteTable};
@@ -23,17 +23,20 @@ use crate::responses::json;
 use crate::schemas;
 use crate::view::{EventJson, EventType, UnknownEventType};
 
-/// Events per read while skipping those of other types. A read occupies the shard's actor, so it stays small.
-const EVENTS_PER_READ: usize = 100;
+/// Bounds the memory of a read. While a filter skips events, each read is twice as large, up to this size.
+const EVENTS_PER_READ_MAX: usize = 1_000;
 /// Maximum reads per shard and request, so that a filter that matches nothing has a bounded cost.
-const READS_MAX: usize = 10;
+const READS_MAX: usize = 100;
+/// Time after which a request returns the matches that it has found, so that a slow disk causes no timeout.
+const SCAN_TIME_MAX: Duration = Duration::from_millis(500);
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
     get("/v1/events", "list_events", "List events")
         .access(Access::Role(Role::Service))
         .description(
             "Returns events oldest first, starting after the `after` cursor or else at the oldest \
-             retained event. `next_cursor` is always set: poll with it to receive new events. An event \
+             retained event, which is 7 days old by default. `after=now` skips to new events. `next_cursor` \
+             is always set: poll with it to receive new events. An event \
              can be returned more than once, so deduplicate by `id`. A page can be short or empty although \
              `has_more` is true, because a request examines a limited number of events.",
         )
@@ -58,10 +61,9 @@ async fn list<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result
     context.load_ticket_key(ShardId(0)).await;
     let history = context.ticket_keys.history_id(&context.cluster_name).ok_or(SubmitError::Unavailable)?;
     let positions = start_positions(usize::from(context.ports.inventory().shard_count()), history, after)?;
-    let shard_positions = (0..).map(ShardId).zip(positions);
-    let scans = shard_positions
-        .map(|(shard, position)| scan(&context, shard, position, &types, limit, call.deadline));
-    Ok(merge(try_join_all(scans).await?, history, limit))
+    let mut scans: Vec<Scan> = (0..).map(ShardId).zip(positions).map(Scan::new).collect();
+    scan(&context, &mut scans, &types, limit, call.deadline).await?;
+    Ok(merge(scans, history, limit))
 }
 
 /// Parses the `types` parameter.
@@ -78,39 +80,81 @@ fn parse_types(text: Option<&str>) -> Result<Vec<EventType>, Problem> {
 /// The matching events in a run of one shard's events.
 struct Scan {
     shard: ShardId,
+    position: EventPosition,
     matches: Vec<Event>,
-    /// Sequence number of the last event that was examined, whether or not it matched.
+    /// Sequence number and time of the last event that was examined, whether or not it matched.
     last_sequence: u64,
+    last_time: LogTime,
     has_reached_end: bool,
 }
 
-/// Reads a shard's events until more than `limit` have one of `types`, which shows that there is another
-/// page. Stops earlier at the newest event, or after [`READS_MAX`] reads.
+impl Scan {
+    fn new((shard, position): (ShardId, EventPosition)) -> Scan {
+        let (matches, last_time) = (Vec::new(), LogTime(0));
+        Scan { shard, position, matches, last_sequence: 0, last_time, has_reached_end: false }
+    }
+
+    /// Examines the next `count` events.
+    async fn advance<P: Ports>(
+        &mut self,
+        context: &Context<P>,
+        types: &[EventType],
+        count: usize,
+        deadline: Instant,
+    ) -> Result<(), Problem> {
+        let EventPage { after, events } =
+            read_events(context, self.shard, self.position, count, deadline).await?;
+        (self.last_sequence, self.last_time) =
+            events.last().map_or((after, self.last_time), |event| (event.sequence, event.occurred_at));
+        self.position = EventPosition::After(self.last_sequence);
+        self.has_reached_end = events.len() < count;
+        let is_match =
+            |event: &Event| EventType::of(&event.payload).is_some_and(|found| types.contains(&found));
+        self.matches.extend(events.into_iter().filter(is_match));
+        Ok(())
+    }
+}
+
+/// Returns the key that orders the feed. Timestamps never decrease within a shard, so it preserves each
+/// shard's order.
+fn feed_order(shard: ShardId, event: &Event) -> (LogTime, ShardId, u64) {
+    (event.occurred_at, shard, event.sequence)
+}
+
+/// Advances `scans` until the `limit` oldest matches are known, and whether there is another. Stops earlier
+/// after [`READS_MAX`] reads per shard or after [`SCAN_TIME_MAX`].
 async fn scan<P: Ports>(
     context: &Context<P>,
-    shard: ShardId,
-    mut position: EventPosition,
+    scans: &mut [Scan],
     types: &[EventType],
     limit: usize,
     deadline: Instant,
-) -> Result<Scan, Problem> {
-    let mut scan = Scan { shard, matches: Vec::new(), last_sequence: 0, has_reached_end: false };
+) -> Result<(), Problem> {
+    let stop_at = tokio::time::Instant::now() + SCAN_TIME_MAX.min(context.request_timeout / 2);
     // The first read is enough unless it includes events of other types.
-    for count in once(limit + 1).chain(repeat(EVENTS_PER_READ)).take(READS_MAX) {
-        let EventPage { after, events } = read_events(context, shard, position, count, deadline).await?;
-        scan.last_sequence = events.last().map_or(after, |event| event.sequence);
-        scan.has_reached_end = events.len() < count;
-        scan.matches.extend(
-            events
-                .into_iter()
-                .filter(|event| EventType::of(&event.payload).is_some_and(|found| types.contains(&found))),
-        );
-        if scan.has_reached_end || scan.matches.len() > limit {
+    let counts = successors(Some(limit + 1), |count| Some((count * 2).min(EVENTS_PER_READ_MAX)));
+    let mut first_beyond_page = None;
+    for count in counts.take(READS_MAX) {
+        // A shard that is past the page would be read in vain, and again for every following page.
+        let is_needed = |scan: &&mut Scan| {
+            let examined = (scan.last_time, scan.shard, scan.last_sequence);
+            !scan.has_reached_end && first_beyond_page.is_none_or(|first| examined < first)
+        };
+        let reads =
+            scans.iter_mut().filter(is_needed).map(|scan| scan.advance(context, types, count, deadline));
+        let reads: Vec<_> = reads.collect();
+        if try_join_all(reads).await?.is_empty() || tokio::time::Instant::now() >= stop_at {
             break;
         }
-        position = EventPosition::After(scan.last_sequence);
+        let mut keys = Vec::new();
+        for scan in &*scans {
+            keys.extend(scan.matches.iter().map(|event| feed_order(scan.shard, event)));
+        }
+        first_beyond_page = (keys.len() > limit).then(|| *keys.select_nth_unstable(limit).1);
+        // Reads from memory do not yield, and other requests share this thread.
+        tokio::task::yield_now().await;
     }
-    Ok(scan)
+    Ok(())
 }
 
 /// Responds with the `limit` oldest matches of `scans` and the cursor that follows them.
@@ -121,8 +165,7 @@ fn merge(scans: Vec<Scan>, history: HistoryId, limit: usize) -> Response {
         .into_iter()
         .flat_map(|Scan { shard, matches, .. }| matches.into_iter().map(move |event| (shard, event)))
         .collect();
-    // Timestamps never decrease within a shard, so sorting by them preserves each shard's order.
-    merged.sort_by_key(|(shard, event)| (event.occurred_at, *shard, event.sequence));
+    merged.sort_by_key(|(shard, event)| feed_order(*shard, event));
     let (page, rest) = merged.split_at(limit.min(merged.len()));
     // The cursor passes skipped events, but stops before each shard's first match that does not fit the page.
     for (shard, event) in rest.iter().rev() {

@@ -2,6 +2,7 @@
 //! together, so the router and the OpenAPI document cannot disagree.
 
 mod attempts;
+mod buyers;
 mod cluster;
 mod docs;
 mod events;
@@ -18,6 +19,7 @@ mod purchases;
 mod requester;
 mod reservation_edits;
 mod reservations;
+mod sinks;
 mod stock;
 mod streams;
 mod table;
@@ -76,6 +78,10 @@ pub(crate) fn router<P: Ports>(context: &Context<P>, route_set: RouteSet) -> Rou
          Use them to keep your own systems in sync.",
     );
     events::declare(&mut table);
+    sinks::declare(&mut table);
+
+    table.section("Buyers", "A buyer is identified by an ID of your choice. You can erase a buyer's data.");
+    buyers::declare(&mut table);
 
     table.section("Operation", "Monitor and administer the cluster.");
     cluster::declare(&mut table);

@@ -99,7 +99,7 @@ async fn create_refund<P: Ports>(
     let shard = context.check_shard(order.shard())?;
     let scope = key.scope(operator.role.principal(), format!("POST /v1/orders/{order}/refunds"));
     let command = Command::Refund(Refund { id: ids::new_refund(shard), order, amount, restock });
-    let output = context.submit(shard, command, Some(scope), call.deadline).await?;
+    let output = context.submit_for_order(shard, command, Some(scope), call.deadline).await?;
     let ShardResponse::Refund(refund) = output.response else {
         return Err(Problem::unexpected(&output.response));
     };
@@ -149,7 +149,7 @@ async fn create_return<P: Ports>(
     let shard = context.check_shard(order.shard())?;
     let scope = key.scope(operator.role.principal(), format!("POST /v1/orders/{order}/returns"));
     let command = Command::ReturnUnits(ReturnUnits { id: ids::new_return(shard), order, quantity });
-    let output = context.submit(shard, command, Some(scope), call.deadline).await?;
+    let output = context.submit_for_order(shard, command, Some(scope), call.deadline).await?;
     let ShardResponse::Return(returned) = output.response else {
         return Err(Problem::unexpected(&output.response));
     };
@@ -165,7 +165,8 @@ async fn sync<P: Ports>(
     call.expect_empty_body().await?;
     context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let shard = context.check_shard(id.shard())?;
-    let response = context.submit(shard, Command::SyncOrder(id), None, call.deadline).await?.response;
+    let response =
+        context.submit_for_order(shard, Command::SyncOrder(id), None, call.deadline).await?.response;
     let ShardResponse::Order(order) = response else { return Err(Problem::unexpected(&response)) };
     Ok(json(StatusCode::ACCEPTED, &OrderJson::from(&*order)))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::{Command, Proposal, ShardId};
+use engine::{Command, ProductId, Proposal, ShardId};
 use gateway::{BuyerAuth, Config, EventType};
 use serde_json::{Value, json};
 
@@ -203,21 +203,31 @@ async fn filtered_pages_have_no_gap_or_overlap() {
     }
 }
 
-#[tokio::test]
-async fn cursor_passes_skipped_events_in_bounded_steps() {
-    let shop = open_mode();
-    shop.create_product("phone", json!({ "stock": 2_000 })).await;
-    for buyer in 0..1_100 {
-        shop.reserve("phone", &format!("b-{buyer}")).await;
-    }
-    shop.buy("phone", "alice").await;
+// Time is paused so that only the number of events limits a request.
+#[tokio::test(start_paused = true)]
+async fn cursor_passes_skipped_events_in_large_bounded_steps() {
+    let shop = open_mode().with_phone().await;
+    shop.reserve("phone", "alice").await;
+    shop.backend.repeat_newest_event(shop.backend.product_view("phone").id.shard(SHARDS), 150_000);
     let (events, cursor, has_more) = page(&shop, "?types=order").await;
     assert_eq!((events.len(), has_more), (0, true));
-    let (events, cursor, has_more) = page(&shop, &format!("?types=order&after={cursor}")).await;
-    assert_eq!((summaries(&events), has_more), (vec!["order confirmed".to_owned()], false));
-    shop.reserve("phone", "bob").await;
-    let (events, cursor, _) = page(&shop, &format!("?types=order&after={cursor}")).await;
-    assert_eq!((events.len(), cursor), (0, page(&shop, "?after=now").await.1));
+    let (events, _, has_more) = page(&shop, &format!("?types=order&after={cursor}")).await;
+    assert_eq!((events.len(), has_more, shop.backend.events_read()), (0, false, 150_002));
+}
+
+#[tokio::test]
+async fn full_page_does_not_scan_later_events_of_other_shards() {
+    let shop = open_mode().with_phone().await;
+    let shard_of = |id: &str| id.parse::<ProductId>().expect("valid id").shard(SHARDS);
+    let other = ["pad", "pod", "pen", "pin"].into_iter().find(|id| shard_of(id) != shard_of("phone"));
+    let other = other.expect("a product on another shard");
+    shop.create_product(other, json!({})).await;
+    shop.backend.repeat_newest_event(shard_of(other), 10_000);
+    shop.buy("phone", "alice").await;
+    shop.backend.repeat_newest_event(shard_of("phone"), 100);
+    let (events, _, has_more) = page(&shop, "?types=order&limit=20").await;
+    assert_eq!((events.len(), has_more), (20, true));
+    assert!(shop.backend.events_read() < 200, "{}", shop.backend.events_read());
 }
 
 #[tokio::test]

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use engine::view::ProductView;
 use engine::{
-    Fingerprint, LogTime, Outcome, ProductFilter, ProductId, Proposal, Query, Refusal, ShardId, ShardResponse,
+    BuyerId, Command, Event, Fingerprint, LogTime, Outcome, ProductFilter, ProductId, Proposal, Query,
+    Refusal, ShardId, ShardResponse,
 };
 use gateway::port::{
     CommandResult, EventPage, EventPosition, Inventory, ReadEventsError, StateChanges, Submission,
@@ -21,11 +22,30 @@ impl Inventory for FakeBackend {
     }
 
     async fn submit(&self, submission: Submission) -> Result<CommandResult, SubmitError> {
+        let is_for_order = matches!(
+            submission.command,
+            Command::Refund(_) | Command::ReturnUnits(_) | Command::SyncOrder(_)
+        );
+        assert!(!is_for_order, "`submit` does not find archived orders");
+        self.submit_for_order(submission).await
+    }
+
+    async fn submit_for_order(&self, submission: Submission) -> Result<CommandResult, SubmitError> {
         Ok(match self.run_next_fault().await? {
             None => self.execute(submission),
             Some(Ok(response)) => CommandResult::Done { response, replayed: false },
             Some(Err(refusal)) => CommandResult::Refused(refusal),
         })
+    }
+
+    async fn erase_buyer(&self, buyer: &BuyerId, _: Instant) -> Result<Result<(), Refusal>, SubmitError> {
+        self.run_next_fault().await?;
+        let check = |shard: &engine::Shard| shard.query(&Query::CanErase(buyer.clone())).map(drop);
+        let checked = self.state().shards.iter().try_for_each(check);
+        for shard in (0..SHARDS).filter(|_| checked.is_ok()) {
+            self.apply(ShardId(shard), vec![Proposal::new(Command::EraseBuyer(buyer.clone()))]);
+        }
+        Ok(checked)
     }
 
     async fn query(
@@ -81,7 +101,22 @@ impl Inventory for FakeBackend {
         position: EventPosition,
         limit: usize,
     ) -> Result<EventPage, ReadEventsError> {
-        EventPage::read(&self.state().shards[usize::from(shard.0)], position, limit)
+        let mut state = self.state();
+        let (engine, journal) = (&state.shards[usize::from(shard.0)], &state.journals[usize::from(shard.0)]);
+        let after = match position {
+            EventPosition::Oldest => engine.oldest_cursor(),
+            EventPosition::Newest => engine.event_sequence(),
+            EventPosition::After(sequence) if sequence < engine.oldest_cursor() => {
+                return Err(ReadEventsError::Missed);
+            }
+            EventPosition::After(sequence) => sequence,
+        };
+        let unread = &journal[journal.partition_point(|event| event.sequence <= after)..];
+        let (mut events, erasures): (Vec<Event>, _) =
+            (unread.iter().take(limit).cloned().collect(), engine.erasures());
+        events.iter_mut().for_each(|event| erasures.redact_event(event));
+        state.events_read += events.len();
+        Ok(EventPage { after, events })
     }
 
     async fn ticket_key(&self, shard: ShardId) -> Option<[u8; 32]> {
@@ -95,8 +130,23 @@ impl FakeBackend {
         self.product(&id).map(|product| (*product).clone()).expect("the product exists")
     }
 
+    /// Appends copies of a shard's newest event to its journal, a second apart. The engine does not know them.
+    pub(crate) fn repeat_newest_event(&self, shard: ShardId, count: u64) {
+        let journal = &mut self.state().journals[usize::from(shard.0)];
+        let newest = journal.last().expect("an event").clone();
+        journal.extend((1..=count).map(|offset| Event {
+            sequence: newest.sequence + offset,
+            occurred_at: LogTime(newest.occurred_at.0 + offset * 1_000),
+            ..newest.clone()
+        }));
+    }
+
+    pub(crate) fn events_read(&self) -> usize {
+        self.state().events_read
+    }
+
     /// Runs the next queued fault. Returns `None` if the call is to proceed normally.
-    async fn run_next_fault(&self) -> Result<Option<Result<ShardResponse, Refusal>>, SubmitError> {
+    pub(super) async fn run_next_fault(&self) -> Result<Option<Result<ShardResponse, Refusal>>, SubmitError> {
         match self.next_fault() {
             None => {}
             Some(Fault::Error(error)) => return Err(error),

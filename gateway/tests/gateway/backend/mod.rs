@@ -5,6 +5,7 @@ mod fault;
 mod inventory;
 mod lists;
 mod payments;
+mod sinks;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -14,10 +15,11 @@ pub(crate) use cluster_admin::LARGE_SNAPSHOT;
 use engine::command::{ActivateRules, InitShard};
 use engine::view::{OrderView, ReservationView};
 use engine::{
-    Batch, Command, EventPayload, LogTime, MAX_RULES_VERSION, OrderId, Outcome, Proposal, ReservationId,
-    Shard, ShardId,
+    Batch, BuyerId, Command, Event, EventPayload, LogTime, MAX_RULES_VERSION, OrderId, Outcome, Proposal,
+    ReservationId, Shard, ShardId,
 };
 pub(crate) use fault::{Fault, Gate};
+use gateway::port::ReplayFrom;
 use gateway::{Backend, Config, Gateway};
 pub(crate) use payments::FakeProvider;
 use tokio::sync::Notify;
@@ -27,7 +29,7 @@ pub(crate) const SHARDS: u16 = 3;
 /// Secret that every shard is initialized with.
 const SECRET: [u8; 16] = [7; 16];
 
-/// A gateway that uses a [`FakeBackend`] for all four backend traits.
+/// A gateway that uses a [`FakeBackend`] for all backend traits.
 pub(crate) type FakeGateway = Gateway<FakeBackend, FakeBackend, FakeBackend, FakeBackend>;
 
 pub(crate) struct FakeBackend {
@@ -38,6 +40,11 @@ pub(crate) struct FakeBackend {
 #[derive(Default)]
 struct State {
     shards: Vec<Shard>,
+    /// The retained events of each shard.
+    journals: Vec<Vec<Event>>,
+    /// The number of events that the gateway has read.
+    events_read: usize,
+    last_replay: Option<ReplayFrom>,
     /// The latest view of each reservation and order, built from events.
     reservations: BTreeMap<ReservationId, ReservationView>,
     orders: BTreeMap<OrderId, OrderView>,
@@ -59,6 +66,7 @@ impl FakeBackend {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after 1970");
         let state = State {
             shards: (0..SHARDS).map(|id| Shard::new(ShardId(id))).collect(),
+            journals: vec![Vec::new(); SHARDS.into()],
             now_ms: u64::try_from(wall.as_millis()).expect("milliseconds fit in u64"),
             ..State::default()
         };
@@ -81,7 +89,8 @@ impl FakeBackend {
             inventory: self.clone(),
             lists: self.clone(),
             cluster_admin: self.clone(),
-            payments: self,
+            payments: self.clone(),
+            sinks: self,
         };
         Gateway::new(config, backend, Arc::default())
     }
@@ -129,14 +138,25 @@ impl FakeBackend {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
         let mut state = self.state();
         let now = LogTime(state.now_ms);
-        let shard = &mut state.shards[usize::from(shard.0)];
+        let index = usize::from(shard.0);
+        let shard = &mut state.shards[index];
         shard.apply(
             &Batch { now, rules_version: shard.rules_version(), proposals },
             &mut outcomes,
             &mut events,
         );
+        let (blocks, oldest_cursor) = (shard.take_event_blocks(), shard.oldest_cursor());
+        let journal = &mut state.journals[index];
+        journal.extend(
+            blocks.iter().flat_map(|block| block.events_after(0)).map(|event| event.expect("an event")),
+        );
+        journal.drain(..journal.partition_point(|event| event.sequence <= oldest_cursor));
         for event in events {
             match event.payload {
+                EventPayload::Erasure(buyer) => {
+                    let orders = state.orders.values_mut().filter(|order| order.buyer == buyer);
+                    orders.for_each(|order| order.buyer = BuyerId::erased());
+                }
                 EventPayload::Reservation(view) => {
                     state.changed_reservations.push(view.id);
                     state.reservations.insert(view.id, *view);
