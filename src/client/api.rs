@@ -83,6 +83,7 @@ impl Call {
             (None, Some("products"), Some(id)) => format!("product {id}"),
             (None, Some("groups"), Some(id)) => format!("group {id}"),
             (None, Some("orders"), Some(id)) => format!("order {id}"),
+            (None, Some("sinks"), Some(name)) => format!("sink {name}"),
             _ => self.path.clone(),
         }
     }

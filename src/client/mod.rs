@@ -3,6 +3,7 @@
 mod api;
 mod audit;
 mod backup;
+mod buyer;
 mod cluster;
 mod connect;
 mod endpoint;
@@ -14,6 +15,7 @@ mod reconcile;
 mod replace;
 mod reply;
 mod responses;
+mod sink;
 mod table;
 mod target;
 
@@ -22,7 +24,7 @@ use clap::Subcommand;
 pub(crate) use endpoint::{Endpoint, Stream};
 pub(crate) use error::Error;
 pub(crate) use path::product_path;
-pub(crate) use responses::{AuditReport, ClusterStatus, List, Order, Product, Refund, Stock};
+pub(crate) use responses::{AuditReport, ClusterStatus, List, Order, Product, Refund, SinkList, Stock};
 pub(crate) use target::Target;
 
 /// Commands that operate on a running cluster.
@@ -34,6 +36,12 @@ pub(crate) enum Command {
     /// Lists, shows, exports and refunds orders, and records returns.
     #[command(subcommand)]
     Order(order::Command),
+    /// Erases a buyer's data.
+    #[command(subcommand)]
+    Buyer(buyer::Command),
+    /// Shows the status of webhooks and sinks, and replays events to them.
+    #[command(subcommand)]
+    Sink(sink::Command),
     // A doc comment on these variants would replace the help text of their `Args` types.
     Audit(audit::Args),
     Reconcile(reconcile::Args),
@@ -49,6 +57,8 @@ pub(crate) fn run(command: Command) -> Result<(), Error> {
         match command {
             Command::Product(command) => product::run(*command).await,
             Command::Order(command) => order::run(command).await,
+            Command::Buyer(command) => buyer::run(command).await,
+            Command::Sink(command) => sink::run(command).await,
             Command::Audit(args) => audit::run(args).await,
             Command::Reconcile(args) => reconcile::run(args).await,
             Command::Backup(args) => backup::run(args).await,

@@ -193,3 +193,28 @@ pub(crate) struct OpenAlarm {
     pub(crate) attempt: u8,
     pub(crate) payment_id: Option<String>,
 }
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct SinkList {
+    pub(crate) sinks: Vec<Sink>,
+}
+
+/// The delivery status of a webhook or sink.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Sink {
+    pub(crate) name: String,
+    #[serde(rename = "type")]
+    pub(crate) kind: String,
+    pub(crate) lag_events: u64,
+    pub(crate) lag_seconds: f64,
+    pub(crate) missed_events: u64,
+    pub(crate) shards: Vec<SinkShard>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct SinkShard {
+    pub(crate) shard: u16,
+    pub(crate) leader: Option<u64>,
+    pub(crate) failures: u64,
+    pub(crate) error: Option<String>,
+}

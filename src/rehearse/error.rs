@@ -16,6 +16,11 @@ pub(crate) enum Error {
          cancelled; use a product that requires payment, or --copy"
     )]
     NoPaymentStep { product: String },
+    #[error(
+        "the test's holds and orders would be written to the cluster's sinks ({names}); use a cluster without \
+         sinks, or pass --allow-sinks if their readers ignore buyers and products that start with rehearsal-"
+    )]
+    HasSinks { names: String },
     #[error("verification failed: {reasons}")]
     VerificationFailed { reasons: String },
     #[error("the copy may still be open ({reason}); archive it with `flashsale product archive {id}`")]
@@ -35,7 +40,7 @@ pub(crate) enum Error {
 impl Error {
     pub(crate) fn is_usage_error(&self) -> bool {
         match self {
-            Error::NotPayable { .. } | Error::NoPaymentStep { .. } => true,
+            Error::NotPayable { .. } | Error::NoPaymentStep { .. } | Error::HasSinks { .. } => true,
             Error::Client(error) => error.is_usage_error(),
             _ => false,
         }

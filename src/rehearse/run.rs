@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::Error;
 use super::copy::ProductCopy;
 use super::schedule::Schedule;
-use crate::client::{self, Api, Call, Order, Product, Target};
+use crate::client::{self, Api, Call, Order, Product, SinkList, Target};
 use crate::loadgen::{
     self, BuyerBehavior, ClientStats, LoadConfig, LoadProgress, LoadReport, NodeToVerify, Outage,
     RunConditions, SalesTotals, Workload,
@@ -57,6 +57,9 @@ pub(crate) struct Args {
     /// Pay for granted holds.
     #[arg(long)]
     pay: bool,
+    /// Run although the cluster has PostgreSQL or Kafka sinks, which then receive the test's events.
+    #[arg(long)]
+    allow_sinks: bool,
     /// URL for buyer traffic, if a node has a separate `admin` listener; --url is still used for the product,
     /// orders and audit. Repeat the flag, or separate URLs with commas or spaces.
     #[arg(long = "buyers-url", value_name = "URL")]
@@ -76,6 +79,12 @@ fn parse_duration(text: &str) -> Result<u64, String> {
 pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let mut signals = Signals::install()?;
     let api = args.target.api()?;
+    if !args.allow_sinks {
+        tokio::select! {
+            checked = check_no_sinks(&api) => checked?,
+            () = signals.recv() => return Err(Error::Interrupted),
+        }
+    }
     if !args.copy {
         return rehearse(args, &args.product, &api, &mut signals).await;
     }
@@ -99,6 +108,18 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
         output::note(error);
     }
     Err(Error::NotArchived { id: copy.id, reason: reason.to_string() })
+}
+
+/// Refuses to put test holds and orders into the shop's database or topics, where they would stay.
+async fn check_no_sinks(api: &Api) -> Result<(), Error> {
+    let SinkList { sinks } = match api.call(Call::get("/v1/sinks")).await {
+        // A release without this route has no sinks.
+        Err(client::Error::Refused { status: 404, .. }) => return Ok(()),
+        reply => reply?.json()?,
+    };
+    let names: Vec<_> =
+        sinks.into_iter().filter(|sink| sink.kind != "webhook").map(|sink| sink.name).collect();
+    if names.is_empty() { Ok(()) } else { Err(Error::HasSinks { names: names.join(", ") }) }
 }
 
 async fn rehearse(args: &Args, product: &str, api: &Api, signals: &mut Signals) -> Result<(), Error> {

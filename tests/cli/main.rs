@@ -7,5 +7,6 @@ mod orders;
 mod rehearse;
 mod runner;
 mod simulator;
+mod sinks;
 mod up;
 mod usage;

@@ -24,6 +24,9 @@ const COMMANDS: &[&[&str]] = &[
     &["order", "refund"],
     &["order", "return"],
     &["order", "sync"],
+    &["buyer", "erase"],
+    &["sink", "status"],
+    &["sink", "replay"],
     &["audit"],
     &["cluster", "status"],
     &["simulator"],
@@ -90,6 +93,8 @@ fn usage_error_is_one_line_with_status_2() {
             &["order", "list", "--product", "x", "--status", "foo"],
             &["'foo'", "confirmed, partially_refunded, refunded, cancelled"],
         ),
+        (&["sink", "replay", "x"], &["--from"]),
+        (&["sink", "replay", "x", "--from", "yesterday"], &["\"yesterday\"", "oldest, now", "2h-ago"]),
         (&["simulator", "--virtual-clock=soon"], &["'soon'", "--virtual-clock"]),
         (&["--log-format", "xml", "audit"], &["xml", "text, json"]),
     ];

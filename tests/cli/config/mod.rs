@@ -7,6 +7,7 @@ mod jwt;
 mod outbound;
 mod payment;
 mod single_node;
+mod sinks;
 mod webhooks;
 
 use std::path::PathBuf;
