@@ -3,7 +3,7 @@
 //! - [`actors`]: the inventory, expiry and payment saga actors.
 //! - [`shard`]: the logic that admits requests and applies committed entries.
 //! - [`route`]: routing of requests to the shard's leader.
-//! - [`payments`], [`provider_events`], [`webhooks`]: calls that a leader makes to external services.
+//! - [`payments`], [`provider_events`], [`delivery`]: calls that a leader makes to external services.
 //! - [`product_cache`], [`changes`]: local reads and change notifications.
 //! - `membership`, `failover`, `audit`: cluster management.
 //! - [`Node`] assembles these parts on top of the `raft` crate.

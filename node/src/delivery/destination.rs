@@ -39,7 +39,14 @@ pub enum DeliveryError {
 
 /// A receiver of events. Calls for different shards run concurrently, and any call may be cancelled.
 pub trait Destination: Send + Sync + 'static {
+    /// Returns the maximum number of wanted events in a batch. A batch also ends at about 4 MiB.
     fn batch_events_max(&self) -> usize;
+
+    /// Returns whether the destination needs `event`. Batches still contain the other events, but one that has
+    /// neither wanted nor missed events is skipped. A destination that stores its own cursor must want them all.
+    fn wants(&self, _event: &Event) -> bool {
+        true
+    }
 
     /// Returns the cursor after which to deliver. It is called when this node becomes the shard's leader, after
     /// a replay, and after [`DeliveryError::CursorMoved`]. It may take long, and is retried if it fails.
@@ -53,4 +60,15 @@ pub trait Destination: Send + Sync + 'static {
 
     /// Delivers `batch` durably, or fails within a bounded time.
     fn deliver(&self, batch: &EventBatch) -> impl Future<Output = Result<(), DeliveryError>> + Send;
+
+    /// Reports that the `missed` events after `after` were dropped, when no later event is readable yet. Returns
+    /// whether the cursor can pass them. If not, the next batch reports them.
+    fn report_missed(
+        &self,
+        _shard: ShardId,
+        _after: Position,
+        _missed: u64,
+    ) -> impl Future<Output = Result<bool, DeliveryError>> + Send {
+        async { Ok(false) }
+    }
 }

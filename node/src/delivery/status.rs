@@ -1,16 +1,154 @@
-//! The state of this node's delivery loops, which peers read for `GET /v1/sinks`.
+//! The delivery status of the whole cluster, as any node can report it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
-use engine::ShardId;
+use engine::{CommandResult, ConsumerName, LogTime, Query, ShardId, ShardResponse, SubmitError, codec};
+use futures_util::future::join_all;
 use raft::peer::Refusal;
+use raft::types::NodeId;
+use tokio::time::Instant;
 
-/// Clones share the state.
+use super::consumer::Consumer;
+use super::progress::{DeliveryStats, Progress, ShardReport};
+use crate::journal::ReadError;
+use crate::shard::request::ShardOp;
+use crate::{Node, call};
+
+/// Well below a client's timeout, so that a hung peer does not fail the whole status request.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// One node's response to [`call::DELIVERY_STATUS`]: an entry for each consumer in its configuration.
+pub(super) type NodeReport = BTreeMap<ConsumerName, ShardReport>;
+
+/// The progress of each consumer that this node is configured with. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct DeliveryStatus {}
+pub(crate) struct DeliveryStatus(Arc<Mutex<BTreeMap<ConsumerName, Arc<Progress>>>>);
 
 impl DeliveryStatus {
-    /// Handles [`crate::call::DELIVERY_STATUS`].
-    pub(crate) fn handle_call(&self, _shard: ShardId, _body: &[u8]) -> Result<Bytes, Refusal> {
-        Err(Refusal::UnknownCallKind)
+    fn consumers(&self) -> MutexGuard<'_, BTreeMap<ConsumerName, Arc<Progress>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    pub(super) fn register(&self, consumer: &Consumer, shard_count: u16) -> Arc<Progress> {
+        let new = || Arc::new(Progress::new(consumer.clone(), shard_count));
+        Arc::clone(self.consumers().entry(consumer.cursor_name()).or_insert_with(new))
+    }
+
+    fn report(&self, shard: ShardId) -> NodeReport {
+        self.consumers().iter().map(|(name, progress)| (name.clone(), progress.report(shard))).collect()
+    }
+
+    /// Handles [`call::DELIVERY_STATUS`].
+    pub(crate) fn handle_call(&self, shard: ShardId, _body: &[u8]) -> Result<Bytes, Refusal> {
+        Ok(codec::encode(&self.report(shard)).into())
+    }
+}
+
+/// A consumer's status on one shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsumerStatus {
+    pub leader: Option<NodeId>,
+    /// The last acknowledged event.
+    pub cursor: u64,
+    pub lag_events: u64,
+    /// The age of the oldest retained event that is not acknowledged.
+    pub lag: Duration,
+    /// The number of missed events that the reachable nodes have counted since they started.
+    pub missed_events: u64,
+    /// Consecutive failed attempts.
+    pub failures: u32,
+    pub error: Option<String>,
+}
+
+impl Node {
+    /// Returns this node's counters and lag for each consumer.
+    pub fn delivery_stats(&self) -> Vec<DeliveryStats> {
+        self.delivery_status.consumers().values().map(|progress| progress.stats(self)).collect()
+    }
+
+    /// Returns the status of each of `consumers` on `shard`, in the same order.
+    pub async fn consumer_statuses(&self, shard: ShardId, consumers: &[Consumer]) -> Vec<ConsumerStatus> {
+        let newest = self.newest_event_sequence(shard, Instant::now() + PEER_TIMEOUT);
+        let (newest, reports) = tokio::join!(newest, self.delivery_reports(shard));
+        let local = |engine: &engine::Shard| {
+            let cursors = engine.consumers().map(|(name, cursor)| (name.clone(), cursor));
+            (engine.event_sequence(), cursors.collect::<BTreeMap<_, _>>())
+        };
+        let (local_newest, cursors) = self.inspect(shard, local).await.unwrap_or_default();
+        let newest = newest.unwrap_or(local_newest);
+        let leader = self.replicas.get(usize::from(shard.0)).and_then(|replica| *replica.leader.borrow());
+        let mut statuses = Vec::new();
+        for consumer in consumers {
+            let name = consumer.cursor_name();
+            let cursor = cursors.get(&name).copied().unwrap_or(newest);
+            let pending_at = if newest > cursor { self.next_event_time(shard, cursor).await } else { None };
+            let (failures, error) = failures_of_leader(&name, leader, &reports);
+            let of_all_nodes = reports.values().filter_map(|report| report.get(&name));
+            statuses.push(ConsumerStatus {
+                leader,
+                cursor,
+                lag_events: newest.saturating_sub(cursor),
+                lag: Duration::from_millis(pending_at.map_or(0, |at| self.log_time(shard).since(at).0)),
+                missed_events: of_all_nodes.map(|report| report.missed_events).fold(0, u64::saturating_add),
+                failures,
+                error,
+            });
+        }
+        statuses
+    }
+
+    /// Collects the reports of this node and of the peers that respond.
+    pub(super) async fn delivery_reports(&self, shard: ShardId) -> BTreeMap<NodeId, NodeReport> {
+        let deadline = Instant::now() + PEER_TIMEOUT;
+        let fetch = |peer| async move {
+            let response = self.peers.call(peer, shard.0, call::DELIVERY_STATUS, Bytes::new(), deadline);
+            Some((peer, codec::decode(&response.await.ok()?).ok()?))
+        };
+        let of_peers = join_all(self.peers.connected_nodes().into_iter().map(fetch)).await;
+        let own = (self.config.node, self.delivery_status.report(shard));
+        of_peers.into_iter().flatten().chain([own]).collect()
+    }
+
+    /// Fetches the sequence number of the newest event from the shard's leader.
+    pub(super) async fn newest_event_sequence(
+        &self,
+        shard: ShardId,
+        deadline: Instant,
+    ) -> Result<u64, SubmitError> {
+        match self.request(shard, ShardOp::Query(Query::EventSequence), deadline).await? {
+            CommandResult::Done { response: ShardResponse::EventSequence(newest), .. } => Ok(newest),
+            CommandResult::Done { .. } | CommandResult::Refused(_) => Err(SubmitError::Unavailable),
+        }
+    }
+
+    /// Returns the time of the first retained event after `cursor`, if this node can read it.
+    pub(super) async fn next_event_time(&self, shard: ShardId, cursor: u64) -> Option<LogTime> {
+        let events = match self.read_events(shard, cursor, 1).await {
+            Err(ReadError::Missed { resume_after }) => self.read_events(shard, resume_after, 1).await,
+            result => result,
+        };
+        Some(events.ok()?.first()?.occurred_at)
+    }
+}
+
+/// Returns the leader's consecutive failures, and the reason why it does not deliver, if any.
+fn failures_of_leader(
+    consumer: &ConsumerName,
+    leader: Option<NodeId>,
+    reports: &BTreeMap<NodeId, NodeReport>,
+) -> (u32, Option<String>) {
+    let Some(leader) = leader else {
+        return (0, Some("the shard has no leader; run `flashsale cluster status`".to_owned()));
+    };
+    let error = match reports.get(&leader).map(|report| report.get(consumer)) {
+        Some(Some(report)) => return (report.failures, report.error.clone()),
+        Some(None) => format!(
+            "the leader, node {leader}, does not have this webhook or sink; restart it with the same configuration"
+        ),
+        None => format!("the leader, node {leader}, reported no status; it is down or runs an older release"),
+    };
+    (0, Some(error))
 }

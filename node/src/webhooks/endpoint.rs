@@ -1,10 +1,14 @@
-//! Webhook endpoints and the delivery policy.
+//! Sends signed requests to a webhook endpoint.
 
 use std::time::Duration;
 
 use http::Uri;
+use http::header::CONTENT_TYPE;
+use payment::client::root_cause;
+use reqwest::{Client, StatusCode};
 
 use super::signing_key::SigningKey;
+use crate::delivery::DeliveryError;
 
 #[derive(Clone, Debug)]
 pub struct Endpoint {
@@ -17,50 +21,49 @@ pub struct Endpoint {
 
 impl Endpoint {
     /// Returns the host and port for logging. The URL's path may be secret.
-    pub(super) fn address(&self) -> &str {
+    pub fn address(&self) -> &str {
         self.url.authority().map_or("unknown", |authority| authority.as_str())
     }
-}
 
-/// Timeout and retry settings for deliveries.
-#[derive(Clone, Copy, Debug)]
-pub struct DeliveryPolicy {
-    /// Response timeout. A timed-out delivery counts as failed even if the endpoint processed it.
-    pub timeout: Duration,
-    /// Delay before the first retry. It doubles with each failure.
-    pub backoff_min: Duration,
-    pub backoff_max: Duration,
-    /// Minimum interval between writes of the endpoint's delivery position, each of which costs a log entry.
-    pub acknowledge_interval: Duration,
-}
-
-impl Default for DeliveryPolicy {
-    fn default() -> DeliveryPolicy {
-        DeliveryPolicy {
-            timeout: Duration::from_secs(15),
-            backoff_min: Duration::from_secs(1),
-            backoff_max: Duration::from_secs(60),
-            acknowledge_interval: Duration::from_secs(1),
-        }
-    }
-}
-
-impl DeliveryPolicy {
-    /// Returns the retry delay after `failures` consecutive failures.
-    pub(super) fn backoff(&self, failures: u32) -> Duration {
-        let factor = 1_u32.checked_shl(failures.saturating_sub(1)).unwrap_or(u32::MAX);
-        self.backoff_min.saturating_mul(factor).min(self.backoff_max)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn backoff_doubles_up_to_maximum() {
-        let delays = [1, 2, 3, 6, 7, 8, 40, 4_000]
-            .map(|failures| DeliveryPolicy::default().backoff(failures).as_secs());
-        assert_eq!(delays, [1, 2, 4, 32, 60, 60, 60, 60]);
+    /// Posts `body` with the delivery id `id`. The response body is ignored.
+    ///
+    /// # Errors
+    /// Fails unless the endpoint returns a 2xx status within `timeout`, even if it processed the request.
+    pub async fn post(
+        &self,
+        client: &Client,
+        id: &str,
+        body: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<(), DeliveryError> {
+        // Sign each retry again, because receivers reject old timestamps.
+        let timestamp = telemetry::wall_clock::now().as_secs();
+        let signatures: Vec<String> = self.keys.iter().map(|key| key.sign(id, timestamp, &body)).collect();
+        let request = client
+            .post(self.url.to_string())
+            .header(CONTENT_TYPE, "application/json")
+            .header("webhook-id", id)
+            .header("webhook-timestamp", timestamp)
+            .header("webhook-signature", signatures.join(" "))
+            .body(body);
+        let reason = match tokio::time::timeout(timeout, request.send()).await {
+            Ok(Ok(response)) => match response.status() {
+                status if status.is_success() => return Ok(()),
+                StatusCode::PROXY_AUTHENTICATION_REQUIRED => {
+                    "the proxy returned 407; check the credentials in `outbound.proxy`".to_owned()
+                }
+                status => {
+                    let reason = format!("endpoint returned {status}; expected a 2xx status");
+                    return Err(DeliveryError::Refused(reason));
+                }
+            },
+            // Keep only the innermost cause. The outer message contains the URL, whose path may be secret.
+            Ok(Err(error)) => format!(
+                "no connection to the endpoint: {}; check its URL and, if it is set, `outbound.proxy`",
+                root_cause(&error.without_url())
+            ),
+            Err(_) => "endpoint did not respond in time".to_owned(),
+        };
+        Err(DeliveryError::Unreachable(reason))
     }
 }

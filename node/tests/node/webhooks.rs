@@ -1,204 +1,205 @@
-//! Tests delivery from a fake outbox to an endpoint that accepts, rejects or hangs.
+//! Tests signed requests to an endpoint that accepts, rejects or hangs, and the delivery loop of a real node.
 
-use std::collections::VecDeque;
-use std::future::{Future, IntoFuture, pending};
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeSet;
+use std::future::{IntoFuture, pending};
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
-use engine::ShardId;
-use node::webhooks::{DeliveryPolicy, Dispatcher, Endpoint, EventBatch, Metrics, Outbox};
-use tokio::runtime::Handle;
-use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
+use engine::{Event, ShardId};
+use node::Node;
+use node::delivery::{
+    self, Consumer, ConsumerKind, DeliveryError, DeliveryPolicy, Destination, EventBatch, Position,
+    ReplayStart,
+};
+use node::webhooks::Endpoint;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout};
 
+use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, put_products, wait_until};
 use crate::fixtures;
 
 const KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
-const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+const POLICY: DeliveryPolicy = DeliveryPolicy {
+    backoff_min: Duration::from_millis(1),
+    backoff_max: Duration::from_millis(10),
+    acknowledge_interval: Duration::from_millis(1),
+};
 
-/// Outbox of a single shard, controlled by the test.
-#[derive(Clone)]
-struct FakeOutbox {
-    newest_event: watch::Sender<u64>,
-    is_leader: watch::Sender<bool>,
-    leader_wait_calls: watch::Sender<u32>,
-    acknowledge_calls: watch::Sender<u32>,
-    acknowledged: watch::Sender<u64>,
-}
-
-impl FakeOutbox {
-    fn new(newest_event: u64) -> FakeOutbox {
-        let (newest_event, acknowledged) = (watch::Sender::new(newest_event), watch::Sender::new(0));
-        FakeOutbox {
-            newest_event,
-            is_leader: watch::Sender::new(true),
-            leader_wait_calls: watch::Sender::new(0),
-            acknowledge_calls: watch::Sender::new(0),
-            acknowledged,
-        }
-    }
-
-    async fn wait_for_acknowledged(&self, last: u64) {
-        let mut acknowledged = self.acknowledged.subscribe();
-        timeout(TEST_TIMEOUT, acknowledged.wait_for(|sequence| *sequence == last))
-            .await
-            .expect("acknowledged before the timeout")
-            .expect("sender is alive");
-    }
-}
-
-async fn wait_for_value<T: PartialEq>(watched: &watch::Sender<T>, value: T) {
-    drop(watched.subscribe().wait_for(|current| *current == value).await);
-}
-
-/// Each event is its own batch. The endpoint does not subscribe to every third event.
-impl Outbox for FakeOutbox {
-    async fn wait_until_leader(&self, _: ShardId) -> u64 {
-        self.leader_wait_calls.send_modify(|times| *times += 1);
-        wait_for_value(&self.is_leader, true).await;
-        *self.acknowledged.borrow()
-    }
-
-    fn wait_until_not_leader(&self, _: ShardId) -> impl Future<Output = ()> + Send {
-        wait_for_value(&self.is_leader, false)
-    }
-
-    async fn next_batch(&self, _: ShardId, last: u64) -> EventBatch {
-        drop(self.newest_event.subscribe().wait_for(|newest| *newest > last).await);
-        let event = last + 1;
-        let body = (!event.is_multiple_of(3)).then(|| format!("event {event}").into());
-        EventBatch { id: format!("id-{event}"), last_sequence: event, body, missed_events: 0 }
-    }
-
-    /// Every other call fails.
-    async fn acknowledge(&self, _: ShardId, last: u64) -> bool {
-        let mut is_stored = false;
-        self.acknowledge_calls.send_modify(|times| {
-            *times += 1;
-            is_stored = *times % 2 == 0;
-        });
-        if is_stored {
-            self.acknowledged.send_replace(last);
-        }
-        is_stored
-    }
-}
-
-/// The endpoint's response to one delivery.
-#[derive(Clone, Copy)]
-enum Behavior {
-    Accept,
-    Reject,
-    Hang,
-}
-
-type Delivery = (HeaderMap, String);
-
-#[derive(Clone)]
-struct FakeEndpoint {
-    sender: mpsc::UnboundedSender<Delivery>,
-    behaviors: Arc<Mutex<VecDeque<Behavior>>>,
-}
-
-async fn handle(State(state): State<FakeEndpoint>, headers: HeaderMap, body: String) -> StatusCode {
-    state.sender.send((headers, body)).expect("receiver is alive");
-    let behavior = state.behaviors.lock().expect("not poisoned").pop_front().unwrap_or(Behavior::Accept);
-    match behavior {
-        Behavior::Accept => StatusCode::NO_CONTENT,
-        Behavior::Reject => StatusCode::BAD_GATEWAY,
-        Behavior::Hang => pending().await,
-    }
-}
-
-struct Fixture {
-    dispatcher: Dispatcher,
-    received: mpsc::UnboundedReceiver<Delivery>,
-}
-
-impl Fixture {
-    async fn start(outbox: &FakeOutbox, behaviors: &[Behavior]) -> Fixture {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let url = format!("http://{}/hook", listener.local_addr().expect("bound address"));
-        let (sender, received) = mpsc::unbounded_channel();
-        let state =
-            FakeEndpoint { sender, behaviors: Arc::new(Mutex::new(behaviors.iter().copied().collect())) };
-        let app = Router::new().route("/hook", post(handle)).with_state(state);
-        drop(tokio::spawn(axum::serve(listener, app).into_future()));
-        let policy = DeliveryPolicy {
-            timeout: Duration::from_millis(300),
-            backoff_min: Duration::from_millis(1),
-            backoff_max: Duration::from_millis(10),
-            acknowledge_interval: Duration::from_millis(1),
-        };
-        let dispatcher = Dispatcher::new(
-            fixtures::client_builder().build().unwrap(),
-            policy,
-            Metrics::default(),
-            Handle::current(),
-        );
-        let keys = vec![KEY.parse().expect("valid key"); 2];
-        let endpoint = Endpoint { name: "shop".to_owned(), url: url.parse().expect("valid URL"), keys };
-        dispatcher.add_endpoint(endpoint, outbox.clone(), 1);
-        Fixture { dispatcher, received }
-    }
-
-    /// Returns the id and body of the next delivery, after checking the format of its signature headers.
-    async fn next_delivery(&mut self) -> (String, String) {
-        let (headers, body) = timeout(TEST_TIMEOUT, self.received.recv())
-            .await
-            .expect("delivery before the timeout")
-            .expect("endpoint is running");
-        let text = |name| {
-            headers.get(name).and_then(|value| value.to_str().ok()).expect("header is present").to_owned()
-        };
-        assert!(text("webhook-timestamp").parse::<u64>().is_ok());
-        let signatures = text("webhook-signature");
-        assert_eq!(
-            signatures.split(' ').filter(|signature| signature.starts_with("v1,")).count(),
-            2,
-            "one signature per key"
-        );
-        (text("webhook-id"), body)
-    }
-
-    async fn expect_events(&mut self, events: &[u64]) {
-        for event in events {
-            assert_eq!(self.next_delivery().await, (format!("id-{event}"), format!("event {event}")));
-        }
+async fn handle(headers: HeaderMap, body: String) -> StatusCode {
+    let text = |name| headers[name].to_str().unwrap();
+    assert_eq!(text("webhook-id"), "id-1");
+    assert!(text("webhook-timestamp").parse::<u64>().is_ok());
+    let signatures = text("webhook-signature").split(' ').filter(|signature| signature.starts_with("v1,"));
+    assert_eq!(signatures.count(), 2, "one signature per key");
+    match &*body {
+        "accept" => StatusCode::NO_CONTENT,
+        "reject" => StatusCode::BAD_GATEWAY,
+        _ => pending().await,
     }
 }
 
 #[tokio::test]
-async fn delivers_in_order_and_retries_until_accepted() {
-    let outbox = FakeOutbox::new(3);
-    let behaviors = [Behavior::Accept, Behavior::Reject, Behavior::Hang, Behavior::Reject, Behavior::Accept];
-    let mut fixture = Fixture::start(&outbox, &behaviors).await;
-    fixture.expect_events(&[1, 2, 2, 2, 2]).await;
-    outbox.wait_for_acknowledged(3).await;
-    outbox.newest_event.send_replace(5);
-    fixture.expect_events(&[4, 5]).await;
-    outbox.wait_for_acknowledged(5).await;
-    fixture.dispatcher.shutdown().await;
-    assert!(fixture.received.is_empty(), "accepted events are not redelivered");
+async fn request_is_signed_and_needs_a_timely_2xx() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/hook", listener.local_addr().unwrap()).parse().unwrap();
+    drop(tokio::spawn(axum::serve(listener, Router::new().route("/hook", post(handle))).into_future()));
+    let endpoint = Endpoint { name: "shop".to_owned(), url, keys: vec![KEY.parse().unwrap(); 2] };
+    let client = fixtures::client_builder().build().unwrap();
+    let send = |body: &str, timeout| endpoint.post(&client, "id-1", body.into(), timeout);
+    assert_eq!(send("accept", TEST_TIMEOUT).await, Ok(()));
+    let refused = "endpoint returned 502 Bad Gateway; expected a 2xx status";
+    assert_eq!(send("reject", TEST_TIMEOUT).await, Err(DeliveryError::Refused(refused.into())));
+    let timed_out = DeliveryError::Unreachable("endpoint did not respond in time".into());
+    assert_eq!(send("hang", Duration::from_millis(50)).await, Err(timed_out));
 }
 
-#[tokio::test]
+type Verdict = oneshot::Sender<Result<(), DeliveryError>>;
+
+/// A destination that wants every `step`th event, two at a time, and lets the test decide each delivery.
+struct Scripted {
+    step: u64,
+    deliveries: mpsc::Sender<(Vec<u64>, Position, Verdict)>,
+}
+
+impl Destination for Scripted {
+    fn batch_events_max(&self) -> usize {
+        2
+    }
+
+    fn wants(&self, event: &Event) -> bool {
+        event.sequence.is_multiple_of(self.step)
+    }
+
+    async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
+        let sequences = batch.events.iter().map(|event| event.sequence);
+        assert!(sequences.clone().eq((batch.after.cursor + 1..).take(batch.events.len())), "consecutive");
+        let (verdict, result) = oneshot::channel();
+        let wanted = sequences.filter(|sequence| sequence.is_multiple_of(self.step)).collect();
+        self.deliveries.send((wanted, batch.after, verdict)).await.unwrap();
+        result.await.unwrap()
+    }
+}
+
+struct Receiver(mpsc::Receiver<(Vec<u64>, Position, Verdict)>);
+
+impl Receiver {
+    /// Asserts the wanted events of the next delivery, which waits for the returned verdict.
+    async fn expect(&mut self, expected: &[u64]) -> (Position, Verdict) {
+        let (sequences, after, verdict) = timeout(TEST_TIMEOUT, self.0.recv()).await.unwrap().unwrap();
+        assert_eq!(sequences, expected);
+        (after, verdict)
+    }
+
+    async fn accept(&mut self, expected: &[u64]) -> Position {
+        let (after, verdict) = self.expect(expected).await;
+        verdict.send(Ok(())).unwrap();
+        after
+    }
+}
+
+fn consumer() -> Consumer {
+    Consumer { name: "shop".to_owned(), kind: ConsumerKind::Webhook, host: None }
+}
+
+async fn wait_for_cursor(node: &Node, shard: ShardId, cursor: u64) {
+    let read = |engine: &engine::Shard| engine.consumer_cursor(&consumer().cursor_name());
+    wait_until("the cursor is committed", async || node.inspect(shard, read).await == Some(Some(cursor)))
+        .await;
+}
+
+/// Creates `backlog` events, then runs `test` while every node delivers to a [`Scripted`] destination.
+async fn with_delivery(step: u64, backlog: usize, test: impl AsyncFnOnce(&Cluster, Receiver)) {
+    let cluster = Cluster::start().await;
+    let (consumer, (deliveries, received)) = (consumer(), mpsc::channel(1));
+    let (configured, destination) = (BTreeSet::from([consumer.cursor_name()]), Scripted { step, deliveries });
+    let run = async {
+        wait_for_cursor(&cluster.leader, SHARD, 0).await;
+        put_products(&cluster.leader, 0..backlog).await;
+        let loops = cluster.nodes().map(|node| delivery::deliver(node, &consumer, &destination, POLICY));
+        tokio::select! {
+            _ = futures_util::future::join_all(loops) => panic!("delivery ended"),
+            () = test(&cluster, Receiver(received)) => {}
+        }
+    };
+    tokio::select! {
+        () = delivery::sync_subscriptions(&cluster.leader, &configured) => panic!("subscriptions ended"),
+        () = run => {}
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn failed_batch_is_retried_unchanged_and_reported_by_every_node() {
+    with_delivery(1, 1, async |cluster, mut receiver| {
+        let (_, verdict) = receiver.expect(&[1]).await;
+        put_products(&cluster.leader, 1..4).await;
+        verdict.send(Err(DeliveryError::Refused("the table is missing".into()))).unwrap();
+        let (_, verdict) = receiver.expect(&[1]).await;
+        cluster.wait_applied().await;
+        for node in cluster.nodes() {
+            let status = node.consumer_statuses(SHARD, &[consumer()]).await.remove(0);
+            assert_eq!(
+                (status.leader, status.cursor, status.lag_events, status.failures),
+                (Some(1), 0, 4, 1)
+            );
+            assert_eq!(status.error.as_deref(), Some("the table is missing"));
+        }
+        verdict.send(Ok(())).unwrap();
+        receiver.accept(&[2, 3]).await;
+        receiver.accept(&[4]).await;
+        wait_for_cursor(&cluster.leader, SHARD, 4).await;
+        let stats = cluster.leader.delivery_stats().remove(0);
+        assert_eq!((stats.delivered, stats.refused, stats.shards[0]), (3, 1, Default::default()));
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn unwanted_events_neither_fill_a_batch_nor_cause_a_delivery() {
+    with_delivery(300, 1_000, async |cluster, mut receiver| {
+        receiver.accept(&[300, 600]).await;
+        receiver.accept(&[900]).await;
+        put_products(&cluster.leader, 1_000..1_100).await;
+        wait_for_cursor(&cluster.leader, SHARD, 1_100).await;
+        assert!(receiver.0.is_empty());
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "local")]
 async fn new_leader_resumes_from_acknowledged_cursor() {
-    let outbox = FakeOutbox::new(1);
-    let mut fixture = Fixture::start(&outbox, &[]).await;
-    fixture.expect_events(&[1]).await;
-    outbox.wait_for_acknowledged(1).await;
-    outbox.is_leader.send_replace(false);
-    wait_for_value(&outbox.leader_wait_calls, 2).await;
-    // Another node takes over and delivers two more events.
-    outbox.newest_event.send_replace(4);
-    outbox.acknowledged.send_replace(3);
-    outbox.is_leader.send_replace(true);
-    fixture.expect_events(&[4]).await;
-    fixture.dispatcher.shutdown().await;
-    assert!(fixture.received.is_empty());
+    with_delivery(1, 3, async |cluster, mut receiver| {
+        receiver.accept(&[1, 2]).await;
+        let _unanswered = receiver.expect(&[3]).await;
+        wait_for_cursor(&cluster.leader, SHARD, 2).await;
+        cluster.leader.transfer_leadership().await;
+        assert_eq!(receiver.accept(&[3]).await, Position { cursor: 2, replay_count: 0 });
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn replay_interrupts_a_delivery_and_only_now_skips_events() {
+    with_delivery(1, 3, async |cluster, mut receiver| {
+        let name = consumer().cursor_name();
+        let replay = |start| cluster.followers[0].replay(&name, start, Instant::now() + TEST_TIMEOUT);
+        receiver.accept(&[1, 2]).await;
+        let _unanswered = receiver.expect(&[3]).await;
+        wait_for_cursor(&cluster.followers[0], SHARD, 2).await;
+
+        assert_eq!(replay(ReplayStart::Time(engine::LogTime::NEVER)).await, Ok(1));
+        let (after, _unanswered) = receiver.expect(&[3]).await;
+        assert_eq!(after, Position { cursor: 2, replay_count: 1 });
+
+        assert_eq!(replay(ReplayStart::OldestRetained).await, Ok(3));
+        let _unanswered = receiver.expect(&[1, 2]).await;
+
+        assert_eq!(replay(ReplayStart::Now).await, Ok(0));
+        put_products(&cluster.leader, 3..4).await;
+        assert_eq!(receiver.accept(&[4]).await, Position { cursor: 3, replay_count: 3 });
+        wait_for_cursor(&cluster.leader, SHARD, 4).await;
+    })
+    .await;
 }

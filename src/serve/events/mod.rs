@@ -1,43 +1,57 @@
-//! Event retention for `GET /v1/events`, and webhook delivery. A consumer is a named cursor in a shard's
-//! replicated state; the shard retains the events after it, up to a limit.
+//! Connects the configured webhooks and sinks to [`node::delivery`].
 
-mod consumers;
-mod outbox;
+mod control;
+#[cfg(feature = "kafka")]
+mod kafka;
+mod postgres;
+mod webhook;
 
+use std::collections::BTreeSet;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::time::Duration;
 
-use consumers::ConsumerSync;
-use engine::ConsumerName;
+use control::NodeSinks;
+use engine::ShardId;
+use futures_util::FutureExt;
+use gateway::port::Sinks;
 use node::Node;
-use node::webhooks::{DeliveryPolicy, Dispatcher, Metrics};
-use outbox::NodeOutbox;
+use node::delivery::{
+    self, Consumer, ConsumerKind, DeliveryError, DeliveryPolicy, Destination, EventBatch, Position,
+};
+use node::journal::READERS_CONSUMER;
 use prometheus_client::registry::Registry;
 use reqwest::Client;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use tracing::error;
+use webhook::WebhookDestination;
 
-use super::Error;
-use crate::config::{Config, WebhookConfig};
+use super::{Error, metrics};
+use crate::config::{Config, SinkConfig, SinkKind};
 use crate::outbound;
 
-/// Name of the consumer that retains events for readers of `/v1/events`, which never acknowledge them.
-const READERS_CONSUMER: &str = "readers";
+/// The longest delay between a sink's retries. A sink is the operator's own server, so it is retried more often
+/// than a webhook.
+const SINK_BACKOFF_MAX: Duration = Duration::from_secs(15);
 
 pub(super) fn webhook_client(config: &Config) -> Result<Client, Error> {
     let urls = config.webhooks.iter().map(|webhook| &webhook.endpoint.url);
     outbound::client(urls, config.outbound.proxy.as_ref()).map_err(Error::Webhooks)
 }
 
-/// The node's event retention and delivery tasks. Stop them with [`EventFeed::shutdown`].
+/// The node's subscription and delivery tasks. Stop them with [`EventFeed::shutdown`].
 pub(super) struct EventFeed {
-    dispatcher: Dispatcher,
+    node: Arc<Node>,
+    consumers: Vec<Consumer>,
+    runtime: Handle,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
 
 impl EventFeed {
-    /// Starts the tasks. Webhooks are delivered with `client` on `runtime`.
+    /// Starts the tasks. Deliveries run on `runtime`, and webhooks use `client`.
     pub(super) fn start(
         config: &Config,
         node: &Arc<Node>,
@@ -45,37 +59,100 @@ impl EventFeed {
         runtime: Handle,
         client: Client,
     ) -> EventFeed {
-        let metrics = Metrics::register(registry);
-        let dispatcher = Dispatcher::new(client, DeliveryPolicy::default(), metrics, runtime);
-        let shards = config.cluster.shards;
-        for webhook in &config.webhooks {
-            let consumer = consumer_name(webhook);
-            let outbox =
-                NodeOutbox { node: Arc::downgrade(node), consumer, event_types: webhook.events.clone() };
-            dispatcher.add_endpoint(webhook.endpoint.clone(), outbox, shards);
-        }
-        let readers_consumer = config.cluster.keep_events.then(|| READERS_CONSUMER.parse().expect("a name"));
-        let configured =
-            Arc::new(readers_consumer.into_iter().chain(config.webhooks.iter().map(consumer_name)).collect());
+        metrics::delivery::register(registry, node);
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
-        for shard in (0..shards).map(engine::ShardId) {
-            let sync = ConsumerSync::new(Arc::clone(&configured)).run(Arc::downgrade(node), shard);
-            let stop = stop.clone();
-            tasks.spawn(async move { stop.run_until_cancelled(sync).await });
+        let mut feed = EventFeed { node: Arc::clone(node), consumers: Vec::new(), runtime, stop, tasks };
+        for webhook in &config.webhooks {
+            let (name, host) = (webhook.endpoint.name.clone(), Some(webhook.endpoint.address().to_owned()));
+            let destination = WebhookDestination { config: webhook.clone(), client: client.clone() };
+            let consumer = Consumer { name, kind: ConsumerKind::Webhook, host };
+            feed.spawn_delivery(consumer, destination, DeliveryPolicy::default());
         }
-        EventFeed { dispatcher, stop, tasks }
+        config.sinks.iter().for_each(|sink| feed.start_sink(sink));
+        let readers = config.cluster.keep_events.then(|| READERS_CONSUMER.parse().expect("a valid name"));
+        let configured: BTreeSet<_> =
+            feed.consumers.iter().map(Consumer::cursor_name).chain(readers).collect();
+        let (node, stop) = (Arc::clone(node), feed.stop.clone());
+        feed.tasks.spawn(async move {
+            stop.run_until_cancelled(delivery::sync_subscriptions(&node, &configured)).await
+        });
+        feed
     }
 
-    /// Stops all tasks and waits for them.
+    fn start_sink(&mut self, SinkConfig { name, kind }: &SinkConfig) {
+        let node = Arc::downgrade(&self.node);
+        // A destination may create timers or tasks.
+        let runtime = self.runtime.clone();
+        let _context = runtime.enter();
+        match kind {
+            SinkKind::Postgres(options) => {
+                let created = postgres::PostgresDestination::new(name, options, node);
+                self.spawn_sink(name, ConsumerKind::Postgres, created);
+            }
+            #[cfg(feature = "kafka")]
+            SinkKind::Kafka(options) => {
+                let created = kafka::KafkaDestination::new(name, options, &self.node.config().cluster, node);
+                self.spawn_sink(name, ConsumerKind::Kafka, created);
+            }
+            #[cfg(not(feature = "kafka"))]
+            SinkKind::Kafka(_) => unreachable!("a build without Kafka refuses this configuration"),
+        }
+    }
+
+    fn spawn_sink(&mut self, name: &str, kind: ConsumerKind, created: Result<impl Destination, String>) {
+        let consumer = Consumer { name: name.to_owned(), kind, host: None };
+        let policy = DeliveryPolicy { backoff_max: SINK_BACKOFF_MAX, ..DeliveryPolicy::default() };
+        match created {
+            Ok(destination) => self.spawn_delivery(consumer, destination, policy),
+            Err(reason) => {
+                let error =
+                    DeliveryError::Refused(format!("{reason}; correct the [[sink]] and restart the node"));
+                self.spawn_delivery(consumer, Unusable(error), policy);
+            }
+        }
+    }
+
+    fn spawn_delivery(&mut self, consumer: Consumer, destination: impl Destination, policy: DeliveryPolicy) {
+        self.consumers.push(consumer.clone());
+        let (node, stop) = (Arc::clone(&self.node), self.stop.clone());
+        let run = async move {
+            // A bug in a destination's client library must stop neither sales nor, for long, deliveries.
+            let deliver = || AssertUnwindSafe(delivery::deliver(&node, &consumer, &destination, policy));
+            while deliver().catch_unwind().await.is_err() {
+                error!(sink = consumer.name, "delivery panicked and will restart; report this bug");
+                tokio::time::sleep(policy.backoff_max).await;
+            }
+        };
+        self.tasks.spawn_on(async move { stop.run_until_cancelled(run).await }, &self.runtime);
+    }
+
+    /// Returns the gateway's access to the delivery status and to replays.
+    pub(super) fn sinks(&self) -> Arc<dyn Sinks> {
+        Arc::new(NodeSinks { node: Arc::downgrade(&self.node), consumers: self.consumers.clone() })
+    }
+
+    /// Stops all tasks and waits for them. The next leader delivers any unacknowledged events.
     pub(super) async fn shutdown(self) {
         self.stop.cancel();
         self.tasks.close();
-        tokio::join!(self.dispatcher.shutdown(), self.tasks.wait());
+        self.tasks.wait().await;
     }
 }
 
-/// Returns a webhook's consumer name in the replicated state.
-fn consumer_name(webhook: &WebhookConfig) -> ConsumerName {
-    let name = format!("webhook-{}", webhook.endpoint.name);
-    name.parse().expect("configuration validation accepts only valid webhook names")
+/// A sink whose client could not be created. It fails like an unreachable one: the node sells, the journal keeps
+/// the events, and the status and the alert show the error.
+struct Unusable(DeliveryError);
+
+impl Destination for Unusable {
+    fn batch_events_max(&self) -> usize {
+        1
+    }
+
+    async fn resume(&self, _: ShardId, _: Position) -> Result<u64, DeliveryError> {
+        Err(self.0.clone())
+    }
+
+    async fn deliver(&self, _: &EventBatch) -> Result<(), DeliveryError> {
+        Err(self.0.clone())
+    }
 }

@@ -1,6 +1,8 @@
 //! Node metrics, read from the node's state and counters on each scrape. A test keeps them in sync with
 //! `docs/metrics.md`.
 
+pub(super) mod delivery;
+mod history;
 pub(super) mod payments;
 mod process;
 mod sale;
@@ -37,6 +39,8 @@ impl Collector for NodeMetrics {
         shards::write_requests(writer, &node)?;
         shards::write_replication(writer, &node)?;
         shards::write_storage(writer, &node)?;
+        history::write_journal(writer, &node)?;
+        history::write_archive(writer, &node)?;
         process::write(writer, self.1.worker_total_busy_duration(0))
     }
 }

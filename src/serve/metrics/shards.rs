@@ -10,7 +10,7 @@ use telemetry::metrics::Histogram;
 
 use super::writer::{MetricWriter, WriteResult};
 
-type ShardLabel = [(&'static str, String); 1];
+pub(super) type ShardLabel = [(&'static str, String); 1];
 /// A request stage's label and the accessor for its latency histogram.
 type Stage = (&'static str, fn(&ShardStats) -> &Histogram);
 
@@ -66,7 +66,7 @@ fn by_shard<V>(node: &Node, value: fn(&ShardStats) -> V) -> impl Iterator<Item =
     node.shard_stats().map(move |(shard, stats)| (shard_label(shard), value(stats)))
 }
 
-fn shard_label(shard: ShardId) -> ShardLabel {
+pub(super) fn shard_label(shard: ShardId) -> ShardLabel {
     [("shard", shard.to_string())]
 }
 

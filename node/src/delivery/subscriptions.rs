@@ -1,53 +1,94 @@
-//! Keeps a shard's event consumers in sync with the configuration. A consumer is a named cursor in the
+//! Keeps each shard's event consumers in sync with the configuration. A consumer is a named cursor in the
 //! replicated state, such as a webhook's delivery position. Runs on the shard's leader.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use engine::limits::CONSUMERS_MAX;
 use engine::{Command, CommandResult, ConsumerName, ShardId, SubmitError};
-use node::Node;
-use node::shard::request::ShardOp;
-use tokio::time::Instant;
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
+
+use crate::Node;
+use crate::replica::Replica;
+use crate::shard::request::ShardOp;
 
 /// Timeout for committing a change. After a timeout, the consumers are read again.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const SYNC_INTERVAL: Duration = Duration::from_secs(60);
 /// Delay after a failed sync.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// How long a consumer that is missing from this node's configuration keeps its cursor. During a rolling
-/// restart, other nodes may already have it in theirs.
+/// How long a consumer that no reachable node has in its configuration keeps its cursor. The journal keeps its
+/// events meanwhile, whatever their age.
 const REMOVAL_GRACE: Duration = Duration::from_secs(3_600);
 
-/// The configured consumers, and the time at which each unconfigured one was first seen.
-pub(super) struct ConsumerSync {
-    configured: Arc<BTreeSet<ConsumerName>>,
+/// Subscribes `configured` and unsubscribes other consumers on the shards that this node leads, until the future
+/// is dropped or the node stops. Run it on the node's thread, so that it reacts before the first client does.
+pub async fn sync_subscriptions(node: &Node, configured: &BTreeSet<ConsumerName>) {
+    let sync = |replica| async move {
+        let mut sync = ConsumerSync::new(configured);
+        while while_leader(replica, sync.run(node, replica)).await {}
+    };
+    join_all(node.replicas.iter().map(sync)).await;
+}
+
+/// Waits until this node leads the shard, then runs `task` until it completes or the term ends. Returns `false`
+/// if the node has stopped.
+pub(super) async fn while_leader(replica: &Replica, task: impl Future<Output = ()>) -> bool {
+    let mut leader_info = replica.leader_info.clone();
+    let term = match leader_info.wait_for(Option::is_some).await {
+        Ok(info) => info.as_ref().map(|info| info.leader_term),
+        Err(_) => return false,
+    };
+    let term_end = async {
+        leader_info.wait_for(|info| info.as_ref().map(|info| info.leader_term) != term).await.is_ok()
+    };
+    tokio::select! {
+        biased;
+        is_running = term_end => is_running,
+        () = task => true,
+    }
+}
+
+/// The configured consumers, and the time since which each other one has been unconfigured.
+struct ConsumerSync<'a> {
+    configured: &'a BTreeSet<ConsumerName>,
     unconfigured_since: BTreeMap<ConsumerName, Instant>,
 }
 
-impl ConsumerSync {
-    pub(super) fn new(configured: Arc<BTreeSet<ConsumerName>>) -> ConsumerSync {
+impl ConsumerSync<'_> {
+    fn new(configured: &BTreeSet<ConsumerName>) -> ConsumerSync<'_> {
         ConsumerSync { configured, unconfigured_since: BTreeMap::new() }
     }
 
-    /// Syncs the shard's consumers periodically while this node is its leader.
-    pub(super) async fn run(mut self, node: Weak<Node>, shard: ShardId) {
-        let Some(mut leader_info) = node.upgrade().and_then(|node| node.leader_info(shard)) else { return };
-        while leader_info.wait_for(Option::is_some).await.is_ok() {
-            let Some(node) = node.upgrade() else { return };
-            let is_synced = self.sync(&node, shard).await;
-            drop(node);
-            tokio::time::sleep(if is_synced { SYNC_INTERVAL } else { RETRY_DELAY }).await;
+    /// Syncs the shard's consumers periodically.
+    async fn run(&mut self, node: &Node, replica: &Replica) {
+        if *replica.stats.watch_event_sequence().borrow() == 0 {
+            // A consumer gets only the events after its subscription, and clients may be retrying requests to a
+            // new shard already. Queue every subscription before yielding, without reading the state first.
+            let subscribe = |name: &ConsumerName| {
+                let command = ShardOp::Command(Command::Subscribe(name.clone()), None);
+                node.request(replica.shard, command, Instant::now() + COMMIT_TIMEOUT)
+            };
+            join_all(self.configured.iter().map(subscribe)).await;
+        }
+        loop {
+            let is_synced = self.sync(node, replica.shard).await;
+            sleep(if is_synced { SYNC_INTERVAL } else { RETRY_DELAY }).await;
         }
     }
 
     /// Proposes the necessary changes, and returns whether all of them were committed.
     async fn sync(&mut self, node: &Node, shard: ShardId) -> bool {
-        let consumer_names =
-            |engine: &engine::Shard| engine.consumers().map(|(name, _)| name.clone()).collect();
+        let consumer_names = |engine: &engine::Shard| -> BTreeSet<ConsumerName> {
+            engine.consumers().map(|(name, _)| name.clone()).collect()
+        };
         let Some(current) = node.inspect(shard, consumer_names).await else { return false };
+        if !self.unconfigured_since.is_empty() {
+            let reports = node.delivery_reports(shard).await;
+            self.restart_grace(reports.into_values().flat_map(BTreeMap::into_keys));
+        }
         for change in self.plan_changes(&current, Instant::now()) {
             info!(%shard, ?change, "updating the shard's event consumers");
             if !propose(node, shard, change).await {
@@ -57,11 +98,18 @@ impl ConsumerSync {
         true
     }
 
+    /// Protects the consumers that peers are configured with, as during a slow rolling restart.
+    fn restart_grace(&mut self, consumers: impl IntoIterator<Item = ConsumerName>) {
+        for consumer in consumers {
+            self.unconfigured_since.remove(&consumer);
+        }
+    }
+
     /// Returns the commands that turn `current` into the configured set. Unconfigured consumers are removed
     /// after `REMOVAL_GRACE`, or immediately if the shard would otherwise exceed `CONSUMERS_MAX`.
     fn plan_changes(&mut self, current: &BTreeSet<ConsumerName>, now: Instant) -> Vec<Command> {
         self.unconfigured_since.retain(|name, _| current.contains(name));
-        for name in current.difference(&self.configured) {
+        for name in current.difference(self.configured) {
             self.unconfigured_since.entry(name.clone()).or_insert(now);
         }
         let missing = self.configured.difference(current).cloned();
@@ -101,7 +149,7 @@ mod tests {
     }
 
     fn planned_changes(
-        consumers: &mut ConsumerSync,
+        consumers: &mut ConsumerSync<'_>,
         current: &BTreeSet<ConsumerName>,
         now: Instant,
     ) -> Vec<String> {
@@ -115,7 +163,8 @@ mod tests {
 
     #[test]
     fn adds_configured_and_removes_others_after_grace() {
-        let mut consumers = ConsumerSync::new(Arc::new(names(&["mail", "readers"])));
+        let configured = names(&["mail", "readers"]);
+        let mut consumers = ConsumerSync::new(&configured);
         let (start, current) = (Instant::now(), names(&["old", "readers"]));
         assert_eq!(planned_changes(&mut consumers, &current, start), ["+mail"]);
         let current = names(&["mail", "old", "readers"]);
@@ -124,8 +173,19 @@ mod tests {
     }
 
     #[test]
+    fn grace_restarts_while_a_peer_has_the_consumer() {
+        let configured = names(&[]);
+        let mut consumers = ConsumerSync::new(&configured);
+        let (start, current) = (Instant::now(), names(&["new", "old"]));
+        assert_eq!(planned_changes(&mut consumers, &current, start), [""; 0]);
+        consumers.restart_grace(names(&["new"]));
+        assert_eq!(planned_changes(&mut consumers, &current, start + REMOVAL_GRACE), ["-old"]);
+    }
+
+    #[test]
     fn evicts_unconfigured_consumer_when_full() {
-        let mut consumers = ConsumerSync::new(Arc::new(names(&["mail"])));
+        let configured = names(&["mail"]);
+        let mut consumers = ConsumerSync::new(&configured);
         let mut current: BTreeSet<ConsumerName> =
             (2..=CONSUMERS_MAX).map(|number| format!("old-{number}").parse().expect("a name")).collect();
         let start = Instant::now();

@@ -1,0 +1,69 @@
+//! Reads a destination's next batch from the journal.
+
+use engine::{Event, ShardId, codec};
+
+use super::destination::Destination;
+use crate::Node;
+use crate::journal::ReadError;
+
+/// The encoded size at which a batch ends. A hundred events with the largest metadata fit.
+const BATCH_BYTES_MAX: usize = 4 << 20;
+/// Limits on the events of one read. The first read is smaller, because the events' size is not known yet.
+const FIRST_READ_EVENTS_MAX: usize = 128;
+const READ_EVENTS_MAX: usize = 512;
+
+/// What follows a cursor in the journal.
+#[derive(Debug, Default)]
+pub(super) struct Run {
+    /// The number of dropped events between the cursor and `events`.
+    pub(super) missed: u64,
+    /// Consecutive events of all types.
+    pub(super) events: Vec<Event>,
+    /// The number of `events` that the destination wants.
+    pub(super) wanted: usize,
+}
+
+/// Reads the events after `cursor` and up to `last`, until the destination has a full batch. The run has no
+/// events if the next one is not readable yet.
+pub(super) async fn read(
+    node: &Node,
+    shard: ShardId,
+    cursor: u64,
+    last: u64,
+    destination: &impl Destination,
+) -> Run {
+    let (mut run, mut bytes) = (Run::default(), 0);
+    let wanted_max = destination.batch_events_max().max(1);
+    loop {
+        let limit = match run.events.len() {
+            0 => wanted_max.min(FIRST_READ_EVENTS_MAX),
+            // Doubling skips unwanted events in few reads, and decodes at most twice as many as needed.
+            count => {
+                let fitting = (BATCH_BYTES_MAX - bytes) / (bytes / count).max(1) + 1;
+                (wanted_max - run.wanted).max(count).min(fitting).min(READ_EVENTS_MAX)
+            }
+        };
+        let after = run.events.last().map_or(cursor + run.missed, |event| event.sequence);
+        let events = match node.read_events(shard, after, limit).await {
+            Ok(events) => events,
+            Err(ReadError::Missed { resume_after }) if run.events.is_empty() && resume_after > after => {
+                run.missed = resume_after - cursor;
+                continue;
+            }
+            Err(ReadError::Missed { .. } | ReadError::Unavailable) => return run,
+        };
+        let is_end = events.len() < limit;
+        for event in events {
+            bytes += codec::encoded_len(&event);
+            run.wanted += usize::from(destination.wants(&event));
+            let is_full = run.wanted == wanted_max || bytes >= BATCH_BYTES_MAX || event.sequence == last;
+            run.events.push(event);
+            if is_full {
+                return run;
+            }
+        }
+        if is_end {
+            return run;
+        }
+    }
+}

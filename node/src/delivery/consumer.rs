@@ -1,0 +1,88 @@
+//! The identity of a webhook or sink, and its retry policy.
+
+use std::time::Duration;
+
+use engine::ConsumerName;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConsumerKind {
+    Webhook,
+    Postgres,
+    Kafka,
+}
+
+impl ConsumerKind {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            ConsumerKind::Webhook => "webhook",
+            ConsumerKind::Postgres => "postgres",
+            ConsumerKind::Kafka => "kafka",
+        }
+    }
+
+    /// Returns the name of the configuration section.
+    pub(super) fn section(self) -> &'static str {
+        if self == ConsumerKind::Webhook { "webhook" } else { "sink" }
+    }
+}
+
+/// A configured webhook or sink.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Consumer {
+    /// The name in the configuration.
+    pub name: String,
+    pub kind: ConsumerKind,
+    /// The host and port, for the log.
+    pub host: Option<String>,
+}
+
+impl Consumer {
+    /// Returns the name of the consumer's cursor in the replicated state.
+    ///
+    /// # Panics
+    /// Panics if the name is not one that the configuration accepts.
+    pub fn cursor_name(&self) -> ConsumerName {
+        let name = format!("{}-{}", self.kind.section(), self.name);
+        name.parse().expect("configuration validation accepts only valid consumer names")
+    }
+}
+
+/// Retry and acknowledgement intervals.
+#[derive(Clone, Copy, Debug)]
+pub struct DeliveryPolicy {
+    /// Delay before the first retry. It doubles with each failure.
+    pub backoff_min: Duration,
+    pub backoff_max: Duration,
+    /// Minimum interval between writes of the cursor, each of which costs a log entry.
+    pub acknowledge_interval: Duration,
+}
+
+impl Default for DeliveryPolicy {
+    fn default() -> DeliveryPolicy {
+        DeliveryPolicy {
+            backoff_min: Duration::from_secs(1),
+            backoff_max: Duration::from_secs(60),
+            acknowledge_interval: Duration::from_secs(1),
+        }
+    }
+}
+
+impl DeliveryPolicy {
+    /// Returns the retry delay after `failures` consecutive failures.
+    pub(super) fn backoff(&self, failures: u32) -> Duration {
+        let factor = 1_u32.checked_shl(failures.saturating_sub(1)).unwrap_or(u32::MAX);
+        self.backoff_min.saturating_mul(factor).min(self.backoff_max)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backoff_doubles_up_to_maximum() {
+        let delays = [1, 2, 3, 6, 7, 8, 40, 4_000]
+            .map(|failures| DeliveryPolicy::default().backoff(failures).as_secs());
+        assert_eq!(delays, [1, 2, 4, 32, 60, 60, 60, 60]);
+    }
+}

@@ -1,0 +1,194 @@
+//! The progress and failures of one consumer's delivery loops on this node, and the log lines about them.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use engine::{LogTime, ShardId};
+use tracing::{info, warn};
+
+use super::consumer::{Consumer, ConsumerKind};
+use super::destination::{DeliveryError, Position};
+use crate::Node;
+
+/// Maximum number of different errors that are logged during one outage.
+const LOGGED_ERRORS_MAX: usize = 8;
+/// Maximum length of a stored error, part of which may come from the destination.
+const ERROR_CHARS_MAX: usize = 1_000;
+
+/// A consumer's counters since this node started, and its lag on the shards that this node leads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeliveryStats {
+    pub consumer: Consumer,
+    /// Numbers of attempts, by outcome.
+    pub delivered: u64,
+    pub refused: u64,
+    pub unreachable: u64,
+    pub missed_events: u64,
+    /// Indexed by shard. The values are zero for a shard that this node does not lead.
+    pub shards: Vec<ShardDeliveryStats>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ShardDeliveryStats {
+    /// Consecutive failed attempts.
+    pub failures: u32,
+    pub lag_events: u64,
+    /// The age of the oldest undelivered event.
+    pub lag: Duration,
+}
+
+/// The part of a shard's progress that peers can fetch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(super) struct ShardReport {
+    pub(super) failures: u32,
+    pub(super) error: Option<String>,
+    /// The number of missed events that this node has counted.
+    pub(super) missed_events: u64,
+    /// The replay count, and the sequence number up to which missed events have been counted since that replay.
+    pub(super) missed_until: (u32, u64),
+}
+
+#[derive(Clone, Default)]
+struct ShardProgress {
+    report: ShardReport,
+    /// The last delivered event, while this node leads the shard.
+    cursor: Option<u64>,
+    oldest_pending_at: Option<LogTime>,
+}
+
+#[derive(Default)]
+struct State {
+    shards: Vec<ShardProgress>,
+    delivered: u64,
+    refused: u64,
+    unreachable: u64,
+    failing_shards: usize,
+    /// The errors of the current outage, which lasts while any shard fails.
+    logged_errors: BTreeSet<String>,
+}
+
+impl State {
+    fn shard(&mut self, shard: ShardId) -> &mut ShardProgress {
+        &mut self.shards[usize::from(shard.0)]
+    }
+
+    /// Clears the shard's failures. Returns their number if that ends an outage.
+    fn clear_failures(&mut self, shard: ShardId) -> Option<u32> {
+        let report = &mut self.shard(shard).report;
+        report.error.take()?;
+        let failures = std::mem::take(&mut report.failures);
+        self.failing_shards -= 1;
+        (self.failing_shards == 0).then(|| {
+            self.logged_errors.clear();
+            failures
+        })
+    }
+}
+
+pub(super) struct Progress {
+    consumer: Consumer,
+    state: Mutex<State>,
+}
+
+impl Progress {
+    pub(super) fn new(consumer: Consumer, shard_count: u16) -> Progress {
+        let shards = vec![ShardProgress::default(); shard_count.into()];
+        Progress { consumer, state: Mutex::new(State { shards, ..State::default() }) }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the log fields `webhook` and `sink`, one of which has the name, and the word for this consumer.
+    fn log_fields(&self) -> (Option<&str>, Option<&str>, &'static str) {
+        let (name, is_webhook) = (&*self.consumer.name, self.consumer.kind == ConsumerKind::Webhook);
+        (is_webhook.then_some(name), (!is_webhook).then_some(name), self.consumer.kind.section())
+    }
+
+    pub(super) fn set_cursor(&self, shard: ShardId, cursor: u64) {
+        self.state().shard(shard).cursor = Some(cursor);
+    }
+
+    pub(super) fn set_oldest_pending(&self, shard: ShardId, occurred_at: Option<LogTime>) {
+        self.state().shard(shard).oldest_pending_at = occurred_at;
+    }
+
+    /// Forgets the shard's lag and failures, because its delivery starts anew, possibly on another node.
+    pub(super) fn reset(&self, shard: ShardId) {
+        let mut state = self.state();
+        state.clear_failures(shard);
+        let progress = state.shard(shard);
+        (progress.cursor, progress.oldest_pending_at) = (None, None);
+    }
+
+    pub(super) fn record_delivery(&self, shard: ShardId) {
+        self.state().delivered += 1;
+        self.record_recovery(shard);
+    }
+
+    pub(super) fn record_recovery(&self, shard: ShardId) {
+        let Some(failed) = self.state().clear_failures(shard) else { return };
+        let (webhook, sink, section) = self.log_fields();
+        info!(webhook, sink, %shard, failed, "{section} delivery recovered");
+    }
+
+    /// Returns the shard's number of consecutive failures. Logs each error once per outage.
+    pub(super) fn record_failure(&self, shard: ShardId, error: &DeliveryError) -> u32 {
+        let mut state = self.state();
+        match error {
+            DeliveryError::Unreachable(_) => state.unreachable += 1,
+            DeliveryError::Refused(_) | DeliveryError::CursorMoved => state.refused += 1,
+        }
+        let error: String = error.to_string().chars().take(ERROR_CHARS_MAX).collect();
+        if state.logged_errors.len() < LOGGED_ERRORS_MAX && state.logged_errors.insert(error.clone()) {
+            let ((webhook, sink, section), host) = (self.log_fields(), self.consumer.host.as_deref());
+            warn!(webhook, sink, %shard, host, error, "{section} delivery failed, retrying");
+        }
+        let report = &mut state.shard(shard).report;
+        report.failures = report.failures.saturating_add(1);
+        let (failures, is_first) = (report.failures, report.error.replace(error).is_none());
+        state.failing_shards += usize::from(is_first);
+        failures
+    }
+
+    /// Counts the `missed` events after `after`, except those up to `counted_until`, which a node has counted.
+    pub(super) fn record_missed(&self, shard: ShardId, after: Position, missed: u64, counted_until: u64) {
+        let until = after.cursor + missed;
+        let uncounted = until.saturating_sub(after.cursor.max(counted_until));
+        let mut state = self.state();
+        let report = &mut state.shard(shard).report;
+        report.missed_events += uncounted;
+        report.missed_until = (after.replay_count, until.max(counted_until));
+        // A gap that grows during an outage is logged only once.
+        if counted_until <= after.cursor {
+            let (webhook, sink, section) = self.log_fields();
+            warn!(webhook, sink, %shard, missed, "{section} fell too far behind: events were dropped");
+        }
+    }
+
+    pub(super) fn report(&self, shard: ShardId) -> ShardReport {
+        self.state().shard(shard).report.clone()
+    }
+
+    pub(super) fn stats(&self, node: &Node) -> DeliveryStats {
+        let state = self.state();
+        let shards = state.shards.iter().zip(node.shard_stats()).map(|(progress, (shard, stats))| {
+            let newest = *stats.watch_event_sequence().borrow();
+            let lag_events = progress.cursor.map_or(0, |cursor| newest.saturating_sub(cursor));
+            let pending_at = progress.oldest_pending_at.filter(|_| lag_events > 0);
+            let lag = Duration::from_millis(pending_at.map_or(0, |at| node.log_time(shard).since(at).0));
+            ShardDeliveryStats { failures: progress.report.failures, lag_events, lag }
+        });
+        DeliveryStats {
+            consumer: self.consumer.clone(),
+            delivered: state.delivered,
+            refused: state.refused,
+            unreachable: state.unreachable,
+            missed_events: state.shards.iter().map(|progress| progress.report.missed_events).sum(),
+            shards: shards.collect(),
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Moves a consumer's cursor at an operator's request.
+
+use std::time::Duration;
+
+use engine::command::Replay;
+use engine::{Command, CommandResult, ConsumerName, LogTime, Refusal, ShardId, SubmitError};
+use futures_util::future::try_join_all;
+use tokio::time::{Instant, sleep};
+
+use super::destination::Position;
+use crate::Node;
+use crate::shard::request::ShardOp;
+
+/// Interval between checks whether the local replica has applied a replay.
+const APPLY_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The first event of a replay. Only [`ReplayStart::Now`] skips events that were not delivered yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplayStart {
+    /// The shard's first event, retained or not.
+    Beginning,
+    OldestRetained,
+    /// The first retained event that occurred at or after this time.
+    Time(LogTime),
+    /// The next new event.
+    Now,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReplayError {
+    Refused(Refusal),
+    /// A shard or its journal is unavailable.
+    Submit(SubmitError),
+}
+
+const UNAVAILABLE: ReplayError = ReplayError::Submit(SubmitError::Unavailable);
+
+impl Node {
+    /// Moves the cursor of `consumer` on every shard, and returns the number of events after the new cursors.
+    ///
+    /// # Errors
+    /// After an error, some cursors may have moved. Repeating the replay is safe.
+    pub async fn replay(
+        &self,
+        consumer: &ConsumerName,
+        start: ReplayStart,
+        deadline: Instant,
+    ) -> Result<u64, ReplayError> {
+        // Plan every shard first, so that no cursor moves if one shard is already unavailable.
+        let shards = (0..self.config.shards).map(ShardId);
+        let plans =
+            try_join_all(shards.map(|shard| self.plan_replay(shard, consumer, start, deadline))).await?;
+        try_join_all(plans.iter().map(|plan| self.submit_replay(plan, consumer, deadline))).await?;
+        Ok(plans.iter().map(|plan| plan.event_count).sum())
+    }
+
+    /// Returns the consumer's position in the local replica, or `None` if it is not subscribed.
+    pub(super) async fn consumer_position(
+        &self,
+        shard: ShardId,
+        consumer: &ConsumerName,
+    ) -> Option<Position> {
+        let consumer = consumer.clone();
+        let position = move |engine: &engine::Shard| {
+            let cursor = engine.consumer_cursor(&consumer)?;
+            Some(Position { cursor, replay_count: engine.replay_count(&consumer) })
+        };
+        self.inspect(shard, position).await?
+    }
+
+    async fn plan_replay(
+        &self,
+        shard: ShardId,
+        consumer: &ConsumerName,
+        start: ReplayStart,
+        deadline: Instant,
+    ) -> Result<Plan, ReplayError> {
+        let newest = self.newest_event_sequence(shard, deadline).await.map_err(ReplayError::Submit)?;
+        let Position { cursor: current, replay_count } =
+            self.consumer_position(shard, consumer).await.ok_or(UNAVAILABLE)?;
+        let cursor = match start {
+            ReplayStart::Beginning => Ok(0),
+            ReplayStart::OldestRetained => self.oldest_event_cursor(shard).await.map(|at| at.min(current)),
+            ReplayStart::Time(time) => self.event_cursor_at(shard, time).await.map(|at| at.min(current)),
+            ReplayStart::Now => Ok(newest),
+        };
+        let cursor = cursor.map_err(|_| UNAVAILABLE)?;
+        Ok(Plan { shard, cursor, replay_count, event_count: newest.saturating_sub(cursor) })
+    }
+
+    async fn submit_replay(
+        &self,
+        plan: &Plan,
+        consumer: &ConsumerName,
+        deadline: Instant,
+    ) -> Result<(), ReplayError> {
+        let replay = Command::Replay(Replay { consumer: consumer.clone(), sequence: plan.cursor });
+        let result = self.request(plan.shard, ShardOp::Command(replay, None), deadline).await;
+        if let CommandResult::Refused(refusal) = result.map_err(ReplayError::Submit)? {
+            return Err(ReplayError::Refused(refusal));
+        }
+        // Wait for the local replica, so that a status request to this node shows the new cursor.
+        let is_old = |position: Position| position.replay_count == plan.replay_count;
+        while Instant::now() + APPLY_POLL_INTERVAL < deadline
+            && self.consumer_position(plan.shard, consumer).await.is_some_and(is_old)
+        {
+            sleep(APPLY_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+}
+
+/// A replay on one shard.
+struct Plan {
+    shard: ShardId,
+    cursor: u64,
+    /// The replay count before this replay.
+    replay_count: u32,
+    event_count: u64,
+}

@@ -1,0 +1,59 @@
+//! Delivers batches of events to a webhook.
+
+use std::time::Duration;
+
+use engine::{Event, LogTime, ShardId};
+use gateway::EventType;
+use node::delivery::{DeliveryError, Destination, EventBatch, Position};
+use reqwest::Client;
+
+use crate::config::WebhookConfig;
+
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub(super) struct WebhookDestination {
+    pub(super) config: WebhookConfig,
+    pub(super) client: Client,
+}
+
+impl Destination for WebhookDestination {
+    fn batch_events_max(&self) -> usize {
+        self.config.batch_size
+    }
+
+    fn wants(&self, event: &Event) -> bool {
+        EventType::of(&event.payload).is_some_and(|found| self.config.events.contains(&found))
+    }
+
+    async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
+        let Some(last) = batch.events.last() else { return Ok(()) };
+        let wanted: Vec<&Event> = batch.events.iter().filter(|event| self.wants(event)).collect();
+        // The last event and the count determine the events, whatever the batch size.
+        let id = delivery_id(format!("{}_{}", last.id(batch.shard), wanted.len()), batch.after, batch.missed);
+        let body = gateway::webhook_body(batch.shard, &wanted, batch.missed, last.occurred_at);
+        self.config.endpoint.post(&self.client, &id, body, RESPONSE_TIMEOUT).await
+    }
+
+    async fn report_missed(
+        &self,
+        shard: ShardId,
+        after: Position,
+        missed: u64,
+    ) -> Result<bool, DeliveryError> {
+        let id = delivery_id(format!("gap_{shard}_{}", after.cursor), after, missed);
+        let now = LogTime(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX));
+        let body = gateway::webhook_body(shard, &[], missed, now);
+        self.config.endpoint.post(&self.client, &id, body, RESPONSE_TIMEOUT).await.map(|()| true)
+    }
+}
+
+/// Extends `id`, so that a receiver that deduplicates by it discards neither a replay nor the report of a gap.
+fn delivery_id(mut id: String, after: Position, missed: u64) -> String {
+    if after.replay_count > 0 {
+        id += &format!("_r{}", after.replay_count);
+    }
+    if missed > 0 {
+        id += &format!("_m{missed}");
+    }
+    id
+}
