@@ -5,7 +5,7 @@ use crate::state::archive::ArchiveManifest;
 use crate::state::erasures::Erasures;
 use crate::state::hashing;
 use crate::types::view::OrderView;
-use crate::types::{BuyerId, LogTime};
+use crate::types::{BuyerId, IntentId, LogTime, ReservationId};
 
 impl Shard {
     pub fn archive(&self) -> &ArchiveManifest {
@@ -19,6 +19,11 @@ impl Shard {
     /// Returns the number of orders in memory.
     pub fn order_count(&self) -> usize {
         self.orders.len()
+    }
+
+    /// Returns whether the order that a provider's event names is in memory.
+    pub fn has_order_with_payment(&self, reservation: ReservationId, intent: &IntentId) -> bool {
+        self.orders.find_by_payment(reservation, intent).is_some()
     }
 
     /// Returns whether a product that was archived by `archived_by` holds no units and has orders in memory.

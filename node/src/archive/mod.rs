@@ -1,23 +1,48 @@
-//! The archive: the orders of finished sales, in files on every replica.
+//! The archive: the orders of finished sales, in files on every replica (ADR 28).
+//!
+//! A shard's replicated manifest lists the files. Its generation counts the commands that changed the archive.
+//! The leader writes files (`archiver`), and every replica brings its disk and index in step with the manifest
+//! (`maintenance`).
+
+mod archiver;
+mod calls;
+mod format;
+mod index;
+mod maintenance;
+mod read;
+mod requests;
+mod store;
+#[cfg(test)]
+mod tests;
 
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::archive::{ArchiveFile, ArchivedOrder};
-use engine::{BuyerId, CommandResult, Erasures, Refusal, ShardId, SubmitError};
+use engine::archive::{ArchiveFile, ArchiveFileId, ArchivedOrder};
+use engine::{Erasures, ShardId};
+pub use format::{file_name, parse_file_name};
+use index::{EntryBuilder, Index};
+use raft::blocking;
 use raft::disk::Disk;
-use raft::peer::{Peers, Refusal as CallRefusal};
-use raft::types::NodeId;
-use tokio::time::Instant;
+use raft::peer::Peers;
+pub use read::ArchiveView;
+use store::FileStore;
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
+use tracing::{error, info};
 
 use crate::Node;
 use crate::replica::Replica;
 use crate::route::Router;
-use crate::shard::request::ShardOp;
+
+/// The archive's subdirectory of the data directory.
+const DIRECTORY: &str = "archive";
+/// Maximum blocking threads that read for clients.
+const READERS_MAX: usize = 8;
 
 /// Where the archive's index is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,74 +69,197 @@ pub struct ArchiveStats {
 #[error("{0}")]
 pub struct ArchiveUnavailable(pub String);
 
+impl From<io::Error> for ArchiveUnavailable {
+    fn from(error: io::Error) -> ArchiveUnavailable {
+        ArchiveUnavailable(error.to_string())
+    }
+}
+
 /// A node's archive files and index. Clones share them.
 #[derive(Clone)]
-pub(crate) struct Archive {}
+pub(crate) struct Archive {
+    shards: Arc<[ShardArchive]>,
+    index: Arc<Index>,
+    /// Starts maintenance early, because a reader waits for it.
+    wake: Arc<Notify>,
+    readers: Arc<Semaphore>,
+}
 
-impl Archive {
-    pub(crate) fn open(
-        _disk: Arc<dyn Disk>,
-        _data_dir: &Path,
-        _shards: u16,
-        _index: IndexStorage,
-    ) -> io::Result<Archive> {
-        Ok(Archive {})
+/// One shard's part of the archive.
+struct ShardArchive {
+    id: ShardId,
+    files: FileStore,
+    /// Set once the replica has the shard's secret.
+    entry_builder: OnceLock<EntryBuilder>,
+    /// The newest generation for which maintenance had stored and indexed all files.
+    synced_generation: watch::Sender<u64>,
+    /// Whether a file has restored orders, and so needs a rewrite.
+    needs_rewrite: AtomicBool,
+    /// The file number at which the next scrub or audit continues.
+    next_to_verify: AtomicU64,
+    stats: Mutex<ArchiveStats>,
+    archiver_outage: Outage,
+    maintenance_outage: Outage,
+}
+
+/// Whether a recurring job is failing. It logs one error per outage.
+#[derive(Default)]
+struct Outage(AtomicBool);
+
+impl Outage {
+    fn record<T>(&self, shard: ShardId, job: &str, result: &io::Result<T>) {
+        match (self.0.swap(result.is_err(), Ordering::Relaxed), result) {
+            (false, Err(error)) => error!(%shard, "{job} failed and will be retried: {error}"),
+            (true, Ok(_)) => info!(%shard, "{job} works again"),
+            _ => {}
+        }
     }
 
-    /// Handles [`crate::call::ARCHIVE`].
-    pub(crate) async fn handle_call(&self, _replica: &Replica, _body: &[u8]) -> Result<Bytes, CallRefusal> {
-        Err(CallRefusal::UnknownCallKind)
+    /// Ends an outage because the job has nothing left to do.
+    fn clear(&self) {
+        self.0.store(false, Ordering::Relaxed);
+    }
+
+    fn is_ongoing(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// What the background work needs.
+struct Context {
+    archive: Archive,
+    replicas: Arc<[Replica]>,
+    peers: Peers,
+    router: Router,
+}
+
+impl Archive {
+    /// Lists the files. Neither they nor the index are opened yet.
+    pub(crate) fn open(
+        disk: Arc<dyn Disk>,
+        data_dir: &Path,
+        shards: u16,
+        index: IndexStorage,
+    ) -> io::Result<Archive> {
+        let open_shard = |id| {
+            let files = FileStore::new(Arc::clone(&disk), data_dir, id);
+            files.load()?;
+            Ok(ShardArchive {
+                id,
+                files,
+                entry_builder: OnceLock::new(),
+                synced_generation: watch::Sender::new(0),
+                needs_rewrite: AtomicBool::new(false),
+                next_to_verify: AtomicU64::new(0),
+                stats: Mutex::default(),
+                archiver_outage: Outage::default(),
+                maintenance_outage: Outage::default(),
+            })
+        };
+        Ok(Archive {
+            shards: (0..shards).map(ShardId).map(open_shard).collect::<io::Result<_>>()?,
+            index: Arc::new(Index::new(disk, data_dir, index)),
+            wake: Arc::default(),
+            readers: Arc::new(Semaphore::new(READERS_MAX)),
+        })
     }
 
     /// Runs the background work of all shards until `stop` is cancelled.
     pub(crate) async fn run(
         self,
-        _replicas: Arc<[Replica]>,
-        _peers: Peers,
-        _router: Router,
-        _archive_after: Option<Duration>,
-        _stop: CancellationToken,
+        replicas: Arc<[Replica]>,
+        peers: Peers,
+        router: Router,
+        archive_after: Option<Duration>,
+        stop: CancellationToken,
     ) {
+        let context = Context { archive: self, replicas, peers, router };
+        let jobs = futures_util::future::join3(
+            maintenance::run(&context),
+            maintenance::scrub(&context),
+            archiver::run(&context, archive_after),
+        );
+        stop.run_until_cancelled(Box::pin(jobs)).await;
+        let index = Arc::clone(&context.archive.index);
+        drop(context);
+        drop(blocking::run(move || index.close()).await);
     }
 
-    /// Returns whether `node` has every archive file of the shard that this node has.
-    pub(crate) async fn is_copied_to(&self, _replica: &Replica, _peers: &Peers, _node: NodeId) -> bool {
-        true
+    fn shard(&self, shard: ShardId) -> &ShardArchive {
+        &self.shards[usize::from(shard.0)]
+    }
+
+    /// Runs `work` on a blocking thread.
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        shard: ShardId,
+        work: impl FnOnce(&ShardArchive, &Index) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let archive = self.clone();
+        blocking::run(move || {
+            let shard = archive.shards.get(usize::from(shard.0));
+            work(shard.ok_or_else(|| io::Error::other("no such shard"))?, &archive.index)
+        })
+        .await?
     }
 }
 
 impl Node {
-    /// Like [`Node::request`], but also finds archived orders. A query reads them from disk, and a command
-    /// that changes one restores it first.
-    pub async fn request_with_archive(
-        &self,
-        shard: ShardId,
-        op: ShardOp,
-        deadline: Instant,
-    ) -> Result<CommandResult, SubmitError> {
-        self.request(shard, op, deadline).await
-    }
-
-    /// Erases a buyer from the state and archive of every shard. After an error, call it again.
-    pub async fn erase_buyer(
-        &self,
-        _buyer: &BuyerId,
-        _deadline: Instant,
-    ) -> Result<Result<(), Refusal>, SubmitError> {
-        todo!()
-    }
-
     /// Reads the orders of `file` that were not restored, with erased buyers redacted.
+    ///
+    /// # Errors
+    /// Fails while this node lacks the file, and permanently once a rewrite has replaced it. Retry with a newer
+    /// manifest.
     pub async fn read_archive_file(
         &self,
-        _shard: ShardId,
-        _file: &ArchiveFile,
-        _erasures: &Erasures,
+        shard: ShardId,
+        file: &ArchiveFile,
+        erasures: &Erasures,
     ) -> Result<Vec<ArchivedOrder>, ArchiveUnavailable> {
-        todo!()
+        let (file, erasures) = (file.clone(), erasures.clone());
+        let orders = self.archive.on_disk(shard, move |shard, _| {
+            let content = shard.files.read_content(&file)?;
+            let mut orders: Vec<_> =
+                format::archived_orders(&file, &content).map(|(_, order)| order.clone()).collect();
+            orders.iter_mut().for_each(|order| erasures.redact_order(file.id.number, order));
+            Ok(orders)
+        });
+        Ok(orders.await?)
+    }
+
+    /// Reads a file's verified bytes, for a backup. It fails in the same cases as [`Node::read_archive_file`].
+    pub async fn read_archive_bytes(
+        &self,
+        shard: ShardId,
+        id: ArchiveFileId,
+    ) -> Result<Bytes, ArchiveUnavailable> {
+        Ok(self.archive.on_disk(shard, move |shard, _| shard.files.read_bytes(id)).await?.into())
     }
 
     pub fn archive_stats(&self) -> impl Iterator<Item = (ShardId, ArchiveStats)> {
-        self.replicas.iter().map(|replica| (replica.shard, ArchiveStats::default()))
+        self.archive.shards.iter().map(|shard| {
+            let is_failing = shard.archiver_outage.is_ongoing() || shard.maintenance_outage.is_ongoing();
+            (shard.id, ArchiveStats { is_failing, ..*lock(&shard.stats) })
+        })
     }
+}
+
+/// Verifies `bytes` against the checksum and totals in `file`, and stores them durably in the data directory of
+/// a node that is not running. Blocks.
+///
+/// # Errors
+/// Returns `InvalidData` if the bytes are not that file.
+pub fn restore_file(
+    disk: Arc<dyn Disk>,
+    data_dir: &Path,
+    shard: ShardId,
+    file: &ArchiveFile,
+    bytes: &[u8],
+) -> io::Result<()> {
+    format::decode(file, bytes)?;
+    FileStore::new(disk, data_dir, shard).write(file.id, bytes)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -65,7 +65,7 @@ pub async fn record(
         return Ok(EventOutcome::UnknownPayment);
     };
     let is_accepted = async |command| match node
-        .request(reservation.shard(), ShardOp::Command(command, None), deadline)
+        .request_with_archive(reservation.shard(), ShardOp::Command(command, None), deadline)
         .await
     {
         Ok(result) => Ok(matches!(result, CommandResult::Done { .. })),

@@ -2,27 +2,40 @@
 
 mod worker;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
+use engine::lists::ListCursor;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{OrderId, ReservationId};
+use engine::{BuyerId, OrderId, ReservationId, ShardId};
+use futures_util::future::join_all;
 use gateway::port::{Filter, Lists, ListsUnavailable, Page};
 use node::Node;
+use node::archive::{ArchiveUnavailable, ArchiveView};
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
-use worker::{ListRequest, ListWorker, PageRequest};
+use tokio::time::{Instant, sleep};
+use worker::{ListRequest, ListWorker, LiveOrders, PageRequest};
 
 /// Maximum queued page requests. A page takes tens of microseconds, plus a shard lookup if it has a cursor.
 const QUEUE_MAX: usize = 1_024;
+/// Maximum orders of one buyer that a shard's actor returns. A buyer with more is listed from the index.
+const BUYER_ORDERS_MAX: usize = 1_000;
+/// How long and how often a page is retried while the archive is not readable.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(5);
+const ARCHIVE_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A handle to the list worker thread.
 #[derive(Clone)]
 pub(super) struct NodeLists {
     requests: SyncSender<ListRequest>,
     is_stale: Arc<AtomicBool>,
+    node: Weak<Node>,
+    /// Bounds the order pages in progress, because not all of them pass through the worker's queue.
+    order_pages: Arc<Semaphore>,
 }
 
 impl NodeLists {
@@ -31,7 +44,8 @@ impl NodeLists {
         let (requests, receiver) = sync_channel(QUEUE_MAX);
         let is_stale = Arc::new(AtomicBool::new(false));
         let worker = ListWorker::new(Arc::downgrade(node), Handle::current(), Arc::clone(&is_stale));
-        (NodeLists { requests, is_stale }, spawn_blocking(move || worker.run(&receiver)))
+        let (node, order_pages) = (Arc::downgrade(node), Arc::new(Semaphore::new(QUEUE_MAX)));
+        (NodeLists { requests, is_stale, node, order_pages }, spawn_blocking(move || worker.run(&receiver)))
     }
 
     /// Makes the next page request reflect everything that this node has applied so far.
@@ -45,15 +59,72 @@ impl NodeLists {
         after: Option<I>,
         limit: usize,
         wrap: fn(PageRequest<S, I, T>) -> ListRequest,
-    ) -> Result<Page<T>, ListsUnavailable> {
+    ) -> Result<T, ListsUnavailable> {
         let (reply, page) = oneshot::channel();
-        let unavailable = |reason: &str| ListsUnavailable { reason: reason.to_owned() };
         let request = PageRequest { filter, after, limit, reply };
         self.requests
             .try_send(wrap(request))
             .map_err(|_| unavailable("too many list requests are queued"))?;
         page.await.map_err(|_| unavailable("the lists could not be built"))
     }
+
+    /// Merges the orders in memory with the archived ones. The inner error may be gone in a newer state.
+    async fn order_page(
+        &self,
+        filter: &Filter<OrderStatus>,
+        after: Option<OrderId>,
+        limit: usize,
+    ) -> Result<Result<Page<OrderView>, ArchiveUnavailable>, ListsUnavailable> {
+        // No reference is held while the worker builds its index, so that the node can stop meanwhile.
+        let node = || self.node.upgrade().ok_or_else(|| unavailable("the node is stopping"));
+        let after = match after {
+            Some(id) => match node()?.order_cursor(id).await {
+                Ok(cursor) => Some(cursor),
+                Err(error) => return Ok(Err(error)),
+            },
+            None => None,
+        };
+        let of_buyer = match &filter.buyer {
+            Some(buyer) => live_orders_of_buyer(&*node()?, buyer, filter, after, limit).await,
+            None => None,
+        };
+        let LiveOrders { page, archives } = match of_buyer {
+            Some(live) => live,
+            None => self.request_page(filter.clone(), after, limit, ListRequest::Orders).await?,
+        };
+        Ok(node()?.merge_archived_orders(&archives, filter, after, limit, page).await)
+    }
+}
+
+/// Reads a buyer's orders from the shards, which needs no list index. Returns `None` if a shard has too many, or
+/// if the node is stopping.
+async fn live_orders_of_buyer(
+    node: &Node,
+    buyer: &BuyerId,
+    filter: &Filter<OrderStatus>,
+    after: Option<ListCursor>,
+    limit: usize,
+) -> Option<LiveOrders> {
+    let inspections = (0..node.config().shards).map(|shard| {
+        let buyer = buyer.clone();
+        node.inspect(ShardId(shard), move |shard| {
+            Some((shard.orders_of_buyer(&buyer, BUYER_ORDERS_MAX)?, ArchiveView::of(shard)))
+        })
+    });
+    let shards = join_all(inspections).await.into_iter().map(Option::flatten);
+    let (orders, archives): (Vec<_>, Vec<_>) = shards.collect::<Option<_>>()?;
+    let is_listed = |order: &OrderView| {
+        filter.matches_view(order) && after.is_none_or(|after| ListCursor::of_order(order) > after)
+    };
+    let mut items: Vec<_> = orders.into_iter().flatten().filter(is_listed).collect();
+    items.sort_unstable_by_key(ListCursor::of_order);
+    let has_more = items.len() > limit;
+    items.truncate(limit);
+    Some(LiveOrders { page: Page { items, has_more }, archives })
+}
+
+fn unavailable(reason: &str) -> ListsUnavailable {
+    ListsUnavailable { reason: reason.to_owned() }
 }
 
 impl Lists for NodeLists {
@@ -72,18 +143,26 @@ impl Lists for NodeLists {
         after: Option<OrderId>,
         limit: usize,
     ) -> Result<Page<OrderView>, ListsUnavailable> {
-        self.request_page(filter, after, limit, ListRequest::Orders).await
+        let _permit =
+            self.order_pages.try_acquire().map_err(|_| unavailable("too many list requests are queued"))?;
+        let deadline = Instant::now() + ARCHIVE_TIMEOUT;
+        loop {
+            match self.order_page(&filter, after, limit).await? {
+                Ok(page) => return Ok(page),
+                Err(error) if Instant::now() >= deadline => return Err(unavailable(&error.0)),
+                // The cached states may list a file that was replaced since.
+                Err(_) => self.invalidate(),
+            }
+            sleep(ARCHIVE_RETRY_INTERVAL).await;
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use engine::command::{PutProduct, Reserve};
-    use engine::{Command, CommandResult, ShardId};
+    use engine::{Command, CommandResult};
     use node::shard::request;
-    use tokio::time::Instant;
 
     use super::*;
     use crate::serve::test_node::{sale_terms, start_cluster};

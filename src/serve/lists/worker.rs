@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 
 use engine::lists::{self, Filter, ListCursor, Page, ShardLists};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{OrderId, ReservationId, Shard, ShardId};
+use engine::{ReservationId, ShardId};
 use futures_util::future::join_all;
 use node::Node;
+use node::archive::ArchiveView;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
@@ -21,8 +22,14 @@ const MAX_STALENESS: Duration = Duration::from_millis(500);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) enum ListRequest {
-    Reservations(PageRequest<ReservationStatus, ReservationId, ReservationView>),
-    Orders(PageRequest<OrderStatus, OrderId, OrderView>),
+    Reservations(PageRequest<ReservationStatus, ReservationId, Page<ReservationView>>),
+    Orders(PageRequest<OrderStatus, ListCursor, LiveOrders>),
+}
+
+/// A page of the orders in memory, and the archives of the same states.
+pub(super) struct LiveOrders {
+    pub(super) page: Page<OrderView>,
+    pub(super) archives: Vec<ArchiveView>,
 }
 
 /// The parameters and reply channel of a page request.
@@ -30,7 +37,7 @@ pub(super) struct PageRequest<S, I, T> {
     pub(super) filter: Filter<S>,
     pub(super) after: Option<I>,
     pub(super) limit: usize,
-    pub(super) reply: oneshot::Sender<Page<T>>,
+    pub(super) reply: oneshot::Sender<T>,
 }
 
 pub(super) struct ListWorker {
@@ -69,13 +76,17 @@ impl ListWorker {
         match request {
             ListRequest::Reservations(PageRequest { filter, after, limit, reply }) => {
                 self.refresh_for(&reply)?;
-                let cursor = self.resolve_cursor(after, |id| id.shard(), Shard::reservation_cursor)?;
+                let cursor = self.resolve_cursor(after)?;
                 reply.send(lists::reservations(&self.shards, &filter, cursor, limit)).ok()
             }
             ListRequest::Orders(PageRequest { filter, after, limit, reply }) => {
                 self.refresh_for(&reply)?;
-                let cursor = self.resolve_cursor(after, |id| id.shard(), Shard::order_cursor)?;
-                reply.send(lists::orders(&self.shards, &filter, cursor, limit)).ok()
+                let page = lists::orders(&self.shards, &filter, after, limit);
+                let shards = self.shards.iter().zip(0..);
+                let archives = shards.map(|(lists, id)| ArchiveView::of_snapshot(ShardId(id), lists.state()));
+                reply
+                    .send(LiveOrders { page, archives: archives.filter(|view| !view.is_empty()).collect() })
+                    .ok()
             }
         }
     }
@@ -115,15 +126,10 @@ impl ListWorker {
 
     /// Resolves the `after` id to a cursor. Returns `None` if the node is stopping. An id with a nonexistent
     /// shard is treated like any other unknown id.
-    fn resolve_cursor<I: Copy + Send + 'static>(
-        &self,
-        after: Option<I>,
-        shard_of: fn(I) -> ShardId,
-        cursor_of: fn(&Shard, I) -> ListCursor,
-    ) -> Option<Option<ListCursor>> {
+    fn resolve_cursor(&self, after: Option<ReservationId>) -> Option<Option<ListCursor>> {
         let Some(after) = after else { return Some(None) };
         let node = self.node.upgrade()?;
-        let shard = ShardId(shard_of(after).0 % node.config().shards);
-        self.runtime.block_on(node.inspect(shard, move |engine| cursor_of(engine, after))).map(Some)
+        let shard = ShardId(after.shard().0 % node.config().shards);
+        self.runtime.block_on(node.inspect(shard, move |engine| engine.reservation_cursor(after))).map(Some)
     }
 }

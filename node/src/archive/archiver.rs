@@ -1,0 +1,235 @@
+//! The leader's work: moves the orders of finished sales into files, and rewrites files that have restored
+//! orders. A file is always on a quorum before the command that lists it is proposed.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use engine::archive::{ArchiveFileId, ArchiveOrders, ArchivedOrder};
+use engine::{Command, CommandResult, LogTime};
+use futures_util::future::{OptionFuture, join};
+use raft::blocking;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
+use tracing::info;
+
+use super::{ArchiveView, Context, calls, format};
+use crate::replica::Replica;
+use crate::shard::clock::ClockReading;
+use crate::shard::inbox::Work;
+use crate::shard::message::Message;
+use crate::shard::request::ShardOp;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum interval between checks for finished sales, which cost one step per product.
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
+/// Maximum interval between scans of a shard whose finished sales keep orders in memory. The interval doubles
+/// until then, so that orders that settle one by one do not each get a file.
+const SCAN_INTERVAL_MAX: Duration = Duration::from_secs(600);
+/// Time between a scan and its first file. It lets a command reach the order that was restored for it.
+const RESTORE_GRACE: Duration = Duration::from_secs(1);
+/// Ratio of the pause after a file to the time that the file took, which leaves disk and CPU to running sales.
+const PAUSE_FACTOR: u32 = 2;
+/// Attempts to list a file while other commands keep changing the generation.
+const ATTEMPTS_MAX: usize = 3;
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+/// Interval between the empty batches that bring an idle shard's log time up to date.
+const ADVANCE_INTERVAL: Duration = Duration::from_millis(10);
+
+struct Archiver<'a> {
+    context: &'a Context,
+    /// Held from reading a generation until its command is applied, so that this node's new files and rewrites do
+    /// not invalidate each other.
+    publishing: Mutex<()>,
+}
+
+/// Runs until it is cancelled. Rewrites complete erasures, so they neither wait for archiving nor depend on
+/// `archive_after`.
+pub(super) async fn run(context: &Context, archive_after: Option<Duration>) {
+    let archiver = Archiver { context, publishing: Mutex::new(()) };
+    let archiving = OptionFuture::from(archive_after.map(|after| archiver.keep_archiving(after)));
+    join(archiving, archiver.keep_rewriting()).await;
+}
+
+impl Archiver<'_> {
+    async fn keep_archiving(&self, archive_after: Duration) {
+        let check_interval = archive_after.clamp(POLL_INTERVAL, CHECK_INTERVAL_MAX);
+        let mut schedules = vec![(Instant::now(), check_interval); self.context.replicas.len()];
+        loop {
+            sleep(POLL_INTERVAL).await;
+            for (replica, (due_at, interval)) in self.context.replicas.iter().zip(&mut schedules) {
+                let shard = self.context.archive.shard(replica.shard);
+                let outage = &shard.archiver_outage;
+                let Some(now) = leader_time(replica) else {
+                    // Whatever failed is now the job of another node.
+                    outage.clear();
+                    (*due_at, *interval) = (Instant::now(), check_interval);
+                    continue;
+                };
+                if Instant::now() < *due_at {
+                    continue;
+                }
+                let after_ms = u64::try_from(archive_after.as_millis()).unwrap_or(u64::MAX);
+                let archived_by = LogTime(now.0.saturating_sub(after_ms));
+                let is_due = replica.inbox.inspect(move |core| core.engine().has_finished_sales(archived_by));
+                *interval = if is_due.await == Some(true) {
+                    let result = self.archive(replica, now, archived_by).await;
+                    outage.record(replica.shard, "writing archive files", &result);
+                    (*interval * 2).min(if result.is_ok() { SCAN_INTERVAL_MAX } else { CHECK_INTERVAL_MAX })
+                } else {
+                    if !shard.needs_rewrite.load(Ordering::Relaxed) {
+                        outage.clear();
+                    }
+                    check_interval
+                };
+                *due_at = Instant::now() + *interval;
+            }
+        }
+    }
+
+    /// Archives the settled orders of the products that were archived by `archived_by`. Stops early, without an
+    /// error, if this node no longer leads.
+    async fn archive(&self, replica: &Replica, now: LogTime, archived_by: LogTime) -> io::Result<()> {
+        advance_to(replica, now).await;
+        let Some(state) = replica.inbox.inspect(|core| core.engine().snapshot()).await else { return Ok(()) };
+        let scanned_generation = state.archive().generation();
+        let mut files = blocking::run(move || state.into_archive_files(archived_by)).await?;
+        sleep(RESTORE_GRACE).await;
+        let mut order_count = 0;
+        while leader_time(replica).is_some() {
+            let started_at = Instant::now();
+            let next = blocking::run(move || {
+                let file = files.next().map(|orders| (format::encode(orders.iter().map(Some)), orders));
+                (file, files)
+            });
+            let (file, remaining) = next.await?;
+            files = remaining;
+            let Some((bytes, orders)) = file else { break };
+            if self.add_file(replica, scanned_generation, &bytes, &orders).await? {
+                order_count += orders.len();
+            }
+            sleep((started_at.elapsed() * PAUSE_FACTOR).min(POLL_INTERVAL)).await;
+        }
+        if order_count > 0 {
+            info!(shard = %replica.shard, orders = order_count, "moved orders to the archive");
+        }
+        Ok(())
+    }
+
+    /// Returns whether the file was listed. If not, the next scan finds its orders again.
+    async fn add_file(
+        &self,
+        replica: &Replica,
+        scanned_generation: u64,
+        bytes: &[u8],
+        orders: &[ArchivedOrder],
+    ) -> io::Result<bool> {
+        let _publishing = self.publishing.lock().await;
+        let (checksum, mut tried_generation) = (format::checksum(bytes), None);
+        for _ in 0..ATTEMPTS_MAX {
+            let Some(view) = calls::view(replica).await else { break };
+            let generation = view.manifest.generation();
+            // A refusal within one generation means that an order changed. The data of a buyer that was erased
+            // since the scan must not reach the disk again.
+            if tried_generation.replace(generation) == Some(generation)
+                || has_erased_buyer(&view, scanned_generation, orders)
+            {
+                break;
+            }
+            let id = ArchiveFileId { number: generation, version: generation, checksum };
+            let command = Command::ArchiveOrders(Box::new(ArchiveOrders::new(id, orders)));
+            if self.publish(replica, id, bytes.to_vec(), command).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn keep_rewriting(&self) {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            for replica in self.context.replicas.iter().filter(|replica| leader_time(replica).is_some()) {
+                let shard = self.context.archive.shard(replica.shard);
+                if shard.needs_rewrite.load(Ordering::Relaxed) {
+                    shard.archiver_outage.record(
+                        replica.shard,
+                        "writing archive files",
+                        &self.rewrite(replica).await,
+                    );
+                }
+            }
+        }
+    }
+
+    /// Tries once to rewrite each file that has restored orders. One unreadable file does not stop the others.
+    async fn rewrite(&self, replica: &Replica) -> io::Result<()> {
+        let Some(view) = calls::view(replica).await else { return Ok(()) };
+        let files = &self.context.archive.shard(replica.shard).files;
+        for file in view.manifest.files().filter(|file| !file.restored.is_empty() && files.has(file.id)) {
+            self.rewrite_file(replica, file.id.number).await?;
+        }
+        Ok(())
+    }
+
+    async fn rewrite_file(&self, replica: &Replica, number: u64) -> io::Result<()> {
+        let _publishing = self.publishing.lock().await;
+        let Some(view) = calls::view(replica).await.filter(|_| leader_time(replica).is_some()) else {
+            return Ok(());
+        };
+        let Some(file) = view.manifest.file(number).map(Arc::clone) else { return Ok(()) };
+        let rewritten = self.context.archive.on_disk(replica.shard, move |shard, _| {
+            let content = shard.files.read_content(&file)?;
+            let positions = (0..file.len).zip(&content);
+            Ok(format::encode(
+                positions
+                    .map(|(position, order)| order.as_ref().filter(|_| !file.restored.contains(&position))),
+            ))
+        });
+        let bytes = rewritten.await?;
+        let id =
+            ArchiveFileId { number, version: view.manifest.generation(), checksum: format::checksum(&bytes) };
+        self.publish(replica, id, bytes, Command::RewriteArchiveFile(id)).await.map(drop)
+    }
+
+    /// Stores a file on a quorum, then submits `command`. Returns whether the command is known to have applied.
+    async fn publish(
+        &self,
+        replica: &Replica,
+        id: ArchiveFileId,
+        bytes: Vec<u8>,
+        command: Command,
+    ) -> io::Result<bool> {
+        calls::store_on_quorum(self.context, replica, id, bytes).await?;
+        let op = ShardOp::Command(command, None);
+        let result = self.context.router.request(replica.shard, op, Instant::now() + COMMAND_TIMEOUT).await;
+        Ok(matches!(result, Ok(CommandResult::Done { .. })))
+    }
+}
+
+/// Returns the shard's log time if this node leads it and the shard's rules allow archiving.
+fn leader_time(replica: &Replica) -> Option<LogTime> {
+    let now = replica.leader_info.borrow().as_ref()?.clock.now(ClockReading::now());
+    (replica.stats.active_rules() > engine::INITIAL_RULES_VERSION).then_some(now)
+}
+
+/// Requests batches until the state has reached `now`, or for at most [`COMMAND_TIMEOUT`]. Only a batch purges the
+/// reservations and idempotency records that keep orders in memory.
+async fn advance_to(replica: &Replica, now: LogTime) {
+    let deadline = Instant::now() + COMMAND_TIMEOUT;
+    while Instant::now() < deadline
+        && replica.inbox.inspect(move |core| core.engine().now() < now).await == Some(true)
+    {
+        replica.inbox.push_work(Work::Message(Message::AdvanceTime));
+        sleep(ADVANCE_INTERVAL).await;
+    }
+}
+
+/// Returns whether the buyer of one of `orders` was erased after `generation`.
+fn has_erased_buyer(view: &ArchiveView, generation: u64, orders: &[ArchivedOrder]) -> bool {
+    orders.iter().filter(|order| view.erasures.erased_at(order.buyer()).is_some()).any(|order| {
+        let mut redacted = order.clone();
+        view.erasures.redact_order(generation, &mut redacted);
+        redacted != *order
+    })
+}

@@ -1,0 +1,211 @@
+//! The peer calls of the archive: [`call::ARCHIVE`].
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::archive::ArchiveFileId;
+use engine::{INITIAL_RULES_VERSION, ProductId, ShardId, codec};
+use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use raft::peer::{self, Peers, Refusal};
+use raft::types::NodeId;
+use tokio::time::{Instant, timeout};
+
+use super::{Archive, ArchiveView, Context, file_name, maintenance};
+use crate::replica::Replica;
+use crate::{Node, call};
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for the remaining nodes once a quorum has stored a file. They fetch it later otherwise.
+const STRAGGLER_WAIT: Duration = Duration::from_millis(200);
+/// Time that a replica spends reading files for one audit. The next audit continues where it stopped.
+const AUDIT_TIME: Duration = Duration::from_secs(4);
+
+/// Variant order is part of the peer protocol: add new variants at the end.
+#[derive(Encode, Decode)]
+enum Request {
+    /// Syncs a file to disk. The response is empty.
+    Store(ArchiveFileId, Vec<u8>),
+    /// The response is the file's bytes.
+    Fetch(ArchiveFileId),
+    /// The response is a `bool`: whether the node has all of these files.
+    HasAll(Vec<ArchiveFileId>),
+    /// Verifies the files of all products or of one. The response is an `Option<Damage>`.
+    Audit(Option<ProductId>),
+    /// The response is the replica's active rules version, a `u16`.
+    ActiveRules,
+}
+
+/// The listed files that a replica lacks or found damaged.
+#[derive(Encode, Decode)]
+struct Damage {
+    count: u64,
+    first: ArchiveFileId,
+}
+
+impl Archive {
+    /// Handles [`call::ARCHIVE`].
+    pub(crate) async fn handle_call(&self, replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
+        let shard = replica.shard;
+        let response = match codec::decode(body).map_err(Refusal::failed)? {
+            Request::Store(id, bytes) => {
+                self.on_disk(shard, move |shard, _| shard.files.write(id, &bytes).map(|()| Vec::new())).await
+            }
+            Request::Fetch(id) => self.on_disk(shard, move |shard, _| shard.files.read_bytes(id)).await,
+            Request::HasAll(ids) => Ok(codec::encode(&ids.iter().all(|&id| self.shard(shard).files.has(id)))),
+            Request::Audit(product) => {
+                Ok(codec::encode(&self.audit(replica, product.as_ref()).await.ok_or(Refusal::Stopping)?))
+            }
+            Request::ActiveRules => Ok(codec::encode(&replica.stats.active_rules())),
+        };
+        response.map(Bytes::from).map_err(Refusal::failed)
+    }
+
+    /// Returns whether `node` has every archive file of the shard that this node has.
+    pub(crate) async fn is_copied_to(&self, replica: &Replica, peers: &Peers, node: NodeId) -> bool {
+        let Some(view) = view(replica).await else { return false };
+        let files = &self.shard(replica.shard).files;
+        let ids: Vec<_> = view.manifest.files().map(|file| file.id).filter(|&id| files.has(id)).collect();
+        if ids.is_empty() {
+            return true;
+        }
+        let response = send(peers, node, replica.shard, encode(&Request::HasAll(ids))).await;
+        response.is_ok_and(|response| codec::decode(&response).unwrap_or(false))
+    }
+
+    /// Returns `None` if the node is stopping.
+    async fn audit(&self, replica: &Replica, product: Option<&ProductId>) -> Option<Option<Damage>> {
+        let (audited, started_at) = (view(replica).await?, Instant::now());
+        let mut damaged = BTreeSet::new();
+        for file in maintenance::files_to_verify(self.shard(replica.shard), &audited) {
+            if started_at.elapsed() >= AUDIT_TIME {
+                break;
+            }
+            if product.is_none_or(|product| *product == file.product)
+                && maintenance::verify(self, replica.shard, &file).await.is_err()
+            {
+                damaged.insert(file.id);
+            }
+        }
+        // A file that was replaced meanwhile is not missing, and one that was added may still be on its way.
+        let (current, files) = (view(replica).await?, &self.shard(replica.shard).files);
+        let is_listed =
+            |id: &ArchiveFileId| current.manifest.file(id.number).is_some_and(|file| file.id == *id);
+        let selected =
+            audited.manifest.files().filter(|file| product.is_none_or(|product| *product == file.product));
+        damaged.extend(selected.map(|file| file.id).filter(|&id| !files.has(id)));
+        damaged.retain(is_listed);
+        Some(damaged.first().map(|&first| Damage { count: damaged.len() as u64, first }))
+    }
+}
+
+impl Node {
+    /// Makes every reachable replica verify its archive files, or only those of `product`. Returns a violation
+    /// for each replica that lacks a file or has a damaged one.
+    pub async fn audit_archive(&self, product: Option<&ProductId>) -> Vec<String> {
+        let is_selected = |replica: &&Replica| {
+            product.is_none_or(|product| product.shard(self.config.shards) == replica.shard)
+        };
+        let audits = self
+            .replicas
+            .iter()
+            .filter(is_selected)
+            .map(|replica| self.audit_shard_archive(replica, product));
+        join_all(audits).await.concat()
+    }
+
+    async fn audit_shard_archive(&self, replica: &Replica, product: Option<&ProductId>) -> Vec<String> {
+        if view(replica).await.is_none_or(|view| view.is_empty()) {
+            return Vec::new();
+        }
+        let (shard, request) = (replica.shard, encode(&Request::Audit(product.cloned())));
+        let audit = |node: NodeId| {
+            let request = request.clone();
+            async move {
+                let response = if node == self.config.node {
+                    self.archive.handle_call(replica, &request).await.ok()?
+                } else {
+                    send(&self.peers, node, shard, request).await.ok()?
+                };
+                let Damage { count, first } = codec::decode::<Option<Damage>>(&response).ok()??;
+                Some(format!(
+                    "shard {shard} on node {node}: {count} archive files are missing or damaged, such as {}; the \
+                     node fetches them if another node has a good copy",
+                    file_name(first)
+                ))
+            }
+        };
+        join_all(replica.membership.get().all_voters().into_iter().map(audit))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+}
+
+/// Sends a file to all members, and returns once this node and a quorum of voters have synced it.
+pub(super) async fn store_on_quorum(
+    context: &Context,
+    replica: &Replica,
+    id: ArchiveFileId,
+    bytes: Vec<u8>,
+) -> io::Result<()> {
+    let (shard, own_id, members) = (replica.shard, *replica.raft.node_id(), replica.membership.get());
+    let request = encode(&Request::Store(id, bytes.clone()));
+    context.archive.on_disk(shard, move |shard, _| shard.files.write(id, &bytes)).await?;
+    let store = |node| {
+        let response = send(&context.peers, node, shard, request.clone());
+        async move { response.await.map(|_| node) }
+    };
+    let mut calls: FuturesUnordered<_> = members.nodes().filter(|&node| node != own_id).map(store).collect();
+    let (mut stored, mut errors) = (BTreeSet::from([own_id]), Vec::new());
+    while !members.is_quorum(&stored) {
+        match calls.next().await {
+            Some(Ok(node)) => drop(stored.insert(node)),
+            Some(Err(error)) => errors.push(error.to_string()),
+            None => {
+                return Err(io::Error::other(format!("no quorum stored the file: {}", errors.join("; "))));
+            }
+        }
+    }
+    drop(timeout(STRAGGLER_WAIT, calls.count()).await);
+    Ok(())
+}
+
+pub(super) async fn fetch(
+    peers: &Peers,
+    node: NodeId,
+    shard: ShardId,
+    id: ArchiveFileId,
+) -> Result<Bytes, peer::Error> {
+    send(peers, node, shard, encode(&Request::Fetch(id))).await
+}
+
+/// Returns whether the shard's leader is known to run the initial rules version, which has no archive.
+pub(super) async fn leader_has_initial_rules(replica: &Replica, peers: &Peers, deadline: Instant) -> bool {
+    let leader = *replica.leader.borrow();
+    let Some(leader) = leader else { return false };
+    if leader == *replica.raft.node_id() {
+        return replica.stats.active_rules() == INITIAL_RULES_VERSION;
+    }
+    match peers.call(leader, replica.shard.0, call::ARCHIVE, encode(&Request::ActiveRules), deadline).await {
+        Ok(response) => codec::decode::<u16>(&response).is_ok_and(|rules| rules == INITIAL_RULES_VERSION),
+        Err(error) => matches!(error, peer::Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
+    }
+}
+
+/// Returns the replica's current archive, or `None` if the node is stopping.
+pub(super) async fn view(replica: &Replica) -> Option<ArchiveView> {
+    replica.inbox.inspect(|core| ArchiveView::of(core.engine())).await
+}
+
+fn encode(request: &Request) -> Bytes {
+    codec::encode(request).into()
+}
+
+async fn send(peers: &Peers, node: NodeId, shard: ShardId, request: Bytes) -> Result<Bytes, peer::Error> {
+    peers.call(node, shard.0, call::ARCHIVE, request, Instant::now() + TIMEOUT).await
+}

@@ -1,0 +1,125 @@
+//! The names and layout of archive files. All integers are little-endian.
+//!
+//! | Part | Content |
+//! |---|---|
+//! | Table | Magic and format (8 bytes), position count (2), end offset of each record (4 each), CRC-32C (4) |
+//! | Each record | CRC-32C of the order (4), the encoded order. An empty position has no bytes. |
+//!
+//! The shard's manifest also has the position count, so one order costs two reads.
+
+use std::io;
+use std::ops::Range;
+
+use engine::archive::{ArchiveFile, ArchiveFileId, ArchiveTotals, ArchivedOrder};
+use engine::codec;
+use engine::limits::ARCHIVE_FILE_BYTES;
+use sha2::{Digest, Sha256};
+
+const MAGIC: &[u8; 8] = b"FSORDER1";
+const COUNT_BYTES: usize = 2;
+const CRC_BYTES: usize = 4;
+const OFFSET_BYTES: usize = 4;
+/// Leaves room for the table, the checksums and the order that exceeds [`ARCHIVE_FILE_BYTES`].
+pub(super) const FILE_BYTES_MAX: usize = 4 * ARCHIVE_FILE_BYTES;
+
+/// The orders of a file, by position.
+pub(super) type Content = Vec<Option<ArchivedOrder>>;
+
+/// Returns `NUMBER-VERSION-CHECKSUM.orders`.
+pub fn file_name(id: ArchiveFileId) -> String {
+    format!("{}-{}-{:032x}.orders", id.number, id.version, u128::from_be_bytes(id.checksum))
+}
+
+/// The inverse of [`file_name`].
+pub fn parse_file_name(name: &str) -> Option<ArchiveFileId> {
+    let mut parts = name.strip_suffix(".orders")?.split('-');
+    let (number, version) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+    let checksum = u128::from_str_radix(parts.next()?, 16).ok()?.to_be_bytes();
+    Some(ArchiveFileId { number, version, checksum }).filter(|&id| file_name(id) == name)
+}
+
+pub(super) fn checksum(bytes: &[u8]) -> [u8; 16] {
+    *Sha256::digest(bytes).first_chunk().expect("SHA-256 has 32 bytes")
+}
+
+pub(super) fn verify_checksum(id: ArchiveFileId, bytes: &[u8]) -> io::Result<()> {
+    if checksum(bytes) == id.checksum { Ok(()) } else { Err(damaged("the file does not match its checksum")) }
+}
+
+pub(super) fn encode<'a>(orders: impl ExactSizeIterator<Item = Option<&'a ArchivedOrder>>) -> Vec<u8> {
+    let records_start = table_bytes(orders.len());
+    let (mut bytes, mut records) = (MAGIC.to_vec(), Vec::new());
+    bytes.extend(u16::try_from(orders.len()).expect("a file has a few thousand orders").to_le_bytes());
+    for order in orders {
+        if let Some(encoded) = order.map(codec::encode) {
+            records.extend(crc32c::crc32c(&encoded).to_le_bytes());
+            records.extend(encoded);
+        }
+        let end = u32::try_from(records_start + records.len()).expect("a file has about a megabyte");
+        bytes.extend(end.to_le_bytes());
+    }
+    bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+    bytes.extend(records);
+    bytes
+}
+
+/// Decodes a whole file, after comparing it with the checksum and totals in `file`. The result includes restored
+/// orders that no rewrite has removed yet.
+pub(super) fn decode(file: &ArchiveFile, bytes: &[u8]) -> io::Result<Content> {
+    verify_checksum(file.id, bytes)?;
+    let content = decode_unlisted(bytes)?;
+    if ArchiveTotals::of(archived_orders(file, &content).map(|(_, order)| order)) != file.totals {
+        return Err(damaged("the orders do not add up to the totals in the shard's state"));
+    }
+    Ok(content)
+}
+
+/// Decodes a whole file that the manifest does not describe.
+pub(super) fn decode_unlisted(bytes: &[u8]) -> io::Result<Content> {
+    let too_short = || damaged("the file is too short");
+    let len = bytes.get(MAGIC.len()..).and_then(<[u8]>::first_chunk).ok_or_else(too_short)?;
+    let slice = |range: Range<usize>| bytes.get(range).ok_or_else(too_short);
+    let table = decode_table(slice(0..table_bytes(u16::from_le_bytes(*len).into()))?)?;
+    let record = |range: Range<usize>| (!range.is_empty()).then(|| decode_record(slice(range)?)).transpose();
+    table.into_iter().map(record).collect()
+}
+
+/// Iterates over the orders that were not restored, with their positions.
+pub(super) fn archived_orders<'a>(
+    file: &ArchiveFile,
+    content: &'a Content,
+) -> impl Iterator<Item = (u16, &'a ArchivedOrder)> {
+    let positions = (0..file.len).zip(content).filter(|(position, _)| !file.restored.contains(position));
+    positions.filter_map(|(position, order)| Some((position, order.as_ref()?)))
+}
+
+pub(super) fn table_bytes(positions: usize) -> usize {
+    MAGIC.len() + COUNT_BYTES + positions * OFFSET_BYTES + CRC_BYTES
+}
+
+/// Returns the byte range of each position's record.
+pub(super) fn decode_table(bytes: &[u8]) -> io::Result<Vec<Range<usize>>> {
+    let table = bytes.split_last_chunk().filter(|(table, crc)| crc32c::crc32c(table).to_le_bytes() == **crc);
+    let (table, _) = table.ok_or_else(|| damaged("the offset table does not match its checksum"))?;
+    let offsets = table.strip_prefix(MAGIC).and_then(|rest| rest.get(COUNT_BYTES..));
+    let offsets = offsets.ok_or_else(|| damaged("the file has an unknown format"))?;
+    let mut previous_end = bytes.len();
+    let ranges = offsets.as_chunks::<OFFSET_BYTES>().0.iter().map(|end| {
+        let end = u32::from_le_bytes(*end) as usize;
+        let start = std::mem::replace(&mut previous_end, end);
+        let is_valid = (start..=FILE_BYTES_MAX).contains(&end);
+        if is_valid { Ok(start..end) } else { Err(damaged("an offset is out of range")) }
+    });
+    ranges.collect()
+}
+
+pub(super) fn decode_record(bytes: &[u8]) -> io::Result<ArchivedOrder> {
+    let record =
+        bytes.split_first_chunk().filter(|(crc, order)| crc32c::crc32c(order).to_le_bytes() == **crc);
+    let (_, order) = record.ok_or_else(|| damaged("an order does not match its checksum"))?;
+    codec::decode(order).map_err(|error| damaged(&error.to_string()))
+}
+
+pub(super) fn damaged(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
+}

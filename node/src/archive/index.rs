@@ -1,0 +1,306 @@
+//! The node's index of archived orders (ADR 28). It is derived from the files and can be deleted. All methods
+//! block.
+//!
+//! An entry is a key without a value: shard (2 bytes), kind (1), hash (8), file number (8) and position (2),
+//! all big-endian. Hashes can collide, so readers verify the order that an entry points to.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
+
+use engine::archive::ArchivedOrder;
+use engine::{ArchiveManifest, BuyerId, OrderId, Reference, RefundId, ReservationId, ShardId};
+use raft::disk::Disk;
+use redb::backends::InMemoryBackend;
+use redb::{Database, DatabaseError, ReadableDatabase, ReadableTable, TableDefinition};
+use sha2::{Digest, Sha256};
+use tracing::warn;
+
+use super::format::Content;
+use super::{DIRECTORY, IndexStorage, lock};
+
+const FILE_NAME: &str = "index.redb";
+const CACHE_BYTES: usize = 8 << 20;
+const ENTRIES: TableDefinition<&Entry, ()> = TableDefinition::new("entries");
+/// Maps a shard and file number to [`Coverage::versions`].
+const FILES: TableDefinition<(u16, u64), u64> = TableDefinition::new("files");
+
+pub(super) type Entry = [u8; 21];
+/// Positions in ascending order, by file number.
+pub(super) type Positions = BTreeMap<u64, Vec<u16>>;
+
+/// A value by which archived orders can be found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Key {
+    Order(OrderId),
+    Buyer(BuyerId),
+    Reference(Reference),
+    /// The reservation of an order that was paid through the provider.
+    Payment(ReservationId),
+    Refund(RefundId),
+}
+
+impl Key {
+    pub(super) fn all_of(order: &ArchivedOrder) -> impl Iterator<Item = Key> {
+        let buyer = Some(order.buyer()).filter(|buyer| !buyer.is_erased());
+        let keys = [
+            Some(Key::Order(order.id())),
+            buyer.cloned().map(Key::Buyer),
+            order.reference().cloned().map(Key::Reference),
+            order.payment().map(|(reservation, _)| Key::Payment(reservation)),
+        ];
+        keys.into_iter().flatten().chain(order.refund_ids().map(Key::Refund))
+    }
+}
+
+/// Builds the entries of one shard.
+#[derive(Clone, Copy)]
+pub(super) struct EntryBuilder {
+    pub(super) shard: ShardId,
+    /// Keys the hashes of text, so that clients cannot cause collisions and the index reveals no buyer.
+    pub(super) secret: [u8; 16],
+}
+
+impl EntryBuilder {
+    pub(super) fn entries(&self, number: u64, content: &Content) -> BTreeSet<Entry> {
+        let orders =
+            (0..=u16::MAX).zip(content).filter_map(|(position, order)| Some((position, order.as_ref()?)));
+        let keys = orders.flat_map(|(position, order)| Key::all_of(order).map(move |key| (key, position)));
+        keys.map(|(key, position)| self.entry(&key, number, position)).collect()
+    }
+
+    fn entry(&self, key: &Key, number: u64, position: u16) -> Entry {
+        // Starting with the time keeps the entries of one file on few pages.
+        let of_id = |millis: u64, random: u64| (millis << 20 | random & 0xf_ffff).to_be_bytes();
+        let of_text = |text: &str| {
+            let digest = Sha256::new_with_prefix(self.secret).chain_update(text).finalize();
+            *digest.first_chunk().expect("SHA-256 has 32 bytes")
+        };
+        let (kind, hash) = match key {
+            Key::Order(id) => (0, of_id(id.millis(), id.random())),
+            Key::Buyer(buyer) => (1, of_text(buyer)),
+            Key::Reference(reference) => (2, of_text(reference)),
+            Key::Payment(id) => (3, of_id(id.millis(), id.random())),
+            Key::Refund(id) => (4, of_id(id.millis(), id.random())),
+        };
+        let parts: [&[u8]; 5] =
+            [&self.shard.0.to_be_bytes(), &[kind], &hash, &number.to_be_bytes(), &position.to_be_bytes()];
+        parts.concat().try_into().expect("the parts have 21 bytes")
+    }
+}
+
+/// A change of one shard's entries that commits as a whole.
+#[derive(Default)]
+pub(super) struct Update {
+    pub(super) added: BTreeSet<Entry>,
+    pub(super) removed: BTreeSet<Entry>,
+    /// New values for [`Coverage::versions`]. `None` removes the file.
+    pub(super) versions: BTreeMap<u64, Option<u64>>,
+}
+
+pub(super) struct Index {
+    disk: Arc<dyn Disk>,
+    storage: IndexStorage,
+    dir: PathBuf,
+    open: RwLock<Option<OpenIndex>>,
+}
+
+struct OpenIndex {
+    database: Database,
+    /// By shard.
+    coverage: Mutex<BTreeMap<u16, Coverage>>,
+}
+
+#[derive(Default)]
+struct Coverage {
+    /// By file number, the oldest version whose orders all have entries. Later versions only lose orders.
+    versions: BTreeMap<u64, u64>,
+    /// The last generation that was found to be covered, so that most lookups need not compare every file.
+    covered_generation: Option<u64>,
+}
+
+impl Coverage {
+    fn covers(&mut self, manifest: &ArchiveManifest) -> bool {
+        let is_indexed =
+            |number, version| self.versions.get(&number).is_some_and(|&oldest| oldest <= version);
+        let is_covered = self.covered_generation == Some(manifest.generation())
+            || manifest.files().all(|file| is_indexed(file.id.number, file.id.version));
+        if is_covered {
+            self.covered_generation = Some(manifest.generation());
+        }
+        is_covered
+    }
+}
+
+impl Index {
+    pub(super) fn new(disk: Arc<dyn Disk>, data_dir: &Path, storage: IndexStorage) -> Index {
+        Index { disk, storage, dir: data_dir.join(DIRECTORY), open: RwLock::new(None) }
+    }
+
+    /// Opens the index unless it is open. Replaces a damaged index with an empty one.
+    pub(super) fn open(&self) -> io::Result<()> {
+        if self.open.read().unwrap_or_else(PoisonError::into_inner).is_some() {
+            return Ok(());
+        }
+        let mut builder = Database::builder();
+        // redb verifies no checksums on reads, and a damaged page could hide an order.
+        builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
+        let load =
+            |create: &dyn Fn() -> Result<Database, DatabaseError>| guard(|| OpenIndex::load(create()?));
+        let opened = match self.storage {
+            IndexStorage::Memory => load(&|| builder.create_with_backend(InMemoryBackend::new())),
+            IndexStorage::Disk => {
+                self.disk.create_dir(&self.dir)?;
+                let path = self.dir.join(FILE_NAME);
+                load(&|| builder.create(&path)).or_else(|error| {
+                    if is_damage(&error) {
+                        warn!(path = %path.display(), %error, "rebuilding the damaged archive index");
+                        self.disk.remove(&path)?;
+                        return load(&|| builder.create(&path));
+                    }
+                    Err(error)
+                })
+            }
+        };
+        let opened = opened.map_err(|error| self.describe(&error))?;
+        *self.open.write().unwrap_or_else(PoisonError::into_inner) = Some(opened);
+        Ok(())
+    }
+
+    pub(super) fn close(&self) {
+        let open = self.open.write().unwrap_or_else(PoisonError::into_inner).take();
+        drop(catch_unwind(AssertUnwindSafe(|| drop(open))));
+    }
+
+    /// Returns the shard's [`Coverage::versions`].
+    pub(super) fn versions(&self, shard: ShardId) -> io::Result<BTreeMap<u64, u64>> {
+        self.with_open(|open| Ok(lock(&open.coverage).entry(shard.0).or_default().versions.clone()))
+    }
+
+    /// Returns the candidates for `key`. Fails unless the index covers all files of `manifest`.
+    pub(super) fn find(
+        &self,
+        builder: EntryBuilder,
+        manifest: &ArchiveManifest,
+        key: &Key,
+    ) -> io::Result<Positions> {
+        let (first, last) = (builder.entry(key, 0, 0), builder.entry(key, u64::MAX, u16::MAX));
+        let positions = self.with_open(|open| {
+            // Starting the transaction under the lock ties it to the coverage that was checked.
+            let mut coverage = lock(&open.coverage);
+            if !coverage.entry(builder.shard.0).or_default().covers(manifest) {
+                return Ok(None);
+            }
+            let transaction = open.database.begin_read()?;
+            drop(coverage);
+            let (table, mut positions) = (transaction.open_table(ENTRIES)?, Positions::new());
+            for row in table.range(&first..=&last)? {
+                let [.., a, b, c, d, e, f, g, h, high, low] = *row?.0.value();
+                let number = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
+                positions.entry(number).or_default().push(u16::from_be_bytes([high, low]));
+            }
+            Ok(Some(positions))
+        })?;
+        positions.ok_or_else(|| io::Error::other("the archive index is being updated"))
+    }
+
+    /// Closes the index if it lacks one of `entries`, so that the next open checks it.
+    pub(super) fn verify(&self, entries: &BTreeSet<Entry>) -> io::Result<()> {
+        self.with_open(|open| {
+            let table = open.database.begin_read()?.open_table(ENTRIES)?;
+            for entry in entries {
+                table.get(entry)?.ok_or_else(|| redb::Error::Corrupted("an entry is missing".to_owned()))?;
+            }
+            Ok(())
+        })
+    }
+
+    pub(super) fn update(&self, shard: ShardId, update: &Update) -> io::Result<()> {
+        self.with_open(|open| {
+            let transaction = open.database.begin_write()?;
+            let (mut entries, mut files) = (transaction.open_table(ENTRIES)?, transaction.open_table(FILES)?);
+            update.removed.iter().try_for_each(|entry| entries.remove(entry).map(drop))?;
+            update.added.iter().try_for_each(|entry| entries.insert(entry, ()).map(drop))?;
+            for (&number, &version) in &update.versions {
+                match version {
+                    Some(version) => files.insert((shard.0, number), version)?,
+                    None => files.remove((shard.0, number))?,
+                };
+            }
+            drop((entries, files));
+            // Readers may rely on a file only while all of its entries are committed. So coverage shrinks
+            // before the commit, and grows after it.
+            open.set_versions(shard, update, |old, new| old.zip(new).map(|(old, new)| old.max(new)));
+            transaction.commit()?;
+            open.set_versions(shard, update, |_, new| new);
+            Ok(())
+        })
+    }
+
+    /// Runs `work` on the open index, and closes the index if that fails.
+    fn with_open<T>(&self, work: impl FnOnce(&OpenIndex) -> Result<T, redb::Error>) -> io::Result<T> {
+        let open = self.open.read().unwrap_or_else(PoisonError::into_inner);
+        let index = open.as_ref().ok_or_else(|| io::Error::other("the archive index is not open yet"))?;
+        let result = guard(|| work(index));
+        drop(open);
+        result.map_err(|error| {
+            self.close();
+            self.describe(&error)
+        })
+    }
+
+    fn describe(&self, error: &redb::Error) -> io::Error {
+        io::Error::other(format!("cannot use {}: {error}", self.dir.join(FILE_NAME).display()))
+    }
+}
+
+impl OpenIndex {
+    fn load(database: Database) -> Result<OpenIndex, redb::Error> {
+        let mut coverage = BTreeMap::<u16, Coverage>::new();
+        // A write transaction creates the tables of a new index.
+        let transaction = database.begin_write()?;
+        transaction.open_table(ENTRIES)?;
+        for row in transaction.open_table(FILES)?.iter()? {
+            let (file, version) = row?;
+            let (shard, number) = file.value();
+            coverage.entry(shard).or_default().versions.insert(number, version.value());
+        }
+        transaction.commit()?;
+        Ok(OpenIndex { database, coverage: Mutex::new(coverage) })
+    }
+
+    /// Sets the version of each file in `update` to what `choose` returns for its old and new version.
+    fn set_versions(
+        &self,
+        shard: ShardId,
+        update: &Update,
+        choose: fn(Option<u64>, Option<u64>) -> Option<u64>,
+    ) {
+        let mut coverage = lock(&self.coverage);
+        let Coverage { versions, covered_generation } = coverage.entry(shard.0).or_default();
+        *covered_generation = None;
+        for (&number, &new) in &update.versions {
+            let version = choose(versions.remove(&number), new);
+            versions.extend(version.map(|version| (number, version)));
+        }
+    }
+}
+
+/// redb can panic on a damaged page, which must not stop the node.
+fn guard<T>(work: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, redb::Error> {
+    catch_unwind(AssertUnwindSafe(work))
+        .unwrap_or_else(|_| Err(redb::Error::Corrupted("invalid page".to_owned())))
+}
+
+/// Returns whether the file's content caused `error`, as opposed to a full disk or missing permission.
+fn is_damage(error: &redb::Error) -> bool {
+    match error {
+        redb::Error::Io(error) => {
+            matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
+        }
+        redb::Error::DatabaseAlreadyOpen => false,
+        _ => true,
+    }
+}

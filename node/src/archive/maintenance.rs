@@ -1,0 +1,341 @@
+//! Every replica's work: brings the files, the index and the snapshot in step with the shard's manifest, and
+//! slowly rereads the files to find damage.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use engine::archive::{ArchiveFile, ArchiveFileId};
+use engine::{ArchiveManifest, ShardId};
+use openraft::async_runtime::watch::WatchReceiver;
+use raft::peer;
+use raft::types::NodeId;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{debug, warn};
+
+use super::format::{self, Content};
+use super::index::{EntryBuilder, Index, Update};
+use super::{Archive, ArchiveView, Context, ShardArchive, calls, lock, requests};
+use crate::replica::Replica;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum pause between two rounds, however many readers are waiting.
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+/// Maximum files that one round fetches, indexes or deletes for a shard. They share one index transaction,
+/// because the entries of a single file already change pages all over the index.
+const FILES_PER_ROUND: usize = 32;
+/// Pause after each file that the scrub has read.
+const SCRUB_INTERVAL: Duration = Duration::from_secs(10);
+/// Time without a change of the archive after which a snapshot is taken, and the longest wait for that.
+const SNAPSHOT_QUIET: Duration = Duration::from_secs(1);
+const SNAPSHOT_DELAY_MAX: Duration = Duration::from_secs(300);
+/// Time between two such snapshots per order in memory, so that a large state is not written continuously.
+const SNAPSHOT_INTERVAL_PER_ORDER: Duration = Duration::from_micros(100);
+
+/// The progress of one shard's maintenance.
+struct Progress {
+    /// The applied log index at which the last round left nothing to do.
+    idle_at: Option<u64>,
+    /// The earliest time of the next round. A failure delays it.
+    retry_at: Instant,
+    generation: u64,
+    order_count: usize,
+    pending_snapshot: Option<PendingSnapshot>,
+    /// The earliest time at which another snapshot is requested.
+    next_snapshot_at: Instant,
+}
+
+/// Changes of the archive that no snapshot covers yet.
+struct PendingSnapshot {
+    log_index: u64,
+    first_change_at: Instant,
+    last_change_at: Instant,
+}
+
+/// Runs until it is cancelled. An idle shard costs no message to its actor.
+pub(super) async fn run(context: &Context) {
+    let now = Instant::now();
+    let start = |_| Progress {
+        idle_at: None,
+        retry_at: now,
+        generation: 0,
+        order_count: 0,
+        pending_snapshot: None,
+        next_snapshot_at: now,
+    };
+    let mut shards: Vec<Progress> = context.replicas.iter().map(start).collect();
+    let mut is_reader_waiting = false;
+    loop {
+        let mut has_more = false;
+        for (replica, progress) in context.replicas.iter().zip(&mut shards) {
+            let shard = context.archive.shard(replica.shard);
+            let applied = replica.raft.metrics().borrow_watched().last_applied.map_or(0, |last| last.index);
+            // A reader may have closed the index.
+            let needs_index = is_reader_waiting && progress.generation > 0;
+            if shard.files.take_changed() || needs_index || progress.idle_at != Some(applied) {
+                progress.idle_at = None;
+            }
+            if progress.idle_at.is_none() && Instant::now() >= progress.retry_at {
+                let result = sync(context, replica, progress).await;
+                shard.maintenance_outage.record(shard.id, "updating the archive", &result);
+                match result {
+                    Ok(true) => progress.idle_at = Some(applied),
+                    Ok(false) => has_more = true,
+                    Err(_) => progress.retry_at = Instant::now() + POLL_INTERVAL,
+                }
+            }
+            snapshot_if_due(replica, progress).await;
+        }
+        if has_more {
+            sleep(PAUSE_MIN).await;
+        } else {
+            is_reader_waiting = timeout(POLL_INTERVAL, context.archive.wake.notified()).await.is_ok();
+            if is_reader_waiting {
+                sleep(PAUSE_MIN).await;
+            }
+        }
+    }
+}
+
+/// Runs one round for a shard. Returns whether it left nothing to do.
+async fn sync(context: &Context, replica: &Replica, progress: &mut Progress) -> io::Result<bool> {
+    let inspection = replica.inbox.inspect(|core| {
+        let (engine, applied) = (core.engine(), core.applied().map_or(0, |applied| applied.index));
+        Some((engine.archive().clone(), *engine.secret()?, applied, engine.order_count()))
+    });
+    let Some((manifest, secret, applied, order_count)) = inspection.await.flatten() else { return Ok(true) };
+    let (generation, shard) = (manifest.generation(), context.archive.shard(replica.shard));
+    if generation == 0 {
+        return Ok(true);
+    }
+    progress.order_count = order_count;
+    if std::mem::replace(&mut progress.generation, generation) != generation {
+        let now = Instant::now();
+        let first_change_at =
+            progress.pending_snapshot.as_ref().map_or(now, |pending| pending.first_change_at);
+        progress.pending_snapshot =
+            Some(PendingSnapshot { log_index: applied, first_change_at, last_change_at: now });
+    }
+    let builder = *shard.entry_builder.get_or_init(|| EntryBuilder { shard: shard.id, secret });
+    shard.needs_rewrite.store(manifest.files().any(|file| !file.restored.is_empty()), Ordering::Relaxed);
+
+    let fetched = fetch_missing(context, replica, &manifest).await;
+    let updated = context.archive.on_disk(shard.id, move |shard, index| {
+        let updated = update_index_and_delete(shard, index, builder, &manifest);
+        let bytes = shard.files.total_bytes();
+        let mut stats = lock(&shard.stats);
+        stats.orders = manifest.files().map(|file| file.totals.order_count(None)).sum();
+        stats.missing_files = manifest.files().filter(|file| !shard.files.has(file.id)).count() as u64;
+        stats.bytes = bytes;
+        updated
+    });
+    let is_done = updated.await? & fetched?;
+    if is_done {
+        shard.synced_generation.send_replace(generation);
+    }
+    Ok(is_done)
+}
+
+/// Fetches listed files that this node lacks or found damaged. Returns whether none is left.
+async fn fetch_missing(context: &Context, replica: &Replica, manifest: &ArchiveManifest) -> io::Result<bool> {
+    let shard = context.archive.shard(replica.shard);
+    let members = replica.membership.get();
+    let mut sources: Vec<NodeId> =
+        context.peers.connected_nodes().into_iter().filter(|&node| members.contains(node)).collect();
+    let (mut fetched_count, mut lost) = (0, None);
+    for file in manifest.files().filter(|file| !shard.files.has(file.id)) {
+        if fetched_count == FILES_PER_ROUND {
+            return Ok(false);
+        }
+        if fetch(context, shard.id, file, &mut sources).await? {
+            fetched_count += 1;
+        } else {
+            lost = Some(file.id);
+        }
+    }
+    let Some(lost) = lost else { return Ok(true) };
+    // A replica that is behind can list a file that the others have already replaced.
+    let metrics = replica.raft.metrics().borrow_watched().clone();
+    let is_behind = metrics.current_leader.is_none()
+        || metrics.last_applied.map(|last| last.index) < metrics.last_log_index;
+    let current = calls::view(replica).await;
+    let is_listed =
+        current.is_some_and(|view| view.manifest.file(lost.number).is_some_and(|file| file.id == lost));
+    if !is_listed || (is_behind && !shard.maintenance_outage.is_ongoing()) {
+        sleep(POLL_INTERVAL / 10).await;
+        return Ok(false);
+    }
+    Err(io::Error::other(format!(
+        "no reachable node has a good copy of {}; start the other nodes, or copy the file from a backup",
+        format::file_name(lost)
+    )))
+}
+
+/// Returns whether a good copy was found. Removes the nodes that do not respond from `sources`.
+async fn fetch(
+    context: &Context,
+    shard: ShardId,
+    file: &Arc<ArchiveFile>,
+    sources: &mut Vec<NodeId>,
+) -> io::Result<bool> {
+    let local = Arc::clone(file);
+    if context.archive.on_disk(shard, move |shard, _| shard.files.recover(&local)).await.is_ok() {
+        return Ok(true);
+    }
+    for node in sources.clone() {
+        match calls::fetch(&context.peers, node, shard, file.id).await {
+            Ok(bytes) => {
+                let file = Arc::clone(file);
+                let stored =
+                    context.archive.on_disk(shard, move |shard, _| match format::decode(&file, &bytes) {
+                        Ok(_) => shard.files.write(file.id, &bytes).map(|()| true),
+                        Err(_) => Ok(false),
+                    });
+                if stored.await? {
+                    return Ok(true);
+                }
+            }
+            Err(error @ peer::Error::Refused { .. }) => {
+                debug!(%shard, %error, "cannot fetch an archive file")
+            }
+            Err(_) => sources.retain(|&source| source != node),
+        }
+    }
+    Ok(false)
+}
+
+/// Indexes new files, and deletes obsolete files with their entries. Returns whether none of either is left.
+/// Blocks.
+pub(super) fn update_index_and_delete(
+    shard: &ShardArchive,
+    index: &Index,
+    builder: EntryBuilder,
+    manifest: &ArchiveManifest,
+) -> io::Result<bool> {
+    // An old version stays until this node has the current one, because it has most of the same orders.
+    let is_obsolete = |id: &ArchiveFileId| {
+        id.version < manifest.generation()
+            && manifest.file(id.number).is_none_or(|current| current.id != *id && shard.files.has(current.id))
+    };
+    let obsolete: Vec<_> = shard.files.ids().into_iter().filter(is_obsolete).take(FILES_PER_ROUND).collect();
+    if obsolete.is_empty() && manifest.files().len() == 0 {
+        return Ok(true);
+    }
+    let is_indexed = update_index(shard, index, builder, manifest, &obsolete);
+    // A failing index must not keep an erased buyer on disk. Readers ignore the entries that are left over.
+    obsolete.iter().try_for_each(|&id| shard.files.remove(id))?;
+    Ok(is_indexed? && obsolete.len() < FILES_PER_ROUND)
+}
+
+fn update_index(
+    shard: &ShardArchive,
+    index: &Index,
+    builder: EntryBuilder,
+    manifest: &ArchiveManifest,
+    obsolete: &[ArchiveFileId],
+) -> io::Result<bool> {
+    index.open()?;
+    let (versions, mut update) = (index.versions(shard.id)?, Update::default());
+    let entries_of =
+        |file: &ArchiveFile| Some(builder.entries(file.id.number, &shard.files.read_content(file).ok()?));
+    for (old, &indexed_version) in obsolete.iter().filter_map(|old| Some((old, versions.get(&old.number)?))) {
+        let current = manifest.file(old.number);
+        let Some(kept) = current.map_or(Some(BTreeSet::new()), |current| entries_of(current)) else {
+            continue;
+        };
+        let old_content = shard.files.read_bytes(*old).and_then(|bytes| format::decode_unlisted(&bytes));
+        update
+            .removed
+            .extend(builder.entries(old.number, &old_content.unwrap_or_default()).difference(&kept));
+        update.versions.insert(old.number, current.map(|current| current.id.version.max(indexed_version)));
+    }
+    let is_new =
+        |file: &&Arc<ArchiveFile>| !versions.contains_key(&file.id.number) && shard.files.has(file.id);
+    let mut new_files = manifest.files().filter(is_new);
+    let mut is_complete = true;
+    for file in new_files.by_ref().take(FILES_PER_ROUND) {
+        let Some(entries) = entries_of(file) else {
+            is_complete = false;
+            continue;
+        };
+        update.added.extend(entries);
+        update.versions.insert(file.id.number, Some(file.id.version));
+    }
+    if !update.versions.is_empty() {
+        index.update(shard.id, &update)?;
+    }
+    Ok(is_complete && new_files.next().is_none())
+}
+
+/// Requests a snapshot after the archive has changed. Otherwise a restart would load and archive the orders
+/// again, and an erased buyer would stay in the previous snapshot.
+async fn snapshot_if_due(replica: &Replica, progress: &mut Progress) {
+    let Some(pending) = &progress.pending_snapshot else { return };
+    if replica.raft.metrics().borrow_watched().snapshot.is_some_and(|last| last.index >= pending.log_index) {
+        progress.pending_snapshot = None;
+        return;
+    }
+    let due_at = (pending.last_change_at + SNAPSHOT_QUIET).min(pending.first_change_at + SNAPSHOT_DELAY_MAX);
+    if Instant::now() >= due_at.max(progress.next_snapshot_at) {
+        let order_count = u32::try_from(progress.order_count).unwrap_or(u32::MAX);
+        progress.next_snapshot_at =
+            Instant::now() + 2 * SNAPSHOT_QUIET + SNAPSHOT_INTERVAL_PER_ORDER * order_count;
+        // This fails only while the shard is shutting down.
+        drop(replica.raft.trigger().snapshot().await);
+    }
+}
+
+/// Verifies one file at a time, with its index entries, until it is cancelled. A leader also completes erasures
+/// whose requests were interrupted.
+pub(super) async fn scrub(context: &Context) {
+    loop {
+        sleep(SCRUB_INTERVAL).await;
+        for replica in context.replicas.iter() {
+            if lock(&context.archive.shard(replica.shard).stats).orders > 0 {
+                scrub_next_file(context, replica).await;
+                sleep(SCRUB_INTERVAL).await;
+            }
+        }
+    }
+}
+
+async fn scrub_next_file(context: &Context, replica: &Replica) -> Option<()> {
+    let (view, shard) = (calls::view(replica).await?, replica.shard);
+    let file = files_to_verify(context.archive.shard(shard), &view).into_iter().next()?;
+    let content = verify(&context.archive, shard, &file).await.ok()?;
+    let unfinished = context.archive.on_disk(shard, move |shard, index| {
+        let entries = shard.entry_builder.get().map(|builder| builder.entries(file.id.number, &content));
+        let is_indexed =
+            || index.versions(shard.id).is_ok_and(|all| all.get(&file.id.number) == Some(&file.id.version));
+        if let Some(Err(error)) = entries.filter(|_| is_indexed()).map(|entries| index.verify(&entries)) {
+            warn!("the archive index will be checked: {error}");
+        }
+        Ok(view.unfinished_erasures(&file, &content))
+    });
+    for order in unfinished.await.ok()? {
+        replica.leader_info.borrow().as_ref()?;
+        requests::restore(&context.router, shard, order, Instant::now() + SCRUB_INTERVAL).await.ok()?;
+    }
+    Some(())
+}
+
+/// Returns all files, starting after the one that was verified last.
+pub(super) fn files_to_verify(shard: &ShardArchive, view: &ArchiveView) -> Vec<Arc<ArchiveFile>> {
+    let next = shard.next_to_verify.load(Ordering::Relaxed);
+    let mut files: Vec<_> = view.manifest.files().cloned().collect();
+    files.sort_by_key(|file| file.id.number < next);
+    files
+}
+
+/// Reads a file, which marks it as damaged unless its checksum and totals are right.
+pub(super) async fn verify(
+    archive: &Archive,
+    shard: ShardId,
+    file: &Arc<ArchiveFile>,
+) -> io::Result<Content> {
+    archive.shard(shard).next_to_verify.store(file.id.number + 1, Ordering::Relaxed);
+    let file = Arc::clone(file);
+    archive.on_disk(shard, move |shard, _| shard.files.read_content(&file)).await
+}

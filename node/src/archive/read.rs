@@ -1,0 +1,270 @@
+//! Finds and lists archived orders, as of one state of the local replica.
+
+use std::cmp::Reverse;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::archive::{ArchiveFile, ArchivedOrder, RestoreOrder};
+use engine::lists::{Filter, ListCursor, Page};
+use engine::view::{OrderStatus, OrderView};
+use engine::{ArchiveManifest, Erasures, OrderId, Query, Shard, ShardId, ShardResponse, StateSnapshot};
+use tokio::time::timeout;
+
+use super::format::Content;
+use super::index::{Index, Key, Positions};
+use super::store::OrderReader;
+use super::{Archive, ArchiveUnavailable, ShardArchive, format};
+use crate::Node;
+
+/// How long a read waits for maintenance to fetch or index the files that it needs.
+const SYNC_WAIT: Duration = Duration::from_secs(1);
+
+/// A shard's archive in one state. Each order of that state is either in memory or in the view, never both.
+/// Reads of the view fail once one of its files is replaced, and must then be repeated with a newer view.
+#[derive(Clone)]
+pub struct ArchiveView {
+    pub(super) shard: ShardId,
+    pub(super) manifest: ArchiveManifest,
+    pub(super) erasures: Erasures,
+}
+
+impl ArchiveView {
+    pub fn of(shard: &Shard) -> ArchiveView {
+        ArchiveView { shard: shard.id(), manifest: shard.archive().clone(), erasures: shard.erasures() }
+    }
+
+    pub fn of_snapshot(shard: ShardId, state: &StateSnapshot) -> ArchiveView {
+        ArchiveView { shard, manifest: state.archive().clone(), erasures: state.erasures() }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.manifest.files().len() == 0
+    }
+
+    /// Returns the command that restores `order`. It is redacted, so that an erased buyer is not logged again.
+    pub(super) fn restore_command(
+        &self,
+        file: &ArchiveFile,
+        position: u16,
+        mut order: ArchivedOrder,
+    ) -> RestoreOrder {
+        self.erasures.redact_order(file.id.number, &mut order);
+        RestoreOrder { file: file.id, position, order }
+    }
+
+    /// Returns the commands that restore the orders in `content` that still name an erased buyer.
+    pub(super) fn unfinished_erasures(&self, file: &ArchiveFile, content: &Content) -> Vec<RestoreOrder> {
+        let orders = format::archived_orders(file, content).filter(|(_, order)| !order.buyer().is_erased());
+        let commands = orders.map(|(position, order)| self.restore_command(file, position, order.clone()));
+        commands.filter(|command| command.order.buyer().is_erased()).collect()
+    }
+}
+
+/// The parameters of one page of a list.
+#[derive(Clone)]
+struct ListQuery {
+    filter: Filter<OrderStatus>,
+    after: Option<ListCursor>,
+    limit: usize,
+}
+
+impl ListQuery {
+    fn key(&self) -> Option<Key> {
+        let buyer = self.filter.buyer.clone().filter(|buyer| !buyer.is_erased());
+        buyer.map(Key::Buyer).or_else(|| self.filter.reference.clone().map(Key::Reference))
+    }
+
+    /// Returns whether the manifest allows that `file` has a matching order.
+    fn may_match(&self, file: &ArchiveFile) -> bool {
+        self.filter.product.as_ref().is_none_or(|product| *product == file.product)
+            && self.filter.group.as_deref().is_none_or(|group| file.product.group() == group)
+            && file.totals.order_count(self.filter.status) > 0
+            && self.after.is_none_or(|after| file.oldest_at <= after.created_at())
+    }
+}
+
+impl Archive {
+    /// Returns the archived orders that had `key` when they were written, up to `limit`. They are redacted, and
+    /// wrapped in the commands that would restore them.
+    pub(super) async fn find(
+        &self,
+        view: &ArchiveView,
+        key: &Key,
+        limit: usize,
+    ) -> io::Result<Vec<RestoreOrder>> {
+        if view.is_empty() {
+            return Ok(Vec::new());
+        }
+        let key = key.clone();
+        self.read(view, move |shard, index, view| shard.find(index, view, &key, limit)).await
+    }
+
+    /// Runs `read` on a blocking thread. If it fails, waits for maintenance to reach `view` and runs it again.
+    async fn read<T: Send + 'static>(
+        &self,
+        view: &ArchiveView,
+        read: impl FnOnce(&ShardArchive, &Index, &ArchiveView) -> io::Result<T> + Clone + Send + 'static,
+    ) -> io::Result<T> {
+        if let Ok(value) = self.read_once(view.clone(), read.clone()).await {
+            return Ok(value);
+        }
+        self.wake.notify_one();
+        let mut synced = self.shard(view.shard).synced_generation.subscribe();
+        let is_synced = |synced: &u64| *synced >= view.manifest.generation();
+        let _timed_out = timeout(SYNC_WAIT, synced.wait_for(is_synced)).await.is_err();
+        self.read_once(view.clone(), read).await
+    }
+
+    async fn read_once<T: Send + 'static>(
+        &self,
+        view: ArchiveView,
+        read: impl FnOnce(&ShardArchive, &Index, &ArchiveView) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let permit = Arc::clone(&self.readers).acquire_owned().await.map_err(io::Error::other)?;
+        let shard = view.shard;
+        let read = move |shard: &ShardArchive, index: &Index| {
+            let _permit = permit;
+            read(shard, index, &view)
+        };
+        self.on_disk(shard, read).await
+    }
+}
+
+impl ShardArchive {
+    fn candidates(&self, index: &Index, view: &ArchiveView, key: &Key) -> io::Result<Positions> {
+        let builder = self.entry_builder.get().ok_or_else(|| io::Error::other("the node is starting"))?;
+        index.find(*builder, &view.manifest, key)
+    }
+
+    fn find(
+        &self,
+        index: &Index,
+        view: &ArchiveView,
+        key: &Key,
+        limit: usize,
+    ) -> io::Result<Vec<RestoreOrder>> {
+        let mut found = Vec::new();
+        for (number, positions) in self.candidates(index, view, key)? {
+            let Some(file) = view.manifest.file(number) else { continue };
+            let reader = self.files.reader(file)?;
+            for position in positions.into_iter().filter(|&position| is_archived(file, &reader, position)) {
+                let order = reader.read(position)?;
+                if Key::all_of(&order).any(|own| own == *key) {
+                    found.push(view.restore_command(file, position, order));
+                }
+                if found.len() == limit {
+                    return Ok(found);
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// Merges the matching orders into `page`, which is sorted and stays within the query's limit.
+    fn merge_into(
+        &self,
+        index: &Index,
+        view: &ArchiveView,
+        query: &ListQuery,
+        page: &mut Vec<OrderView>,
+    ) -> io::Result<()> {
+        let mut files: Vec<(&Arc<ArchiveFile>, Option<Vec<u16>>)> = match query.key() {
+            Some(key) => {
+                let candidates = self.candidates(index, view, &key)?.into_iter();
+                let listed = |(number, positions)| Some((view.manifest.file(number)?, Some(positions)));
+                candidates.filter_map(listed).collect()
+            }
+            None => view.manifest.files().map(|file| (file, None)).collect(),
+        };
+        files.retain(|(file, _)| query.may_match(file));
+        files.sort_by_key(|(file, _)| Reverse(file.newest_at));
+        for (file, positions) in files {
+            if page.get(query.limit - 1).is_some_and(|last| file.newest_at < last.created_at) {
+                break;
+            }
+            let reader = self.files.reader(file)?;
+            let mut positions = positions.unwrap_or_else(|| (0..file.len).collect());
+            positions.retain(|&position| is_archived(file, &reader, position));
+            for &position in skip_through(&reader, &positions, query.after)? {
+                let mut order = reader.read(position)?;
+                view.erasures.redact_order(file.id.number, &mut order);
+                let order = order.view();
+                let cursor = ListCursor::of_order(&order);
+                let rank = page.partition_point(|other| ListCursor::of_order(other) < cursor);
+                if rank >= query.limit {
+                    break;
+                }
+                if query.filter.matches_view(&order) {
+                    page.insert(rank, order);
+                    page.truncate(query.limit);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn is_archived(file: &ArchiveFile, reader: &OrderReader<'_>, position: u16) -> bool {
+    reader.has(position) && !file.restored.contains(&position)
+}
+
+/// Returns the positions whose orders follow `after`, by binary search.
+fn skip_through<'a>(
+    reader: &OrderReader<'_>,
+    positions: &'a [u16],
+    after: Option<ListCursor>,
+) -> io::Result<&'a [u16]> {
+    let Some(after) = after else { return Ok(positions) };
+    let (mut low, mut high) = (0, positions.len());
+    while low < high {
+        let middle = low.midpoint(high);
+        if ListCursor::of_order(&reader.read(positions[middle])?.view()) <= after {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    Ok(&positions[low..])
+}
+
+impl Node {
+    /// Completes a page of a list with archived orders. `live` is the page of the orders in memory, and must come
+    /// from the same states as `views`.
+    pub async fn merge_archived_orders(
+        &self,
+        views: &[ArchiveView],
+        filter: &Filter<OrderStatus>,
+        after: Option<ListCursor>,
+        limit: usize,
+        live: Page<OrderView>,
+    ) -> Result<Page<OrderView>, ArchiveUnavailable> {
+        // One more order shows whether another page follows.
+        let query = ListQuery { filter: filter.clone(), after, limit: limit.saturating_add(1) };
+        let mut items = live.items;
+        for view in views.iter().filter(|view| view.manifest.files().any(|file| query.may_match(file))) {
+            let query = query.clone();
+            let merge = move |shard: &ShardArchive, index: &Index, view: &ArchiveView| {
+                let mut page = items;
+                shard.merge_into(index, view, &query, &mut page).map(|()| page)
+            };
+            items = self.archive.read(view, merge).await?;
+        }
+        let has_more = live.has_more || items.len() > limit;
+        items.truncate(limit);
+        Ok(Page { items, has_more })
+    }
+
+    /// Returns the list position of an order in memory or in the archive. That of an unknown order, which may
+    /// also name a shard that does not exist, is estimated from its id.
+    pub async fn order_cursor(&self, id: OrderId) -> Result<ListCursor, ArchiveUnavailable> {
+        let inspection = self.inspect(ShardId(id.shard().0 % self.config.shards), move |shard| {
+            let is_in_memory = matches!(shard.query(&Query::Order(id, None)), Ok(ShardResponse::Order(_)));
+            (shard.order_cursor(id), (!is_in_memory).then(|| ArchiveView::of(shard)))
+        });
+        let (cursor, view) = inspection.await.ok_or_else(|| io::Error::other("the node is stopping"))?;
+        let Some(view) = view else { return Ok(cursor) };
+        let found = self.archive.find(&view, &Key::Order(id), 1).await?;
+        Ok(found.first().map_or(cursor, |found| ListCursor::of_order(&found.order.view())))
+    }
+}

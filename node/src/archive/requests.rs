@@ -1,0 +1,282 @@
+//! Queries and commands that may concern archived orders, and the erasure of a buyer.
+
+use std::time::Duration;
+
+use engine::archive::{ArchivedOrder, RestoreOrder};
+use engine::{
+    BuyerId, Command, CommandResult, IntentId, OrderId, Query, RefundId, Refusal, ReservationId, Shard,
+    ShardId, ShardResponse, SubmitError,
+};
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, timeout_at};
+use tracing::debug;
+
+use super::index::Key;
+use super::{ArchiveView, calls};
+use crate::Node;
+use crate::route::Router;
+use crate::shard::request::ShardOp;
+
+/// Pause before the local replica or archive is read again. It also dates a repeated command after its earlier
+/// refusal, which the leader requires of a command with an idempotency key.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+/// Time before the deadline at which a lookup gives up, so that the client learns that nothing happened.
+const DEADLINE_MARGIN: Duration = Duration::from_millis(50);
+/// Maximum orders that an erasure restores at once.
+const RESTORES_MAX: usize = 64;
+const NOT_FOUND: CommandResult = CommandResult::Refused(Refusal::NotFound);
+
+/// How an operation names its order.
+#[derive(Clone)]
+enum Target {
+    Order(OrderId),
+    Refund(RefundId),
+    Payment(ReservationId, IntentId),
+}
+
+impl Target {
+    fn of(op: &ShardOp) -> Option<Target> {
+        match op {
+            ShardOp::Query(Query::Order(order, _) | Query::Refunds { order, .. })
+            | ShardOp::Command(Command::SyncOrder(order), _) => Some(Target::Order(*order)),
+            ShardOp::Query(Query::Refund(refund)) => Some(Target::Refund(*refund)),
+            ShardOp::Command(Command::Refund(refund), _) => Some(Target::Order(refund.order)),
+            ShardOp::Command(Command::ReturnUnits(units), _) => Some(Target::Order(units.order)),
+            ShardOp::Command(Command::ProviderEvent(event), _) => event.refund.map(Target::Refund),
+            ShardOp::Command(Command::PaymentChanged(event), _) => {
+                Some(Target::Payment(event.reservation, event.intent.clone()))
+            }
+            _ => None,
+        }
+    }
+
+    fn key(&self) -> Key {
+        match *self {
+            Target::Order(id) => Key::Order(id),
+            Target::Refund(id) => Key::Refund(id),
+            Target::Payment(reservation, _) => Key::Payment(reservation),
+        }
+    }
+
+    fn is_in_memory(&self, shard: &Shard) -> bool {
+        match self {
+            Target::Order(id) => shard.query(&Query::Order(*id, None)).is_ok(),
+            Target::Refund(id) => shard.query(&Query::Refund(*id)).is_ok(),
+            Target::Payment(reservation, intent) => shard.has_order_with_payment(*reservation, intent),
+        }
+    }
+}
+
+/// Where an order is in one state of the local replica.
+enum Location {
+    Memory,
+    Archive(Box<RestoreOrder>),
+    Nowhere,
+}
+
+impl Node {
+    /// Like [`Node::request`], but also finds archived orders. A query reads them from disk, and a command
+    /// that changes one restores it first.
+    pub async fn request_with_archive(
+        &self,
+        shard: ShardId,
+        op: ShardOp,
+        deadline: Instant,
+    ) -> Result<CommandResult, SubmitError> {
+        match Target::of(&op) {
+            // Boxed so that this path does not enlarge the futures of other requests.
+            Some(target) => Box::pin(self.request_for_order(shard, op, &target, deadline)).await,
+            None => self.request(shard, op, deadline).await,
+        }
+    }
+
+    async fn request_for_order(
+        &self,
+        shard: ShardId,
+        op: ShardOp,
+        target: &Target,
+        deadline: Instant,
+    ) -> Result<CommandResult, SubmitError> {
+        // The router dates the request now. If a duplicate is refused during the restore, the leader therefore
+        // rejects this one too.
+        let request = self.router().request_without_timeout(shard, op.clone(), deadline);
+        if matches!(op, ShardOp::Command(..))
+            && let Ok(Some((_, Location::Archive(order)))) =
+                timeout_at(deadline, self.locate(shard, target, 0)).await
+        {
+            restore(self.router(), shard, *order, deadline).await.or(Err(SubmitError::Unavailable))?;
+        }
+        let mut result =
+            timeout_at(deadline + DEADLINE_MARGIN, request).await.or(Err(SubmitError::OutcomeUnknown))??;
+
+        let mut refused_in_memory_at = None;
+        while result == NOT_FOUND {
+            let lookup = self.locate_linearizably(shard, target, deadline);
+            let located = timeout_at(deadline - DEADLINE_MARGIN, lookup).await;
+            match (located.or(Err(SubmitError::Unavailable))??, &op) {
+                ((_, Location::Nowhere), _) => break,
+                ((_, Location::Archive(found)), ShardOp::Query(query)) => {
+                    return Ok(answer(query, &found.order));
+                }
+                ((_, Location::Archive(order)), ShardOp::Command(..)) => {
+                    restore(self.router(), shard, *order, deadline)
+                        .await
+                        .or(Err(SubmitError::Unavailable))?;
+                }
+                ((generation, Location::Memory), _) => {
+                    // The order stayed in memory during the last attempt, so the archive did not cause the refusal.
+                    if refused_in_memory_at.replace(generation) == Some(generation) {
+                        break;
+                    }
+                }
+            }
+            sleep(RETRY_INTERVAL).await;
+            result = self.request(shard, op.clone(), deadline).await?;
+        }
+        Ok(result)
+    }
+
+    /// Like [`Node::locate`], in a state that reflects all earlier changes of the archive. Retries until it is
+    /// cancelled.
+    async fn locate_linearizably(
+        &self,
+        shard: ShardId,
+        target: &Target,
+        deadline: Instant,
+    ) -> Result<(u64, Location), SubmitError> {
+        let generation = self.archive_generation(shard, deadline).await?;
+        if generation == 0 {
+            return Ok((0, Location::Nowhere));
+        }
+        loop {
+            if let Some(located) = self.locate(shard, target, generation).await {
+                return Ok(located);
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Returns the local replica's generation and the order's location in it, or `None` if the replica has not
+    /// reached `generation_min` or the archive is not readable.
+    async fn locate(&self, shard: ShardId, target: &Target, generation_min: u64) -> Option<(u64, Location)> {
+        let wanted = target.clone();
+        let inspection =
+            self.inspect(shard, move |shard| (ArchiveView::of(shard), wanted.is_in_memory(shard)));
+        let (view, is_in_memory) = inspection.await?;
+        let generation = Some(view.manifest.generation()).filter(|&local| local >= generation_min)?;
+        if is_in_memory {
+            return Some((generation, Location::Memory));
+        }
+        let found = self.archive.find(&view, &target.key(), 1).await;
+        let found = found.inspect_err(|error| debug!(%shard, %error, "archive lookup failed")).ok()?.pop();
+        let is_target = |found: &RestoreOrder| match target {
+            Target::Payment(reservation, intent) => found.order.payment() == Some((*reservation, intent)),
+            Target::Order(_) | Target::Refund(_) => true,
+        };
+        Some((generation, found.filter(is_target).map(Box::new).map_or(Location::Nowhere, Location::Archive)))
+    }
+
+    /// Returns a generation that includes every change of the archive that completed before the call.
+    async fn archive_generation(&self, shard: ShardId, deadline: Instant) -> Result<u64, SubmitError> {
+        // A leader of the previous release cannot decode the query, but this replica may also just be behind.
+        while self.has_initial_rules(shard) {
+            let replica = self.replicas.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
+            if calls::leader_has_initial_rules(replica, &self.peers, deadline).await {
+                return Ok(0);
+            }
+            if Instant::now() >= deadline {
+                return Err(SubmitError::Unavailable);
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+        match self.request(shard, ShardOp::Query(Query::ArchiveGeneration), deadline).await {
+            Ok(CommandResult::Done { response: ShardResponse::ArchiveGeneration(generation), .. }) => {
+                Ok(generation)
+            }
+            _ => Err(SubmitError::Unavailable),
+        }
+    }
+
+    /// Erases a buyer from the state and archive of every shard. After an error, call it again.
+    ///
+    /// Reads no longer show the buyer when it returns. The leaders then rewrite the affected archive files.
+    pub async fn erase_buyer(
+        &self,
+        buyer: &BuyerId,
+        deadline: Instant,
+    ) -> Result<Result<(), Refusal>, SubmitError> {
+        let shards = || (0..self.config.shards).map(ShardId);
+        // Check all shards first, so that a refusal normally changes nothing.
+        let check = ShardOp::Query(Query::CanErase(buyer.clone()));
+        for op in [check, ShardOp::Command(Command::EraseBuyer(buyer.clone()), None)] {
+            for result in join_all(shards().map(|shard| self.request(shard, op.clone(), deadline))).await {
+                // Other shards may have erased the buyer, so the error must not claim that nothing happened.
+                let is_command = matches!(op, ShardOp::Command(..));
+                let result =
+                    result.map_err(|error| if is_command { SubmitError::OutcomeUnknown } else { error });
+                if let CommandResult::Refused(refusal) = result? {
+                    return Ok(Err(refusal));
+                }
+            }
+        }
+        let restores = join_all(shards().map(|shard| self.restore_erased_orders(shard, buyer, deadline)));
+        let results = timeout_at(deadline, restores).await.or(Err(SubmitError::OutcomeUnknown))?;
+        results.into_iter().collect::<Result<(), _>>().map(Ok).or(Err(SubmitError::OutcomeUnknown))
+    }
+
+    /// Restores the archived orders of a buyer that was just erased. That redacts them, and makes the leader
+    /// rewrite their files. Retries until it is cancelled.
+    async fn restore_erased_orders(
+        &self,
+        shard: ShardId,
+        buyer: &BuyerId,
+        deadline: Instant,
+    ) -> Result<(), SubmitError> {
+        let (generation, key) = (self.archive_generation(shard, deadline).await?, Key::Buyer(buyer.clone()));
+        loop {
+            let view = self.inspect(shard, ArchiveView::of).await.ok_or(SubmitError::Unavailable)?;
+            if view.manifest.generation() >= generation
+                && let Ok(mut orders) = self.archive.find(&view, &key, RESTORES_MAX).await
+            {
+                // The others belong to a later use of the same id.
+                orders.retain(|found| found.order.buyer().is_erased());
+                if orders.is_empty() {
+                    return Ok(());
+                }
+                let restores = orders.into_iter().map(|order| restore(self.router(), shard, order, deadline));
+                join_all(restores).await.into_iter().collect::<Result<(), _>>()?;
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+}
+
+/// Submits `order`. A refusal means that the archive has changed, which the caller's next lookup shows.
+pub(super) async fn restore(
+    router: &Router,
+    shard: ShardId,
+    order: RestoreOrder,
+    deadline: Instant,
+) -> Result<(), SubmitError> {
+    router
+        .request(shard, ShardOp::Command(Command::RestoreOrder(Box::new(order)), None), deadline)
+        .await
+        .map(drop)
+}
+
+/// Answers a query about `order` as the shard would if the order were in memory.
+fn answer(query: &Query, order: &ArchivedOrder) -> CommandResult {
+    let mut refunds = order.refund_views().into_iter();
+    let response = match query {
+        Query::Order(_, buyer) if buyer.as_ref().is_none_or(|buyer| buyer == order.buyer()) => {
+            Some(ShardResponse::Order(Box::new(order.view())))
+        }
+        Query::Refund(id) => refunds.find(|refund| refund.id == *id).map(Box::new).map(ShardResponse::Refund),
+        Query::Refunds { after, limit, .. } => {
+            let has_cursor = after.is_none_or(|after| refunds.any(|refund| refund.id == after));
+            has_cursor.then(|| ShardResponse::Refunds(refunds.take(usize::from(*limit)).collect()))
+        }
+        _ => None,
+    };
+    response.map_or(NOT_FOUND, |response| CommandResult::Done { response, replayed: false })
+}

@@ -1,0 +1,207 @@
+//! One shard's archive files on the local disk. Methods that return an `io::Result` block.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use engine::ShardId;
+use engine::archive::{ArchiveFile, ArchiveFileId, ArchivedOrder};
+use raft::disk::{Disk, File};
+use tracing::warn;
+
+use super::format::{self, Content, FILE_BYTES_MAX, file_name};
+use super::{DIRECTORY, lock};
+
+/// The name of the file that is being written.
+const UNFINISHED: &str = "unfinished";
+
+pub(super) struct FileStore {
+    disk: Arc<dyn Disk>,
+    dir: PathBuf,
+    files: Mutex<BTreeMap<ArchiveFileId, StoredFile>>,
+    /// Serializes changes of the directory.
+    writing: Mutex<()>,
+    is_changed: AtomicBool,
+}
+
+#[derive(Clone, Copy, Default)]
+struct StoredFile {
+    /// `None` until measured, so that startup opens no file.
+    bytes: Option<u64>,
+    /// A damaged file stays on disk until a good copy replaces it, because most of its orders are readable.
+    is_damaged: bool,
+}
+
+/// Reads single orders of an open file.
+pub(super) struct OrderReader<'a> {
+    store: &'a FileStore,
+    id: ArchiveFileId,
+    handle: Arc<dyn File>,
+    records: Vec<Range<usize>>,
+}
+
+impl FileStore {
+    /// Returns a store that knows no files yet.
+    pub(super) fn new(disk: Arc<dyn Disk>, data_dir: &Path, shard: ShardId) -> FileStore {
+        let dir = data_dir.join(DIRECTORY).join(shard.0.to_string());
+        FileStore { disk, dir, files: Mutex::default(), writing: Mutex::default(), is_changed: true.into() }
+    }
+
+    /// Finds the files of earlier runs.
+    pub(super) fn load(&self) -> io::Result<()> {
+        let names = match self.disk.list(&self.dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            names => names?,
+        };
+        if names.iter().any(|name| name == UNFINISHED) {
+            self.disk.remove(&self.dir.join(UNFINISHED))?;
+        }
+        let ids = names.iter().filter_map(|name| format::parse_file_name(name));
+        *lock(&self.files) = ids.map(|id| (id, StoredFile::default())).collect();
+        // The previous process may have exited between a rename and its sync.
+        self.disk.sync_dir(&self.dir)
+    }
+
+    pub(super) fn ids(&self) -> Vec<ArchiveFileId> {
+        lock(&self.files).keys().copied().collect()
+    }
+
+    /// Returns whether the file is stored and not known to be damaged.
+    pub(super) fn has(&self, id: ArchiveFileId) -> bool {
+        lock(&self.files).get(&id).is_some_and(|file| !file.is_damaged)
+    }
+
+    /// Returns whether a file was written or found damaged since the last call.
+    pub(super) fn take_changed(&self) -> bool {
+        self.is_changed.swap(false, Ordering::AcqRel)
+    }
+
+    /// Returns the size of all files. Blocks to measure the files that [`FileStore::load`] found.
+    pub(super) fn total_bytes(&self) -> u64 {
+        let is_unmeasured =
+            |id: &ArchiveFileId| lock(&self.files).get(id).is_some_and(|file| file.bytes.is_none());
+        for id in self.ids().into_iter().filter(is_unmeasured) {
+            let bytes = self.note_damage(id, self.disk.open(&self.path(id)).and_then(|file| file.len()));
+            lock(&self.files).entry(id).and_modify(|file| file.bytes = Some(bytes.unwrap_or(0)));
+        }
+        lock(&self.files).values().filter_map(|file| file.bytes).sum()
+    }
+
+    /// Verifies the checksum and stores the file durably.
+    pub(super) fn write(&self, id: ArchiveFileId, bytes: &[u8]) -> io::Result<()> {
+        let _writing = lock(&self.writing);
+        let unfinished = self.dir.join(UNFINISHED);
+        let write = || {
+            format::verify_checksum(id, bytes)?;
+            self.disk.create_dir(&self.dir)?;
+            let file = self.disk.create(&unfinished)?;
+            file.write_at(0, bytes)?;
+            file.sync()?;
+            self.disk.rename(&unfinished, &self.path(id))?;
+            // If the sync fails, the file must not count as stored, but must still be deleted when obsolete.
+            self.insert(id, StoredFile { bytes: Some(bytes.len() as u64), is_damaged: true });
+            self.disk.sync_dir(&self.dir)?;
+            self.insert(id, StoredFile { bytes: Some(bytes.len() as u64), is_damaged: false });
+            Ok(())
+        };
+        write().map_err(|error| {
+            drop(self.disk.remove(&unfinished));
+            self.describe("write", id, &error)
+        })
+    }
+
+    pub(super) fn remove(&self, id: ArchiveFileId) -> io::Result<()> {
+        let _writing = lock(&self.writing);
+        let removed = match self.disk.remove(&self.path(id)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| self.disk.sync_dir(&self.dir)),
+        };
+        removed.map_err(|error| self.describe("delete", id, &error))?;
+        lock(&self.files).remove(&id);
+        Ok(())
+    }
+
+    /// Reads a file's bytes and verifies its checksum.
+    pub(super) fn read_bytes(&self, id: ArchiveFileId) -> io::Result<Vec<u8>> {
+        let bytes = self.read_unverified(id);
+        self.note_damage(id, bytes.and_then(|bytes| format::verify_checksum(id, &bytes).map(|()| bytes)))
+    }
+
+    /// Reads all orders, and verifies the file's checksum and totals.
+    pub(super) fn read_content(&self, file: &ArchiveFile) -> io::Result<Content> {
+        self.note_damage(
+            file.id,
+            self.read_unverified(file.id).and_then(|bytes| format::decode(file, &bytes)),
+        )
+    }
+
+    /// Writes the file again if it is intact, which it is if only a read or sync had failed.
+    pub(super) fn recover(&self, file: &ArchiveFile) -> io::Result<()> {
+        let bytes = self.read_unverified(file.id)?;
+        format::decode(file, &bytes)?;
+        self.write(file.id, &bytes)
+    }
+
+    pub(super) fn reader(&self, file: &ArchiveFile) -> io::Result<OrderReader<'_>> {
+        let open = || {
+            let handle = self.disk.open(&self.path(file.id))?;
+            let table = read_range(&*handle, 0..format::table_bytes(file.len.into()))?;
+            Ok(OrderReader { store: self, id: file.id, handle, records: format::decode_table(&table)? })
+        };
+        self.note_damage(file.id, open())
+    }
+
+    fn read_unverified(&self, id: ArchiveFileId) -> io::Result<Vec<u8>> {
+        let file = self.disk.open(&self.path(id))?;
+        let len = usize::try_from(file.len()?).ok().filter(|&len| len <= FILE_BYTES_MAX);
+        read_range(&*file, 0..len.ok_or_else(|| format::damaged("the file is too long"))?)
+    }
+
+    fn insert(&self, id: ArchiveFileId, file: StoredFile) {
+        lock(&self.files).insert(id, file);
+        self.is_changed.store(true, Ordering::Release);
+    }
+
+    /// Marks the file as damaged if `read` failed, so that it is fetched again.
+    fn note_damage<T>(&self, id: ArchiveFileId, read: io::Result<T>) -> io::Result<T> {
+        read.map_err(|error| {
+            let error = self.describe("read", id, &error);
+            if let Some(file) = lock(&self.files).get_mut(&id).filter(|file| !file.is_damaged) {
+                file.is_damaged = true;
+                self.is_changed.store(true, Ordering::Release);
+                warn!("an archive file is damaged and will be fetched from another node: {error}");
+            }
+            error
+        })
+    }
+
+    fn describe(&self, action: &str, id: ArchiveFileId, error: &io::Error) -> io::Error {
+        io::Error::new(error.kind(), format!("cannot {action} {}: {error}", self.path(id).display()))
+    }
+
+    fn path(&self, id: ArchiveFileId) -> PathBuf {
+        self.dir.join(file_name(id))
+    }
+}
+
+impl OrderReader<'_> {
+    /// Returns whether the position has a record.
+    pub(super) fn has(&self, position: u16) -> bool {
+        self.records.get(usize::from(position)).is_some_and(|record| !record.is_empty())
+    }
+
+    /// Reads the order at a position that has a record.
+    pub(super) fn read(&self, position: u16) -> io::Result<ArchivedOrder> {
+        let bytes = read_range(&*self.handle, self.records[usize::from(position)].clone());
+        self.store.note_damage(self.id, bytes.and_then(|bytes| format::decode_record(&bytes)))
+    }
+}
+
+fn read_range(file: &dyn File, range: Range<usize>) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; range.len()];
+    file.read_at(range.start as u64, &mut bytes)?;
+    Ok(bytes)
+}

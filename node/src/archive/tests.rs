@@ -1,0 +1,174 @@
+use engine::archive::{ArchiveOrders, RestoreOrder};
+use engine::command::{ActivateRules, InitShard, PutProduct, Reserve};
+use engine::{
+    Batch, Command, LogDuration, LogTime, MAX_RULES_VERSION, Money, OrderId, PaymentMode, ProductId,
+    Proposal, ReservationId, SaleTerms, Shard,
+};
+use raft::disk::RealDisk;
+
+use super::index::{Key, Positions};
+use super::*;
+
+const SHARD: ShardId = ShardId(0);
+const BUILDER: EntryBuilder = EntryBuilder { shard: SHARD, secret: [7; 16] };
+const TWO_DAYS: LogTime = LogTime(48 * 3_600_000);
+
+/// A shard with one archive file, which has an order of each of the buyers `buyer-0` to `buyer-2`.
+struct Fixture {
+    shard: Shard,
+    orders: Vec<ArchivedOrder>,
+    bytes: Vec<u8>,
+}
+
+impl Fixture {
+    fn new() -> Fixture {
+        let mut shard = Shard::new(SHARD);
+        let product: ProductId = "ticket".parse().expect("valid id");
+        let terms = SaleTerms {
+            name: "Ticket".parse().expect("valid name"),
+            price: Money { amount: 0, currency: "usd".parse().expect("valid currency") },
+            stock: 10,
+            max_per_buyer: 1,
+            max_per_buyer_in_group: None,
+            hold: LogDuration::from_secs(600),
+            opens_at: LogTime(0),
+            closes_at: None,
+            payment: PaymentMode::None,
+            lanes: 1,
+        };
+        let reserve = |number| {
+            Command::Reserve(Reserve {
+                reservation: ReservationId::new(SHARD, 1, number),
+                order: OrderId::new(SHARD, 1, number),
+                product: product.clone(),
+                buyer: format!("buyer-{number}").parse().expect("valid id"),
+                quantity: 1,
+                metadata: Default::default(),
+                reference: None,
+                order_immediately: true,
+            })
+        };
+        let setup = [
+            Command::InitShard(InitShard { secret: BUILDER.secret }),
+            Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }),
+            Command::PutProduct(Box::new(PutProduct { product: product.clone(), terms, if_revision: None })),
+        ];
+        setup
+            .into_iter()
+            .chain((0..3).map(reserve))
+            .for_each(|command| apply(&mut shard, LogTime(1), command));
+        apply(&mut shard, TWO_DAYS, Command::ArchiveProduct(product));
+        let orders = shard.snapshot().into_archive_files(TWO_DAYS).next().expect("the orders are settled");
+        let bytes = format::encode(orders.iter().map(Some));
+        let id = ArchiveFileId { number: 0, version: 0, checksum: format::checksum(&bytes) };
+        apply(&mut shard, TWO_DAYS, Command::ArchiveOrders(Box::new(ArchiveOrders::new(id, &orders))));
+        Fixture { shard, orders, bytes }
+    }
+
+    fn file(&self) -> ArchiveFile {
+        ArchiveFile::clone(self.shard.archive().file(0).expect("the file is listed"))
+    }
+}
+
+fn apply(shard: &mut Shard, now: LogTime, command: Command) {
+    let proposals = vec![Proposal { command, key: None, not_after: now }];
+    shard.apply_without_events(
+        &Batch { now, rules_version: shard.rules_version(), proposals },
+        &mut Vec::new(),
+    );
+}
+
+#[test]
+fn file_name_is_parsed_only_in_its_own_form() {
+    let id = ArchiveFileId { number: 3, version: 12, checksum: [0x0a; 16] };
+    assert_eq!(file_name(id), "3-12-0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a.orders");
+    assert_eq!(parse_file_name(&file_name(id)), Some(id));
+    for name in ["unfinished", "3-12.orders", "3-12-0a.orders", &format!("+{}", file_name(id))] {
+        assert_eq!(parse_file_name(name), None, "{name}");
+    }
+}
+
+#[test]
+fn every_changed_bit_and_truncation_is_detected() {
+    let Fixture { orders, bytes, .. } = Fixture::new();
+    let content: Vec<_> = orders.into_iter().map(Some).collect();
+    assert_eq!(format::decode_unlisted(&bytes).expect("intact"), content);
+    for offset in 0..bytes.len() {
+        assert!(format::decode_unlisted(&bytes[..offset]).is_err(), "truncated to {offset}");
+        for bit in 0..8 {
+            let mut damaged = bytes.clone();
+            damaged[offset] ^= 1 << bit;
+            assert!(format::decode_unlisted(&damaged).is_err(), "bit {bit} of byte {offset}");
+        }
+    }
+}
+
+/// The checksums are recomputed, so that the input reaches the code behind them.
+#[test]
+fn random_tables_and_records_do_not_panic() {
+    let Fixture { orders, bytes, .. } = Fixture::new();
+    let table_end = format::table_bytes(orders.len()) - 4;
+    for seed in 0..5_000_u32 {
+        let [offset, value, ..] = format::checksum(&seed.to_le_bytes());
+        let mut file = bytes.clone();
+        file[usize::from(offset) % table_end] = value;
+        let crc = crc32c::crc32c(&file[..table_end]).to_le_bytes();
+        file[table_end..table_end + 4].copy_from_slice(&crc);
+        drop(format::decode_unlisted(&file));
+
+        let mut order = engine::codec::encode(&orders[0]);
+        let offset = usize::from(offset) % order.len();
+        order[offset] = value;
+        drop(format::decode_record(&[&crc32c::crc32c(&order).to_le_bytes()[..], &order].concat()));
+    }
+}
+
+#[test]
+fn restore_accepts_only_the_listed_file() {
+    let (fixture, dir) = (Fixture::new(), tempfile::tempdir().expect("a directory"));
+    let restore =
+        |file: &ArchiveFile, bytes: &[u8]| restore_file(Arc::new(RealDisk), dir.path(), SHARD, file, bytes);
+    let (file, other_totals) = (fixture.file(), ArchiveFile { totals: Default::default(), ..fixture.file() });
+    for refused in [restore(&file, &fixture.bytes[1..]), restore(&other_totals, &fixture.bytes)] {
+        assert_eq!(refused.map_err(|error| error.kind()), Err(io::ErrorKind::InvalidData));
+    }
+    restore(&file, &fixture.bytes).expect("the file is intact");
+    let archive = Archive::open(Arc::new(RealDisk), dir.path(), 1, IndexStorage::Memory).expect("opens");
+    assert_eq!(archive.shard(SHARD).files.read_bytes(file.id).expect("stored"), fixture.bytes);
+}
+
+#[test]
+fn rewrite_removes_the_old_file_and_its_entries() {
+    let (mut fixture, dir) = (Fixture::new(), tempfile::tempdir().expect("a directory"));
+    let archive = Archive::open(Arc::new(RealDisk), dir.path(), 1, IndexStorage::Memory).expect("opens");
+    let (shard, index) = (archive.shard(SHARD), &*archive.index);
+    let sync = |state: &Shard| maintenance::update_index_and_delete(shard, index, BUILDER, state.archive());
+    let [restored, kept] = [1, 2].map(|position| Key::Buyer(fixture.orders[position].buyer().clone()));
+    let (old_id, old_manifest) = (fixture.file().id, fixture.shard.archive().clone());
+    shard.files.write(old_id, &fixture.bytes).expect("written");
+    index.open().expect("opens");
+    assert!(index.find(BUILDER, &old_manifest, &restored).is_err(), "an incomplete index gives no answer");
+    assert!(sync(&fixture.shard).expect("indexed"));
+    assert_eq!(
+        index.find(BUILDER, &old_manifest, &restored).expect("covered"),
+        Positions::from([(0, vec![1])])
+    );
+
+    let restore = RestoreOrder { file: old_id, position: 1, order: fixture.orders[1].clone() };
+    apply(&mut fixture.shard, TWO_DAYS, Command::RestoreOrder(Box::new(restore)));
+    let bytes = format::encode([Some(&fixture.orders[0]), None, Some(&fixture.orders[2])].into_iter());
+    let new_id = ArchiveFileId { number: 0, version: 2, checksum: format::checksum(&bytes) };
+    shard.files.write(new_id, &bytes).expect("written");
+    sync(&fixture.shard).expect("nothing to do");
+    assert_eq!(shard.files.ids(), [old_id, new_id], "a file that may still be listed is kept");
+
+    apply(&mut fixture.shard, TWO_DAYS, Command::RewriteArchiveFile(new_id));
+    assert!(sync(&fixture.shard).expect("updated"));
+    assert_eq!(shard.files.ids(), [new_id]);
+    let find = |key| index.find(BUILDER, fixture.shard.archive(), key).expect("covered");
+    assert_eq!((find(&restored), find(&kept)), (Positions::new(), Positions::from([(0, vec![2])])));
+    assert!(
+        index.find(BUILDER, &old_manifest, &restored).is_err(),
+        "the old state has an order that is gone"
+    );
+}

@@ -1,0 +1,77 @@
+//! Tests that an erased buyer leaves the API, the archive files and the snapshots.
+
+use std::future::ready;
+use std::time::{Duration, SystemTime};
+
+use cluster::{ApiRequest, NODES, Settings, until, until_empty};
+use serde_json::{Value, json};
+
+use super::past_sale::{PastSale, TIMEOUT, files_under};
+
+/// The metadata of the buyer's orders contains the id too.
+const BUYER: &str = "erika-mustermann";
+
+#[tokio::test]
+async fn erased_buyer_leaves_reads_files_and_snapshots() {
+    let mut sale = PastSale::start(Settings::light()).await;
+    let yesterday = humantime::format_rfc3339_seconds(SystemTime::now() - Duration::from_secs(24 * 3_600));
+    sale.put_product("shoe.closed", json!({ "closes_at": yesterday.to_string() })).await;
+    for product in ["shoe.archived", "hat", "running"] {
+        sale.put_product(product, json!({})).await;
+    }
+    // One order stays in memory, one shares its file, and one is alone in its file.
+    for product in ["shoe.closed", "shoe.archived", "hat"] {
+        sale.buy(product, BUYER, product).await;
+    }
+    sale.buy("shoe.archived", "bob", "archived").await;
+    sale.buy("running", "bob", "running").await;
+    sale.finish(&["shoe.archived", "hat"], 3).await;
+    let mut orders = sale.all_orders(1).await;
+    for dir in ["archive", "snapshots"] {
+        until(&format!("{dir} has the buyer"), TIMEOUT, || {
+            ready(files_with_buyer(&sale, dir).len() >= NODES.len())
+        })
+        .await;
+    }
+    assert!(events(&sale, 1).await.contains(BUYER));
+
+    sale.cluster.cli(&NODES, "buyer erase bob").await.assert_fails(1, "running sale");
+    for _repeat in 0..2 {
+        sale.cluster.cli(&NODES, &format!("buyer erase {BUYER}")).await.assert_success();
+    }
+    for order in orders.iter_mut().filter(|order| order["buyer_id"] == BUYER) {
+        (order["buyer_id"], order["metadata"]) = (json!("[erased]"), json!({}));
+    }
+    for node in NODES {
+        assert_eq!(sale.all_orders(node).await, orders, "only the id and metadata change");
+        assert_eq!(sale.list(node, &ApiRequest::get("/v1/orders").buyer(BUYER)).await, Vec::<Value>::new());
+        let events = events(&sale, node).await;
+        assert!(!events.contains(BUYER) && events.contains("bob@example.com"), "{events}");
+    }
+    for dir in ["archive", "snapshots"] {
+        until_empty(&format!("{dir} lacks the buyer"), TIMEOUT, || ready(files_with_buyer(&sale, dir))).await;
+    }
+    sale.assert_clean_audit().await;
+
+    sale.cluster.kill(&NODES);
+    sale.cluster.start_all().await;
+    assert_eq!(sale.all_orders(2).await, orders);
+    assert!(!events(&sale, 2).await.contains(BUYER));
+}
+
+/// Returns the text of the whole event feed.
+async fn events(sale: &PastSale, node: u64) -> String {
+    let page = sale.read_from(node, &ApiRequest::get("/v1/events?limit=100").admin()).await;
+    assert_eq!(page["has_more"], false);
+    page.to_string()
+}
+
+/// Returns the files that contain the buyer's id, under `dir` in the data directory of any node.
+fn files_with_buyer(sale: &PastSale, dir: &str) -> Vec<String> {
+    let has_buyer = |bytes: Vec<u8>| bytes.windows(BUYER.len()).any(|window| window == BUYER.as_bytes());
+    let files = NODES.into_iter().flat_map(|node| files_under(&sale.cluster.data_dir(node).join(dir)));
+    files
+        .filter(|path| std::fs::read(path).is_ok_and(has_buyer))
+        .map(|path| path.display().to_string())
+        .collect()
+}

@@ -1,0 +1,7 @@
+//! Tests the archive of finished sales, and the erasure of buyers.
+
+mod erasure;
+mod late_changes;
+mod past_sale;
+mod reads;
+mod repair;

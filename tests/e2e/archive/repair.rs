@@ -1,0 +1,115 @@
+//! Tests that a node recovers its archive after a restart, damage or replacement.
+
+use std::path::Path;
+
+use cluster::{ApiRequest, NODES, Settings, until};
+use serde_json::{Value, json};
+
+use super::past_sale::{PastSale, TIMEOUT, id_of};
+
+/// Returns a cluster with one archive file, and the orders in it.
+async fn archived_sale(settings: Settings) -> (PastSale, Vec<Value>) {
+    let mut sale = PastSale::start(settings).await;
+    sale.put_product("shoe", json!({})).await;
+    for key in ["a", "b", "c"] {
+        sale.buy("shoe", "ann", key).await;
+    }
+    let orders = sale.all_orders(1).await;
+    sale.finish(&["shoe"], 3).await;
+    (sale, orders)
+}
+
+async fn assert_serves(sale: &PastSale, node: u64, orders: &[Value]) {
+    for order in orders {
+        let request = ApiRequest::get(format!("/v1/orders/{}", id_of(order))).admin();
+        assert_eq!(sale.read_from(node, &request).await, *order, "node {node}");
+    }
+    assert_eq!(sale.list(node, &ApiRequest::get("/v1/orders").buyer("ann")).await, orders, "node {node}");
+}
+
+/// Changes a byte of the file's last order, and returns the original content.
+fn damage(path: &Path) -> Vec<u8> {
+    let original = std::fs::read(path).expect("the file is readable");
+    let mut bytes = original.clone();
+    *bytes.last_mut().expect("the file is not empty") ^= 1;
+    std::fs::write(path, bytes).expect("the file is writable");
+    original
+}
+
+#[tokio::test]
+async fn restart_rebuilds_a_deleted_or_damaged_index() {
+    let (mut sale, orders) = archived_sale(Settings::light()).await;
+    sale.cluster.kill(&NODES);
+    let [deleted, damaged] = [1, 2].map(|node| sale.cluster.data_dir(node).join("archive/index.redb"));
+    std::fs::remove_file(deleted).expect("the index exists");
+    let mut bytes = std::fs::read(&damaged).expect("the index exists");
+    // The header stays valid, so only the checksums of the pages show the damage.
+    bytes.iter_mut().skip(4_096 + 20).step_by(4_096).for_each(|byte| *byte ^= 0x10);
+    std::fs::write(&damaged, bytes).expect("the index is writable");
+    sale.cluster.start_all().await;
+    for node in NODES {
+        assert_serves(&sale, node, &orders).await;
+    }
+    let rebuilds =
+        NODES.map(|node| sale.cluster.node(node).log_count("rebuilding the damaged archive index"));
+    assert_eq!(rebuilds, [0, 1, 0]);
+}
+
+#[tokio::test]
+async fn damaged_or_deleted_file_is_fetched_again() {
+    let (sale, orders) = archived_sale(Settings::light()).await;
+    let [damaged, deleted] = [1, 2].map(|node| sale.archive_files(node, "shoe").remove(0));
+    let original = damage(&damaged);
+    std::fs::remove_file(&deleted).expect("the file exists");
+    for (node, path) in [(1, damaged), (2, deleted)] {
+        assert_serves(&sale, node, &orders).await;
+        assert_eq!(std::fs::read(path).expect("the file is back"), original);
+    }
+}
+
+#[tokio::test]
+async fn order_without_a_good_copy_is_unavailable_until_one_is_put_back() {
+    let (sale, orders) = archived_sale(Settings::light()).await;
+    let paths = NODES.map(|node| sale.archive_files(node, "shoe").remove(0));
+    let [original, ..] = paths.each_ref().map(|path| damage(path));
+    let request = ApiRequest::get(format!("/v1/orders/{}", id_of(&orders[2]))).admin();
+    let reads = NODES.map(|node| sale.cluster.api.client.send(node, &request));
+    for response in futures_util::future::join_all(reads).await.into_iter().flatten() {
+        assert_eq!(response.status, 503, "{response:?}");
+    }
+    sale.wait_for_metric("flashsale_archive_missing_files", 1).await;
+
+    std::fs::write(&paths[2], original).expect("the file is writable");
+    sale.wait_for_metric("flashsale_archive_missing_files", 0).await;
+    assert_serves(&sale, 1, &orders).await;
+}
+
+#[tokio::test]
+#[ignore = "the audit route does not call Node::audit_archive yet"]
+async fn audit_reports_a_damaged_file() {
+    let (sale, _) = archived_sale(Settings::light()).await;
+    damage(&sale.archive_files(2, "shoe")[0]);
+    let audit = sale.get("/v1/audit").await;
+    assert!(
+        audit["ok"] == false && audit["violations"].to_string().contains("on node 2: 1 archive files"),
+        "{audit}"
+    );
+    until("the file is repaired", TIMEOUT, || async { sale.get("/v1/audit").await["ok"] == true }).await;
+}
+
+#[tokio::test]
+async fn replacement_node_copies_the_archive() {
+    let (mut sale, orders) = archived_sale(Settings { spare_nodes: &[4], ..Settings::light() }).await;
+    sale.cluster.kill(&[2]);
+    let config = sale.cluster.config_replacing(2, 4);
+    sale.cluster.start_node_with(4, &config);
+    let health_check = ApiRequest::get("/healthz");
+    until("node 4 responds", TIMEOUT, || async {
+        sale.cluster.api.client.send(4, &health_check).await.is_ok()
+    })
+    .await;
+    let replace = format!("cluster replace --old 2 --new 4 --peer {}", sale.cluster.ports.peer(4));
+    sale.cluster.cli(&[1, 3], &replace).await.assert_success();
+    assert_eq!(sale.archive_files(4, "shoe").len(), 1, "a node has the files before it votes");
+    assert_serves(&sale, 4, &orders).await;
+}
