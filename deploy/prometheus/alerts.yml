@@ -137,6 +137,79 @@ groups:
           summary: "{{ $labels.job }}: {{ $value | humanize }} events for webhook {{ $labels.webhook }} were dropped"
           runbook: docs/operations.md#webhook-delivery-failures
 
+      - alert: FlashsaleSinkFailing
+        # The two alerts above cover webhooks.
+        expr: max by (job, sink) (flashsale_sink_failures{type!="webhook"}) >= 10
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} consecutive deliveries to sink {{ $labels.sink }} failed"
+          runbook: docs/operations.md#failing-or-lagging-sink
+
+      - alert: FlashsaleSinkEventsMissed
+        expr: sum by (job, sink) (increase(flashsale_sink_missed_events_total{type!="webhook"}[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value | humanize }} events for sink {{ $labels.sink }} were dropped"
+          runbook: docs/operations.md#journal-filling
+
+      - alert: FlashsaleDeliveryLagging
+        expr: max by (job, sink) (flashsale_sink_lag_seconds) > 900
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: delivery to {{ $labels.sink }} is {{ $value | humanizeDuration }} behind"
+          runbook: docs/operations.md#failing-or-lagging-sink
+
+      - alert: FlashsaleJournalFilling
+        expr: >
+          sum by (job, instance) (flashsale_journal_unacknowledged_bytes)
+            / max by (job, instance) (flashsale_journal_limit_bytes) >= 0.5
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: undelivered events fill {{ $value | humanizePercentage }} of the journal of {{ $labels.instance }}; at 100% they are dropped"
+          runbook: docs/operations.md#journal-filling
+
+      - alert: FlashsaleJournalWriteFailing
+        expr: max by (job, instance) (flashsale_journal_write_failing) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} cannot write its event journal"
+          runbook: docs/operations.md#journal-or-archive-write-failures
+
+      - alert: FlashsaleArchiveFailing
+        expr: max by (job, instance) (flashsale_archive_failing) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} cannot write or index its order archive"
+          runbook: docs/operations.md#journal-or-archive-write-failures
+
+      - alert: FlashsaleJournalIncomplete
+        # A new or lagging node fetches events and archive files from its peers within minutes.
+        expr: sum by (job, instance) (flashsale_journal_missing_events) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} lacks {{ $value | humanize }} events"
+          runbook: docs/operations.md#missing-events-or-archive-files
+
+      - alert: FlashsaleArchiveIncomplete
+        expr: sum by (job, instance) (flashsale_archive_missing_files) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} lacks {{ $value }} archive files"
+          runbook: docs/operations.md#missing-events-or-archive-files
+
+      - alert: FlashsaleMemoryHigh
+        expr: flashsale_memory_used_bytes / flashsale_memory_limit_bytes >= 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit; near the limit, new holds are refused"
+          runbook: docs/operations.md#high-memory-use
+
       - alert: FlashsaleOverloaded
         expr: >
           sum by (job) (rate(flashsale_http_requests_shed_total[1m]))

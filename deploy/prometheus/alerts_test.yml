@@ -257,6 +257,72 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsaleEventsMissed", alertstate="firing", job="flashsale", webhook="books", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleEventsUntaken", alertstate="firing", job="flashsale", webhook="books", shard="0", severity="warning"}', value: 1 }
 
+  - name: a sink outage fires as it fails, lags, fills the journal and loses events
+    interval: 15s
+    input_series:
+      - { series: 'flashsale_sink_failures{job="flashsale", instance="a", sink="db", type="postgres", shard="0"}', values: '0+1x160' }
+      - { series: 'flashsale_sink_failures{job="flashsale", instance="a", sink="mail", type="webhook", shard="0"}', values: '0+1x160' }
+      - { series: 'flashsale_sink_lag_seconds{job="flashsale", instance="a", sink="db", type="postgres", shard="0"}', values: '0+15x160' }
+      - { series: 'flashsale_sink_lag_seconds{job="flashsale", instance="a", sink="bus", type="kafka", shard="0"}', values: '60x160' }
+      - { series: 'flashsale_sink_missed_events_total{job="flashsale", instance="a", sink="db", type="postgres"}', values: '0x140 7x20' }
+      - { series: 'flashsale_journal_unacknowledged_bytes{job="flashsale", instance="a", shard="0"}', values: '0+3x160' }
+      - { series: 'flashsale_journal_unacknowledged_bytes{job="flashsale", instance="a", shard="1"}', values: '0+3x160' }
+      - { series: 'flashsale_journal_limit_bytes{job="flashsale", instance="a"}', values: '1000x160' }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 2m
+        exp_samples: []
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 5m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleSinkFailing", alertstate="firing", job="flashsale", sink="db", severity="warning"}', value: 1 }
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 18m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleSinkFailing", alertstate="firing", job="flashsale", sink="db", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleDeliveryLagging", alertstate="firing", job="flashsale", sink="db", severity="warning"}', value: 1 }
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 22m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleSinkFailing", alertstate="firing", job="flashsale", sink="db", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleDeliveryLagging", alertstate="firing", job="flashsale", sink="db", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleJournalFilling", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 37m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleSinkFailing", alertstate="firing", job="flashsale", sink="db", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleDeliveryLagging", alertstate="firing", job="flashsale", sink="db", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleJournalFilling", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleSinkEventsMissed", alertstate="firing", job="flashsale", sink="db", severity="warning"}', value: 1 }
+
+  - name: lasting journal, archive and memory problems fire; a node that catches up does not
+    interval: 15s
+    input_series:
+      - { series: 'flashsale_journal_write_failing{job="flashsale", instance="a", shard="0"}', values: '1x80' }
+      - { series: 'flashsale_archive_failing{job="flashsale", instance="a", shard="0"}', values: '1x80' }
+      - { series: 'flashsale_journal_missing_events{job="flashsale", instance="a", shard="0"}', values: '500x80' }
+      - { series: 'flashsale_archive_missing_files{job="flashsale", instance="a", shard="0"}', values: '2x80' }
+      - { series: 'flashsale_memory_used_bytes{job="flashsale", instance="a"}', values: '80x80' }
+      - { series: 'flashsale_memory_limit_bytes{job="flashsale", instance="a"}', values: '100x80' }
+      - { series: 'flashsale_journal_missing_events{job="flashsale", instance="b", shard="0"}', values: '500x20 0x60' }
+      - { series: 'flashsale_archive_missing_files{job="flashsale", instance="b", shard="0"}', values: '2x20 0x60' }
+      - { series: 'flashsale_memory_used_bytes{job="flashsale", instance="b"}', values: '79x80' }
+      - { series: 'flashsale_memory_limit_bytes{job="flashsale", instance="b"}', values: '100x80' }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 2m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleJournalWriteFailing", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleMemoryHigh", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 16m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleJournalWriteFailing", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleMemoryHigh", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleArchiveFailing", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleJournalIncomplete", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleArchiveIncomplete", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
+
   - name: a full disk, clock skew, few file descriptors and a panic
     interval: 15s
     input_series:
