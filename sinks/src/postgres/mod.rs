@@ -1,1 +1,119 @@
-//! The PostgreSQL sink.
+//! The PostgreSQL sink: a copy of products, reservations, orders and refunds in the schema `flashsale`.
+//!
+//! Every transaction that writes rows first locks and checks its shard's row in `flashsale.cursors`. Two
+//! leaders therefore cannot both apply a batch, and a commit with an unknown outcome can be retried.
+
+mod backfill;
+mod connection;
+mod cursor;
+mod error;
+mod options;
+mod rows;
+mod schema;
+mod tables;
+mod tls;
+
+pub use backfill::ShardState;
+use connection::Database;
+use cursor::Cursor;
+pub use cursor::Writer;
+use engine::{Event, ShardId};
+pub use error::Error;
+pub use options::{InvalidUrl, Options};
+use tokio::sync::Semaphore;
+
+/// Larger batches are hardly faster, and hold more memory.
+pub const BATCH_EVENTS_MAX: usize = 2_000;
+/// Each backfill holds a snapshot and a thread. The remaining connections stay free for other shards' events.
+const CONCURRENT_BACKFILLS: usize = 2;
+
+/// A position in one shard's events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    pub shard: ShardId,
+    /// The sequence number of the last delivered event.
+    pub sequence: u64,
+    /// How often an operator has moved the cursor.
+    pub replay_count: u32,
+}
+
+/// Writes to one database. Any call may be cancelled.
+pub struct Sink {
+    database: Database,
+    backfill_permits: Semaphore,
+}
+
+impl Sink {
+    /// Reads the certificate files, and does not connect.
+    pub fn new(options: &Options) -> Result<Sink, Error> {
+        Ok(Sink { database: Database::new(options)?, backfill_permits: Semaphore::new(CONCURRENT_BACKFILLS) })
+    }
+
+    /// Migrates the schema, backfills the shard if necessary, and returns the sequence number after which to
+    /// write. `acknowledged` is the position in the cluster's replicated state.
+    pub async fn resume(
+        &self,
+        writer: &Writer,
+        acknowledged: Position,
+        state: &impl ShardState,
+    ) -> Result<u64, Error> {
+        let Position { shard, sequence, replay_count } = acknowledged;
+        let transaction = self.database.begin().await?;
+        let is_full_replay = sequence == 0 && replay_count > 0;
+        schema::prepare(&transaction, is_full_replay).await?;
+        writer.claim(&transaction).await?;
+        let stored = Cursor::lock(&transaction, writer, shard).await?.unwrap_or_default();
+        stored.check_not_ahead_of(state.snapshot().await?.event_sequence())?;
+        let resume_after = match stored.sequence {
+            // The operator skipped events, or the database lost commits.
+            Some(applied) if applied < sequence => None,
+            applied if stored.replay_count == replay_count => applied,
+            applied => applied.and(Some(sequence)).filter(|_| !is_full_replay),
+        };
+        let cursor = Cursor { sequence: resume_after, replay_count, ..stored };
+        cursor.store(&transaction, writer, shard).await?;
+        transaction.commit().await?;
+        match resume_after {
+            Some(sequence) => Ok(sequence),
+            None => {
+                let _permit = self.backfill_permits.acquire().await;
+                backfill::run(&self.database, writer, shard, state).await
+            }
+        }
+    }
+
+    /// Applies consecutive `events` and advances the cursor, in one transaction. If they do not directly
+    /// follow `after`, or there are none because all were missed, the next [`Sink::resume`] backfills instead.
+    pub async fn write(&self, writer: &Writer, after: Position, events: &[Event]) -> Result<(), Error> {
+        let result = self.try_write(writer, after, events).await;
+        if let Err(Error::MissingTable(_)) = result {
+            // If the whole schema was dropped, this re-creates it. Otherwise it fails and names the table.
+            let transaction = self.database.begin().await?;
+            if schema::prepare(&transaction, false).await? {
+                transaction.commit().await?;
+                return Err(Error::CursorMoved);
+            }
+        }
+        result
+    }
+
+    async fn try_write(&self, writer: &Writer, after: Position, events: &[Event]) -> Result<(), Error> {
+        let statements = rows::apply_events(&writer.cluster, after.shard, events);
+        let transaction = self.database.begin().await?;
+        let stored = Cursor::lock(&transaction, writer, after.shard).await?.unwrap_or_default();
+        if (stored.sequence, stored.replay_count) != (Some(after.sequence), after.replay_count) {
+            transaction.commit().await?;
+            return Err(Error::CursorMoved);
+        }
+        let Some(last) = events.last().filter(|_| events[0].sequence == after.sequence + 1) else {
+            Cursor { sequence: None, ..stored }.store(&transaction, writer, after.shard).await?;
+            transaction.commit().await?;
+            return Err(Error::CursorMoved);
+        };
+        transaction.execute_all(&statements).await?;
+        let newest_sequence = stored.newest_sequence.max(last.sequence);
+        let cursor = Cursor { sequence: Some(last.sequence), newest_sequence, ..stored };
+        cursor.store(&transaction, writer, after.shard).await?;
+        transaction.commit().await
+    }
+}

@@ -1,0 +1,216 @@
+//! Copies a shard's current state and archive, in many small transactions.
+//!
+//! The cursor has no sequence number meanwhile, so no events are applied, and an interrupted backfill starts
+//! again. Only the backfill that began last may write.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine::archive::{ArchiveFile, ArchivedOrder};
+use engine::{BuyerId, Erasures, ShardId, StateSnapshot};
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
+use tracing::{debug, info};
+
+use super::connection::{Database, Statement, Transaction};
+use super::cursor::{Cursor, Writer};
+use super::tables::Record;
+use super::{Error, rows};
+
+const ROWS_PER_TRANSACTION: usize = 1_000;
+const ROWS_PER_SCAN: usize = 10_000;
+
+/// The local replica of the shard that is being written.
+pub trait ShardState: Sync {
+    fn snapshot(&self) -> impl Future<Output = Result<StateSnapshot, Error>> + Send;
+
+    /// Reads the orders of `file` that were not restored, with erased buyers redacted.
+    fn read_archive_file(
+        &self,
+        file: &ArchiveFile,
+        erasures: &Erasures,
+    ) -> impl Future<Output = Result<Vec<ArchivedOrder>, Error>> + Send;
+}
+
+/// Returns the sequence number of the last event that the copied rows reflect.
+pub(super) async fn run(
+    database: &Database,
+    writer: &Writer,
+    shard: ShardId,
+    state: &impl ShardState,
+) -> Result<u64, Error> {
+    let transaction = database.begin().await?;
+    let stored = Cursor::lock(&transaction, writer, shard).await?.ok_or(Error::CursorMoved)?;
+    stored.check_not_ahead_of(state.snapshot().await?.event_sequence())?;
+    let id = transaction.execute(&Statement::new("SELECT txid_current()")).await?[0].get(0);
+    Cursor { sequence: None, backfill_id: Some(id), ..stored }.store(&transaction, writer, shard).await?;
+    transaction.commit().await?;
+    debug!(sink = writer.sink, %shard, "backfilling PostgreSQL");
+
+    let backfill = Backfill { database, writer, shard, id };
+    let snapshot = backfill.copy_archive(state).await?;
+    let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erasures());
+    backfill.copy_memory(snapshot).await?;
+    for table in rows::BUYER_TABLES {
+        backfill.apply_missed_erasures(table, sequence, &erasures).await?;
+    }
+    backfill.end_missed_holds(sequence).await?;
+
+    let (transaction, stored) = backfill.begin(sequence).await?;
+    Cursor { sequence: Some(sequence), backfill_id: None, ..stored }
+        .store(&transaction, writer, shard)
+        .await?;
+    transaction.commit().await?;
+    info!(sink = writer.sink, %shard, sequence, "backfilled PostgreSQL");
+    Ok(sequence)
+}
+
+struct Backfill<'a> {
+    database: &'a Database,
+    writer: &'a Writer,
+    shard: ShardId,
+    id: i64,
+}
+
+impl Backfill<'_> {
+    /// Begins a transaction that writes the state as of the event `sequence`.
+    async fn begin(&self, sequence: u64) -> Result<(Transaction<'_>, Cursor), Error> {
+        let transaction = self.database.begin().await?;
+        let stored = Cursor::lock(&transaction, self.writer, self.shard).await?;
+        let mut cursor =
+            stored.filter(|cursor| cursor.backfill_id == Some(self.id)).ok_or(Error::CursorMoved)?;
+        if cursor.newest_sequence < sequence {
+            cursor.newest_sequence = sequence;
+            cursor.store(&transaction, self.writer, self.shard).await?;
+        }
+        Ok((transaction, cursor))
+    }
+
+    async fn write(&self, sequence: u64, statements: &[Statement]) -> Result<(), Error> {
+        let (transaction, _) = self.begin(sequence).await?;
+        transaction.execute_all(statements).await?;
+        transaction.commit().await
+    }
+
+    /// Returns a snapshot whose archive files have all been copied.
+    async fn copy_archive(&self, state: &impl ShardState) -> Result<StateSnapshot, Error> {
+        let mut copied = BTreeSet::new();
+        'snapshots: loop {
+            let snapshot = state.snapshot().await?;
+            let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erasures());
+            for file in snapshot.archive().files() {
+                let number = file.id.number;
+                if copied.contains(&number) {
+                    continue;
+                }
+                let orders = match state.read_archive_file(file, &erasures).await {
+                    Ok(orders) => orders,
+                    // The file was rewritten and deleted. A newer snapshot has the orders that left it.
+                    Err(_) if state.snapshot().await?.archive().file(number) != Some(file) => {
+                        continue 'snapshots;
+                    }
+                    Err(error) => return Err(error),
+                };
+                let (cluster, shard) = (self.writer.cluster.clone(), self.shard);
+                let statements = spawn_blocking(move || {
+                    let refunds = orders.iter().flat_map(ArchivedOrder::refund_views);
+                    let orders = upserts(&cluster, shard, sequence, orders.iter().map(ArchivedOrder::view));
+                    Vec::from_iter(orders.chain(upserts(&cluster, shard, sequence, refunds)))
+                });
+                self.write(sequence, &statements.await.map_err(interrupted)?).await?;
+                copied.insert(number);
+            }
+            return Ok(snapshot);
+        }
+    }
+
+    async fn copy_memory(&self, snapshot: StateSnapshot) -> Result<(), Error> {
+        let (cluster, shard, sequence) = (self.writer.cluster.clone(), self.shard, snapshot.event_sequence());
+        let (sender, mut receiver) = mpsc::channel(1);
+        // The thread ends early if the receiver is dropped.
+        let producer = spawn_blocking(move || {
+            upserts(&cluster, shard, sequence, snapshot.product_views())
+                .chain(upserts(&cluster, shard, sequence, snapshot.order_views()))
+                .chain(upserts(&cluster, shard, sequence, snapshot.refund_views()))
+                .chain(upserts(&cluster, shard, sequence, snapshot.reservation_views()))
+                .all(|statement| sender.blocking_send(statement).is_ok());
+        });
+        while let Some(statement) = receiver.recv().await {
+            self.write(sequence, &[statement]).await?;
+        }
+        producer.await.map_err(interrupted)
+    }
+
+    /// Clears erased buyers from the rows that were not rewritten, such as old reservations. The cluster keeps
+    /// only hashes of erased buyers, so each row's buyer must be looked up.
+    async fn apply_missed_erasures(
+        &self,
+        table: &str,
+        sequence: u64,
+        erasures: &Erasures,
+    ) -> Result<(), Error> {
+        let (cluster, mut after) = (&self.writer.cluster, "00000000-0000-0000-0000-000000000000".to_owned());
+        loop {
+            let scan = Statement::new(format!(
+                "WITH page AS (
+                    SELECT id, buyer_id, shard = $2 AND (sequence < $3 OR cluster <> $4) AS is_old
+                    FROM flashsale.{table} WHERE id > $1::uuid ORDER BY id LIMIT {ROWS_PER_SCAN}
+                )
+                SELECT (SELECT id FROM page ORDER BY id OFFSET {ROWS_PER_SCAN} - 1)::text,
+                    ARRAY(SELECT buyer_id FROM page WHERE is_old)"
+            ));
+            let scan =
+                scan.bind_text(&after).bind_number(self.shard.0).bind_number(sequence).bind_text(cluster);
+            let (transaction, _) = self.begin(sequence).await?;
+            let page = transaction.execute(&scan).await?.remove(0);
+            let erased: BTreeMap<&str, u64> = (page.get::<_, Vec<&str>>(1).into_iter())
+                .filter_map(|buyer| Some((buyer, erasures.erased_at(&BuyerId::new(buyer).ok()?)?)))
+                .collect();
+            transaction.execute_all(rows::erase(table, cluster, self.shard, &erased).as_slice()).await?;
+            transaction.commit().await?;
+            let Some(last_id) = page.get(0) else { return Ok(()) };
+            after = last_id;
+        }
+    }
+
+    /// Ends the holds that the shard no longer has, because they ended in missed events over a day ago.
+    async fn end_missed_holds(&self, sequence: u64) -> Result<(), Error> {
+        let update = Statement::new(format!(
+            "WITH ended AS (
+                SELECT id, (SELECT id FROM flashsale.orders WHERE reservation_id = hold.id LIMIT 1) AS order_id
+                FROM flashsale.reservations AS hold
+                WHERE status IN ('held', 'paying') AND shard = $1 AND (sequence < $2 OR cluster <> $3)
+                LIMIT {ROWS_PER_TRANSACTION}
+            )
+            UPDATE flashsale.reservations AS stored SET order_id = ended.order_id,
+                status = CASE WHEN ended.order_id IS NULL THEN 'expired' ELSE 'paid' END,
+                sequence = CASE stored.cluster WHEN $3 THEN $2 ELSE stored.sequence END
+            FROM ended WHERE stored.id = ended.id RETURNING true"
+        ));
+        let update = update.bind_number(self.shard.0).bind_number(sequence).bind_text(&self.writer.cluster);
+        loop {
+            let (transaction, _) = self.begin(sequence).await?;
+            let count = transaction.execute(&update).await?.len();
+            transaction.commit().await?;
+            if count < ROWS_PER_TRANSACTION {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// Lazily turns `views` into statements of [`ROWS_PER_TRANSACTION`] rows.
+fn upserts<R: Record>(
+    cluster: &str,
+    shard: ShardId,
+    sequence: u64,
+    mut views: impl Iterator<Item = R>,
+) -> impl Iterator<Item = Statement> {
+    std::iter::from_fn(move || {
+        let chunk: Vec<R> = views.by_ref().take(ROWS_PER_TRANSACTION).collect();
+        rows::upsert(cluster, shard, chunk.iter().map(|view| (sequence, view)))
+    })
+}
+
+fn interrupted(error: tokio::task::JoinError) -> Error {
+    Error::Unreachable(format!("the backfill was interrupted and will start again: {error}"))
+}

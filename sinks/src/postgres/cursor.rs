@@ -1,0 +1,129 @@
+//! Records which sink may write to the schema, and how far each shard has been written.
+
+use engine::ShardId;
+use tokio_postgres::types::Type;
+use tracing::warn;
+
+use super::connection::{Statement, Transaction, bigint};
+use super::{Error, schema};
+
+/// A sink of a cluster. A schema has one writer.
+#[derive(Clone, Debug)]
+pub struct Writer {
+    /// Random for each new cluster, and kept by a restore.
+    pub origin: String,
+    /// The cluster's name, which a restore changes.
+    pub cluster: String,
+    pub sink: String,
+}
+
+impl Writer {
+    /// Becomes the schema's writer if it has none, or if its writer is the cluster that this one was restored
+    /// from. The caller must have locked the schema.
+    pub(super) async fn claim(&self, transaction: &Transaction<'_>) -> Result<(), Error> {
+        let insert = "INSERT INTO flashsale.writer (origin, cluster, sink) VALUES ($1, $2, $3)
+            ON CONFLICT DO NOTHING";
+        let insert = Statement::new(insert).bind_text(&self.origin).bind_text(&self.cluster);
+        transaction.execute(&insert.bind_text(&self.sink)).await?;
+        let select = Statement::new("SELECT origin, cluster, sink, former_clusters FROM flashsale.writer");
+        let row = transaction.execute(&select).await?.pop().ok_or(Error::CursorMoved)?;
+        let (origin, cluster, sink): (&str, &str, &str) = (row.get(0), row.get(1), row.get(2));
+        let conflict = if origin != self.origin {
+            format!(
+                "belongs to another cluster, named {cluster}; use another database, or discard that \
+                 cluster's rows with `DROP SCHEMA flashsale CASCADE`"
+            )
+        } else if row.get::<_, Vec<String>>(3).contains(&self.cluster) {
+            format!(
+                "was taken over by the restored cluster {cluster}; remove the sink from one of the clusters, \
+                 and to continue with this one, run `UPDATE flashsale.writer SET former_clusters = '{{}}'`"
+            )
+        } else if sink != self.sink {
+            format!(
+                "belongs to the sink {sink}; give each sink its own database, or if the sink was renamed, \
+                 run `UPDATE flashsale.writer SET sink = '{}'`",
+                self.sink
+            )
+        } else {
+            if cluster != self.cluster {
+                warn!(sink, previous_cluster = cluster, "taking over the PostgreSQL schema after a restore");
+                let update =
+                    "UPDATE flashsale.writer SET cluster = $1, former_clusters = former_clusters || cluster";
+                transaction.execute(&Statement::new(update).bind_text(&self.cluster)).await?;
+                transaction.execute(&Statement::new("DELETE FROM flashsale.cursors")).await?;
+            }
+            return Ok(());
+        };
+        Err(Error::Refused(format!("the PostgreSQL schema flashsale {conflict}")))
+    }
+
+    fn history(&self) -> String {
+        format!("{}/{}/{}", self.origin, self.cluster, self.sink)
+    }
+}
+
+/// A row of `flashsale.cursors`. The first migration describes the fields.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Cursor {
+    pub(super) sequence: Option<u64>,
+    pub(super) newest_sequence: u64,
+    pub(super) replay_count: u32,
+    pub(super) backfill_id: Option<i64>,
+}
+
+impl Cursor {
+    /// Locks the shard's cursor until the transaction ends. Returns `None` if `writer` has none.
+    pub(super) async fn lock(
+        transaction: &Transaction<'_>,
+        writer: &Writer,
+        shard: ShardId,
+    ) -> Result<Option<Cursor>, Error> {
+        let select = Statement::new(format!(
+            "SELECT sequence, newest_sequence, replay_count, backfill_id, ({}) FROM flashsale.cursors
+            WHERE shard = $1 AND history = $2 FOR UPDATE",
+            schema::SELECT_VERSION
+        ));
+        let select = select.bind_number(shard.0).bind_text(&writer.history());
+        let Some(row) = transaction.execute(&select).await?.pop() else { return Ok(None) };
+        schema::check_version(row.get(4))?;
+        Ok(Some(Cursor {
+            sequence: row.get::<_, Option<i64>>(0).map(i64::cast_unsigned),
+            newest_sequence: row.get::<_, i64>(1).cast_unsigned(),
+            replay_count: u32::try_from(row.get::<_, i64>(2)).unwrap_or(u32::MAX),
+            backfill_id: row.get(3),
+        }))
+    }
+
+    pub(super) async fn store(
+        &self,
+        transaction: &Transaction<'_>,
+        writer: &Writer,
+        shard: ShardId,
+    ) -> Result<(), Error> {
+        let upsert = Statement::new(
+            "INSERT INTO flashsale.cursors (shard, history, sequence, newest_sequence, replay_count, backfill_id)
+            VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT (shard) DO UPDATE
+            SET (history, sequence, newest_sequence, replay_count, backfill_id) = ($2, $3, $4, $5, $6)",
+        )
+        .bind_number(shard.0)
+        .bind_text(&writer.history())
+        .bind(self.sequence.map(bigint), Type::INT8)
+        .bind_number(self.newest_sequence)
+        .bind_number(self.replay_count)
+        .bind(self.backfill_id, Type::INT8);
+        transaction.execute(&upsert).await.map(drop)
+    }
+
+    /// Refuses a replica that has applied only the events up to `sequence` if the rows reflect later ones. It
+    /// may not know of an erasure, so it must neither backfill nor move the cursor back.
+    pub(super) fn check_not_ahead_of(&self, sequence: u64) -> Result<(), Error> {
+        if self.newest_sequence <= sequence {
+            return Ok(());
+        }
+        Err(Error::Refused(
+            "PostgreSQL has newer events than this node, which is normal just after it lost leadership; if the \
+             cluster was restored under a name that it had before, restore it under a new name"
+                .to_owned(),
+        ))
+    }
+}

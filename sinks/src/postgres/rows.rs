@@ -1,0 +1,149 @@
+//! Builds the statements that write rows: one for each table, with one array parameter for each column.
+//!
+//! PostgreSQL cannot store NUL in text. The engine's text types and metadata refuse it, also when decoded.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
+use engine::{BuyerId, Event, EventPayload, LogTime, ShardId};
+use tokio_postgres::types::Type;
+
+use super::connection::{Statement, bigint};
+use super::tables::{Column, Record};
+
+/// The tables that have a buyer's id and metadata.
+pub(super) const BUYER_TABLES: [&str; 2] = ["reservations", "orders"];
+/// The end of the year 9999. Later times are stored as this one, because PostgreSQL refuses the largest.
+const TIME_MAX: LogTime = LogTime(253_402_300_799_999);
+
+/// Returns the statements that apply `events`, in order.
+pub(super) fn apply_events(cluster: &str, shard: ShardId, events: &[Event]) -> Vec<Statement> {
+    // An event has its object's whole state, so only the last one for each row is written.
+    let (mut products, mut reservations) = (BTreeMap::new(), BTreeMap::new());
+    let (mut orders, mut refunds) = (BTreeMap::new(), BTreeMap::new());
+    let (mut totals, mut erasures) = (BTreeMap::<&str, _>::new(), BTreeMap::<&str, _>::new());
+    for &Event { sequence, ref payload, .. } in events {
+        match payload {
+            EventPayload::Product(view) => _ = products.insert(&view.id, (sequence, &**view)),
+            EventPayload::Adjustment(view) => _ = totals.insert(&view.product, (sequence, view.stock.total)),
+            EventPayload::Reservation(view) => _ = reservations.insert(view.id, (sequence, &**view)),
+            EventPayload::Order(view) => _ = orders.insert(view.id, (sequence, &**view)),
+            EventPayload::Dispute(view) => _ = orders.insert(view.order.id, (sequence, &view.order)),
+            EventPayload::Return(view) => _ = orders.insert(view.order.id, (sequence, &view.order)),
+            EventPayload::Refund(view) => _ = refunds.insert(view.id, (sequence, &**view)),
+            EventPayload::Erasure(buyer) => _ = erasures.insert(buyer, sequence),
+        }
+    }
+    let writes = [
+        upsert(cluster, shard, products.into_values()),
+        set_total_stock(&totals),
+        upsert(cluster, shard, reservations.into_values()),
+        upsert(cluster, shard, orders.into_values()),
+        upsert(cluster, shard, refunds.into_values()),
+    ];
+    let erasures = BUYER_TABLES.map(|table| erase(table, cluster, shard, &erasures));
+    writes.into_iter().chain(erasures).flatten().collect()
+}
+
+/// Writes views with distinct ids, each with the sequence number of the event that it reflects. It keeps a
+/// row that reflects a later event, which happens in a replay. Returns `None` if there are no views.
+pub(super) fn upsert<'a, R: Record>(
+    cluster: &str,
+    shard: ShardId,
+    rows: impl Iterator<Item = (u64, &'a R)>,
+) -> Option<Statement> {
+    let (sequences, views): (Vec<i64>, Vec<&R>) =
+        rows.map(|(sequence, view)| (bigint(sequence), view)).unzip();
+    if views.is_empty() {
+        return None;
+    }
+    let mut statement = Statement::new(upsert_sql::<R>())
+        .bind_text(cluster)
+        .bind_number(shard.0)
+        .bind(sequences, Type::INT8_ARRAY);
+    for column in R::COLUMNS {
+        let views = views.iter().copied();
+        statement = match column {
+            Column::Text(_, value) => statement
+                .bind(Vec::from_iter(views.map(|view| value(view).map(str::to_owned))), Type::TEXT_ARRAY),
+            Column::Cast(_, _, value) => statement.bind(Vec::from_iter(views.map(value)), Type::TEXT_ARRAY),
+            Column::Number(_, value) => {
+                statement.bind(Vec::from_iter(views.map(|view| value(view).map(bigint))), Type::INT8_ARRAY)
+            }
+            Column::Time(_, value) => {
+                let times = views.map(|view| value(view).map(system_time));
+                statement.bind(Vec::from_iter(times), Type::TIMESTAMPTZ_ARRAY)
+            }
+        };
+    }
+    Some(statement)
+}
+
+fn upsert_sql<R: Record>() -> String {
+    let (mut names, mut values, mut updates) = (String::new(), String::new(), String::new());
+    for (parameter, column) in (4..).zip(R::COLUMNS) {
+        let (name, cast) = match *column {
+            Column::Cast(name, sql_type, _) => (name, format!("::{sql_type}")),
+            Column::Text(name, _) | Column::Number(name, _) | Column::Time(name, _) => (name, String::new()),
+        };
+        names += &format!(", {name}");
+        values += &format!(", unnest(${parameter}){cast}");
+        // A cluster restored from a backup may not know of an erasure, and must not undo it.
+        updates += &if BUYER_TABLES.contains(&R::TABLE) && matches!(name, "buyer_id" | "metadata") {
+            let erased = BuyerId::erased();
+            format!(
+                ", {name} = CASE stored.buyer_id WHEN '{erased}' THEN stored.{name} ELSE excluded.{name} END"
+            )
+        } else {
+            format!(", {name} = excluded.{name}")
+        };
+    }
+    format!(
+        "INSERT INTO flashsale.{} AS stored (cluster, shard, sequence{names}) SELECT $1, $2, unnest($3){values}
+        ON CONFLICT (id) DO UPDATE SET cluster = $1, shard = $2, sequence = excluded.sequence{updates}
+        WHERE stored.sequence <= excluded.sequence OR stored.cluster <> $1",
+        R::TABLE
+    )
+}
+
+/// `totals` has the sequence number of each product's last adjustment, and the stock after it.
+fn set_total_stock(totals: &BTreeMap<&str, (u64, u64)>) -> Option<Statement> {
+    let update =
+        "UPDATE flashsale.products AS stored SET total_stock = adjusted.total, sequence = adjusted.sequence
+        FROM unnest($1, $2, $3) AS adjusted (id, sequence, total)
+        WHERE stored.id = adjusted.id AND stored.sequence <= adjusted.sequence";
+    (!totals.is_empty()).then(|| {
+        Statement::new(update)
+            .bind(Vec::from_iter(totals.keys().map(|&id| id.to_owned())), Type::TEXT_ARRAY)
+            .bind(Vec::from_iter(totals.values().map(|&(sequence, _)| bigint(sequence))), Type::INT8_ARRAY)
+            .bind(Vec::from_iter(totals.values().map(|&(_, total)| bigint(total))), Type::INT8_ARRAY)
+    })
+}
+
+/// Clears each buyer's rows from before the erasure with the given sequence number. That includes all rows
+/// that the cluster wrote before it was restored, whose sequence numbers are not comparable.
+pub(super) fn erase(
+    table: &str,
+    cluster: &str,
+    shard: ShardId,
+    erasures: &BTreeMap<&str, u64>,
+) -> Option<Statement> {
+    (!erasures.is_empty()).then(|| {
+        Statement::new(format!(
+            "UPDATE flashsale.{table} AS stored SET buyer_id = '{}', metadata = '{{}}',
+                sequence = CASE stored.cluster WHEN $1 THEN erasure.sequence ELSE stored.sequence END
+            FROM unnest($3, $4) AS erasure (buyer_id, sequence)
+            WHERE stored.buyer_id = erasure.buyer_id AND stored.shard = $2
+                AND (stored.sequence < erasure.sequence OR stored.cluster <> $1)",
+            BuyerId::erased()
+        ))
+        .bind_text(cluster)
+        .bind_number(shard.0)
+        .bind(Vec::from_iter(erasures.keys().map(|&buyer| buyer.to_owned())), Type::TEXT_ARRAY)
+        .bind(Vec::from_iter(erasures.values().copied().map(bigint)), Type::INT8_ARRAY)
+    })
+}
+
+fn system_time(time: LogTime) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_millis(time.min(TIME_MAX).0)
+}

@@ -1,0 +1,69 @@
+//! Creates and migrates the schema.
+
+use super::Error;
+use super::connection::{Statement, Transaction};
+
+/// A migration's version is its position, from 1. Never change one that is released.
+const MIGRATIONS: [&str; 1] = [include_str!("migrations/0001_tables.sql")];
+const TABLES: [&str; 6] = ["writer", "cursors", "products", "reservations", "orders", "refunds"];
+/// The key of the advisory lock: "flashsal" in ASCII.
+const LOCK_KEY: i64 = i64::from_be_bytes(*b"flashsal");
+const INSPECT: &str = "SELECT current_setting('server_encoding'),
+    EXISTS (SELECT FROM pg_namespace WHERE nspname = 'flashsale'),
+    ARRAY(SELECT tablename::text FROM pg_tables WHERE schemaname = 'flashsale')";
+const CREATE_MIGRATIONS: &str = "CREATE TABLE flashsale.migrations (
+    version integer PRIMARY KEY, applied_at timestamptz NOT NULL DEFAULT now())";
+pub(super) const SELECT_VERSION: &str = "SELECT coalesce(max(version), 0) FROM flashsale.migrations";
+
+/// Locks the schema until the transaction ends, applies pending migrations, and returns whether there were any.
+/// A dropped table is re-created only if `may_repair`, because the operator may prefer to restore it.
+pub(super) async fn prepare(transaction: &Transaction<'_>, may_repair: bool) -> Result<bool, Error> {
+    transaction.execute(&Statement::new(format!("SELECT pg_advisory_xact_lock({LOCK_KEY})"))).await?;
+    let row = transaction.execute(&Statement::new(INSPECT)).await?.remove(0);
+    let (encoding, has_schema, tables): (String, bool, Vec<String>) = (row.get(0), row.get(1), row.get(2));
+    // Otherwise one buyer's text could stop delivery during a sale.
+    if encoding != "UTF8" {
+        return Err(Error::Refused(format!(
+            "the PostgreSQL database has the encoding {encoding}, which cannot store all text; create it with \
+             ENCODING 'UTF8'"
+        )));
+    }
+    // `IF NOT EXISTS` would need the CREATE privilege on the database even if the schema exists.
+    if !has_schema {
+        transaction.execute_script("CREATE SCHEMA flashsale").await?;
+    }
+    let is_missing = |name: &str| !tables.iter().any(|table| table == name);
+    if is_missing("migrations") {
+        transaction.execute_script(CREATE_MIGRATIONS).await?;
+    }
+    let mut version = check_version(transaction.execute(&Statement::new(SELECT_VERSION)).await?[0].get(0))?;
+    let missing = TABLES.into_iter().find(|table| is_missing(table));
+    if let Some(table) = missing.filter(|_| version == MIGRATIONS.len()) {
+        if !may_repair {
+            return Err(Error::MissingTable(format!("flashsale.{table}")));
+        }
+        version = 0;
+    }
+    for (number, sql) in (1..).zip(MIGRATIONS).skip(version) {
+        let record = format!("INSERT INTO flashsale.migrations VALUES ({number}) ON CONFLICT DO NOTHING");
+        transaction.execute_script(&format!("{sql}\n{record}")).await?;
+    }
+    if missing.is_some() {
+        // The new table is empty, so every shard must backfill, and a running backfill must start again.
+        transaction
+            .execute_script("UPDATE flashsale.cursors SET sequence = NULL, backfill_id = NULL")
+            .await?;
+    }
+    Ok(version < MIGRATIONS.len())
+}
+
+/// Refuses a schema that a newer release has migrated.
+pub(super) fn check_version(version: i32) -> Result<usize, Error> {
+    usize::try_from(version).ok().filter(|&version| version <= MIGRATIONS.len()).ok_or_else(|| {
+        Error::Refused(format!(
+            "the PostgreSQL schema flashsale has version {version}, and this release supports up to {}; upgrade \
+             flashsale on this node",
+            MIGRATIONS.len()
+        ))
+    })
+}

@@ -1,0 +1,177 @@
+//! Maps the engine's views to columns. Names and status words are those of the HTTP API.
+
+use engine::view::{
+    CaptureStatus, OrderStatus, OrderView, ProductView, RefundStatus, RefundView, ReservationStatus,
+    ReservationView,
+};
+use engine::{ChargeKind, ChargeLine, LogTime, Metadata, PaymentMode, ProductStatus};
+use serde_json::{Value, json};
+
+use self::Column::{Cast, Number, Text, Time};
+
+/// A column's name, and the function that returns its value. `None` is NULL.
+pub(super) enum Column<V> {
+    Text(&'static str, fn(&V) -> Option<&str>),
+    /// Sent as text, and cast to the type in the second field.
+    Cast(&'static str, &'static str, fn(&V) -> Option<String>),
+    Number(&'static str, fn(&V) -> Option<u64>),
+    Time(&'static str, fn(&V) -> Option<LogTime>),
+}
+
+/// A view that is stored as one row, whose primary key is the column `id`.
+pub(super) trait Record: Sized + 'static {
+    const TABLE: &str;
+    const COLUMNS: &[Column<Self>];
+}
+
+impl Record for ProductView {
+    const TABLE: &str = "products";
+    const COLUMNS: &[Column<Self>] = &[
+        Text("id", |product| Some(&product.id)),
+        Text("group_id", |product| Some(product.id.group())),
+        Text("name", |product| Some(&product.terms.name)),
+        Text("sku", |product| product.details.sku.as_deref()),
+        Text("description", |product| product.details.description.as_deref()),
+        Text("image_url", |product| product.details.image_url.as_deref()),
+        Number("price_amount", |product| Some(product.terms.price.amount)),
+        Cast("currency", "text", |product| Some(product.terms.price.currency.to_string())),
+        Number("total_stock", |product| Some(product.stock.total)),
+        Number("max_per_buyer", |product| Some(product.terms.max_per_buyer.into())),
+        Number("max_per_buyer_in_group", |product| product.terms.max_per_buyer_in_group.map(u64::from)),
+        Number("hold_seconds", |product| Some(product.terms.hold.0 / 1_000)),
+        Time("opens_at", |product| Some(product.terms.opens_at).filter(|&time| time != LogTime::default())),
+        Time("closes_at", |product| product.terms.closes_at),
+        Text("payment", |product| {
+            Some(match product.terms.payment {
+                PaymentMode::Provider => "provider",
+                PaymentMode::External => "external",
+                PaymentMode::None => "none",
+            })
+        }),
+        Text("status", |product| {
+            Some(match product.status {
+                ProductStatus::Scheduled => "scheduled",
+                // No event marks a change between these two.
+                ProductStatus::Open | ProductStatus::SoldOut => "open",
+                ProductStatus::Paused => "paused",
+                ProductStatus::Frozen => "frozen",
+                ProductStatus::Closed => "closed",
+                ProductStatus::Archived => "archived",
+            })
+        }),
+        Number("revision", |product| Some(product.revision)),
+        Cast("metadata", "jsonb", |product| Some(metadata_json(&product.details.metadata))),
+        Time("created_at", |product| Some(product.created_at)),
+    ];
+}
+
+impl Record for ReservationView {
+    const TABLE: &str = "reservations";
+    const COLUMNS: &[Column<Self>] = &[
+        Cast("id", "uuid", |hold| Some(hold.id.to_string())),
+        Text("product_id", |hold| Some(&hold.product)),
+        Text("buyer_id", |hold| Some(&hold.buyer)),
+        Number("quantity", |hold| Some(hold.quantity.into())),
+        Number("amount", |hold| Some(hold.price.amount)),
+        Cast("currency", "text", |hold| Some(hold.price.currency.to_string())),
+        Text("reference", |hold| hold.reference.as_deref()),
+        Text("status", |hold| {
+            Some(match hold.status {
+                ReservationStatus::Held => "held",
+                ReservationStatus::Paying => "paying",
+                ReservationStatus::Paid => "paid",
+                ReservationStatus::Expired => "expired",
+                ReservationStatus::Cancelled => "cancelled",
+            })
+        }),
+        Cast("order_id", "uuid", |hold| hold.order.map(|id| id.to_string())),
+        Cast("metadata", "jsonb", |hold| Some(metadata_json(&hold.metadata))),
+        Cast("charges", "jsonb", |hold| hold.charges.as_deref().map(charges_json)),
+        Time("created_at", |hold| Some(hold.created_at)),
+        Time("expires_at", |hold| Some(hold.expires_at)),
+    ];
+}
+
+impl Record for OrderView {
+    const TABLE: &str = "orders";
+    const COLUMNS: &[Column<Self>] = &[
+        Cast("id", "uuid", |order| Some(order.id.to_string())),
+        Cast("reservation_id", "uuid", |order| Some(order.reservation.to_string())),
+        Text("product_id", |order| Some(&order.product)),
+        Text("sku", |order| order.sku.as_deref()),
+        Text("buyer_id", |order| Some(&order.buyer)),
+        Number("quantity", |order| Some(order.quantity.into())),
+        Number("returned_quantity", |order| Some(order.returned.0.into())),
+        Number("amount", |order| Some(order.price.amount)),
+        Number("captured_amount", |order| {
+            let is_captured = order.capture == CaptureStatus::Captured;
+            is_captured.then(|| order.price.amount.saturating_sub(*order.uncaptured))
+        }),
+        Number("refunded_amount", |order| Some(order.refunded)),
+        Cast("currency", "text", |order| Some(order.price.currency.to_string())),
+        Text("reference", |order| order.reference.as_deref()),
+        Text("payment_id", |order| order.payment.as_deref()),
+        Text("status", |order| {
+            Some(match order.status {
+                OrderStatus::Confirmed => "confirmed",
+                OrderStatus::PartiallyRefunded => "partially_refunded",
+                OrderStatus::Refunded => "refunded",
+                OrderStatus::Cancelled => "cancelled",
+            })
+        }),
+        Text("capture", |order| {
+            Some(match order.capture {
+                CaptureStatus::External => "external",
+                CaptureStatus::Pending => "pending",
+                CaptureStatus::Captured => "captured",
+                CaptureStatus::Failed => "failed",
+            })
+        }),
+        Text("dispute_id", |order| Some(&order.dispute.as_ref()?.id)),
+        Text("dispute_status", |order| Some(&order.dispute.as_ref()?.status)),
+        Text("dispute_reason", |order| Some(&order.dispute.as_ref()?.reason)),
+        Number("dispute_amount", |order| Some(order.dispute.as_ref()?.amount)),
+        Time("dispute_evidence_due_by", |order| order.dispute.as_ref()?.evidence_due_by),
+        Cast("metadata", "jsonb", |order| Some(metadata_json(&order.metadata))),
+        Cast("charges", "jsonb", |order| order.charges.as_deref().map(charges_json)),
+        Time("created_at", |order| Some(order.created_at)),
+    ];
+}
+
+impl Record for RefundView {
+    const TABLE: &str = "refunds";
+    const COLUMNS: &[Column<Self>] = &[
+        Cast("id", "uuid", |refund| Some(refund.id.to_string())),
+        Cast("order_id", "uuid", |refund| Some(refund.order.to_string())),
+        Number("amount", |refund| Some(refund.price.amount)),
+        Cast("currency", "text", |refund| Some(refund.price.currency.to_string())),
+        Cast("restock", "boolean", |refund| Some(refund.restock.to_string())),
+        Text("status", |refund| {
+            Some(match refund.status {
+                RefundStatus::Pending => "pending",
+                RefundStatus::Succeeded => "succeeded",
+                RefundStatus::Failed => "failed",
+            })
+        }),
+        Text("failure_reason", |refund| refund.error.as_deref()),
+        Text("source", |refund| Some(if *refund.is_outside { "provider" } else { "api" })),
+        Time("created_at", |refund| Some(refund.created_at)),
+    ];
+}
+
+fn metadata_json(metadata: &Metadata) -> String {
+    metadata.iter().collect::<Value>().to_string()
+}
+
+fn charges_json(charges: &[ChargeLine]) -> String {
+    let lines = charges.iter().map(|charge| {
+        let kind = match charge.kind {
+            ChargeKind::Shipping => "shipping",
+            ChargeKind::Tax => "tax",
+            ChargeKind::Fee => "fee",
+            ChargeKind::Discount => "discount",
+        };
+        json!({ "type": kind, "amount": charge.amount })
+    });
+    lines.collect::<Value>().to_string()
+}

@@ -1,0 +1,106 @@
+//! Connects the PostgreSQL sink to the delivery loop and to the node's state.
+
+use std::sync::{Arc, Weak};
+
+use engine::archive::{ArchiveFile, ArchivedOrder};
+use engine::{Erasures, ShardId, StateSnapshot};
+use node::Node;
+use node::delivery::{DeliveryError, Destination, EventBatch, Position};
+use sinks::postgres::{self, Error, Options, ShardState, Sink, Writer};
+use tokio::sync::OnceCell;
+
+pub(super) struct PostgresDestination {
+    name: String,
+    sink: Sink,
+    node: Weak<Node>,
+    /// Known once the local replica of shard 0 is initialized.
+    writer: OnceCell<Writer>,
+}
+
+impl PostgresDestination {
+    /// Does not connect, so that a node starts while the database is down.
+    pub(super) fn new(name: &str, options: &Options, node: Weak<Node>) -> Result<Self, String> {
+        let sink = Sink::new(options).map_err(|error| error.to_string())?;
+        Ok(PostgresDestination { name: name.to_owned(), sink, node, writer: OnceCell::new() })
+    }
+
+    /// Like the history id in the gateway's event cursors, the writer depends on the secret of shard 0, which
+    /// differs for a re-created cluster, and on the cluster's name, which differs for a restored one.
+    async fn writer(&self) -> Result<&Writer, DeliveryError> {
+        let identify = async {
+            let node = upgrade(&self.node)?;
+            let key = node.derive_key(ShardId(0), "origin of PostgreSQL rows").await.ok_or_else(not_ready)?;
+            let origin = key[..16].iter().map(|byte| format!("{byte:02x}")).collect();
+            Ok(Writer { origin, cluster: node.config().cluster.clone(), sink: self.name.clone() })
+        };
+        self.writer.get_or_try_init(|| identify).await.map_err(delivery_error)
+    }
+}
+
+impl Destination for PostgresDestination {
+    fn batch_events_max(&self) -> usize {
+        postgres::BATCH_EVENTS_MAX
+    }
+
+    async fn resume(&self, shard: ShardId, position: Position) -> Result<u64, DeliveryError> {
+        let (writer, replica) = (self.writer().await?, LocalReplica { node: &self.node, shard });
+        Box::pin(self.sink.resume(writer, in_shard(shard, position), &replica)).await.map_err(delivery_error)
+    }
+
+    async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
+        let (writer, after) = (self.writer().await?, in_shard(batch.shard, batch.after));
+        Box::pin(self.sink.write(writer, after, &batch.events)).await.map_err(delivery_error)
+    }
+
+    async fn report_missed(
+        &self,
+        shard: ShardId,
+        after: Position,
+        _missed: u64,
+    ) -> Result<bool, DeliveryError> {
+        let write = self.sink.write(self.writer().await?, in_shard(shard, after), &[]);
+        Box::pin(write).await.map(|()| false).map_err(delivery_error)
+    }
+}
+
+struct LocalReplica<'a> {
+    node: &'a Weak<Node>,
+    shard: ShardId,
+}
+
+impl ShardState for LocalReplica<'_> {
+    async fn snapshot(&self) -> Result<StateSnapshot, Error> {
+        upgrade(self.node)?.state_snapshot(self.shard).await.ok_or_else(not_ready)
+    }
+
+    async fn read_archive_file(
+        &self,
+        file: &ArchiveFile,
+        erasures: &Erasures,
+    ) -> Result<Vec<ArchivedOrder>, Error> {
+        let orders = upgrade(self.node)?.read_archive_file(self.shard, file, erasures).await;
+        orders.map_err(|error| Error::Unreachable(format!("the backfill cannot read the archive: {error}")))
+    }
+}
+
+fn in_shard(shard: ShardId, position: Position) -> postgres::Position {
+    postgres::Position { shard, sequence: position.cursor, replay_count: position.replay_count }
+}
+
+fn upgrade(node: &Weak<Node>) -> Result<Arc<Node>, Error> {
+    node.upgrade().ok_or_else(not_ready)
+}
+
+fn not_ready() -> Error {
+    Error::Unreachable("this node is starting or stopping".to_owned())
+}
+
+fn delivery_error(error: Error) -> DeliveryError {
+    match error {
+        Error::CursorMoved => DeliveryError::CursorMoved,
+        Error::Unreachable(message) => DeliveryError::Unreachable(message),
+        Error::Refused(_) | Error::MissingTable(_) | Error::Locked => {
+            DeliveryError::Refused(error.to_string())
+        }
+    }
+}

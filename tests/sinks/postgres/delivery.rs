@@ -1,0 +1,90 @@
+//! A real cluster writes to PostgreSQL.
+
+use std::collections::BTreeSet;
+
+use cluster::{ApiRequest, Cluster, NODES, Product, ReserveAttempt, Settings, confirm, until, until_empty};
+use serde_json::{Value, json};
+use tokio_postgres::Client;
+
+use super::WAIT_TIMEOUT;
+use super::server::{PASSWORD, Server, query};
+
+/// Sells each product to each of the buyers with these numbers.
+async fn sell(cluster: &Cluster, products: &[Product], buyers: std::ops::Range<u32>) {
+    let node = cluster.running_nodes()[0];
+    for buyer in buyers.map(|number| format!("buyer-{number}")) {
+        for Product { id, .. } in products {
+            let request = ReserveAttempt::new(id, &buyer, format!("{id}-{buyer}")).request();
+            let request = request.body(json!({ "quantity": 1, "metadata": { "name": buyer } }));
+            let hold = cluster.api.call(node, &request).await;
+            assert!(hold.is_success(), "{hold:?}");
+            let paid = cluster.api.call(node, &confirm(hold.text("id"), &buyer)).await;
+            assert!(paid.is_success(), "{paid:?}");
+        }
+    }
+}
+
+/// Waits until the table `orders` has the same `count` orders as the API, with the same values.
+async fn wait_for_orders(cluster: &Cluster, admin: &Client, count: usize) {
+    const FIELDS: &str = "id reservation_id product_id buyer_id quantity amount currency reference payment_id \
+        status capture refunded_amount sku metadata charges returned_quantity captured_amount";
+    let fields =
+        |order: &Value| Value::from_iter(FIELDS.split(' ').map(|name| order[name].clone())).to_string();
+    until_empty("PostgreSQL has the orders of the API", WAIT_TIMEOUT, async || {
+        let request = ApiRequest::get("/v1/orders?limit=100").admin();
+        let listed = cluster.api.call(cluster.running_nodes()[0], &request).await.body;
+        let listed: BTreeSet<_> = listed["data"].as_array().expect("a list").iter().map(fields).collect();
+        let rows =
+            admin.query("SELECT to_json(orders)::text FROM flashsale.orders", &[]).await.unwrap_or_default();
+        let stored =
+            rows.iter().map(|row| fields(&serde_json::from_str(row.get(0)).expect("JSON"))).collect();
+        let wrong_count = (listed.len() != count).then(|| format!("the API lists {} orders", listed.len()));
+        listed.symmetric_difference(&stored).cloned().chain(wrong_count).collect()
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_sink_added_later_follows_a_failover_a_replay_and_an_erasure() {
+    let server = Server::start().await;
+    let (mut cluster, admin) = (Cluster::start(Settings::light()).await, server.admin().await);
+    let products = [0, 1, 2].map(|shard| Product::on_shard(shard, "shoe", 100));
+    for product in &products {
+        cluster.api.put_product(product).await;
+    }
+    sell(&cluster, &products, 0..5).await;
+
+    let config = std::fs::read_to_string(cluster.config_path()).expect("the configuration is readable");
+    let sink = format!("[[sink]]\nname = \"reports\"\ntype = \"postgres\"\nurl = \"{}\"\n", server.url());
+    std::fs::write(cluster.config_path(), format!("{config}\n{sink}")).expect("the configuration is written");
+    cluster.kill(&NODES);
+    cluster.start_and_wait(&NODES).await;
+    wait_for_orders(&cluster, &admin, 15).await;
+
+    // The lock keeps the leader's transaction open until the leader is killed.
+    query(&admin, "BEGIN; LOCK flashsale.orders").await;
+    sell(&cluster, &products, 5..10).await;
+    let leader = cluster.leader_of(&products[0].id).await;
+    cluster.kill(&[leader]);
+    query(&admin, "COMMIT").await;
+    sell(&cluster, &products, 10..15).await;
+    wait_for_orders(&cluster, &admin, 45).await;
+    cluster.start_and_wait(&[leader]).await;
+
+    for Product { id, .. } in &products {
+        cluster.cli(&NODES, &format!("product archive {id}")).await.assert_success();
+    }
+    cluster.cli(&NODES, "buyer erase buyer-3").await.assert_success();
+    let erased =
+        "SELECT count(*) FROM flashsale.reservations WHERE buyer_id = '[erased]' AND metadata = '{}'";
+    until("the buyer is erased", WAIT_TIMEOUT, async || query(&admin, erased).await == "3").await;
+    wait_for_orders(&cluster, &admin, 45).await;
+
+    query(&admin, "DROP TABLE flashsale.orders CASCADE").await;
+    cluster.cli(&NODES, "sink replay reports --from oldest").await.assert_success();
+    wait_for_orders(&cluster, &admin, 45).await;
+    let traces = "SELECT count(*) FROM flashsale.orders WHERE orders::text LIKE '%\"buyer-3\"%' OR buyer_id = 'buyer-3'";
+    assert_eq!(query(&admin, traces).await, "0");
+    assert!(cluster.nodes.iter().all(|node| node.log_count(PASSWORD) == 0));
+}

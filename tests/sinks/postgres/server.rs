@@ -1,0 +1,157 @@
+//! A throwaway PostgreSQL server on a free loopback port.
+
+use std::fs::Permissions;
+use std::net::TcpListener;
+use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, geteuid, kill_process};
+use tempfile::TempDir;
+use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
+
+pub(crate) const PASSWORD: &str = "password-of-a-test";
+/// Debian's installation directory, which is not on `PATH`.
+const DEBIAN_DIR: &str = "/usr/lib/postgresql";
+/// Mounts a small tmpfs in a private namespace. The second namespace gives up root, which PostgreSQL refuses.
+const MOUNT_SMALL_DISK: &str =
+    "mount -t tmpfs -o size=4m tmpfs small && exec unshare --map-user=1 --map-group=1 \"$@\"";
+
+/// Has the database `shop`, owned by the unprivileged role `shop`. Stopped on drop.
+pub(crate) struct Server {
+    pub(crate) port: u16,
+    /// Whether later starts mount a disk of 4 MiB at `small`.
+    pub(crate) has_small_disk: bool,
+    process: Option<Child>,
+    directory: TempDir,
+}
+
+impl Server {
+    pub(crate) async fn start() -> Server {
+        let directory = tempfile::tempdir().expect("a directory");
+        let port =
+            TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port").port();
+        let mut server = Server { port, has_small_disk: false, process: None, directory };
+        std::fs::create_dir(server.path("small")).expect("a directory");
+        give_to_server_user(server.directory.path());
+        server.write_file("password", PASSWORD);
+        let mut initdb = server.command(program("initdb"));
+        initdb.args(
+            "-D data -U admin -A scram-sha-256 --pwfile password -E UTF8 --no-locale --no-sync".split(' '),
+        );
+        let output =
+            initdb.output().expect("install PostgreSQL, or set FLASHSALE_POSTGRES_BIN to its programs");
+        assert!(output.status.success(), "{output:?}");
+        server.restart(&[]).await;
+        let admin = server.try_connect("admin", "postgres").await.expect("the server is running");
+        query(&admin, &format!("CREATE ROLE shop LOGIN PASSWORD '{PASSWORD}'")).await;
+        query(&admin, "CREATE DATABASE shop OWNER shop").await;
+        server
+    }
+
+    /// Starts the server again, with `settings` such as `ssl=on`.
+    pub(crate) async fn restart(&mut self, settings: &[&str]) {
+        self.stop();
+        let mut command =
+            self.command(if self.has_small_disk { "unshare".into() } else { program("postgres") });
+        if self.has_small_disk {
+            command.args(["-Urm", "sh", "-c", MOUNT_SMALL_DISK, "sh"]).arg(program("postgres"));
+        }
+        command.args(["-D", "data", "-h", "127.0.0.1", "-k", "", "-p", &self.port.to_string()]);
+        command.args(settings.iter().flat_map(|setting| ["-c", setting]));
+        let log = std::fs::File::create(self.path("log")).expect("a log file");
+        self.process = Some(command.stderr(log).spawn().expect("the server starts"));
+        // The log shows that this server owns the port, so no other one is ever contacted.
+        let is_ready = async || self.log().contains("ready to accept connections");
+        cluster::until("PostgreSQL is ready", Duration::from_secs(30), is_ready).await;
+    }
+
+    pub(crate) fn stop(&mut self) {
+        if let Some(mut process) = self.process.take() {
+            let _ = kill_process(Pid::from_child(&process), Signal::INT);
+            let _ = process.wait();
+        }
+    }
+
+    pub(crate) fn url(&self) -> String {
+        format!("postgres://shop:{PASSWORD}@127.0.0.1:{}/shop", self.port)
+    }
+
+    /// Connects to the database `shop` as a superuser.
+    pub(crate) async fn admin(&self) -> Client {
+        self.try_connect("admin", "shop").await.expect("the server is running")
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// Writes a file that only the server's user can read.
+    pub(crate) fn write_file(&self, name: &str, content: &str) {
+        std::fs::write(self.path(name), content).expect("the file is written");
+        std::fs::set_permissions(self.path(name), Permissions::from_mode(0o600)).expect("the mode is set");
+        give_to_server_user(&self.path(name));
+    }
+
+    async fn try_connect(&self, user: &str, database: &str) -> Result<Client, tokio_postgres::Error> {
+        let url = format!("postgres://{user}:{PASSWORD}@127.0.0.1:{}/{database}", self.port);
+        let (client, connection) = tokio_postgres::connect(&url, NoTls).await?;
+        tokio::spawn(connection);
+        Ok(client)
+    }
+
+    fn command(&self, program: PathBuf) -> Command {
+        let mut command = Command::new(program);
+        command.current_dir(self.directory.path());
+        if let Some((user, group)) = server_user() {
+            command.uid(user).gid(group);
+        }
+        command
+    }
+
+    fn log(&self) -> String {
+        std::fs::read_to_string(self.path("log")).unwrap_or_default()
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let log = self.log();
+            eprintln!("--- PostgreSQL log, newest first:\n{:#?}", Vec::from_iter(log.lines().rev().take(20)));
+        }
+        self.stop();
+    }
+}
+
+/// Runs `sql` and returns its rows as lines, with `|` between the values.
+pub(crate) async fn query(client: &Client, sql: &str) -> String {
+    let messages = client.simple_query(sql).await.unwrap_or_else(|error| panic!("{sql}: {error:?}"));
+    let rows = messages.iter().filter_map(|message| {
+        let SimpleQueryMessage::Row(row) = message else { return None };
+        Some(Vec::from_iter((0..row.len()).map(|index| row.get(index).unwrap_or("NULL"))).join("|"))
+    });
+    Vec::from_iter(rows).join("\n")
+}
+
+/// Finds a program in `FLASHSALE_POSTGRES_BIN`, in Debian's newest version, or on `PATH`.
+fn program(name: &str) -> PathBuf {
+    let versions = std::fs::read_dir(DEBIAN_DIR).into_iter().flatten().flatten();
+    let debian =
+        versions.map(|version| version.path().join("bin")).filter(|bin| bin.join(name).exists()).max();
+    std::env::var_os("FLASHSALE_POSTGRES_BIN").map(PathBuf::from).or(debian).unwrap_or_default().join(name)
+}
+
+/// Returns the uid and gid of the `postgres` user when running as root, as which PostgreSQL refuses to run.
+fn server_user() -> Option<(u32, u32)> {
+    let users = std::fs::read_to_string("/etc/passwd").ok().filter(|_| geteuid().is_root())?;
+    let mut fields = users.lines().find(|line| line.starts_with("postgres:"))?.split(':').skip(2);
+    Some((fields.next()?.parse().ok()?, fields.next()?.parse().ok()?))
+}
+
+fn give_to_server_user(path: &Path) {
+    let (user, group) = server_user().unzip();
+    chown(path, user, group).expect("the owner is set");
+}

@@ -1,0 +1,73 @@
+//! Each `sslmode` accepts and refuses the same servers as in libpq.
+
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use sinks::postgres::Sink;
+
+use super::server::Server;
+use super::shop::Shop;
+use super::{assert_error, connect};
+
+/// Writes `NAME.crt` and `NAME.key`. Without an `issuer`, the certificate is a self-signed CA.
+fn issue(
+    server: &Server,
+    name: &str,
+    host: &str,
+    issuer: Option<&Issuer<KeyPair>>,
+) -> Issuer<'static, KeyPair> {
+    let key = KeyPair::generate().expect("a key");
+    let mut params = CertificateParams::new([host.to_owned()]).expect("a valid host");
+    params.distinguished_name.push(DnType::CommonName, name);
+    let certificate = match issuer {
+        Some(issuer) => params.signed_by(&key, issuer),
+        None => {
+            params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+            params.self_signed(&key)
+        }
+    };
+    server.write_file(&format!("data/{name}.crt"), &certificate.expect("a certificate").pem());
+    server.write_file(&format!("data/{name}.key"), &key.serialize_pem());
+    Issuer::new(params, key)
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn verifies_as_much_as_the_ssl_mode_asks() {
+    let mut server = Server::start().await;
+    let (url, data) = (server.url(), server.path("data").display().to_string());
+    let resume = async |query: &str| {
+        Shop::new(0).resume(&connect(&format!("{url}?{}", query.replace('$', &data)))).await
+    };
+    assert_error(resume("sslmode=require").await, &["does not support TLS", "check sslmode"]);
+    assert_error(resume("channel_binding=require").await, &["channel binding", "channel_binding in"]);
+    let unreadable =
+        format!("{url}?sslmode=verify-ca&sslrootcert={data}/none.crt").parse().expect("a valid URL");
+    assert_error(Sink::new(&unreadable).map(drop), &["cannot read sslrootcert", "none.crt"]);
+
+    let ca = issue(&server, "ca", "ca.invalid", None);
+    issue(&server, "self", "127.0.0.1", None);
+    for (name, host) in [("right", "127.0.0.1"), ("wrong", "db.invalid"), ("shop", "shop.invalid")] {
+        issue(&server, name, host, Some(&ca));
+    }
+    let rules = "hostssl shop shop 127.0.0.1/32 scram-sha-256";
+    server.write_file("data/pg_hba.conf", rules);
+    server.restart(&["ssl=on", "ssl_cert_file=wrong.crt", "ssl_key_file=wrong.key"]).await;
+    for query in ["", "sslmode=require&channel_binding=require", "sslmode=verify-ca&sslrootcert=$/ca.crt"] {
+        assert_eq!(resume(query).await, Ok(0), "{query}");
+    }
+    assert_error(resume("sslmode=disable").await, &["no encryption", "pg_hba.conf"]);
+    assert_error(resume("sslmode=require&sslrootcert=$/self.crt").await, &["UnknownIssuer", "sslrootcert"]);
+    assert_error(resume("sslmode=verify-full&sslrootcert=$/ca.crt").await, &["not valid for name"]);
+
+    server.restart(&["ssl=on", "ssl_cert_file=self.crt", "ssl_key_file=self.key"]).await;
+    assert_eq!(resume("sslmode=verify-full&sslrootcert=$/self.crt").await, Ok(0));
+    assert_error(resume("sslmode=verify-full&sslrootcert=$/ca.crt").await, &["invalid peer certificate"]);
+
+    server.write_file("data/pg_hba.conf", &format!("{rules} clientcert=verify-full"));
+    server
+        .restart(&["ssl=on", "ssl_cert_file=right.crt", "ssl_key_file=right.key", "ssl_ca_file=ca.crt"])
+        .await;
+    let verified = "sslmode=verify-full&sslrootcert=$/ca.crt";
+    assert_error(resume(verified).await, &["requires a valid client certificate"]);
+    assert_eq!(resume(&format!("{verified}&sslcert=$/shop.crt&sslkey=$/shop.key")).await, Ok(0));
+    assert_error(resume("sslmode=verify-full").await, &["UnknownIssuer"]);
+}
