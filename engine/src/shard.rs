@@ -22,7 +22,6 @@ mod views;
 use std::collections::BTreeMap;
 
 pub use commands::attempt::{Availability, Claim};
-
 pub use prefetch::PREFETCH_WINDOW;
 
 use crate::state::archive::{ArchiveManifest, ArchivedUnitsTable};

@@ -2,10 +2,8 @@
 //! product's stock, and a transfer moves units between lanes. A `Slot` is a record's index in storage.
 
 use super::Shard;
-
 use crate::state::Slot;
 use crate::state::product::Product;
-
 use crate::state::reservation::Reservation;
 use crate::types::ProductId;
 use crate::types::lane::{LaneView, Transfer};

@@ -152,6 +152,12 @@ impl ArchivedOrder {
         )
     }
 
+    /// An order that was archived stays settled, so this fails only for content that no archive file held.
+    pub(crate) fn is_settled(&self, now: LogTime) -> bool {
+        let refunds: Vec<Refund> = self.to_refunds(NO_SLOT).collect();
+        is_settled(&self.to_order(NO_SLOT, NO_SLOT), &refunds.iter().collect::<Vec<_>>(), now)
+    }
+
     pub(crate) fn erase_buyer(&mut self) {
         (self.buyer, self.metadata) = (BuyerId::erased(), Metadata::default());
     }

@@ -165,6 +165,11 @@ impl Buyers {
         entries.take(PRODUCTS_SCANNED_MAX).flat_map(|entry| self.live_lists.iter_back(entry.live_head))
     }
 
+    pub(crate) fn release_unused(&mut self) {
+        self.counters.release_unused(|counters| counters.ref_count == 0 && counters.hash == 0);
+        self.live_lists.release_unused();
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.ids.len()
     }

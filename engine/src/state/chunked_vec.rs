@@ -6,6 +6,7 @@ const CHUNK_LEN: usize = 1_024;
 
 /// One `T` per slot. Unwritten entries hold the default value.
 pub(crate) struct ChunkedVec<T> {
+    /// A chunk is empty until it is written, and after it is released.
     chunks: Vec<Box<[T]>>,
 }
 
@@ -17,23 +18,29 @@ impl<T> Default for ChunkedVec<T> {
 
 impl<T: Default> ChunkedVec<T> {
     pub(crate) fn get(&self, slot: Slot) -> Option<&T> {
-        self.chunks.get(slot as usize / CHUNK_LEN).map(|chunk| &chunk[slot as usize % CHUNK_LEN])
+        self.chunks.get(slot as usize / CHUNK_LEN)?.get(slot as usize % CHUNK_LEN)
     }
 
-    /// Returns the entry for `slot` in O(1), after allocating any missing chunks up to it.
+    /// Returns the entry for `slot` in O(1), after allocating its chunk if that is missing.
     pub(crate) fn at_mut(&mut self, slot: Slot) -> &mut T {
         let chunk_index = slot as usize / CHUNK_LEN;
-        if self.chunks.len() <= chunk_index {
-            self.grow(chunk_index);
+        if self.chunks.get(chunk_index).is_none_or(|chunk| chunk.is_empty()) {
+            self.allocate(chunk_index);
         }
         &mut self.chunks[chunk_index][slot as usize % CHUNK_LEN]
     }
 
+    /// Frees the chunks in which every entry is unused. Cost: O(chunks), plus the unused entries scanned.
+    pub(crate) fn release_unused(&mut self, is_unused: impl Fn(&T) -> bool) {
+        let unused = self.chunks.iter_mut().filter(|chunk| chunk.iter().all(&is_unused));
+        unused.for_each(|chunk| *chunk = Box::default());
+    }
+
     /// Kept out of line so that inlined lookups stay a few instructions long.
     #[cold]
-    fn grow(&mut self, chunk_index: usize) {
-        let new_chunk = || (0..CHUNK_LEN).map(|_| T::default()).collect();
-        self.chunks.resize_with(chunk_index + 1, new_chunk);
+    fn allocate(&mut self, chunk_index: usize) {
+        self.chunks.resize_with(self.chunks.len().max(chunk_index + 1), Box::default);
+        self.chunks[chunk_index] = (0..CHUNK_LEN).map(|_| T::default()).collect();
     }
 }
 
@@ -47,6 +54,16 @@ mod tests {
         assert_eq!(chunks.get(5_000), None);
         *chunks.at_mut(5_000) = 7;
         assert_eq!(chunks.get(5_000), Some(&7));
-        assert_eq!(chunks.get(0), Some(&0));
+        assert_eq!(chunks.get(5_001), Some(&0));
+    }
+
+    #[test]
+    fn releases_only_unused_chunks() {
+        let mut chunks = ChunkedVec::<u32>::default();
+        [(1, 0), (2_047, 7), (3_000, 0)].into_iter().for_each(|(slot, value)| *chunks.at_mut(slot) = value);
+        chunks.release_unused(|&value| value == 0);
+        assert_eq!([1, 2_047, 3_000].map(|slot| chunks.get(slot)), [None, Some(&7), None]);
+        *chunks.at_mut(1) = 8;
+        assert_eq!([1, 2_047].map(|slot| chunks.get(slot)), [Some(&8), Some(&7)]);
     }
 }

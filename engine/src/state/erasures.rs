@@ -26,23 +26,33 @@ impl Tombstone {
     }
 }
 
+/// Partitioned by the first byte of the hash, so that an erasure copies only one partition while a snapshot or
+/// a reader shares the tombstones.
 #[derive(Clone, Default)]
-pub(crate) struct Tombstones(Arc<BTreeMap<[u8; 16], Tombstone>>);
+pub(crate) struct Tombstones(Arc<BTreeMap<u8, Arc<Partition>>>);
+
+type Partition = BTreeMap<[u8; 16], Tombstone>;
 
 impl Tombstones {
     pub(crate) fn has_room_for(&self, buyer_hash: &[u8; 16]) -> bool {
-        self.0.len() < ERASURES_MAX || self.0.contains_key(buyer_hash)
+        self.0.values().map(|partition| partition.len()).sum::<usize>() < ERASURES_MAX
+            || self.get(buyer_hash).is_some()
     }
 
     /// Adds or replaces a tombstone, and returns the replaced one.
     pub(crate) fn put(&mut self, tombstone: Tombstone, state_hash: &mut DigestSum) -> Option<Tombstone> {
-        let old = Arc::make_mut(&mut self.0).insert(tombstone.buyer_hash, tombstone);
+        let partition = Arc::make_mut(&mut self.0).entry(tombstone.buyer_hash[0]).or_default();
+        let old = Arc::make_mut(partition).insert(tombstone.buyer_hash, tombstone);
         state_hash.replace(old.map_or(0, |old| old.digest()), tombstone.digest());
         old
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Tombstone> {
-        self.0.values()
+        self.0.values().flat_map(|partition| partition.values())
+    }
+
+    fn get(&self, buyer_hash: &[u8; 16]) -> Option<&Tombstone> {
+        self.0.get(&buyer_hash[0])?.get(buyer_hash)
     }
 }
 
@@ -84,7 +94,7 @@ impl Erasures {
     }
 
     fn find(&self, buyer: &BuyerId) -> Option<&Tombstone> {
-        let tombstones = Some(&self.tombstones.0).filter(|tombstones| !tombstones.is_empty())?;
+        let tombstones = Some(&self.tombstones).filter(|tombstones| !tombstones.0.is_empty())?;
         tombstones.get(&buyer_hash(&self.secret, buyer))
     }
 }

@@ -18,9 +18,6 @@ const BUCKET_WIDTH: usize = 10;
 /// A partition grows when its buckets would average more than this many entries.
 const BUCKET_LOAD_MAX: usize = 8;
 
-/// A partition with more buckets than this shrinks when they average less than one entry.
-const SHRINK_BUCKETS_MIN: usize = 8;
-
 /// Maps hashes to slots. The caller supplies the hash and compares the records.
 pub(crate) struct HashIndex {
     partitions: Box<[Partition]>,
@@ -132,8 +129,10 @@ impl Partition {
         }
         self.buckets[(home + distance) % bucket_count].remove_at(position);
         self.len -= 1;
-        if bucket_count > SHRINK_BUCKETS_MIN && self.len < bucket_count {
-            self.resize(bucket_count / 4);
+        // Shrink when the buckets average less than one entry. The last bucket stays, so that a nearly empty
+        // index does not allocate for each insert.
+        if bucket_count > 1 && self.len < bucket_count {
+            self.resize(bucket_count.div_ceil(4));
         }
     }
 

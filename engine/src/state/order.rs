@@ -308,6 +308,11 @@ impl Orders {
         self.counts_by_product.keys().copied()
     }
 
+    pub(crate) fn release_unused(&mut self) {
+        self.buyer_lists.release_unused();
+        self.buyer_heads.release_unused(|head| head.is_none_or(|head| head == NO_SLOT));
+    }
+
     fn change_buyer_list(&mut self, buyer: Slot, order: Slot, change: fn(&mut SlotLists, &mut Slot, Slot)) {
         let head = self.buyer_heads.at_mut(buyer);
         change(&mut self.buyer_lists, head.get_or_insert(NO_SLOT), order);

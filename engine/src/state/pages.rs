@@ -1,11 +1,11 @@
 //! Record storage in fixed-size copy-on-write pages. A snapshot costs one pointer per few thousand records.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::Slot;
 use super::directory::PageDirectory;
 use super::page::{PAGE_LEN, Page, locate};
-use std::sync::Arc;
 
 /// A slab of records, each with a stable index: its slot. Free slots are reused lowest page first.
 pub(crate) struct Pages<T> {
@@ -16,6 +16,9 @@ pub(crate) struct Pages<T> {
     next_appended: Slot,
     /// Stands in for every page that became empty, so that their memory is released.
     empty_page: Option<Arc<Page<T>>>,
+    /// The page that became empty last. It keeps its memory, so that alternating inserts and removals do not
+    /// allocate.
+    spare_page: Option<usize>,
 }
 
 impl<T> Default for Pages<T> {
@@ -26,6 +29,7 @@ impl<T> Default for Pages<T> {
             len: 0,
             next_appended: 0,
             empty_page: None,
+            spare_page: None,
         }
     }
 }
@@ -88,10 +92,12 @@ impl<T: Clone> Pages<T> {
         }
         self.len -= 1;
         let record = page.take(offset);
-        // The next insert uses the lowest page, so keep that one.
-        if page.len() == 0 && self.pages_with_vacancy.first() != Some(&number) {
-            self.pages
-                .replace(number, Arc::clone(self.empty_page.get_or_insert_with(|| Arc::new(Page::new()))));
+        if page.len() == 0
+            && let Some(previous) = self.spare_page.replace(number).filter(|&previous| previous != number)
+            && self.pages.get(previous).is_some_and(|page| page.len() == 0)
+        {
+            let empty_page = self.empty_page.get_or_insert_with(|| Arc::new(Page::new()));
+            self.pages.replace(previous, Arc::clone(empty_page));
         }
         record
     }

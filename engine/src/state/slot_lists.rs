@@ -74,6 +74,10 @@ impl SlotLists {
         std::iter::successors(last, move |&slot| (slot != first).then(|| self.link(slot).previous))
     }
 
+    pub(crate) fn release_unused(&mut self) {
+        self.links.release_unused(|link| link.next == NO_SLOT);
+    }
+
     fn link(&self, slot: Slot) -> Link {
         self.links.get(slot).copied().unwrap_or_default()
     }

@@ -98,6 +98,10 @@ impl Timers {
         self.lists.remove(&mut self.retained_head, slot);
     }
 
+    pub(crate) fn release_unused(&mut self) {
+        self.lists.release_unused();
+    }
+
     /// Iterates over the retained reservations, oldest first.
     pub(crate) fn retained(&self) -> impl Iterator<Item = Slot> {
         self.lists.iter(self.retained_head)

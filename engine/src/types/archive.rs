@@ -72,6 +72,11 @@ impl ArchiveTotals {
         status.map_or_else(all, |status| self.orders[status as usize])
     }
 
+    /// Returns whether no sum of `other` exceeds this one's.
+    pub(crate) fn includes(&self, other: &ArchiveTotals) -> bool {
+        self.combine(other, u64::max) == *self
+    }
+
     pub(crate) fn plus(&self, other: &ArchiveTotals) -> ArchiveTotals {
         self.combine(other, u64::saturating_add)
     }

@@ -33,7 +33,7 @@ impl SalesStats {
         self.orders[status as usize]
     }
 
-    /// Returns the revenue for each currency that has orders.
+    /// Returns the revenue for each currency that has orders, sorted by currency.
     pub fn revenues(&self) -> &[Revenue] {
         &self.revenues
     }
@@ -60,10 +60,11 @@ impl SalesStats {
 
     /// Returns or creates the entry for `currency`. A product has several only if its currency changed.
     pub(crate) fn revenue_mut(&mut self, currency: Currency) -> &mut Revenue {
-        let index = self.revenues.iter().position(|revenue| revenue.currency == currency);
-        let index = index.unwrap_or_else(|| {
-            self.revenues.push(Revenue { currency, ordered: 0, refunded: 0 });
-            self.revenues.len() - 1
+        // Sorted, because a replica that loads a snapshot does not count the orders in creation order.
+        let index = self.revenues.binary_search_by_key(&currency, |revenue| revenue.currency);
+        let index = index.unwrap_or_else(|index| {
+            self.revenues.insert(index, Revenue { currency, ordered: 0, refunded: 0 });
+            index
         });
         &mut self.revenues[index]
     }

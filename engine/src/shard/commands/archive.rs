@@ -35,6 +35,7 @@ pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders
 
     let keeps_units = may_count_in_group(shard, shard.orders.at(slots[0]).product);
     slots.into_iter().for_each(|slot| remove_order(shard, slot, keeps_units));
+    release_unused_memory(shard);
     shard.archive.put(file, &mut shard.digest);
     shard.archive.advance_generation(&mut shard.digest);
     OK_NO_RESPONSE
@@ -70,7 +71,8 @@ fn describe(id: ArchiveFileId, orders: &[ArchivedOrder]) -> Option<ArchiveFile> 
     })
 }
 
-/// Returns whether a product's group has a limit, or a product that can still be given one.
+/// Returns whether a product's group has a limit, or a product that can still be given one. Otherwise the
+/// buyers leave memory too, and a product that joins the group later does not count these orders.
 fn may_count_in_group(shard: &Shard, product: Slot) -> bool {
     let mut members = shard.products.in_group_of(product);
     members.any(|member| !member.archived || member.terms.max_per_buyer_in_group.is_some())
@@ -80,7 +82,7 @@ fn remove_order(shard: &mut Shard, slot: Slot, keeps_units: bool) {
     let order = shard.orders.at(slot);
     let (buyer, product, units) = (order.buyer, order.product, order.sold_units());
     shard.buyers.remove_units(buyer, shard.usage_key(product), units);
-    if keeps_units {
+    if keeps_units && !shard.buyers.id(buyer).is_erased() {
         shard.set_archived_units(
             buyer,
             product,
@@ -88,6 +90,13 @@ fn remove_order(shard: &mut Shard, slot: Slot, keeps_units: bool) {
         );
     }
     shard.remove_order_and_refunds(slot);
+}
+
+/// Frees the unused parts of the arrays that are indexed by slot. Doing that on each removal would slow a sale.
+fn release_unused_memory(shard: &mut Shard) {
+    shard.buyers.release_unused();
+    shard.orders.release_unused();
+    shard.timers.release_unused();
 }
 
 pub(super) fn restore_order(ctx: &mut ApplyContext<'_>, command: &RestoreOrder) -> HandlerResult {
@@ -101,6 +110,8 @@ pub(super) fn restore_order(ctx: &mut ApplyContext<'_>, command: &RestoreOrder) 
             && command.position < file.len
             && !file.restored.contains(&command.position)
             && (&file.product, file.currency) == (&order.product, order.price.currency)
+            && file.totals.includes(&order.totals())
+            && order.is_settled(shard.now)
     });
     let mut file = ArchiveFile::clone(file.ok_or(STALE)?);
     let product = shard.products.find(&secret, &order.product).ok_or(STALE)?;

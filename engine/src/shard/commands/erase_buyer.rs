@@ -10,14 +10,16 @@ use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::product::Product;
 use crate::state::usage::ProductUsage;
 use crate::state::{NO_SLOT, Slot, hashing};
-use crate::types::view::CaptureStatus;
+use crate::types::view::{CaptureStatus, RefundStatus};
 use crate::types::{BuyerId, ConflictState, EventPayload, Field, LogTime, Refusal};
 
-/// Cost: if the shard knows the buyer, one scan of its reservations and one of its idempotency records.
+/// Cost: one scan of the stored results and, if the shard knows the buyer, of the reservations and the
+/// idempotency records.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult {
     ctx.check_operator_key_limit()?;
+    validate(ctx.shard, buyer)?;
     ctx.check_key_unused()?;
-    check(ctx.shard, buyer)?;
+    check_unused(ctx.shard, buyer)?;
     let shard = &mut *ctx.shard;
     let secret = shard.secret.ok_or(Refusal::NotReady)?;
     redact_stored_results(shard, buyer);
@@ -40,8 +42,13 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult 
     OK_NO_RESPONSE
 }
 
-/// Refuses while the shard still needs the buyer's id.
+/// Returns the refusal that the command would get without an idempotency key.
 pub(in crate::shard) fn check(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
+    validate(shard, buyer)?;
+    check_unused(shard, buyer)
+}
+
+fn validate(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
     let secret = shard.secret.as_ref().ok_or(Refusal::NotReady)?;
     if buyer.is_erased() {
         return Err(Refusal::Invalid(Field::Buyer));
@@ -49,6 +56,12 @@ pub(in crate::shard) fn check(shard: &Shard, buyer: &BuyerId) -> Result<(), Refu
     if !shard.tombstones.has_room_for(&erasures::buyer_hash(secret, buyer)) {
         return Err(Refusal::Invalid(Field::Erasures));
     }
+    Ok(())
+}
+
+/// Refuses while the shard still needs the buyer's id.
+fn check_unused(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
+    let secret = shard.secret.as_ref().ok_or(Refusal::NotReady)?;
     let Some(slot) = shard.buyers.find(hashing::of_text(secret, buyer), buyer) else { return Ok(()) };
     let usage = shard.buyers.all_usage(slot);
     let state = if usage.iter().any(|entry| entry.live_head != NO_SLOT) {
@@ -65,12 +78,16 @@ pub(in crate::shard) fn check(shard: &Shard, buyer: &BuyerId) -> Result<(), Refu
 
 /// A succeeded refund that is only polled in case the bank returns it does not count as open.
 fn has_open_payment(shard: &Shard, buyer: Slot) -> bool {
-    let mut charges = shard.orders.of_buyer(buyer).filter_map(|slot| shard.orders.at(slot).charge.as_ref());
+    let is_pending = |order: Slot| {
+        let mut refunds = shard.refunds.of_order(order, None).map(|slot| shard.refunds.at(slot));
+        shard.orders.at(order).capture() == CaptureStatus::Pending
+            || refunds.any(|refund| refund.status() == RefundStatus::Pending)
+    };
     let is_buyers =
         |id| shard.reservations.find(id).is_some_and(|slot| shard.reservations.at(slot).buyer == buyer);
     let open_reservations = shard.pending_tasks.open_reservations(None).filter(|&id| is_buyers(id));
     let mut sagas = open_reservations.filter_map(|id| shard.sagas.find(id));
-    charges.any(|charge| charge.capture == CaptureStatus::Pending || charge.refunding > 0)
+    shard.orders.of_buyer(buyer).any(is_pending)
         || sagas.any(|saga| saga.open_until().any(|until| until == LogTime::NEVER))
 }
 
