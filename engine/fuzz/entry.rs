@@ -2,10 +2,11 @@
 
 #![allow(dead_code, reason = "each target uses only some entry points")]
 
+use engine::archive::{ArchiveTotals, ArchivedOrder};
 use engine::command::{ActivateRules, InitShard};
 use engine::{
-    Batch, Command, INITIAL_RULES_VERSION, Loader, LogTime, MAX_RULES_VERSION, Proposal, Shard, ShardId,
-    codec,
+    Batch, Command, EventBlock, INITIAL_RULES_VERSION, Loader, LogTime, MAX_RULES_VERSION, Proposal, Shard,
+    ShardId, codec,
 };
 
 /// The shard id that snapshots are loaded for.
@@ -23,6 +24,29 @@ pub(crate) fn decode_batch(bytes: &[u8]) -> Option<Batch> {
     let batch = codec::decode::<Batch>(bytes).ok()?;
     assert_eq!(codec::decode(&codec::encode(&batch)).as_ref(), Ok(&batch));
     Some(batch)
+}
+
+/// Decodes an event block. Its methods must accept any content, also if it is not well formed.
+pub(crate) fn decode_event_block(bytes: &[u8]) -> Option<EventBlock> {
+    let block = codec::decode::<EventBlock>(bytes).ok()?;
+    let (first, last) = (block.first_sequence, block.last_sequence());
+    let (count, whole) = (block.events_after(0).count(), block.slice(&(0..=u64::MAX)));
+    let (rest, tail) = (block.events_after(first).count(), block.slice(&(last..=u64::MAX)));
+    if block.is_well_formed() {
+        assert_eq!((count, rest), (block.count as usize, block.count as usize - 1));
+        assert_eq!(whole.as_ref(), Some(&block));
+        assert!(tail.is_some_and(|tail| tail.is_well_formed() && tail.count == 1));
+    }
+    Some(block)
+}
+
+/// Decodes an archived order, reads it as a node does, and checks that it round-trips.
+pub(crate) fn decode_archived_order(bytes: &[u8]) -> Option<ArchivedOrder> {
+    let order = codec::decode::<ArchivedOrder>(bytes).ok()?;
+    assert_eq!(ArchiveTotals::of([&order]).order_count(Some(order.view().status)), 1);
+    assert_eq!(order.refund_views().len(), order.refund_ids().count());
+    assert_eq!(codec::decode(&codec::encode(&order)).as_ref(), Ok(&order));
+    Some(order)
 }
 
 /// Applies an arbitrary batch to a new shard and checks the resulting state.

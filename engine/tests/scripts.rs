@@ -3,6 +3,8 @@
 //! `scripts/README.md` describes the syntax. After an intended change, regenerate the output with
 //! `UPDATE_SCRIPTS=1 cargo test -p engine --test scripts` and review the diff.
 
+#[path = "engine/archive_files.rs"]
+mod archive_files;
 #[allow(dead_code, reason = "this test uses only some of the fixtures")]
 #[path = "engine/fixtures.rs"]
 mod fixtures;
@@ -49,7 +51,7 @@ fn snapshot_reloads_do_not_change_script_output() {
 
 /// Prefixes of the refusals that the scripts must cover. The limits on products and provider cursors, and invariant violations,
 /// are impractical to script, so `engine/bounds.rs` and the unit tests of `shard` cover them.
-const REFUSALS: [&str; 66] = [
+const REFUSALS: [&str; 71] = [
     "not ready",
     "too late",
     "too many keys",
@@ -74,6 +76,7 @@ const REFUSALS: [&str; 66] = [
     "invalid, the latest deadline is",
     "invalid, metadata",
     "invalid, the buyer has",
+    "invalid, buyer",
     "not found",
     "edit forbidden",
     "amount mismatch",
@@ -112,6 +115,10 @@ const REFUSALS: [&str; 66] = [
     "conflict, no pending action",
     "conflict, the capture is pending",
     "conflict, the order has no provider payment",
+    "conflict, archive changed",
+    "conflict, buyer has open hold",
+    "conflict, buyer has open payment",
+    "conflict, buyer counts against limit",
     "stock committed",
     "reservation expired",
     "limit reached, it is 1; live: none",

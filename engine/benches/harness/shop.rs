@@ -109,6 +109,7 @@ impl Shop {
     pub(crate) fn apply(&mut self, batch: &Batch) -> Timing {
         self.outcomes.clear();
         self.events.clear();
+        self.shard.take_event_blocks();
         self.now = batch.now;
         let (shard, outcomes, events) = (&mut self.shard, &mut self.outcomes, &mut self.events);
         Timing::measure(|| shard.apply(batch, outcomes, events)).0

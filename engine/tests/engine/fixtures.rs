@@ -6,9 +6,9 @@ use std::str::FromStr;
 use engine::command::{ActivateRules, Cancel, InitShard, PutProduct, Reserve};
 use engine::saga::PaymentParams;
 use engine::{
-    AdjustmentId, Batch, Command, Event, Fingerprint, IdempotencyScope, Loader, LogDuration, LogTime, Money,
-    OrderId, Outcome, PaymentMode, Proposal, RefundId, ReservationId, ReturnId, SaleTerms, Shard, ShardId,
-    ShardResponse, snapshot,
+    AdjustmentId, Batch, Command, Event, EventBlock, Fingerprint, IdempotencyScope, Loader, LogDuration,
+    LogTime, Money, OrderId, Outcome, PaymentMode, Proposal, RefundId, ReservationId, ReturnId, SaleTerms,
+    Shard, ShardId, ShardResponse, snapshot,
 };
 
 /// Friday, 27 November 2026, midnight.
@@ -151,6 +151,19 @@ pub(crate) fn reloaded(shard: &Shard) -> Shard {
     let loaded = load(shard.id(), shard.snapshot().chunks()).expect("a fresh snapshot should load");
     assert_eq!(loaded.hash(), shard.hash(), "a loaded shard has the same hash");
     loaded
+}
+
+/// Returns whether `bytes` occur anywhere in the shard's encoded snapshot.
+pub(crate) fn snapshot_contains(shard: &Shard, bytes: &[u8]) -> bool {
+    shard.snapshot().chunks().any(|chunk| chunk.windows(bytes.len()).any(|window| window == bytes))
+}
+
+/// Takes the events that the shard hands to its journal, and decodes them.
+pub(crate) fn take_journaled(shard: &mut Shard) -> Vec<Event> {
+    let blocks = shard.take_event_blocks();
+    assert!(blocks.iter().all(EventBlock::is_well_formed), "every block should be well formed");
+    let events = blocks.iter().flat_map(|block| block.events_after(0));
+    events.collect::<Result<_, _>>().expect("every event should decode")
 }
 
 /// Makes a payment's amount explicit. An attempt from rules version 1 gets one when its hold is edited, which

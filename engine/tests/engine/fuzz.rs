@@ -9,15 +9,16 @@ mod entry;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use allocation_counter::measure;
+use engine::archive::RestoreOrder;
 use engine::command::{
-    ActivateRules, AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, Reserve, SaveProduct,
-    StatusChange, StockChange,
+    ActivateRules, AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, Refund, Reserve,
+    ReturnUnits, SaveProduct, StatusChange, StockChange,
 };
 use engine::{
     Batch, Command, Details, Extension, LogTime, MAX_RULES_VERSION, Metadata, Outcome, Proposal, Shard, codec,
 };
 
-use crate::fixtures::{START, env_number, text};
+use crate::fixtures::{START, apply, env_number, load, refund_id, return_id, text};
 use crate::sample;
 
 /// A decoder's peak memory allowance per input byte. See `codec::decode`.
@@ -47,13 +48,53 @@ fn checkout_commands_with_arbitrary_values_never_panic() {
 
 #[test]
 fn snapshot_loader_never_panics() {
-    let samples =
-        [sample::shard(), sample::shard_with_payments(), sample::shard_with_checkout(), catalog_shard()]
-            .map(|shard| entry::framed(&sample::chunks(&shard)));
+    let samples = [
+        sample::shard(),
+        sample::shard_with_payments(),
+        sample::shard_with_checkout(),
+        catalog_shard(),
+        sample::shard_with_outbox(),
+        sample::history().shard,
+    ]
+    .map(|shard| entry::framed(&sample::chunks(&shard)));
     run(&samples, |bytes| {
         let loaded = decode_bounded(bytes, LOADER_BYTES, entry::load_snapshot);
         loaded.iter().for_each(entry::check_hash);
         loaded.is_some()
+    });
+}
+
+#[test]
+fn event_block_decoder_never_panics() {
+    let blocks = sample::history().shard.take_event_blocks();
+    let starts = (blocks[0].first_sequence..blocks[0].last_sequence()).step_by(2);
+    let samples = starts.filter_map(|first| blocks[0].slice(&(first..=first + 2)));
+    run(&samples.map(|block| codec::encode(&block)).collect::<Vec<_>>(), |bytes| {
+        decode_bounded(bytes, 0, entry::decode_event_block).is_some()
+    });
+}
+
+/// The engine cannot verify that a restored order is the one that was archived, so it must withstand any other.
+#[test]
+fn restoring_an_arbitrary_order_never_panics() {
+    let sample::History { shard, archived, .. } = sample::history();
+    let chunks = sample::chunks(&shard);
+    let samples: Vec<_> = archived.iter().map(|at| codec::encode(&at.order)).collect();
+    run(&samples, |bytes| {
+        let Some(order) = decode_bounded(bytes, 0, entry::decode_archived_order) else { return false };
+        let view = order.view();
+        let location =
+            archived.iter().find(|at| at.order.view().product == view.product).unwrap_or(&archived[0]);
+        let commands = [
+            Command::RestoreOrder(Box::new(RestoreOrder { order, ..*location })),
+            Command::ReturnUnits(ReturnUnits { id: return_id(1), order: view.id, quantity: 1 }),
+            Command::EraseBuyer(view.buyer),
+            Command::Refund(Refund { id: refund_id(1), order: view.id, amount: None, restock: true }),
+        ];
+        let mut shard = load(sample::SHARD, &chunks).expect("the sample should load");
+        apply(&mut shard, START, commands.map(Proposal::new));
+        entry::check_hash(&shard);
+        true
     });
 }
 
@@ -112,6 +153,7 @@ fn batches() -> Vec<Vec<u8>> {
         .chain(sample::payment_commands())
         .chain(catalog_commands())
         .chain(sample::checkout_commands())
+        .chain(sample::history().commands)
         .map(Proposal::new)
         .collect::<Vec<_>>();
     let singles =

@@ -1,6 +1,9 @@
 //! Tests of the engine's public interface.
 
+mod archive;
+mod archive_files;
 mod bounds;
+mod erasure;
 mod fixtures;
 mod fuzz;
 mod lists;

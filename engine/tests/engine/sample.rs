@@ -1,19 +1,21 @@
 //! Small sample shards that together contain every kind of record.
 
+use engine::archive::RestoreOrder;
 use engine::command::{
-    AbandonPayment, AdjustStock, Cancel, Checkout, Confirm, Pay, PaymentChanged, ProviderEvent, Purchase,
-    Refund, Reserve, ReturnUnits,
+    AbandonPayment, Acknowledge, AdjustStock, Cancel, Checkout, Confirm, Pay, PaymentChanged, ProviderEvent,
+    Purchase, Refund, Replay, Reserve, ReturnUnits, SaveProduct,
 };
 use engine::saga::{
     ObservedPayment, ObservedRefund, PaymentOptions, PaymentParams, ProviderResult, TaskReport,
 };
 use engine::view::{Dispute, RefundStatus};
 use engine::{
-    AdjustmentId, AmountLimits, ChargeKind, ChargeLine, Command, EditReservation, Extension, LogDuration,
-    LogTime, MetadataPatch, OrderId, PaymentMode, RefundId, ReservationId, ReturnId, SaleTerms, Shard,
-    ShardId,
+    AdjustmentId, AmountLimits, ChargeKind, ChargeLine, Command, Details, EditReservation, Extension,
+    LogDuration, LogTime, Metadata, MetadataPatch, OrderId, PaymentMode, RefundId, ReservationId, ReturnId,
+    SaleTerms, Shard, ShardId,
 };
 
+use crate::archive_files::ArchiveFiles;
 use crate::fixtures::{
     ACTIVATE_RULES_2, INIT, START, apply, one_unit, proposal, put_product, sale_terms, text, usd,
 };
@@ -124,6 +126,101 @@ pub(crate) fn checkout_commands() -> Vec<Command> {
         report(22, ProviderResult::RequestFailed(text("account_invalid"))),
         Command::AdvanceProviderCursor(text("main"), START),
     ]);
+    commands
+}
+
+/// Returns [`shard`] plus a consumer with unacknowledged events and an archived product, under rules version 1.
+pub(crate) fn shard_with_outbox() -> Shard {
+    let mut shard = shard();
+    let commands = [Command::Subscribe(text("shop")), adjust(), Command::ArchiveProduct(text("slot"))];
+    apply(&mut shard, LogTime(START.0 + 60_000), commands.map(|command| proposal(None, command)))
+        .assert_done();
+    shard
+}
+
+/// A shard with archive files, a restored order, an erased buyer and a replayed consumer.
+pub(crate) struct History {
+    /// Its event blocks have not been taken.
+    pub(crate) shard: Shard,
+    /// One command of each kind that archives, restores, erases or replays.
+    pub(crate) commands: Vec<Command>,
+    /// The orders that are still archived.
+    pub(crate) archived: Vec<RestoreOrder>,
+}
+
+pub(crate) fn history() -> History {
+    let (mut shard, mut files, mut commands) = (shard(), ArchiveFiles::default(), Vec::new());
+    let mut send = |shard: &mut Shard, now: u64, command: Command| {
+        apply(shard, LogTime(START.0 + now), [proposal(None, command.clone())]).assert_done();
+        commands.push(command);
+    };
+    sales_to_archive().into_iter().for_each(|command| send(&mut shard, 60_000, command));
+    let later = 40 * 86_400_000;
+    send(&mut shard, later, Command::EraseBuyer(text("dora")));
+    for orders in shard.snapshot().into_archive_files(shard.now()) {
+        let command = files.write(shard.archive().generation(), &orders);
+        send(&mut shard, later, command);
+    }
+    for is_rewritten in [true, false] {
+        let restore = files
+            .entries(&shard)
+            .into_iter()
+            .find(|at| at.order.reference().is_none() && at.order.payment().is_some());
+        let restore = restore.expect("two such orders are archived");
+        send(&mut shard, later, Command::RestoreOrder(Box::new(restore.clone())));
+        if let Some(file) = shard.archive().file(restore.file.number).filter(|_| is_rewritten) {
+            let command = files.rewrite(file, shard.archive().generation());
+            send(&mut shard, later, command);
+        }
+    }
+    send(&mut shard, later, Command::Replay(Replay { consumer: text("shop"), sequence: 1 }));
+    let acknowledge = Acknowledge { consumer: text("shop"), replay_count: Extension(1), sequence: 2 };
+    send(&mut shard, later, Command::Acknowledge(acknowledge));
+    commands.drain(..sales_to_archive().len());
+    History { archived: files.entries(&shard), shard, commands }
+}
+
+/// Sells a product through the provider. Order 31 gets metadata, a SKU, charges, refunds, a return and a dispute.
+fn sales_to_archive() -> Vec<Command> {
+    let (order, refund_id) = (OrderId::new(SHARD, START.0, 31), RefundId::new(SHARD, START.0, 31));
+    let metadata = Metadata::new([("seat".to_owned(), "12A".to_owned())].into()).expect("valid metadata");
+    let Command::PutProduct(put) = put("card", PaymentMode::Provider, START) else {
+        unreachable!("it is a put")
+    };
+    let details = Details { sku: Some(text("A-1")), ..Default::default() };
+    let mut commands = vec![
+        ACTIVATE_RULES_2,
+        Command::Subscribe(text("shop")),
+        Command::SaveProduct(Box::new(SaveProduct { put: *put, details, paused: None })),
+    ];
+    for number in 30..33 {
+        let reserve = reserve("card", &format!("buyer-{number}"), number);
+        commands.push(Command::Reserve(Reserve { metadata: Extension(metadata.clone()), ..reserve }));
+        commands.push(Command::EditReservation(Box::new(EditReservation {
+            reservation: reservation(number),
+            charges: Some(Some(vec![ChargeLine { kind: ChargeKind::Shipping, amount: 100 }])),
+            ..EditReservation::default()
+        })));
+        let intent = text(&format!("pi-{number}"));
+        let results = [
+            ProviderResult::Started,
+            ProviderResult::Created(intent),
+            ProviderResult::Authorized { capture_before: None },
+            ProviderResult::Captured,
+        ];
+        commands.extend([pay(number)].into_iter().chain(results.map(|result| report(number, result))));
+    }
+    let mut payment = observed_payment(order);
+    payment.disputes[0].status = text("won");
+    commands.extend([
+        refund(31, 31, Some(40), false),
+        report(31, ProviderResult::RefundCreated(refund_id, text("re-31"))),
+        report(31, ProviderResult::RefundSucceeded(refund_id)),
+        Command::SyncOrder(order),
+        report(31, ProviderResult::Synced(Box::new(payment))),
+        Command::ReturnUnits(ReturnUnits { id: ReturnId::new(SHARD, START.0, 1), order, quantity: 1 }),
+    ]);
+    commands.extend(["card", "shoe.43", "slot"].map(|product| Command::ArchiveProduct(text(product))));
     commands
 }
 

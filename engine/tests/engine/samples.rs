@@ -6,10 +6,13 @@
 
 use std::path::Path;
 
-use engine::{Batch, INITIAL_RULES_VERSION, Proposal, Shard, codec};
+use engine::archive::ArchivedOrder;
+use engine::{Batch, EventBlock, INITIAL_RULES_VERSION, Proposal, Shard, codec};
 
 use crate::fixtures::{self, START};
-use crate::sample::{SHARD, chunks, commands, payment_commands, shard, shard_with_payments};
+use crate::sample::{
+    SHARD, chunks, commands, history, payment_commands, shard, shard_with_outbox, shard_with_payments,
+};
 
 #[test]
 fn reads_format_1_batches() {
@@ -34,6 +37,44 @@ fn reads_format_1_snapshot_with_payments() {
     let (loaded, shard) = (load(&stored), shard_with_payments());
     assert_eq!(loaded.hash(), shard.hash());
     assert!(loaded.tasks(None).eq(shard.tasks(None)));
+}
+
+/// Replicas of the last release must compute the same bytes and hash until rules version 2 is active.
+#[test]
+fn reads_format_1_snapshot_with_outbox() {
+    let stored = read_sample("snapshot-1-outbox.hex", || chunks(&shard_with_outbox()));
+    assert_eq!(stored, chunks(&shard_with_outbox()));
+    assert_eq!(load(&stored).take_event_blocks(), shard_with_outbox().take_event_blocks());
+}
+
+#[test]
+fn reads_format_1_snapshot_with_archive() {
+    let stored = read_sample("snapshot-1-archive.hex", || chunks(&history().shard));
+    assert_eq!(load(&stored).hash(), history().shard.hash());
+}
+
+/// `ArchiveOrders` carries a hash of the orders, so this pins that too.
+#[test]
+fn reads_format_1_batch_with_archive_commands() {
+    let proposals = history().commands.into_iter().map(Proposal::new).collect();
+    let batch = Batch { now: START, rules_version: 2, proposals };
+    let stored = read_sample("batch-1-archive.hex", || vec![codec::encode(&batch)]);
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
+}
+
+#[test]
+fn reads_format_1_archived_orders() {
+    let orders: Vec<ArchivedOrder> = history().archived.into_iter().map(|at| at.order).collect();
+    let stored = read_sample("archived-orders-1.hex", || orders.iter().map(codec::encode).collect());
+    assert_eq!(stored.iter().map(|bytes| codec::decode(bytes)).collect::<Result<Vec<_>, _>>(), Ok(orders));
+}
+
+#[test]
+fn reads_format_1_event_blocks() {
+    let blocks = history().shard.take_event_blocks();
+    let stored = read_sample("event-blocks-1.hex", || blocks.iter().map(codec::encode).collect());
+    let stored: Result<Vec<EventBlock>, _> = stored.iter().map(|bytes| codec::decode(bytes)).collect();
+    assert_eq!(stored, Ok(blocks));
 }
 
 fn load(chunks: &[Vec<u8>]) -> Shard {

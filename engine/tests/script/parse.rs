@@ -2,8 +2,8 @@
 
 use engine::command::{
     AbandonPayment, Acknowledge, ActivateRules, AdjustStock, Cancel, ChangeGroup, ChangeStatus, ChangeStock,
-    Checkout, Confirm, GroupChange, InitShard, Pay, Purchase, PutLane, PutProduct, Refund, Release, Reserve,
-    ReturnUnits, SaveProduct, StatusChange, StockChange,
+    Checkout, Confirm, GroupChange, InitShard, Pay, Purchase, PutLane, PutProduct, Refund, Release, Replay,
+    Reserve, ReturnUnits, SaveProduct, StatusChange, StockChange,
 };
 use engine::lane::Transfer;
 use engine::saga::{PaymentOptions, PaymentParams};
@@ -12,6 +12,7 @@ use engine::{
     Proposal, Query, ReservationId, SaleTerms, Shard,
 };
 
+use super::archive::Archiver;
 use super::words::Words;
 use super::{edit, names, provider};
 use crate::fixtures::{one_unit, sale_terms, text, usd};
@@ -27,10 +28,13 @@ pub(crate) struct Request {
 
 /// Parses a command with its idempotency key, deadline and rules version. A `put` lists only the changed
 /// fields, so it starts from the product in `shard`, or from a new one that opens at `now`.
-pub(crate) fn request(line: &str, shard: &Shard, now: LogTime) -> Request {
+pub(crate) fn request(line: &str, shard: &Shard, now: LogTime, archiver: &mut Archiver) -> Request {
     let mut words = Words::new(line);
     let verb = words.next().unwrap_or_default();
-    let command = command(verb, &mut words, shard, now);
+    let command = match verb {
+        "archive-orders" | "restore" | "rewrite" => archiver.command(verb, &mut words, shard),
+        _ => command(verb, &mut words, shard, now),
+    };
     while let Some(word) = words.next() {
         words.option(word);
     }
@@ -49,10 +53,11 @@ fn command(verb: &str, words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Co
         "put" => put(words, shard, now),
         "subscribe" => Command::Subscribe(words.parse("a consumer")),
         "unsubscribe" => Command::Unsubscribe(words.parse("a consumer")),
-        "acknowledge" => Command::Acknowledge(Acknowledge {
-            consumer: words.parse("a consumer"),
-            sequence: words.parse("a number"),
-        }),
+        "acknowledge" => Command::Acknowledge(acknowledge(words)),
+        "replay" => {
+            Command::Replay(Replay { consumer: words.parse("a consumer"), sequence: words.parse("a number") })
+        }
+        "erase" => Command::EraseBuyer(words.parse("a buyer")),
         "send" | "receive" | "settle" => transfer(verb, words),
         "pause" => Command::PauseProduct(words.parse("a product")),
         "resume" => Command::ResumeProduct(words.parse("a product")),
@@ -135,6 +140,18 @@ fn put(words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Command {
         None => Command::PutProduct(Box::new(put)),
         Some(lane) => Command::PutLane(Box::new(PutLane { put, lane })),
     }
+}
+
+fn acknowledge(words: &mut Words<'_>) -> Acknowledge {
+    let (consumer, sequence) = (words.parse("a consumer"), words.parse("a number"));
+    let mut command = Acknowledge { consumer, sequence, replay_count: Default::default() };
+    while let Some(word) = words.next() {
+        match word {
+            "replays" => command.replay_count.0 = words.parse("a number"),
+            _ => words.option(word),
+        }
+    }
+    command
 }
 
 fn adjust(words: &mut Words<'_>) -> AdjustStock {

@@ -6,12 +6,12 @@ use engine::lane::{LaneView, Neighbour, Transfer};
 use engine::saga::{IntentOptions, Task, TaskStep};
 use engine::snapshot::{CappedList, OpenAlarm, OpenAlarms, PaymentStats};
 use engine::view::{
-    Alarms, CaptureStatus, Dispute, OrderView, PaymentError, PaymentView, ProductView, RefundView,
-    ReservationStatus, ReservationView, ReturnView,
+    Alarms, CaptureStatus, Dispute, OrderStatus, OrderView, PaymentError, PaymentView, ProductView,
+    RefundView, ReservationStatus, ReservationView, ReturnView,
 };
 use engine::{
     Availability, ChargeLine, ConflictState, Event, EventPayload, Field, LogTime, Money, PaymentMode,
-    PaymentTotals, ProductAudit, Refusal, ShardResponse, Stock, limits,
+    PaymentTotals, ProductAudit, Refusal, SalesStats, ShardResponse, Stock, limits,
 };
 
 use super::{clock, names};
@@ -34,6 +34,7 @@ pub(crate) fn response(response: &ShardResponse) -> String {
         }
         ShardResponse::EventSequence(sequence) => format!("event {sequence}"),
         ShardResponse::Return(view) => unit_return(view),
+        ShardResponse::ArchiveGeneration(generation) => format!("generation {generation}"),
     }
 }
 
@@ -48,6 +49,7 @@ pub(crate) fn event(event: &Event) -> String {
             format!("{} of {}", dispute(&view.dispute), names::order_name(view.order.id))
         }
         EventPayload::Return(view) => unit_return(view),
+        EventPayload::Erasure(buyer) => format!("erasure of {buyer}"),
     };
     format!("event {}: {payload}", event.sequence)
 }
@@ -257,7 +259,7 @@ fn catalog_data(sku: Option<&str>, metadata: &engine::Metadata) -> String {
     sku.map(|sku| format!(", sku {sku}")).into_iter().chain(entries).collect()
 }
 
-fn refund(view: &RefundView) -> String {
+pub(crate) fn refund(view: &RefundView) -> String {
     let restock = if view.restock { ", units back on sale" } else { "" };
     // The id of an outside refund is a hash.
     let id = if *view.is_outside { "outside refund".into() } else { names::refund_name(view.id) };
@@ -310,7 +312,13 @@ fn conflict(status: &ConflictState) -> String {
         ConflictState::PaymentAttemptsExhausted => {
             format!("conflict, {} payments were tried", limits::PAYMENT_ATTEMPTS_MAX)
         }
-        ConflictState::ChargesRequired | ConflictState::ChargesSet | ConflictState::BuyerEditsExhausted => {
+        ConflictState::ChargesRequired
+        | ConflictState::ChargesSet
+        | ConflictState::BuyerEditsExhausted
+        | ConflictState::ArchiveChanged
+        | ConflictState::BuyerHasOpenHold
+        | ConflictState::BuyerHasOpenPayment
+        | ConflictState::BuyerCountsAgainstLimit => {
             format!("conflict, {}", to_words(status))
         }
         ConflictState::NoPendingAction(status) => {
@@ -348,6 +356,21 @@ pub(crate) fn audit(audit: &ProductAudit) -> String {
     let verdict = if audit.is_consistent() { "sound" } else { "NOT SOUND" };
     let ProductAudit { counted_held, counted_sold, orders, .. } = audit;
     format!("{verdict}: counted {counted_held} held and {counted_sold} sold in {orders} orders")
+}
+
+pub(crate) fn stats(stats: &SalesStats) -> Vec<String> {
+    use OrderStatus::{Cancelled, Confirmed, PartiallyRefunded, Refunded};
+    let counts = [Confirmed, PartiallyRefunded, Refunded, Cancelled]
+        .map(|status| format!("{} {}", stats.orders(status), to_words(status)));
+    let revenues = stats.revenues().iter().map(|revenue| {
+        format!(
+            "{}: {} ordered, {} refunded",
+            revenue.currency,
+            amount(revenue.ordered),
+            amount(revenue.refunded)
+        )
+    });
+    [format!("orders: {}", counts.join(", "))].into_iter().chain(revenues).collect()
 }
 
 /// Formats a value after `prefix`, or returns an empty string if there is none.

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 
 use engine::command::Attempt;
 use engine::{
-    Batch, Fingerprint, INITIAL_RULES_VERSION, LogTime, Outcome, ProductId, Proposal, Query, ReservationId,
-    Shard, Stock,
+    Batch, ConsumerName, Event, Fingerprint, INITIAL_RULES_VERSION, LogTime, Outcome, ProductId, Proposal,
+    Query, ReservationId, SalesStats, Shard, Stock,
 };
 
+use super::archive::{Archiver, or_else};
 use super::names::SHARD;
 use super::parse::{self, Request};
 use super::words::Words;
 use super::{clock, names, print};
-use crate::fixtures::{Applied, INIT, apply_batch, reloaded};
+use crate::fixtures::{Applied, INIT, apply_batch, reloaded, snapshot_contains, take_journaled};
 
 /// A shard, its clock, and the stock and tasks last printed, so that only changes are shown.
 pub(crate) struct World {
@@ -20,6 +21,10 @@ pub(crate) struct World {
     now: LogTime,
     printed_stock: BTreeMap<ProductId, Stock>,
     printed_tasks: BTreeMap<ReservationId, Vec<String>>,
+    /// What a node keeps beside the shard: its journal by sequence number, its archive and its statistics.
+    journal: BTreeMap<u64, Event>,
+    archiver: Archiver,
+    stats: BTreeMap<ProductId, SalesStats>,
     reloads: bool,
 }
 
@@ -32,6 +37,9 @@ impl World {
             now,
             printed_stock: BTreeMap::new(),
             printed_tasks: BTreeMap::new(),
+            journal: BTreeMap::new(),
+            archiver: Archiver::default(),
+            stats: BTreeMap::new(),
             reloads: false,
         };
         world.apply(vec![Proposal::new(INIT)], INITIAL_RULES_VERSION);
@@ -46,7 +54,7 @@ impl World {
     /// Runs a step and returns its output lines. `scripts/README.md` describes the steps.
     pub(crate) fn run(&mut self, line: &str) -> Vec<String> {
         if self.reloads {
-            self.shard = reloaded(&self.shard);
+            self.reload();
         }
         let words = &mut Words::new(line);
         match words.next().unwrap_or_default() {
@@ -54,14 +62,26 @@ impl World {
             "after" => self.now = self.now.after(words.duration()),
             "uninitialized" => self.shard = Shard::new(SHARD),
             "together" => {}
+            "plan" => {
+                let archived_by = words.next().map_or(self.now, |_| words.time());
+                return self.archiver.plan(&self.shard, archived_by);
+            }
             "tick" => return self.apply(Vec::new(), INITIAL_RULES_VERSION),
             "snapshot" => {
-                self.shard = reloaded(&self.shard);
+                self.reload();
                 return vec!["loaded, with the same hash".into()];
             }
             verb => return self.query(verb, words).unwrap_or_else(|| self.send(&[line])),
         }
         Vec::new()
+    }
+
+    fn reload(&mut self) {
+        self.shard = reloaded(&self.shard);
+        self.stats = self.shard.take_changed_stats().into_iter().collect();
+        for event in take_journaled(&mut self.shard) {
+            assert_eq!(self.journal.get(&event.sequence), Some(&event), "a snapshot holds only known events");
+        }
     }
 
     /// Runs a step that changes nothing. Returns `None` if `verb` is not such a step.
@@ -100,11 +120,15 @@ impl World {
             "payments" => self.payments(&words.parse("a product")),
             "tasks" => self.tasks(),
             "alarms" => vec![print::alarms(&shard.alarms())],
-            "outbox" => match shard.unacknowledged_events(&words.parse("a consumer"), 100) {
-                Err(error) => vec![error.to_string()],
-                Ok(events) if events.is_empty() => vec!["no content".into()],
-                Ok(events) => events.iter().map(print::event).collect(),
-            },
+            "outbox" => self.unacknowledged_events(&words.parse("a consumer")),
+            "files" => self.archiver.describe(shard),
+            "stats" => print::stats(&self.stats[&words.parse::<ProductId>("a product")]),
+            "purge-time" => vec![shard.next_purge().map_or("none".into(), clock::format_time)],
+            "can-erase" => vec![self.show(&Query::CanErase(words.parse("a buyer")))],
+            "find" => {
+                let is_found = snapshot_contains(shard, words.parse::<String>("a text").as_bytes());
+                vec![if is_found { "in the snapshot" } else { "not in the snapshot" }.into()]
+            }
             "lane" => {
                 shard.lane(&words.parse("a product")).as_ref().map_or(vec!["no lane".into()], print::lane)
             }
@@ -113,10 +137,22 @@ impl World {
         })
     }
 
+    fn unacknowledged_events(&self, consumer: &ConsumerName) -> Vec<String> {
+        let Some(cursor) = self.shard.consumer_cursor(consumer) else {
+            return vec!["no consumer of that name: subscribe first".into()];
+        };
+        let mut events: Vec<Event> =
+            self.journal.range(cursor + 1..).map(|(_, event)| event.clone()).collect();
+        events.iter_mut().for_each(|event| self.shard.erasures().redact_event(event));
+        or_else(events.iter().map(print::event).collect(), "no content")
+    }
+
     /// Sends commands as one batch.
     pub(crate) fn send(&mut self, commands: &[&str]) -> Vec<String> {
-        let requests: Vec<_> =
-            commands.iter().map(|line| parse::request(line, &self.shard, self.now)).collect();
+        let requests: Vec<_> = commands
+            .iter()
+            .map(|line| parse::request(line, &self.shard, self.now, &mut self.archiver))
+            .collect();
         let rules = requests.iter().map(|request| request.rules).max().unwrap_or(INITIAL_RULES_VERSION);
         let secret = self.shard.secret().copied().unwrap_or_default();
         let proposals = requests.into_iter().map(|Request { mut proposal, scope, .. }| {
@@ -136,6 +172,8 @@ impl World {
             "the incremental hash should match the recomputed one"
         );
         self.check_payments();
+        self.journal.extend(take_journaled(&mut self.shard).into_iter().map(|event| (event.sequence, event)));
+        self.stats.extend(self.shard.take_changed_stats());
         let outcomes = outcomes.iter().map(|outcome| self.outcome(outcome));
         let mut lines = outcomes.collect::<Vec<_>>();
         lines.extend(events.iter().map(print::event));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use engine::saga::TaskStep;
-use engine::view::{CaptureStatus, OrderView, ProductView, RefundView, ReservationView};
+use engine::view::{OrderView, ProductView, RefundView, ReservationView};
 use engine::{
     Done, Event, EventPayload, OrderId, Outcome, ProductId, Query, RefundId, Refusal, ReservationId, Shard,
     ShardResponse,
@@ -39,6 +39,13 @@ impl PreviousViews {
         self.compare_refunds(shop, shard, events)?;
         self.is_upgraded = shop.is_upgraded;
         compare_provider_state(shop, shard)
+    }
+
+    /// Takes the model's views as the previous ones, after a command that changes views without events.
+    pub(crate) fn accept(&mut self, shop: &Shop) {
+        self.reservations.extend(shop.reservations.keys().map(|&id| (id, shop.reservation_view(id))));
+        self.orders.extend(shop.orders.keys().map(|&id| (id, shop.order_view(id))));
+        self.refunds.extend(shop.refunds.keys().map(|&id| (id, shop.refund_view(id))));
     }
 
     /// Compares the products and checks that every change increases the stock version.
@@ -145,13 +152,7 @@ fn compare_provider_state(shop: &Shop, shard: &Shard) -> CheckResult {
     syncs.sort_unstable();
     check_eq("pending syncs", &shop.pending_syncs(), &syncs)?;
     let disputed = shop.orders.values().filter(|order| order.newest_open_dispute().is_some());
-    let unrefunded = shop.orders.iter().filter(|&(&id, order)| {
-        let has_lost_dispute = order.disputes.iter().any(|dispute| &*dispute.status == "lost");
-        order.is_restocked
-            && order.capture() == CaptureStatus::Captured
-            && shop.refundable(id) > 0
-            && !has_lost_dispute
-    });
+    let unrefunded = shop.orders.keys().filter(|&&id| shop.has_returned_refund(id));
     let (expected, alarms) = ((disputed.count() as u64, unrefunded.count() as u64), shard.alarms());
     check_eq(
         "alarms for disputes and returned refunds",

@@ -6,6 +6,9 @@
 //! survive a snapshot round trip. The second replica applies the same commands in larger batches and must
 //! produce the same outcomes, events and hash.
 //!
+//! A second, smaller run archives orders and erases buyers. It also compares the archive, the statistics and the
+//! audit after each command, and checks that the snapshot names no buyer that the model has no use for.
+//!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
 //! sequence. `required_coverage.rs` lists the situations that a run with `FLASHSALE_FULL=1` must reach.
@@ -14,6 +17,7 @@ mod compare;
 mod coverage;
 mod edits;
 mod fixtures;
+mod history;
 mod moves;
 mod provider;
 mod reference;
@@ -45,30 +49,51 @@ const SHORT_CASES: u64 = 200;
 const MOVES_PER_CASE: usize = 200;
 /// The minimum number of random commands in a full run.
 const COMMANDS_MIN: u64 = 200_000;
+/// The number of sequences that archive and erase, in a full run and in a default run.
+const FULL_HISTORY_CASES: u64 = 200;
+const SHORT_HISTORY_CASES: u64 = 25;
 
 #[test]
 fn engine_matches_reference_model() {
-    let first_seed = env_number("MODEL_SEED");
-    let default_cases = if env_number("FLASHSALE_FULL") == Some(1) { FULL_CASES } else { SHORT_CASES };
-    let cases = env_number("MODEL_CASES").unwrap_or(if first_seed.is_some() { 1 } else { default_cases });
-    let seeds = first_seed.unwrap_or(0)..first_seed.unwrap_or(0) + cases;
-    log(&format!("model: seeds {} to {}", seeds.start, seeds.end - 1));
-    let coverage = run_seeds(seeds);
-    log(&format!("model: {} commands", coverage.commands));
-    let missed = coverage.missed();
-    if cases >= FULL_CASES {
+    if let Some(coverage) = run("model", cases, SHORT_CASES, FULL_CASES) {
         assert!(coverage.commands >= COMMANDS_MIN, "only {} commands were run", coverage.commands);
+        let missed = coverage.missed();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
     }
 }
 
+#[test]
+fn archive_and_erasure_match_reference_model() {
+    if let Some(coverage) = run("history model", history_cases, SHORT_HISTORY_CASES, FULL_HISTORY_CASES) {
+        let missed = coverage.missed_in_history();
+        assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
+    }
+}
+
+/// Runs the seeds that the environment selects. Returns their coverage if they make a full run.
+fn run<S: Strategy<Value = Case>>(
+    name: &str,
+    cases: fn() -> S,
+    short_count: u64,
+    full_count: u64,
+) -> Option<Coverage> {
+    let first_seed = env_number("MODEL_SEED");
+    let default_count = if env_number("FLASHSALE_FULL") == Some(1) { full_count } else { short_count };
+    let count = env_number("MODEL_CASES").unwrap_or(if first_seed.is_some() { 1 } else { default_count });
+    let seeds = first_seed.unwrap_or(0)..first_seed.unwrap_or(0) + count;
+    log(&format!("{name}: seeds {} to {}", seeds.start, seeds.end - 1));
+    let coverage = run_seeds(seeds, cases);
+    log(&format!("{name}: {} commands", coverage.commands));
+    (count >= full_count).then_some(coverage)
+}
+
 /// Runs the sequences for `seeds` on one thread per core.
-fn run_seeds(seeds: Range<u64>) -> Coverage {
+fn run_seeds<S: Strategy<Value = Case>>(seeds: Range<u64>, cases: fn() -> S) -> Coverage {
     let next = AtomicU64::new(seeds.start);
     let worker = || {
         let coverage = RefCell::new(Coverage::default());
         let next_seed = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|seed| seeds.contains(seed));
-        std::iter::from_fn(next_seed).for_each(|seed| run_seed(seed, &coverage));
+        std::iter::from_fn(next_seed).for_each(|seed| run_seed(seed, &cases(), &coverage));
         coverage.into_inner()
     };
     let cores = thread::available_parallelism().map_or(1, usize::from);
@@ -79,14 +104,14 @@ fn run_seeds(seeds: Range<u64>) -> Coverage {
 }
 
 /// Runs the sequence for one seed. On failure, panics with a trace of the shrunk sequence.
-fn run_seed(seed: u64, coverage: &RefCell<Coverage>) {
+fn run_seed(seed: u64, cases: &impl Strategy<Value = Case>, coverage: &RefCell<Coverage>) {
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
     let config = ProptestConfig { cases: 1, max_shrink_iters: 4_000, ..ProptestConfig::default() };
     let config = ProptestConfig { failure_persistence: None, ..config };
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &bytes);
     let result = TestRunner::new_with_rng(config, rng)
-        .run(&cases(), |case| Runner::new(coverage).run(&case).map_err(TestCaseError::fail));
+        .run(cases, |case| Runner::new(coverage).run(&case).map_err(TestCaseError::fail));
     match result {
         Ok(()) => {}
         Err(TestError::Fail(_, case)) => {
@@ -107,6 +132,11 @@ fn cases() -> impl Strategy<Value = Case> {
     let moves =
         prop_oneof![moves::moves(MOVES_PER_CASE, Pace::Fast), moves::moves(MOVES_PER_CASE, Pace::Slow)];
     (setup, moves).prop_map(|(setup, moves)| Case { setup, moves })
+}
+
+fn history_cases() -> impl Strategy<Value = Case> {
+    let setup = prop_oneof![1 => Just(Setup::Sale), 7 => Just(Setup::Upgraded)];
+    (setup, moves::history_moves()).prop_map(|(setup, moves)| Case { setup, moves })
 }
 
 /// Returns a step-by-step trace of a case, up to its failure.

@@ -9,6 +9,7 @@ use proptest::sample::select;
 
 use super::edits::{EditSpec, edit_spec};
 use super::fixtures;
+use super::history::{HistoryAction, history_action};
 use super::reference::{Order, Reservation, Shop};
 use super::syncs::{SyncSpec, sync_spec};
 use crate::fixtures::{order_id, reservation_id};
@@ -124,6 +125,7 @@ pub(crate) enum Action {
     ReportSync(Pick, SyncSpec),
     /// Moves an account's cursor to this many milliseconds before now.
     AdvanceCursor(&'static str, u64),
+    History(HistoryAction),
     /// Resends an earlier command. The flag says whether it keeps its generated ids.
     Resend(PastRequest, bool),
 }
@@ -199,15 +201,47 @@ pub(crate) enum Pace {
 
 /// Generates sequences of `average_len` moves on average.
 pub(crate) fn moves(average_len: usize, pace: Pace) -> impl Strategy<Value = Vec<Move>> {
-    prop::collection::vec(one_move(pace), 1..2 * average_len)
+    prop::collection::vec(one_move(wait(pace), action(pace)), 1..2 * average_len)
 }
 
-fn one_move(pace: Pace) -> impl Strategy<Value = Move> {
+/// Generates a sale with many orders and refunds, followed by weeks in which products are archived, orders move
+/// to files and back, and buyers are erased. Those time jumps would leave other sequences few running payments.
+pub(crate) fn history_moves() -> impl Strategy<Value = Vec<Move>> {
+    let purchase =
+        || reserve_spec().prop_map(|spec| Action::Reserve(ReserveSpec { order_immediately: true, ..spec }));
+    let refund = || {
+        (pick(), amount(), prop::bool::weighted(0.3))
+            .prop_map(|(pick, amount, restock)| Action::Refund(pick, IdChoice::Fresh, amount, restock))
+    };
+    let confirm = Action::Confirm(Pick::Live(0), Caller::Service, IdChoice::Fresh, 0, PaidAmount::Exact);
+    let sale =
+        prop_oneof![12 => action(Pace::Slow).boxed(), 2 => purchase(), 1 => Just(confirm), 1 => refund()];
+    let afterwards = prop_oneof![
+        12 => history_action().prop_map(Action::History),
+        8 => action(Pace::Slow).boxed(),
+        2 => purchase(),
+        2 => refund(),
+        2 => product().prop_map(Action::Archive),
+    ];
+    let days = select(vec![1, 1, 31]).prop_map(|days| Wait::Millis(days * 86_400_000));
+    let long_wait = prop_oneof![12 => wait(Pace::Fast), 1 => days];
+    // Boxed, because generating the nested choices would overflow the stack.
+    let phases = (
+        prop::collection::vec(one_move(wait(Pace::Slow), sale.boxed()), 1..200),
+        prop::collection::vec(one_move(long_wait.boxed(), afterwards.boxed()), 1..250),
+    );
+    phases.prop_map(|(sale, afterwards)| [sale, afterwards].concat())
+}
+
+fn one_move(
+    wait: impl Strategy<Value = Wait>,
+    action: impl Strategy<Value = Action>,
+) -> impl Strategy<Value = Move> {
     let key = prop_oneof![5 => (0..4_u8).prop_map(Key::Own), 3 => (0..6_u8).prop_map(Key::Shared)];
     let deadline_ms = option::weighted(0.06, select(vec![-1, 0, 1]));
     let rules = prop_oneof![100 => Just(None), 1 => (0..4_u16).prop_map(Some)];
     let flags = (prop::bool::weighted(0.2), prop::bool::weighted(0.1));
-    (wait(pace), action(pace), option::weighted(0.45, key), deadline_ms, rules, flags).prop_map(
+    (wait, action, option::weighted(0.45, key), deadline_ms, rules, flags).prop_map(
         |(wait, action, key, deadline_ms, rules, (ends_batch, reloads))| Move {
             wait,
             action,

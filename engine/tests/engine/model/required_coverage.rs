@@ -221,20 +221,49 @@ const EDGE_CASES: &[&str] = &[
     "timeout: Paying, no attempt, final",
 ];
 
+/// Like [`OUTCOMES`] and [`EDGE_CASES`], for the run that archives orders and erases buyers.
+const HISTORY: &[(&str, &str)] = &[
+    ("ArchiveOrders", "done Internal, refused TooLate, refused KeyReused, refused Conflict ArchiveChanged"),
+    ("RestoreOrder", "done Internal, refused TooLate, refused KeyReused, refused Conflict ArchiveChanged"),
+    ("RewriteArchiveFile", "done Internal, refused KeyReused, refused Conflict ArchiveChanged"),
+    ("EraseBuyer", "done Internal, replayed Internal"),
+    (
+        "EraseBuyer refused",
+        "NotReady, TooLate, Invalid Buyer, KeyReused, Conflict BuyerHasOpenHold, \
+        Conflict BuyerHasOpenPayment, Conflict BuyerCountsAgainstLimit",
+    ),
+    ("archived order is", "Confirmed, PartiallyRefunded, Refunded, Cancelled"),
+    ("archived payment is", "External, Captured, Failed"),
+    ("archived order has", "0 refunds, 1 refunds, 2 refunds, 3 refunds"),
+    ("erasure changes", "a reservation, an order, an archived order, a key, a response"),
+    ("order is", "redacted as it is restored"),
+    ("last order of a file is", "restored"),
+    ("group limit counts", "an archived order"),
+];
+
 impl Coverage {
     /// Returns the required situations that occurred too rarely.
     pub(crate) fn missed(&self) -> Vec<String> {
-        let outcomes = OUTCOMES.iter().flat_map(|(command, outcomes)| {
-            split_list(outcomes).map(move |outcome| format!("{command} {outcome}"))
-        });
         let transitions = split_list(STAGES).flat_map(|stage| {
             split_list(PROVIDER_RESULTS).map(move |result| format!("{stage} and {result}"))
         });
         let edge_cases = EDGE_CASES.iter().map(|&label| label.to_owned());
-        let required = outcomes.chain(transitions).chain(edge_cases);
-        let is_missed = |label: &String| self.counts.get(label).is_none_or(|&count| count < HITS_MIN);
-        required.filter(is_missed).collect()
+        let required = labels(OUTCOMES).chain(transitions).chain(edge_cases);
+        required.filter(|label| self.is_missed(label)).collect()
     }
+
+    pub(crate) fn missed_in_history(&self) -> Vec<String> {
+        labels(HISTORY).filter(|label| self.is_missed(label)).collect()
+    }
+
+    fn is_missed(&self, label: &str) -> bool {
+        self.counts.get(label).is_none_or(|&count| count < HITS_MIN)
+    }
+}
+
+/// Joins each prefix with every item of its list.
+fn labels(table: &[(&str, &str)]) -> impl Iterator<Item = String> {
+    table.iter().flat_map(|(prefix, list)| split_list(list).map(move |item| format!("{prefix} {item}")))
 }
 
 fn split_list(list: &str) -> impl Iterator<Item = &str> {

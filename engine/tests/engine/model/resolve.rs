@@ -146,7 +146,7 @@ impl Resolver {
             Action::AdvanceCursor(account, age_ms) => {
                 Command::AdvanceProviderCursor(text(account), LogTime(shop.now.0 - age_ms))
             }
-            Action::Resend(..) => cancel(0),
+            Action::History(_) | Action::Resend(..) => cancel(0),
         }
     }
 

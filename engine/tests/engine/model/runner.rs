@@ -8,6 +8,7 @@ use engine::{Command, Done, EventPayload, IdempotencyScope, LogDuration, LogTime
 
 use super::compare::{self, PreviousViews};
 use super::coverage::Coverage;
+use super::history::{History, compare_refund_list};
 use super::moves::{Action, DeadlineKind, Move, TermsChange, Wait};
 use super::reference::{Request, Shop};
 use super::replicas::{CheckResult, Replicas, check_eq};
@@ -43,6 +44,8 @@ pub(crate) struct Runner<'a> {
     replicas: Replicas,
     resolver: Resolver,
     previous_views: PreviousViews,
+    /// Set only for sequences that archive or erase, because its checks recount the whole state.
+    history: Option<History>,
     /// The engine's first result for each idempotency key.
     first_results: Vec<(IdempotencyScope, Done)>,
     coverage: &'a RefCell<Coverage>,
@@ -57,6 +60,7 @@ impl<'a> Runner<'a> {
             replicas: Replicas::new(),
             resolver: Resolver::default(),
             previous_views: PreviousViews::default(),
+            history: None,
             first_results: Vec::new(),
             coverage,
             trace: None,
@@ -65,6 +69,8 @@ impl<'a> Runner<'a> {
 
     /// Runs a case to its end or to the first mismatch.
     pub(crate) fn run(&mut self, case: &Case) -> CheckResult {
+        let has_history = case.moves.iter().any(|step| matches!(step.action, Action::History(_)));
+        self.history = has_history.then(History::default);
         self.set_up(case.setup)?;
         for step in &case.moves {
             self.run_move(step)?;
@@ -184,7 +190,13 @@ impl<'a> Runner<'a> {
         {
             return request;
         }
-        let command = self.resolver.command(&step.action, &self.shop);
+        let command = match (&step.action, &mut self.history) {
+            (Action::History(action), Some(history)) => {
+                history.command(*action, &mut self.shop, &self.replicas.first)
+            }
+            _ => None,
+        };
+        let command = command.unwrap_or_else(|| self.resolver.command(&step.action, &self.shop));
         let key = step.key.and_then(|key| scope(&command, key));
         let deadline = |millis: i64| LogTime(self.shop.now.0.saturating_add_signed(millis));
         let not_after = step.deadline_ms.map_or(LogTime::NEVER, deadline);
@@ -203,7 +215,9 @@ impl<'a> Runner<'a> {
         self.coverage.borrow_mut().record_outcome(&request.command, &applied.outcomes[0]);
         self.compare(&request, &applied)?;
         self.coverage.borrow_mut().record_edge_cases(std::mem::take(&mut self.shop.edge_cases));
-        self.replicas.reload(reloads)
+        self.replicas.reload(reloads)?;
+        let shard = &mut self.replicas.first;
+        self.history.as_mut().map_or(Ok(()), |history| history.compare(&self.shop, shard, reloads))
     }
 
     fn compare(&mut self, request: &Request, applied: &Applied) -> CheckResult {
@@ -223,6 +237,18 @@ impl<'a> Runner<'a> {
                 &compare::normalize_response(actual_response),
             )?;
             self.compare_with_first(request, actual, done)?;
+        }
+        match (&request.command, actual) {
+            (Command::RestoreOrder(restore), Outcome::Done(_)) => {
+                compare_refund_list(&restore.order, &self.replicas.first)?;
+                self.previous_views.accept(&self.shop);
+            }
+            (Command::EraseBuyer(_), Outcome::Done(_)) => {
+                // The model has the redacted results that replays must return from now on.
+                self.first_results.clear();
+                self.previous_views.accept(&self.shop);
+            }
+            _ => {}
         }
         self.previous_views.compare(&self.shop, &self.replicas.first, &applied.events)
     }

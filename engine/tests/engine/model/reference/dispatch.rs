@@ -52,6 +52,16 @@ impl Shop {
         refusals.add_if(request.not_after < self.now, Refusal::TooLate);
         self.refusals(&request.command, request.key.is_some(), &mut refusals);
         if let Some(refusal) = refusals.first() {
+            if matches!(refusal, Refusal::LimitReached { in_group: true, .. })
+                && let Some(attempt) = request.command.attempt()
+                && self
+                    .archive
+                    .orders
+                    .values()
+                    .any(|at| at.order.buyer == attempt.reserve.buyer && at.counts_in_group)
+            {
+                self.edge_cases.push("group limit counts an archived order".into());
+            }
             return (Outcome::Refused(refusal), None);
         }
         let done = self.execute(&request.command);
@@ -109,6 +119,10 @@ impl Shop {
                 None => self.check_report(report, refusals),
             },
             Command::ProviderEvent(event) => self.check_provider_event(event, refusals),
+            Command::ArchiveOrders(command) => self.check_archive_orders(command, refusals),
+            Command::RestoreOrder(command) => self.check_restore(command, refusals),
+            Command::RewriteArchiveFile(file) => self.check_rewrite(file, refusals),
+            Command::EraseBuyer(buyer) => self.check_erasure(buyer, refusals),
             _ => unreachable!("lanes and the outbox have separate tests"),
         }
     }
@@ -158,10 +172,14 @@ impl Shop {
                 self.sync(report, payment)
             }
             Command::Report(report) => match refund_of(&report.result) {
-                Some(refund) => self.apply_refund_report(&report.result, refund),
+                Some(refund) => self.apply_refund_report(report, refund),
                 None => self.report(report),
             },
             Command::ProviderEvent(event) => self.provider_event(event),
+            Command::ArchiveOrders(command) => self.archive_orders(command),
+            Command::RestoreOrder(command) => self.restore(command),
+            Command::RewriteArchiveFile(file) => self.rewrite(*file),
+            Command::EraseBuyer(buyer) => self.erase(buyer),
             _ => unreachable!("lanes and the outbox have separate tests"),
         }
         Done::Internal
@@ -223,7 +241,11 @@ fn required_rules(command: &Command) -> u16 {
         | Command::ReturnUnits(_)
         | Command::SyncOrder(_)
         | Command::PaymentChanged(_)
-        | Command::AdvanceProviderCursor(..) => 2,
+        | Command::AdvanceProviderCursor(..)
+        | Command::ArchiveOrders(_)
+        | Command::RestoreOrder(_)
+        | Command::RewriteArchiveFile(_)
+        | Command::EraseBuyer(_) => 2,
         Command::Report(report) if needs_rules_2(&report.result) => 2,
         Command::Pay(pay) if *pay.params.options != PaymentOptions::default() => 2,
         Command::Purchase(purchase) if *purchase.params.options != PaymentOptions::default() => 2,

@@ -15,7 +15,7 @@ impl Shop {
 
     pub(crate) fn is_below_key_limit(&self, buyer: &BuyerId) -> bool {
         let records = self.idempotency_records.iter().filter(|record| record.buyer.as_ref() == Some(buyer));
-        records.count() < KEYS_PER_BUYER
+        buyer.is_erased() || records.count() < KEYS_PER_BUYER
     }
 
     /// Records a result under its key. If the buyer is at the key limit, the result is not recorded: commands

@@ -5,9 +5,11 @@
 //! deadlines are found by a full scan, and a refusal is chosen from all that apply. It trades speed for
 //! obvious correctness.
 
+mod archive;
 mod attempts;
 mod dispatch;
 mod edits;
+mod erasure;
 mod holds;
 mod idempotency;
 mod products;

@@ -56,6 +56,7 @@ pub(crate) struct Reservation {
     pub(crate) retained_until: LogTime,
 }
 
+#[derive(Debug)]
 pub(crate) struct Order {
     pub(crate) reservation: ReservationId,
     pub(crate) product: ProductId,
@@ -82,7 +83,7 @@ pub(crate) struct Order {
     pub(crate) created_at: LogTime,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) enum OrderPayment {
     Free,
     External(PaymentReference),
@@ -108,13 +109,16 @@ impl Order {
     }
 }
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) struct Refund {
     pub(crate) order: OrderId,
     pub(crate) is_outside: bool,
     /// The original amount of a refund that may be reduced.
     pub(crate) remainder: Option<u64>,
     pub(crate) seen_events: Vec<ProviderEventId>,
+    /// The number of provider events received, and how many of them a reported poll has covered.
+    pub(crate) events_received: u64,
+    pub(crate) events_polled: u64,
     pub(crate) amount: u64,
     pub(crate) restock: bool,
     pub(crate) status: RefundStatus,

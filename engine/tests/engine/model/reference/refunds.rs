@@ -53,6 +53,8 @@ impl Shop {
             is_outside: false,
             remainder: None,
             seen_events: Vec::new(),
+            events_received: 0,
+            events_polled: 0,
             amount,
             restock: false,
             status: RefundStatus::Pending,
@@ -71,10 +73,11 @@ impl Shop {
         refusals.add_if(!is_valid, Refusal::Conflict(ConflictState::Order(self.order_status(refund.order))));
     }
 
-    pub(crate) fn apply_refund_report(&mut self, result: &ProviderResult, id: RefundId) {
+    pub(crate) fn apply_refund_report(&mut self, report: &TaskReport, id: RefundId) {
         let refund = self.refunds.get_mut(&id).expect("existence was checked earlier");
         let order = refund.order;
-        let needs_sync = match result {
+        refund.events_polled = refund.events_polled.max(report.last_seen_event.min(refund.events_received));
+        let needs_sync = match &report.result {
             ProviderResult::RefundCreated(_, provider_id) if refund.provider_id.is_none() => {
                 refund.provider_id = Some(provider_id.clone());
                 refund.remainder.is_some_and(|remainder| remainder != refund.amount)
@@ -108,6 +111,15 @@ impl Shop {
             self.refunds.values().any(|refund| refund.order == id && refund.restock && refund.has_succeeded);
         let is_due = is_wanted && self.refunded(id) >= self.orders[&id].paid;
         self.order_mut(id).is_restocked |= is_due;
+    }
+
+    /// Returns whether an order's units are back on sale although the buyer did not get all the money back.
+    pub(crate) fn has_returned_refund(&self, id: OrderId) -> bool {
+        let order = &self.orders[&id];
+        order.is_restocked
+            && order.capture() == CaptureStatus::Captured
+            && self.refundable(id) > 0
+            && !order.disputes.iter().any(|dispute| &*dispute.status == "lost")
     }
 
     fn refund_amount(&self, command: &RefundCommand) -> u64 {

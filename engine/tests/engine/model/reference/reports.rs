@@ -217,7 +217,9 @@ impl Shop {
         let (order_id, order) = (refund.order, &self.orders[&refund.order]);
         let is_refused = refund.status == RefundStatus::Failed && refund.provider_id.is_none();
         let may_have_changed = order.syncs_requested > 0 || order.paid < order.price.amount;
-        if insert_seen(&mut refund.seen_events, event) && (is_refused || may_have_changed) {
+        let is_new = insert_seen(&mut refund.seen_events, event);
+        refund.events_received += u64::from(is_new);
+        if is_new && (is_refused || may_have_changed) {
             self.request_sync(order_id);
         }
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use engine::view::{OrderStatus, RefundStatus, RefundView};
 use engine::{AccountName, BuyerId, LogTime, OrderId, ProductId, RefundId, ReservationId};
 
+use super::archive::Archive;
 use super::records::{IdempotencyRecord, Order, Product, Refund, Reservation};
 
 /// The model of one shard.
@@ -18,6 +19,7 @@ pub(crate) struct Shop {
     pub(crate) reservations: BTreeMap<ReservationId, Reservation>,
     pub(crate) orders: BTreeMap<OrderId, Order>,
     pub(crate) refunds: BTreeMap<RefundId, Refund>,
+    pub(crate) archive: Archive,
     pub(crate) idempotency_records: Vec<IdempotencyRecord>,
     pub(crate) provider_cursors: BTreeMap<AccountName, LogTime>,
     /// The refunds in the engine's events for the current command. The model takes only the ids of new outside
@@ -39,7 +41,8 @@ impl Shop {
     }
 
     pub(crate) fn sold(&self, product: &ProductId) -> u64 {
-        let orders = self.orders.values().filter(|order| order.product == *product);
+        let archived = self.archive.orders.values().map(|archived| &archived.order);
+        let orders = self.orders.values().chain(archived).filter(|order| order.product == *product);
         orders.map(|order| u64::from(order.kept_units())).sum()
     }
 
@@ -58,7 +61,9 @@ impl Shop {
         let held = live
             .filter(|reservation| reservation.buyer == *buyer && includes(&reservation.product))
             .map(|reservation| reservation.quantity);
-        let sold = self.orders.values().filter(|order| order.buyer == *buyer && includes(&order.product));
+        let archived = self.archive.orders.values().filter(|archived| archived.counts_in_group);
+        let orders = self.orders.values().chain(archived.map(|archived| &archived.order));
+        let sold = orders.filter(|order| order.buyer == *buyer && includes(&order.product));
         held.chain(sold.map(Order::kept_units)).map(u64::from).sum()
     }
 

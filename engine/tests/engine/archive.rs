@@ -1,0 +1,162 @@
+//! Archiving at sizes that scripts and the model test do not reach: full files, and the memory that they release.
+
+use allocation_counter::measure;
+use engine::archive::{ArchiveOrders, ArchivedOrder, RestoreOrder};
+use engine::command::{Refund, Reserve};
+use engine::limits::{ARCHIVE_FILE_ORDERS_MAX, ARCHIVED_REFUNDS_MAX};
+use engine::lists::{self, Filter, ListCursor, ShardLists};
+use engine::{
+    Command, ConflictState, LogTime, Outcome, PaymentMode, Proposal, Refusal, SaleTerms, Shard, ShardId,
+};
+
+use crate::archive_files::ArchiveFiles;
+use crate::fixtures::{
+    ACTIVATE_RULES_2, INIT, START, apply, one_unit, order_id, proposal, put_product, refund_id, reloaded,
+    sale_terms, text, usd,
+};
+use crate::sample;
+
+const LATER: LogTime = LogTime(START.0 + 2 * 86_400_000);
+const STALE: Outcome = Outcome::Refused(Refusal::Conflict(ConflictState::ArchiveChanged));
+
+/// Returns a shard in which each of `count` buyers has ordered one ticket, with an idempotency key.
+fn sell(count: u32) -> Shard {
+    let mut shard = Shard::new(ShardId(0));
+    let terms = SaleTerms { payment: PaymentMode::None, price: usd(1_000), ..sale_terms(1_000_000, 1) };
+    apply(&mut shard, START, [INIT, ACTIVATE_RULES_2, put_product("ticket", terms)].map(Proposal::new))
+        .assert_done();
+    for number in 0..count {
+        let reserve = one_unit(number.into(), "ticket", &format!("buyer-{number}"));
+        let purchase = Command::Reserve(Reserve { order_immediately: true, ..reserve });
+        apply(&mut shard, LogTime(START.0 + u64::from(number)), [proposal(Some(number), purchase)])
+            .assert_done();
+    }
+    shard
+}
+
+/// Archives the product, waits until its reservations are purged, and returns the content of its files.
+fn finish_sale(shard: &mut Shard) -> Vec<Vec<ArchivedOrder>> {
+    send(shard, Command::ArchiveProduct(text("ticket")));
+    shard.snapshot().into_archive_files(LATER).collect()
+}
+
+fn send(shard: &mut Shard, command: Command) -> Outcome {
+    apply(shard, LATER, [Proposal::new(command)]).outcomes.remove(0)
+}
+
+fn archive(shard: &mut Shard, files: &mut ArchiveFiles, orders: &[ArchivedOrder]) {
+    let command = files.write(shard.archive().generation(), orders);
+    apply(shard, LATER, [Proposal::new(command)]).assert_done();
+}
+
+#[test]
+fn archiving_releases_the_memory_of_orders_and_buyers() {
+    const ORDERS: u32 = 30_000;
+    let retained_bytes = |count, is_archived: bool| {
+        let mut shard = None;
+        let allocated = measure(|| {
+            let shard = shard.insert(sell(count));
+            for orders in finish_sale(shard).iter().filter(|_| is_archived) {
+                archive(shard, &mut ArchiveFiles::default(), orders);
+            }
+        });
+        assert_eq!(
+            shard.map(|shard| shard.order_count()),
+            Some(if is_archived { 0 } else { count as usize })
+        );
+        allocated.bytes_current
+    };
+    let (small, large) = (retained_bytes(ORDERS, true), retained_bytes(2 * ORDERS, true));
+    let in_memory = retained_bytes(ORDERS, false);
+    let bytes_per_order = (large - small) / i64::from(ORDERS);
+    assert!(
+        bytes_per_order < 4 && small < in_memory / 5,
+        "{in_memory} bytes before, {small} and {large} after"
+    );
+}
+
+#[test]
+fn files_are_full_and_in_list_order_and_lists_follow_the_archive() {
+    let (mut shard, mut files) = (sell(5_000), ArchiveFiles::default());
+    let mut index = ShardLists::new(shard.snapshot());
+    let list = |index: &ShardLists| lists::orders([index], &Filter::default(), None, usize::MAX).items;
+    let before = list(&index);
+    let plan = finish_sale(&mut shard);
+    assert_eq!(
+        plan.iter().map(Vec::len).collect::<Vec<_>>(),
+        [ARCHIVE_FILE_ORDERS_MAX, ARCHIVE_FILE_ORDERS_MAX, 904]
+    );
+    assert!(plan.iter().flatten().map(ArchivedOrder::view).eq(before.iter().cloned()));
+    assert!(before.is_sorted_by_key(ListCursor::of_order));
+
+    plan.iter().for_each(|orders| archive(&mut shard, &mut files, orders));
+    index.update(shard.snapshot());
+    assert_eq!((list(&index), shard.has_finished_sales(LATER)), (Vec::new(), false));
+    // This replica reuses released pages, while the loaded one starts without any.
+    let mut loaded = reloaded(&shard);
+    let restores =
+        files.entries(&shard).into_iter().rev().map(|at| Proposal::new(Command::RestoreOrder(Box::new(at))));
+    let restores: Vec<_> = restores.collect();
+    for replica in [&mut shard, &mut loaded] {
+        apply(replica, LATER, restores.clone()).assert_done();
+        assert_eq!((replica.archive().files().len(), replica.hash()), (0, replica.recomputed_hash()));
+    }
+    index.update(shard.snapshot());
+    assert_eq!((list(&index), shard.hash()), (before, loaded.hash()));
+}
+
+#[test]
+fn order_with_too_many_refunds_for_one_command_stays_in_memory() {
+    let mut shard = sell(2);
+    let refund = |order: u64, number: usize| {
+        let id = refund_id(1_000 * order + number as u64);
+        Proposal::new(Command::Refund(Refund { id, order: order_id(order), amount: Some(1), restock: false }))
+    };
+    let refunds = (0..ARCHIVED_REFUNDS_MAX).flat_map(|number| [refund(0, number), refund(1, number)]);
+    apply(&mut shard, START, refunds.chain([refund(1, ARCHIVED_REFUNDS_MAX)])).assert_done();
+    assert!(finish_sale(&mut shard).iter().flatten().map(ArchivedOrder::id).eq([order_id(0)]));
+}
+
+#[test]
+fn malformed_files_are_refused() {
+    let mut shard = sell(2_100);
+    let orders = finish_sale(&mut shard).concat();
+    let hash = shard.hash();
+    let repeated = [orders[0].clone(), orders[0].clone()];
+    for orders in [&[][..], &repeated, &orders[..=ARCHIVE_FILE_ORDERS_MAX]] {
+        assert_eq!(
+            send(&mut shard, ArchiveFiles::default().write(0, orders)),
+            STALE,
+            "{} orders",
+            orders.len()
+        );
+    }
+    let Command::ArchiveOrders(valid) = ArchiveFiles::default().write(0, &orders[..2]) else {
+        unreachable!()
+    };
+    let wrong_digest = ArchiveOrders { digest: valid.digest ^ 1, ..*valid };
+    assert_eq!(send(&mut shard, Command::ArchiveOrders(Box::new(wrong_digest))), STALE);
+    assert_eq!(shard.hash(), hash);
+}
+
+#[test]
+fn order_that_the_file_cannot_hold_is_not_restored() {
+    let sample::History { mut shard, archived, commands } = sample::history();
+    let location =
+        archived.iter().find(|at| at.order.payment().is_some()).expect("one such order is archived");
+    let other_product = archived.iter().find(|at| at.file != location.file).expect("there are several files");
+    let already_restored = commands.iter().find_map(|command| match command {
+        Command::RestoreOrder(restore) => Some(restore.order.clone()),
+        _ => None,
+    });
+    let attempts = [
+        RestoreOrder { position: 3, ..location.clone() },
+        RestoreOrder { order: other_product.order.clone(), ..*location },
+        RestoreOrder { order: already_restored.expect("an order was restored"), ..*location },
+    ];
+    let hash = shard.hash();
+    for attempt in attempts {
+        assert_eq!(send(&mut shard, Command::RestoreOrder(Box::new(attempt))), STALE);
+    }
+    assert_eq!(shard.hash(), hash);
+}

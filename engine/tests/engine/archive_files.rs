@@ -1,0 +1,56 @@
+//! Archive files in memory, and the commands that a node builds from them.
+
+use engine::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchivedOrder, RestoreOrder};
+use engine::{Command, Shard, codec};
+
+/// Every version of every file that was written: the encoded orders by position. A file's checksum is its index.
+#[derive(Default)]
+pub(crate) struct ArchiveFiles(Vec<Vec<Option<Vec<u8>>>>);
+
+impl ArchiveFiles {
+    /// Writes a new file, and returns the command that archives its orders.
+    pub(crate) fn write(&mut self, generation: u64, orders: &[ArchivedOrder]) -> Command {
+        let checksum = self.add(orders.iter().map(|order| Some(codec::encode(order))).collect());
+        let file = ArchiveFileId { number: generation, version: generation, checksum };
+        Command::ArchiveOrders(Box::new(ArchiveOrders::new(file, orders)))
+    }
+
+    /// Writes a version of `file` without its restored orders, and returns the command that switches to it.
+    pub(crate) fn rewrite(&mut self, file: &ArchiveFile, version: u64) -> Command {
+        let mut records = self.records(file).to_vec();
+        file.restored.iter().for_each(|&position| records[usize::from(position)] = None);
+        Command::RewriteArchiveFile(ArchiveFileId { version, checksum: self.add(records), ..file.id })
+    }
+
+    /// Returns each archived order of `shard` as it is stored, with its location.
+    pub(crate) fn entries(&self, shard: &Shard) -> Vec<RestoreOrder> {
+        let mut entries = Vec::new();
+        for file in shard.archive().files() {
+            for (position, record) in (0..).zip(self.records(file)) {
+                if let Some(bytes) = record.as_ref().filter(|_| !file.restored.contains(&position)) {
+                    let order = codec::decode(bytes).expect("an archived order should decode");
+                    entries.push(RestoreOrder { file: file.id, position, order });
+                }
+            }
+        }
+        entries
+    }
+
+    /// Returns each archived order of `shard` as a client may see it.
+    pub(crate) fn read(&self, shard: &Shard) -> Vec<ArchivedOrder> {
+        let redact = |RestoreOrder { file, mut order, .. }| {
+            shard.erasures().redact_order(file.number, &mut order);
+            order
+        };
+        self.entries(shard).into_iter().map(redact).collect()
+    }
+
+    fn add(&mut self, records: Vec<Option<Vec<u8>>>) -> [u8; 16] {
+        self.0.push(records);
+        (self.0.len() as u128 - 1).to_le_bytes()
+    }
+
+    fn records(&self, file: &ArchiveFile) -> &[Option<Vec<u8>>] {
+        &self.0[usize::try_from(u128::from_le_bytes(file.id.checksum)).expect("the file was written here")]
+    }
+}

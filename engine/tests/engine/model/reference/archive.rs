@@ -1,0 +1,129 @@
+//! The archive. An archived order leaves the model's maps, so commands do not find it, but it still counts as
+//! sold.
+
+use std::collections::BTreeMap;
+
+use engine::archive::{ArchiveFileId, ArchiveOrders, RestoreOrder};
+use engine::view::{CaptureStatus, OrderView, RefundStatus};
+use engine::{ConflictState, OrderId, ProductId, RefundId, Refusal};
+
+use super::records::{DAY, Order, REFUND_RECHECK_PERIOD, Refund, add_millis};
+use super::refusals::Refusals;
+use super::shop::Shop;
+
+const STALE: Refusal = Refusal::Conflict(ConflictState::ArchiveChanged);
+
+#[derive(Default)]
+pub(crate) struct Archive {
+    pub(crate) generation: u64,
+    /// The current version of each file, by number. A file without orders is not listed.
+    pub(crate) files: BTreeMap<u64, ArchiveFileId>,
+    /// The orders by file number and position.
+    pub(crate) orders: BTreeMap<(u64, u16), Archived>,
+    /// What the orders of each prepared command were at that time, by the command's digest.
+    pub(crate) prepared: BTreeMap<u64, String>,
+}
+
+pub(crate) struct Archived {
+    pub(crate) order: Order,
+    pub(crate) refunds: Vec<(RefundId, Refund)>,
+    pub(crate) view: OrderView,
+    /// False if no product of the group had a group limit, or could be given one, when the order was archived.
+    pub(crate) counts_in_group: bool,
+}
+
+impl Shop {
+    /// Returns whether an order can leave memory: nothing about it is in progress or needs an operator.
+    pub(crate) fn is_archivable(&self, id: OrderId) -> bool {
+        let Some(order) = self.orders.get(&id) else { return false };
+        let is_finished = |refund: &Refund| {
+            let is_polled = !refund.is_outside && refund.provider_id.is_some();
+            let is_rechecked = refund.status == RefundStatus::Succeeded
+                && self.now < add_millis(refund.created_at, REFUND_RECHECK_PERIOD);
+            refund.status != RefundStatus::Pending
+                && add_millis(refund.created_at, DAY) <= self.now
+                && !(is_polled && (is_rechecked || refund.events_received > refund.events_polled))
+        };
+        self.products[&order.product].is_archived
+            && !self.reservations.contains_key(&order.reservation)
+            && order.capture() != CaptureStatus::Pending
+            && self.pending_syncs().iter().all(|&(order, _)| order != id)
+            && order.newest_open_dispute().is_none()
+            && !self.has_returned_refund(id)
+            && self.refunds.values().filter(|refund| refund.order == id).all(is_finished)
+    }
+
+    /// Returns everything that the model knows about the orders and their refunds.
+    pub(crate) fn describe_orders(&self, ids: &[OrderId]) -> String {
+        let orders: Vec<_> = ids.iter().map(|id| self.orders.get(id)).collect();
+        let refunds: Vec<_> = self.refunds.iter().filter(|(_, refund)| ids.contains(&refund.order)).collect();
+        format!("{orders:?} {refunds:?}")
+    }
+
+    pub(crate) fn group_members(&self, product: &ProductId) -> impl Iterator<Item = &ProductId> {
+        self.products.keys().filter(move |member| member.group() == product.group())
+    }
+
+    pub(crate) fn check_archive_orders(&self, command: &ArchiveOrders, refusals: &mut Refusals) {
+        let is_current = command.file.number == self.archive.generation
+            && command.orders.iter().all(|&id| self.is_archivable(id))
+            && self.archive.prepared.get(&command.digest) == Some(&self.describe_orders(&command.orders));
+        refusals.add_if(!is_current, STALE);
+    }
+
+    pub(crate) fn archive_orders(&mut self, command: &ArchiveOrders) {
+        for (position, &id) in (0..).zip(&command.orders) {
+            let view = self.order_view(id);
+            let counts_in_group = self
+                .group_members(&view.product)
+                .map(|member| &self.products[member])
+                .any(|member| !member.is_archived || member.terms.max_per_buyer_in_group.is_some());
+            let order = self.orders.remove(&id).expect("existence was checked earlier");
+            let refunds: Vec<_> = self.refunds.extract_if(.., |_, refund| refund.order == id).collect();
+            self.edge_cases.push(format!("archived order is {:?}", view.status));
+            self.edge_cases.push(format!("archived payment is {:?}", view.capture));
+            self.edge_cases.push(format!("archived order has {} refunds", refunds.len()));
+            let archived = Archived { order, refunds, view, counts_in_group };
+            self.archive.orders.insert((command.file.number, position), archived);
+        }
+        self.archive.files.insert(command.file.number, command.file);
+        self.archive.generation += 1;
+    }
+
+    pub(crate) fn check_restore(&self, command: &RestoreOrder, refusals: &mut Refusals) {
+        let has_unused_ids = |archived: &Archived| {
+            !self.orders.contains_key(&archived.view.id)
+                && archived.refunds.iter().all(|(id, _)| !self.refunds.contains_key(id))
+        };
+        let is_current = self.archive.files.get(&command.file.number) == Some(&command.file)
+            && self.archive.orders.get(&(command.file.number, command.position)).is_some_and(has_unused_ids);
+        refusals.add_if(!is_current, STALE);
+    }
+
+    pub(crate) fn restore(&mut self, command: &RestoreOrder) {
+        let number = command.file.number;
+        let Archived { order, refunds, view, .. } =
+            self.archive.orders.remove(&(number, command.position)).expect("existence was checked earlier");
+        if order.buyer != *command.order.buyer() {
+            self.edge_cases.push("order is redacted as it is restored".into());
+        }
+        self.orders.insert(view.id, order);
+        self.refunds.extend(refunds);
+        if self.archive.orders.keys().all(|&(file, _)| file != number) {
+            self.archive.files.remove(&number);
+            self.edge_cases.push("last order of a file is restored".into());
+        }
+        self.archive.generation += 1;
+    }
+
+    pub(crate) fn check_rewrite(&self, file: &ArchiveFileId, refusals: &mut Refusals) {
+        let is_current =
+            self.archive.files.contains_key(&file.number) && file.version == self.archive.generation;
+        refusals.add_if(!is_current, STALE);
+    }
+
+    pub(crate) fn rewrite(&mut self, file: ArchiveFileId) {
+        self.archive.files.insert(file.number, file);
+        self.archive.generation += 1;
+    }
+}

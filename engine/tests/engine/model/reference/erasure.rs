@@ -1,0 +1,99 @@
+//! Erasure of a buyer.
+
+use engine::view::{CaptureStatus, RefundStatus};
+use engine::{BuyerId, ConflictState, Done, Field, Metadata, ProductId, Refusal, ShardResponse};
+
+use super::records::{PaymentAttempt, Stage};
+use super::refusals::Refusals;
+use super::shop::Shop;
+
+impl Shop {
+    pub(crate) fn check_erasure(&self, buyer: &BuyerId, refusals: &mut Refusals) {
+        refusals.add_if(buyer.is_erased(), Refusal::Invalid(Field::Buyer));
+        let conflicts = [
+            (!self.live_reservations(buyer, |_| true).is_empty(), ConflictState::BuyerHasOpenHold),
+            (self.has_open_payment(buyer), ConflictState::BuyerHasOpenPayment),
+            (self.counts_against_limit(buyer), ConflictState::BuyerCountsAgainstLimit),
+        ];
+        conflicts.into_iter().for_each(|(applies, state)| refusals.add_if(applies, Refusal::Conflict(state)));
+    }
+
+    pub(crate) fn erase(&mut self, buyer: &BuyerId) {
+        let mut places = Vec::new();
+        let mut redact = |place: &str, owner: &mut BuyerId, metadata: &mut Metadata| {
+            if owner == buyer {
+                (*owner, *metadata) = (BuyerId::erased(), Metadata::default());
+                places.push(format!("erasure changes {place}"));
+            }
+        };
+        for hold in self.reservations.values_mut() {
+            redact("a reservation", &mut hold.buyer, &mut hold.metadata);
+        }
+        for order in self.orders.values_mut() {
+            redact("an order", &mut order.buyer, &mut order.metadata);
+        }
+        for archived in self.archive.orders.values_mut() {
+            redact("an archived order", &mut archived.order.buyer, &mut archived.order.metadata);
+            redact("an archived order", &mut archived.view.buyer, &mut archived.view.metadata.0);
+        }
+        for record in &mut self.idempotency_records {
+            record.buyer.iter_mut().for_each(|owner| redact("a key", owner, &mut Metadata::default()));
+            match &mut record.response {
+                ShardResponse::Reservation(view) => {
+                    redact("a response", &mut view.buyer, &mut view.metadata.0)
+                }
+                ShardResponse::Order(view) => redact("a response", &mut view.buyer, &mut view.metadata.0),
+                ShardResponse::Return(view) => {
+                    redact("a response", &mut view.order.buyer, &mut view.order.metadata.0)
+                }
+                _ => {}
+            }
+            match (&mut record.done, &record.response) {
+                (Done::Reservation(view), ShardResponse::Reservation(new)) => view.clone_from(new),
+                (Done::SyncRequested(view), ShardResponse::Order(new)) => view.clone_from(new),
+                (Done::Returned(view), ShardResponse::Return(new)) => view.clone_from(new),
+                _ => {}
+            }
+        }
+        self.edge_cases.extend(places);
+        self.archive.generation += 1;
+    }
+
+    /// Returns whether the state needs the buyer's id for any purpose.
+    pub(crate) fn knows(&self, buyer: &BuyerId) -> bool {
+        let mut responses = self.idempotency_records.iter().filter_map(|record| match &record.response {
+            ShardResponse::Order(view) => Some(&view.buyer),
+            ShardResponse::Return(view) => Some(&view.order.buyer),
+            _ => None,
+        });
+        self.reservations.values().any(|hold| hold.buyer == *buyer)
+            || self.orders.values().any(|order| order.buyer == *buyer)
+            || self.buyer_units(buyer, |_| true) > 0
+            || responses.any(|owner| owner == buyer)
+    }
+
+    fn has_open_payment(&self, buyer: &BuyerId) -> bool {
+        let is_open = |payment: &PaymentAttempt| match payment.stage {
+            Stage::Captured => false,
+            Stage::Closed => payment.events_received > payment.events_polled && payment.intent.is_some(),
+            _ => true,
+        };
+        let holds = self.reservations.values().filter(|hold| hold.buyer == *buyer);
+        let mut orders = self.orders.values().filter(|order| order.buyer == *buyer);
+        let mut refunds = self.refunds.values().filter(|refund| self.orders[&refund.order].buyer == *buyer);
+        holds.flat_map(|hold| &hold.attempts).any(is_open)
+            || orders.any(|order| order.capture() == CaptureStatus::Pending)
+            || refunds.any(|refund| refund.status == RefundStatus::Pending)
+    }
+
+    /// Returns whether a sale that has not ended counts any of the buyer's units.
+    fn counts_against_limit(&self, buyer: &BuyerId) -> bool {
+        self.products.iter().any(|(id, product)| {
+            let has_ended = product.is_archived || product.terms.closes_at.is_some_and(|at| at <= self.now);
+            let has_group_limit = product.terms.max_per_buyer_in_group.is_some();
+            let is_counted =
+                |other: &ProductId| other == id || (has_group_limit && other.group() == id.group());
+            !has_ended && self.buyer_units(buyer, is_counted) > 0
+        })
+    }
+}
