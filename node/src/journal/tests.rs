@@ -126,7 +126,8 @@ fn replay_stores_only_events_that_are_not_held() {
     let disk = SimDisk::new();
     let store = filled(&disk, 100);
     store.drop_through(50).unwrap();
-    let (floor, bytes) = (store.contents().floor, store.contents().stats().bytes);
+    let floor = store.contents().floor;
+    let bytes = store.contents().stats().bytes;
     assert!((1..=50).contains(&floor));
     let store = open(&disk);
     apply(&store, 1..=101);

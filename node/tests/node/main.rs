@@ -5,6 +5,7 @@ mod cluster;
 mod fast_failover;
 #[path = "../../../payment/tests/provider/fixtures.rs"]
 mod fixtures;
+mod journal;
 mod metrics;
 mod payment_saga;
 #[allow(dead_code, reason = "the payment crate's tests use the rest")]

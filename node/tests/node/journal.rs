@@ -1,0 +1,337 @@
+//! The event journal in clusters whose nodes restart, fall behind, lose files and are replaced.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::command::{Acknowledge, Cancel, Reserve};
+use engine::{
+    Command, CommandResult, Event, EventPayload, IdempotencyScope, LogTime, OrderId, ReservationId,
+};
+use node::journal::{JournalStats, READERS_CONSUMER, ReadError, Retention};
+use node::shard::payment_admission::AdmitAll;
+use node::shard::request::ShardOp;
+use node::{Config, Node, ReplaceStage, Replacement};
+use tempfile::TempDir;
+use tokio::net::TcpListener;
+use tokio::time::Instant;
+
+use crate::cluster::{SHARD, TEST_TIMEOUT, config, product, put_products, stats, wait_until};
+
+const SINK: &str = "sink-test";
+/// A size limit that gives the smallest segments, of 64 KiB.
+const SMALL_LIMIT: u64 = 512 << 10;
+
+/// Nodes that purge their whole log at each snapshot, so that only the journal has the earlier events.
+struct JournalCluster {
+    addresses: BTreeMap<u64, String>,
+    data_dir: TempDir,
+    nodes: BTreeMap<u64, Node>,
+    retention: Retention,
+    max_rules: u16,
+}
+
+async fn free_address() -> String {
+    TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string()
+}
+
+impl JournalCluster {
+    async fn start(size: u64, configure: impl FnOnce(&mut JournalCluster)) -> JournalCluster {
+        let mut cluster = JournalCluster {
+            addresses: BTreeMap::new(),
+            data_dir: tempfile::tempdir().unwrap(),
+            nodes: BTreeMap::new(),
+            retention: Retention { max_bytes: SMALL_LIMIT, ..Retention::default() },
+            max_rules: engine::MAX_RULES_VERSION,
+        };
+        configure(&mut cluster);
+        for id in 1..=size {
+            cluster.addresses.insert(id, free_address().await);
+        }
+        for id in 1..=size {
+            cluster.start_node(id).await;
+        }
+        wait_until("the rules are active", async || {
+            stats(&cluster.nodes[&1]).active_rules() == cluster.max_rules
+        })
+        .await;
+        cluster.run(Command::Subscribe(READERS_CONSUMER.parse().unwrap())).await;
+        cluster
+    }
+
+    async fn start_node(&mut self, id: u64) {
+        let listener = TcpListener::bind(&self.addresses[&id]).await.unwrap();
+        let config = Config {
+            retained_entries: 0,
+            journal: self.retention,
+            max_rules: self.max_rules,
+            ..config(id, self.addresses.clone(), self.data_dir.path())
+        };
+        self.nodes.insert(id, Node::start(config, listener, Arc::new(AdmitAll)).await.unwrap());
+    }
+
+    async fn stop_node(&mut self, id: u64) {
+        self.nodes.remove(&id).unwrap().stop().await;
+    }
+
+    async fn stop(self) {
+        for node in self.nodes.into_values() {
+            node.stop().await;
+        }
+    }
+
+    async fn run(&self, command: Command) {
+        self.run_with_key(command, None).await;
+    }
+
+    async fn run_with_key(&self, command: Command, key: Option<IdempotencyScope>) {
+        let op = ShardOp::Command(command, key);
+        let result = self.nodes[&1].request(SHARD, op, Instant::now() + TEST_TIMEOUT).await;
+        assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
+    }
+
+    async fn snapshot_all(&self) {
+        for node in self.nodes.values() {
+            node.snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
+        }
+    }
+
+    /// Returns the events of node 1, after checking that they are complete.
+    async fn events(&self) -> Vec<Event> {
+        let events = self.nodes[&1].read_events(SHARD, 0, usize::MAX).await.unwrap();
+        assert!(events.iter().map(|event| event.sequence).eq(1..=newest_event(&self.nodes[&1])));
+        events
+    }
+
+    async fn wait_for_events(&self, id: u64, expected: &[Event]) {
+        wait_until("the node has every event", async || {
+            let result = self.nodes[&id].read_events(SHARD, 0, expected.len()).await;
+            assert!(!matches!(result, Err(ReadError::Missed { .. })), "{result:?}");
+            result.is_ok_and(|events| events == expected)
+        })
+        .await;
+    }
+
+    fn journal_dir(&self, id: u64) -> PathBuf {
+        self.data_dir.path().join(format!("{id}/journal/0"))
+    }
+
+    /// Returns the node's sealed segments, oldest first.
+    fn segments(&self, id: u64) -> Vec<PathBuf> {
+        let paths = std::fs::read_dir(self.journal_dir(id)).unwrap().map(|entry| entry.unwrap().path());
+        let mut segments: Vec<_> = paths.filter(|path| path.extension().unwrap() == "events").collect();
+        segments.sort();
+        segments
+    }
+}
+
+fn newest_event(node: &Node) -> u64 {
+    *stats(node).watch_event_sequence().borrow()
+}
+
+fn journal_stats(node: &Node) -> JournalStats {
+    node.journal_stats().next().unwrap().1
+}
+
+/// Flips a bit in the first frame's body.
+fn damage(segment: &Path) {
+    let mut bytes = std::fs::read(segment).unwrap();
+    bytes[60] ^= 1;
+    std::fs::write(segment, bytes).unwrap();
+}
+
+#[tokio::test(flavor = "local")]
+async fn follower_fetches_events_after_snapshot_install_and_damage() {
+    let mut cluster = JournalCluster::start(3, |_| {}).await;
+    put_products(&cluster.nodes[&1], 0..100).await;
+    cluster.wait_for_events(3, &cluster.events().await).await;
+    cluster.stop_node(3).await;
+    put_products(&cluster.nodes[&1], 100..2_500).await;
+    cluster.snapshot_all().await;
+    cluster.start_node(3).await;
+    let events = cluster.events().await;
+    cluster.wait_for_events(3, &events).await;
+    let reports = cluster.nodes[&1].reports(SHARD, false, None).await;
+    assert!(reports.iter().any(|report| report.node == 3 && report.snapshot_index > 0), "{reports:?}");
+
+    cluster.stop_node(3).await;
+    let segments = cluster.segments(3);
+    damage(&segments[0]);
+    std::fs::remove_file(&segments[1]).unwrap();
+    cluster.start_node(3).await;
+    cluster.wait_for_events(3, &events).await;
+    let JournalStats { damaged_segments, missing_events, .. } = journal_stats(&cluster.nodes[&3]);
+    assert_eq!((damaged_segments, missing_events), (1, 0));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn single_node_reports_damaged_events_as_missed() {
+    let mut cluster = JournalCluster::start(1, |_| {}).await;
+    put_products(&cluster.nodes[&1], 0..2_500).await;
+    let events = cluster.events().await;
+    cluster.snapshot_all().await;
+    cluster.stop_node(1).await;
+    damage(&cluster.segments(1)[0]);
+    cluster.start_node(1).await;
+    let node = &cluster.nodes[&1];
+    wait_until("the events are missed", async || {
+        matches!(node.read_events(SHARD, 0, 1).await, Err(ReadError::Missed { .. }))
+    })
+    .await;
+    let resume_after = node.oldest_event_cursor(SHARD).await.unwrap();
+    assert_eq!(node.read_events(SHARD, 0, 1).await, Err(ReadError::Missed { resume_after }));
+    assert_eq!(node.event_cursor_at(SHARD, LogTime(0)).await, Ok(resume_after));
+    let rest = node.read_events(SHARD, resume_after, usize::MAX).await.unwrap();
+    assert!(!rest.is_empty() && rest == events[usize::try_from(resume_after).unwrap()..]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn snapshot_syncs_the_journal_first() {
+    let cluster = JournalCluster::start(1, |_| {}).await;
+    put_products(&cluster.nodes[&1], 0..10).await;
+    cluster.snapshot_all().await;
+    assert!(journal_stats(&cluster.nodes[&1]).bytes > 0);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn age_limit_waits_for_acknowledgement() {
+    let mut cluster = JournalCluster::start(1, |cluster| cluster.retention.max_age = Duration::ZERO).await;
+    cluster.run(Command::Subscribe(SINK.parse().unwrap())).await;
+    put_products(&cluster.nodes[&1], 0..2_500).await;
+    let (events, sequence) = (cluster.events().await, 2_000);
+    let consumer = SINK.parse().unwrap();
+    cluster
+        .run(Command::Acknowledge(Acknowledge { consumer, replay_count: Default::default(), sequence }))
+        .await;
+    let node = &cluster.nodes[&1];
+    wait_until("old events are dropped", async || node.read_events(SHARD, 0, 1).await.is_err()).await;
+    let resume_after = node.oldest_event_cursor(SHARD).await.unwrap();
+    assert!((1..=sequence).contains(&resume_after), "{resume_after}");
+
+    // Replaying the log does not bring them back.
+    cluster.stop_node(1).await;
+    cluster.start_node(1).await;
+    let node = &cluster.nodes[&1];
+    wait_until("the log is replayed", async || newest_event(node) == events.len() as u64).await;
+    assert_eq!(node.read_events(SHARD, 0, 1).await, Err(ReadError::Missed { resume_after }));
+    assert!(node.read_events(SHARD, sequence, usize::MAX).await.unwrap() == events[2_000..]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn size_limit_drops_unacknowledged_events() {
+    let max_bytes = 128 << 10;
+    let cluster = JournalCluster::start(1, |cluster| cluster.retention.max_bytes = max_bytes).await;
+    cluster.run(Command::Subscribe(SINK.parse().unwrap())).await;
+    let node = &cluster.nodes[&1];
+    put_products(node, 0..4_000).await;
+    wait_until("the oldest events are dropped", async || {
+        node.read_events(SHARD, 0, 1).await.is_err() && journal_stats(node).bytes <= max_bytes
+    })
+    .await;
+    assert_eq!(journal_stats(node).unacknowledged_bytes, journal_stats(node).bytes);
+    assert_eq!(node.read_events(SHARD, newest_event(node) - 10, 100).await.unwrap().len(), 10);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn new_node_votes_only_once_it_has_every_event() {
+    let mut cluster = JournalCluster::start(3, |_| {}).await;
+    put_products(&cluster.nodes[&1], 0..2_000).await;
+    cluster.snapshot_all().await;
+    cluster.stop_node(3).await;
+    cluster.addresses.remove(&3);
+    cluster.addresses.insert(4, free_address().await);
+    cluster.start_node(4).await;
+    // A file in place of the directory makes the journal's writes fail.
+    let blocker = cluster.journal_dir(4).parent().unwrap().to_owned();
+    std::fs::write(&blocker, "").unwrap();
+    let replacement = Replacement { old: 3, new: 4, address: cluster.addresses[&4].clone() };
+    let copying = ReplaceStage::Waiting("node 4 is copying the event journal".into());
+    wait_until("the replacement waits for the journal", async || {
+        let Ok(progress) = cluster.nodes[&1].replace(&replacement).await else { return false };
+        assert!(!cluster.nodes[&1].members(SHARD).is_voter(4));
+        progress.shards[0].1 == copying && journal_stats(&cluster.nodes[&4]).is_write_failing
+    })
+    .await;
+    std::fs::remove_file(blocker).unwrap();
+    wait_until("the replacement is done", async || {
+        cluster.nodes[&1].replace(&replacement).await.is_ok_and(|progress| progress.is_done)
+    })
+    .await;
+    assert!(cluster.nodes[&4].read_events(SHARD, 0, usize::MAX).await.unwrap() == cluster.events().await);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn snapshot_of_rules_1_imports_its_outbox() {
+    let mut cluster = JournalCluster::start(1, |cluster| cluster.max_rules = 1).await;
+    put_products(&cluster.nodes[&1], 0..500).await;
+    let events = cluster.events().await;
+    cluster.snapshot_all().await;
+    cluster.stop_node(1).await;
+    // The previous release has no journal.
+    std::fs::remove_dir_all(cluster.journal_dir(1)).unwrap();
+    cluster.max_rules = 2;
+    cluster.start_node(1).await;
+    wait_until("rules 2 are active", async || stats(&cluster.nodes[&1]).active_rules() == 2).await;
+    cluster.snapshot_all().await;
+    cluster.stop_node(1).await;
+    cluster.start_node(1).await;
+    cluster.wait_for_events(1, &events).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn events_are_found_by_time_and_copied_as_blocks() {
+    let cluster = JournalCluster::start(1, |_| {}).await;
+    let node = &cluster.nodes[&1];
+    for first in (0..200).step_by(10) {
+        put_products(node, first..first + 10).await;
+    }
+    let events = cluster.events().await;
+    for time in events.iter().step_by(7).map(|event| event.occurred_at).chain([LogTime::NEVER]) {
+        let expected = events.partition_point(|event| event.occurred_at < time) as u64;
+        assert_eq!(node.event_cursor_at(SHARD, time).await, Ok(expected));
+    }
+    let blocks = node.read_event_blocks(SHARD, 15, 155).await.unwrap();
+    let copied: Vec<Event> =
+        blocks.iter().flat_map(|block| block.events_after(0)).map(Result::unwrap).collect();
+    assert!(copied == events[15..155]);
+    assert_eq!(node.read_events(SHARD, u64::MAX, 10).await, Ok(Vec::new()));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn reads_hide_an_erased_buyer() {
+    let cluster = JournalCluster::start(1, |_| {}).await;
+    put_products(&cluster.nodes[&1], 0..1).await;
+    let reserve = Reserve {
+        reservation: ReservationId::new(SHARD, 1, 1),
+        order: OrderId::new(SHARD, 1, 1),
+        product: product(0).product,
+        buyer: "alice".parse().unwrap(),
+        quantity: 1,
+        metadata: Default::default(),
+        reference: None,
+        order_immediately: false,
+    };
+    let key = IdempotencyScope { principal: "alice".into(), route: "POST".into(), key: "1".into() };
+    cluster.run_with_key(Command::Reserve(reserve), Some(key)).await;
+    cluster.run(Command::Cancel(Cancel { reservation: ReservationId::new(SHARD, 1, 1), buyer: None })).await;
+    let are_erased = async || {
+        let is_erased = |event: Event| match event.payload {
+            EventPayload::Reservation(reservation) => Some(reservation.buyer.is_erased()),
+            _ => None,
+        };
+        cluster.events().await.into_iter().filter_map(is_erased).collect::<Vec<_>>()
+    };
+    assert_eq!(are_erased().await, [false, false]);
+    cluster.run(Command::EraseBuyer("alice".parse().unwrap())).await;
+    assert_eq!(are_erased().await, [true, true]);
+    cluster.stop().await;
+}
