@@ -116,7 +116,10 @@ impl ClusterAdmin for NodeClusterAdmin {
         let reports = join_all(requests).await;
         let members = reports.iter().map(|(shard, _)| self.node.members(*shard));
         let nodes: BTreeSet<u64> = members.flat_map(|members| members.all_voters()).collect();
-        audit::build_report(&nodes, &reports)
+        let mut report = audit::build_report(&nodes, &reports);
+        report.violations.extend(self.node.audit_archive(product).await);
+        report.ok &= report.violations.is_empty();
+        report
     }
 
     async fn replace_node(&self, replacement: Replacement) -> Result<ReplacementStatus, ReplacementError> {

@@ -53,9 +53,9 @@ fn reexec() -> io::Result<Infallible> {
     Err(Command::new(program).arg0(name).args(args).env(PURGE_DELAY_VAR, NEVER).exec())
 }
 
-/// Allocates and touches about `requested` bytes, subject to the memory limit, and then frees them for the
+/// Allocates and touches about `requested` bytes, subject to the memory `limit`, and then frees them for the
 /// allocator to reuse. Takes seconds for gigabytes. Cancel safe.
-pub(super) async fn prefault(requested: u64) {
+pub(super) async fn prefault(requested: u64, limit: u64) {
     if requested == 0 {
         return;
     }
@@ -65,7 +65,7 @@ pub(super) async fn prefault(requested: u64) {
              node with {PURGE_DELAY_VAR}={NEVER}"
         );
     }
-    let (bytes, started_at) = (cap_to_limit(requested, memory_limit()), Instant::now());
+    let (bytes, started_at) = (cap_to_limit(requested, limit), Instant::now());
     info!(bytes, "prefaulting memory");
     let bytes_per_class = usize::try_from(bytes).unwrap_or(usize::MAX) / BLOCK_BYTES.len();
     let mut blocks = Vec::new();
@@ -95,9 +95,14 @@ fn cap_to_limit(requested: u64, limit: u64) -> u64 {
     requested.min(allowed)
 }
 
+/// Returns the `configured` memory limit, or the detected one if that is 0.
+pub(super) fn limit(configured: u64) -> u64 {
+    if configured == 0 { detect_limit() } else { configured }
+}
+
 /// Returns how much memory the process can use before it is killed or throttled: the lowest of physical
 /// memory, the cgroup limits and the rlimits. Usage by other processes is ignored.
-fn memory_limit() -> u64 {
+fn detect_limit() -> u64 {
     // Avoid `/proc/meminfo`, which a sandboxed service may not be able to read.
     let system = rustix::system::sysinfo();
     let physical = system.totalram.saturating_mul(system.mem_unit.into());

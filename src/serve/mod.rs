@@ -10,6 +10,7 @@ mod jwt_fetcher;
 mod jwt_keys;
 mod lists;
 pub(crate) mod memory;
+mod memory_monitor;
 mod metrics;
 mod node_config;
 mod open_files;
@@ -32,6 +33,7 @@ use events::EventFeed;
 use gateway::{Backend, Gateway};
 use jwt_keys::KeyWatcher;
 use lists::NodeLists;
+use memory_monitor::MemoryMonitor;
 use node::payments::{PaymentWorker, ProviderHandle};
 use node::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
 use node::{Env, Node};
@@ -73,10 +75,11 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let mut stop = pin!(signals::shutdown_signal().map_err(Error::Signals)?);
     let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
     let listeners = Listeners::bind(settings).await?;
+    let memory_limit = memory::limit(config.limits.memory_bytes);
     // Prefault (touch memory in advance) after binding, so that a duplicate process fails before it takes
     // memory from the running one. Do it before loading the state, which uses that memory.
     tokio::select! {
-        () = memory::prefault(config.storage.prefault_bytes) => {}
+        () = memory::prefault(config.storage.prefault_bytes, memory_limit) => {}
         () = &mut stop => return Ok(()),
     }
     memory::disable_huge_pages();
@@ -103,6 +106,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let payment_worker = provider.map(|provider| Arc::new(PaymentWorker::start(provider, &node)));
     let mut registry = build_registry(&node, payment_worker.as_ref(), certificates.as_ref());
     key_watcher.register(&mut registry);
+    let memory_monitor = MemoryMonitor::new(memory_limit, &mut registry);
     let webhook_runtime = workers.first().cloned().unwrap_or_else(Handle::current);
     let feed = EventFeed::start(config, &node, &mut registry, webhook_runtime, webhook_client);
     let (tls, has_admin_listener) =
@@ -137,7 +141,9 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
         eviction
     };
     let key_watcher = key_watcher.run(gateway.buyer_auth(), shutdown.clone());
-    let (_drained, (), (), (), eviction) = tokio::join!(public, admin, key_watcher, certificates, drain);
+    let memory_monitor = shutdown.run_until_cancelled(memory_monitor.run(&node));
+    let (_drained, (), (), (), _, eviction) =
+        tokio::join!(public, admin, key_watcher, certificates, memory_monitor, drain);
     drop(gateway);
     feed.shutdown().await;
     if let Some(payment_worker) = payment_worker {

@@ -1,9 +1,12 @@
 //! End-to-end tests against clusters of real processes.
 
+mod archive;
 mod captcha;
+mod delivery;
 mod identity;
 mod injected_bug;
 mod membership;
+mod memory;
 mod metrics;
 mod observability;
 mod payments;

@@ -85,7 +85,6 @@ async fn order_without_a_good_copy_is_unavailable_until_one_is_put_back() {
 }
 
 #[tokio::test]
-#[ignore = "the audit route does not call Node::audit_archive yet"]
 async fn audit_reports_a_damaged_file() {
     let (sale, _) = archived_sale(Settings::light()).await;
     damage(&sale.archive_files(2, "shoe")[0]);

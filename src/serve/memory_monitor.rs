@@ -1,0 +1,103 @@
+//! Compares the process's memory with its limit, so that the cluster stops taking holds before the operating
+//! system kills a node.
+
+use std::time::Duration;
+
+use node::Node;
+use procfs::process::Process;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use tracing::{error, info, warn};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Usage at which a shortage starts, as a percentage of the limit. The rest is for the holds that are already
+/// admitted, their payments, and the pages that are copied during a snapshot.
+const SHORTAGE_PERCENT: u64 = 90;
+/// Usage below which a shortage ends. The gap keeps the node from switching at every poll.
+const RECOVERY_PERCENT: u64 = 85;
+
+pub(super) struct MemoryMonitor {
+    limit_bytes: u64,
+    used_bytes: Gauge,
+    shortage: Gauge,
+}
+
+impl MemoryMonitor {
+    pub(super) fn new(limit_bytes: u64, registry: &mut Registry) -> MemoryMonitor {
+        let mut register = |name, help| {
+            let gauge: Gauge = Gauge::default();
+            registry.register(name, help, gauge.clone());
+            gauge
+        };
+        register("flashsale_memory_limit_bytes", "Memory that this process may use").set(to_i64(limit_bytes));
+        let used_bytes = register("flashsale_memory_used_bytes", "Resident memory that no file backs");
+        let shortage =
+            register("flashsale_memory_shortage", "1 while this node's memory usage stops new holds, else 0");
+        MemoryMonitor { limit_bytes, used_bytes, shortage }
+    }
+
+    /// Polls the memory usage until cancelled.
+    pub(super) async fn run(self, node: &Node) {
+        let mut was_short = false;
+        let mut has_warned = false;
+        loop {
+            match read_used_bytes() {
+                Ok(used_bytes) => {
+                    was_short = self.update(used_bytes, was_short);
+                    node.set_memory_shortage(was_short);
+                }
+                // A read also fails while the process is out of file descriptors, so keep trying.
+                Err(error) if !std::mem::replace(&mut has_warned, true) => {
+                    warn!(%error, "cannot read this process's memory usage from /proc/self/statm");
+                }
+                Err(_) => {}
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Records a reading, and returns whether the node is short of memory.
+    fn update(&self, used_bytes: u64, was_short: bool) -> bool {
+        let limit_bytes = self.limit_bytes;
+        let is_short =
+            used_bytes >= limit_bytes / 100 * if was_short { RECOVERY_PERCENT } else { SHORTAGE_PERCENT };
+        self.used_bytes.set(to_i64(used_bytes));
+        self.shortage.set(is_short.into());
+        match (was_short, is_short) {
+            (false, true) => error!(
+                used_bytes,
+                limit_bytes,
+                "this node is short of memory, so the cluster refuses new holds; give it more memory and restart \
+                 it, or archive finished products and lower `history.archive_after`"
+            ),
+            (true, false) => info!(used_bytes, limit_bytes, "this node has enough memory again"),
+            _ => {}
+        }
+        is_short
+    }
+}
+
+/// Excludes pages of mapped files, because the kernel can reclaim them.
+fn read_used_bytes() -> procfs::ProcResult<u64> {
+    let pages = Process::myself()?.statm()?;
+    Ok(pages.resident.saturating_sub(pages.shared) * procfs::page_size())
+}
+
+fn to_i64(bytes: u64) -> i64 {
+    i64::try_from(bytes).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shortage_starts_at_90_percent_and_ends_below_85() {
+        let monitor = MemoryMonitor::new(1_000, &mut Registry::default());
+        let states = [899, 900, 850, 849, 899].into_iter().scan(false, |is_short, used_bytes| {
+            *is_short = monitor.update(used_bytes, *is_short);
+            Some(*is_short)
+        });
+        assert_eq!(states.collect::<Vec<_>>(), [false, true, true, false, false]);
+    }
+}
