@@ -22,8 +22,8 @@ pub(crate) enum Command {
     },
     /// Moves a webhook's or sink's delivery position, to deliver events again or to skip them.
     ///
-    /// Undelivered events before the new position are skipped. With `--from oldest`, a PostgreSQL sink is
-    /// filled again from the current state.
+    /// Only `--from now` skips undelivered events. With `--from oldest`, a PostgreSQL sink is filled again
+    /// from the current state.
     Replay {
         /// The name of the webhook or sink.
         name: String,
@@ -66,7 +66,7 @@ fn parse_position(text: &str, zone: Option<&TimeZone>, now: Timestamp) -> Result
         return Ok(text.to_ascii_lowercase());
     }
     let age = text.strip_suffix("ago").unwrap_or(text).trim_end_matches([' ', '-']);
-    // The parser accepts a bare 0, which here would skip every undelivered event.
+    // The parser accepts a bare 0, which could mean either the oldest event or now.
     let time = match humantime::parse_duration(age).ok().filter(|_| age != "0") {
         Some(age) => now.checked_sub(age).unwrap_or(Timestamp::UNIX_EPOCH),
         None => catalog::time::parse(text, zone).map_err(|error| match error {

@@ -11,7 +11,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 async fn wait_for_status(cluster: &Cluster, node: u64, status: u16) {
     until(&format!("a new hold gets {status}"), TIMEOUT, || async {
         let buyer = uuid::Uuid::new_v4().to_string();
-        let response = cluster.api.client.send(node, &ReserveAttempt::new("shoe", buyer, "key").request()).await;
+        let response =
+            cluster.api.client.send(node, &ReserveAttempt::new("shoe", buyer, "key").request()).await;
         response.is_ok_and(|response| {
             response.status == status && (status != 503 || response.text("code") == "overloaded")
         })

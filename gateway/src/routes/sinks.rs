@@ -28,8 +28,8 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
     post("/v1/sinks/{name}/replay", "replay_sink", "Replay events to a webhook or sink")
         .access(Access::Role(Role::Admin))
         .description(
-            "Moves the delivery position on every shard. Undelivered events before the new position are \
-             skipped. After a 503 or 504, some shards may have moved, so repeat the request.",
+            "Moves the delivery position on every shard. Only `now` skips undelivered events. After a 503 or \
+             504, some shards may have moved, so repeat the request.",
         )
         .request_body::<ReplayForm>()
         .json_response::<Replay>(202, "Returns the number of events that will be delivered.")
