@@ -1,0 +1,190 @@
+//! A librdkafka producer: its configuration, and the translation of its errors.
+
+use std::sync::Mutex;
+
+use rdkafka::config::RDKafkaLogLevel;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
+use rdkafka::producer::{DeliveryResult, Producer as _, ProducerContext, ThreadedProducer};
+use rdkafka::{ClientConfig, ClientContext};
+use tokio::sync::mpsc;
+
+use super::{Message, Options, SendError};
+
+pub(super) type Client = ThreadedProducer<Context>;
+
+/// A message's index in its batch, and the error if the broker did not store it.
+pub(super) type Report = (usize, Option<Code>);
+
+const SETTINGS: [(&str, &str); 12] = [
+    ("enable.idempotence", "true"),
+    ("acks", "all"),
+    // By default, librdkafka continues with a partition's later messages after the broker refuses one.
+    ("enable.gapless.guarantee", "true"),
+    // Messages that expire one by one would leave gaps too. The caller discards the whole client instead.
+    ("message.timeout.ms", "0"),
+    // The Java client's partitioner.
+    ("partitioner", "murmur2_random"),
+    // librdkafka includes LZ4.
+    ("compression.type", "lz4"),
+    ("queue.buffering.max.kbytes", "32768"),
+    // The broker applies its size limit to whole record batches, and librdkafka does not split a refused one.
+    ("batch.size", "131072"),
+    // Above any event's size, so that only the broker's limit applies, which the operator can raise.
+    ("message.max.bytes", "16777216"),
+    // These two are below the send timeout, so that its error can name the cause.
+    ("topic.metadata.propagation.max.ms", "5000"),
+    ("socket.connection.setup.timeout.ms", "8000"),
+    ("socket.keepalive.enable", "true"),
+];
+
+/// Creates a client, which connects in the background. It blocks while it reads the TLS files.
+pub(super) fn create(client_id: &str, options: &Options) -> Result<Client, SendError> {
+    let mut config = ClientConfig::new();
+    for (key, value) in SETTINGS {
+        config.set(key, value);
+    }
+    config.set("client.id", client_id);
+    let brokers = Vec::from_iter(options.addresses()).join(",");
+    config.set("bootstrap.servers", &brokers);
+    let protocol = match (&options.sasl, &options.tls) {
+        (None, None) => "PLAINTEXT",
+        (None, Some(_)) => "SSL",
+        (Some(_), None) => "SASL_PLAINTEXT",
+        (Some(_), Some(_)) => "SASL_SSL",
+    };
+    config.set("security.protocol", protocol);
+    if let Some(tls) = &options.tls {
+        for (key, path) in [("ca", &tls.ca), ("certificate", &tls.certificate), ("key", &tls.key)] {
+            let Some(path) = path else { continue };
+            // OpenSSL's error for an unreadable file does not name it.
+            std::fs::File::open(path).map_err(|error| {
+                SendError::Refused(format!(
+                    "cannot read {} ({error}); check the sink's `{key}`",
+                    path.display()
+                ))
+            })?;
+            config.set(format!("ssl.{key}.location"), path.to_string_lossy());
+        }
+        // Without a password, OpenSSL would prompt on the terminal for that of an encrypted key.
+        config.set("ssl.key.password", "none");
+    }
+    if let Some(sasl) = &options.sasl {
+        config.set("sasl.mechanism", sasl.mechanism.as_str());
+        config.set("sasl.username", &sasl.username).set("sasl.password", &sasl.password);
+    }
+    config.create_with_context(Context { brokers, connection_error: Mutex::default() }).map_err(|error| {
+        let reason = match error {
+            // The text of this variant includes the value, which may be the password.
+            KafkaError::ClientConfig(_, reason, ..) | KafkaError::ClientCreation(reason) => reason,
+            error => error.to_string(),
+        };
+        SendError::Refused(format!(
+            "cannot create the Kafka client ({reason}); `ca`, `certificate` and `key` must be unencrypted PEM files"
+        ))
+    })
+}
+
+/// Receives librdkafka's callbacks. It logs no errors, because the delivery loop logs each outage once.
+pub(super) struct Context {
+    brokers: String,
+    /// The latest connection error since a message was stored.
+    connection_error: Mutex<Option<(Code, String)>>,
+}
+
+impl Context {
+    fn connection_error(&self) -> std::sync::MutexGuard<'_, Option<(Code, String)>> {
+        self.connection_error.lock().expect("no holder of the lock panics")
+    }
+}
+
+impl ClientContext for Context {
+    fn log(&self, _level: RDKafkaLogLevel, facility: &str, message: &str) {
+        tracing::debug!(facility, "librdkafka: {message}");
+    }
+
+    fn error(&self, error: KafkaError, reason: &str) {
+        // Without the timings at its end, the text is the same for each retry.
+        let reason = reason.rsplit_once(" (after ").map_or(reason, |(reason, _)| reason);
+        let (code, reason) = match error.rdkafka_error_code().unwrap_or(Code::Unknown) {
+            Code::AllBrokersDown => (Code::AllBrokersDown, format!("no response from {}", self.brokers)),
+            // In TLS 1.3 the broker refuses a client certificate after the handshake, which is a transport error.
+            _ if reason.contains("SSL alert") => (Code::SSL, reason.to_owned()),
+            code => (code, reason.to_owned()),
+        };
+        let mut latest = self.connection_error();
+        // A refused handshake explains more than the disconnections that follow it.
+        let rank = |code| match code {
+            Code::AllBrokersDown => 0,
+            Code::Authentication | Code::SSL => 2,
+            _ => 1,
+        };
+        if latest.as_ref().is_none_or(|(latest, _)| rank(code) >= rank(*latest)) {
+            *latest = Some((code, reason));
+        }
+    }
+}
+
+impl ProducerContext for Context {
+    type DeliveryOpaque = Box<(usize, mpsc::Sender<Report>)>;
+
+    fn delivery(&self, result: &DeliveryResult<'_>, opaque: Self::DeliveryOpaque) {
+        let (index, reports) = *opaque;
+        let error =
+            result.as_ref().err().map(|(error, _)| error.rdkafka_error_code().unwrap_or(Code::Unknown));
+        if error.is_none() {
+            *self.connection_error() = None;
+        }
+        // The channel has room for every report, so this fails only if the sender stopped waiting.
+        let _ = reports.try_send((index, error));
+    }
+}
+
+/// Returns whether a message failed only because an earlier failure stopped the client.
+pub(super) fn is_consequence(code: Code) -> bool {
+    matches!(code, Code::Fatal | Code::PurgeQueue | Code::PurgeInflight | Code::OutOfOrderSequenceNumber)
+}
+
+/// Explains why `message` failed with `code`.
+pub(super) fn refusal(client: &Client, message: &Message<'_>, code: Code) -> SendError {
+    let topic = message.topic;
+    SendError::Refused(match (code, client.client().fatal_error()) {
+        (Code::UnknownTopic | Code::UnknownTopicOrPartition | Code::UnknownPartition, _) => {
+            format!("the Kafka topic {topic} does not exist; create it, or change the sink's `topics`")
+        }
+        (Code::MessageSizeTooLarge | Code::MessageBatchTooLarge, _) => {
+            format!("a message is too large for the Kafka topic {topic}; raise the topic's max.message.bytes")
+        }
+        (Code::TopicAuthorizationFailed, _) => {
+            format!("Kafka denied access to the topic {topic}; grant the sink's user Write on it")
+        }
+        (_, Some((Code::ClusterAuthorizationFailed, _))) => {
+            "Kafka denied idempotent writes; grant the sink's user Write on its topics".to_owned()
+        }
+        (_, Some((_, reason))) if is_consequence(code) => {
+            format!("the Kafka client stopped ({reason}); if this repeats, check the broker's log")
+        }
+        _ => format!("Kafka refused a message for the topic {topic} ({code}); check the broker's log"),
+    })
+}
+
+/// Explains why `message` was not acknowledged in time.
+pub(super) fn timeout(client: &Client, message: &Message<'_>) -> SendError {
+    match &*client.context().connection_error() {
+        Some((Code::Authentication, reason)) => SendError::Refused(format!(
+            "Kafka refused the login ({reason}); check `sasl_mechanism`, `sasl_username` and `sasl_password`"
+        )),
+        Some((Code::SSL, reason)) => SendError::Refused(format!(
+            "TLS with Kafka failed ({reason}); check that `ca` has the broker's CA, that the broker's certificate \
+             names its address, and whether the broker requires a `certificate`"
+        )),
+        Some((_, reason)) => SendError::Unreachable(format!(
+            "cannot reach Kafka ({reason}); check `brokers`, the broker's advertised.listeners, and whether the \
+             listener requires `tls` or SASL"
+        )),
+        None => SendError::Unreachable(format!(
+            "Kafka did not acknowledge a message for the topic {} in time; check that the brokers respond, that \
+             each partition has a leader and min.insync.replicas, and whether the listener requires `tls` or SASL",
+            message.topic
+        )),
+    }
+}

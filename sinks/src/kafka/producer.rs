@@ -1,0 +1,213 @@
+//! Sends batches of messages so that no message is stored before an earlier one with its topic and key.
+
+use std::collections::{BTreeSet, HashSet};
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use rdkafka::error::RDKafkaErrorCode as Code;
+use rdkafka::message::{Header, OwnedHeaders};
+use rdkafka::producer::BaseRecord;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::Options;
+use super::client::{self, Client};
+
+const SEND_TIMEOUT: Duration = Duration::from_secs(10);
+/// librdkafka has no notification for free space in its queue.
+const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Message<'a> {
+    pub topic: &'a str,
+    pub key: &'a str,
+    pub headers: Vec<(&'static str, String)>,
+    pub value: Vec<u8>,
+}
+
+/// A failed send. The text names the cause and the remedy, and has no secrets.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SendError {
+    #[error("{0}")]
+    Refused(String),
+    #[error("{0}")]
+    Unreachable(String),
+}
+
+/// An idempotent producer that concurrent senders share. It connects on first use, and again after a failure.
+pub struct Producer {
+    shared: Arc<Shared>,
+    /// Declared last, so that it is dropped after the current connection.
+    _closed: AwaitClose,
+}
+
+struct Shared {
+    client_id: String,
+    options: Options,
+    current: Mutex<Option<Arc<Connection>>>,
+    /// Each connection holds a clone until it has closed. See [`AwaitClose`].
+    open: std::sync::mpsc::Sender<Infallible>,
+}
+
+impl Shared {
+    fn current(&self) -> MutexGuard<'_, Option<Arc<Connection>>> {
+        self.current.lock().expect("no holder of the lock panics")
+    }
+
+    fn connect(&self) -> Result<Arc<Connection>, SendError> {
+        let mut current = self.current();
+        if let Some(connection) = &*current {
+            return Ok(Arc::clone(connection));
+        }
+        let connection =
+            Connection(Some((client::create(&self.client_id, &self.options)?, self.open.clone())));
+        Ok(Arc::clone(current.insert(Arc::new(connection))))
+    }
+}
+
+impl Producer {
+    pub fn new(client_id: String, options: Options) -> Producer {
+        let (open, closed) = std::sync::mpsc::channel();
+        let shared = Arc::new(Shared { client_id, options, current: Mutex::default(), open });
+        Producer { shared, _closed: AwaitClose(Mutex::new(closed)) }
+    }
+
+    /// Sends the messages whose index is not in `stored`, and adds those that all in-sync replicas stored. To
+    /// retry after an error, pass the same `messages` and `stored`.
+    pub async fn send(
+        &self,
+        messages: &[Message<'_>],
+        stored: &mut BTreeSet<usize>,
+    ) -> Result<(), SendError> {
+        // The broker refuses a record batch that follows a refused one, but only in a partition where it has
+        // stored a message of this client. So the first message of each key must succeed before the rest go.
+        let mut keys = HashSet::new();
+        let (first, rest): (Vec<usize>, Vec<usize>) = (0..messages.len())
+            .filter(|index| !stored.contains(index))
+            .partition(|&index| keys.insert((messages[index].topic, messages[index].key)));
+        if first.is_empty() {
+            return Ok(());
+        }
+        let shared = Arc::clone(&self.shared);
+        let connection = tokio::task::spawn_blocking(move || shared.connect())
+            .await
+            .map_err(|error| SendError::Unreachable(format!("cannot create the Kafka client: {error}")))??;
+        let mut attempt = Attempt { shared: &self.shared, connection, has_succeeded: false };
+        let deadline = Instant::now() + SEND_TIMEOUT;
+        for indexes in [first, rest] {
+            send_all(attempt.connection.client(), messages, &indexes, stored, deadline).await?;
+        }
+        attempt.has_succeeded = true;
+        Ok(())
+    }
+}
+
+/// Queues the messages at `indexes` in order, up to the first that fails, and waits for their reports.
+async fn send_all(
+    client: &Client,
+    messages: &[Message<'_>],
+    indexes: &[usize],
+    stored: &mut BTreeSet<usize>,
+    deadline: Instant,
+) -> Result<(), SendError> {
+    let (sender, mut reports) = mpsc::channel(indexes.len().max(1));
+    let (mut failures, mut unqueued) = (Vec::new(), None);
+    let enqueue_all = async {
+        let sender = sender;
+        for &index in indexes {
+            if let Err(code) = enqueue(client, &messages[index], Box::new((index, sender.clone()))).await {
+                unqueued = Some((index, code));
+                break;
+            }
+        }
+    };
+    // This ends once `enqueue_all` and every queued message have dropped their senders.
+    let collect_reports = async {
+        while let Some((index, error)) = reports.recv().await {
+            match error {
+                Some(code) => failures.push((index, code)),
+                None => _ = stored.insert(index),
+            }
+        }
+    };
+    // After a timeout, the messages without a report are missing from `stored`.
+    let _ = timeout_at(deadline, futures_util::future::join(enqueue_all, collect_reports)).await;
+    failures.extend(unqueued);
+    if let Some((index, code)) =
+        failures.into_iter().min_by_key(|&(index, code)| (client::is_consequence(code), index))
+    {
+        return Err(client::refusal(client, &messages[index], code));
+    }
+    match indexes.iter().find(|index| !stored.contains(index)) {
+        Some(&index) => Err(client::timeout(client, &messages[index])),
+        None => Ok(()),
+    }
+}
+
+/// Adds `message` to the client's queue, and waits while that is full.
+async fn enqueue(
+    client: &Client,
+    message: &Message<'_>,
+    report_to: Box<(usize, mpsc::Sender<client::Report>)>,
+) -> Result<(), Code> {
+    let headers = message.headers.iter().map(|(key, value)| Header { key, value: Some(value) });
+    let mut record = BaseRecord::with_opaque_to(message.topic, report_to)
+        .key(message.key)
+        .payload(&message.value)
+        .headers(headers.fold(OwnedHeaders::new_with_capacity(message.headers.len()), OwnedHeaders::insert));
+    loop {
+        let Err((error, unsent)) = client.send(record) else { return Ok(()) };
+        record = unsent;
+        match error.rdkafka_error_code() {
+            Some(Code::QueueFull) => sleep(QUEUE_POLL_INTERVAL).await,
+            code => return Err(code.unwrap_or(Code::Unknown)),
+        }
+    }
+}
+
+/// A send in progress. If it fails or is cancelled, later sends use a new connection, and the old one discards
+/// its queue once the concurrent sends have finished.
+struct Attempt<'a> {
+    shared: &'a Shared,
+    connection: Arc<Connection>,
+    has_succeeded: bool,
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        if !self.has_succeeded {
+            self.shared.current().take_if(|current| Arc::ptr_eq(current, &self.connection));
+        }
+    }
+}
+
+/// A client that closes on its own thread, because closing waits for any name lookup in progress.
+struct Connection(Option<(Client, std::sync::mpsc::Sender<Infallible>)>);
+
+impl Connection {
+    fn client(&self) -> &Client {
+        &self.0.as_ref().expect("only `drop` takes the client").0
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        let parts = self.0.take();
+        // If no thread can start, the closure is dropped here, which also closes the client.
+        let _ = std::thread::Builder::new().name("kafka-close".to_owned()).spawn(move || drop(parts));
+    }
+}
+
+/// Waits on drop, for a limited time, until every client has closed and dropped its sender. OpenSSL frees its
+/// global state when the process exits, which could crash a client that is still running.
+struct AwaitClose(Mutex<std::sync::mpsc::Receiver<Infallible>>);
+
+impl Drop for AwaitClose {
+    fn drop(&mut self) {
+        if let Ok(closed) = self.0.get_mut() {
+            let _ = closed.recv_timeout(CLOSE_TIMEOUT);
+        }
+    }
+}

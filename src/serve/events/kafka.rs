@@ -1,0 +1,199 @@
+//! Turns events into Kafka messages: CloudEvents in binary content mode, keyed by product.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::{Mutex, MutexGuard, Weak};
+use std::time::{Duration, UNIX_EPOCH};
+
+use engine::view::ReservationStatus;
+use engine::{
+    CommandResult, Event, EventPayload, OrderId, ProductId, Query, ReservationId, ShardId, ShardResponse,
+};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use gateway::EventType;
+use node::Node;
+use node::delivery::{DeliveryError, Destination, EventBatch, Position};
+use node::shard::request::ShardOp;
+use sinks::kafka::{INVENTORY_RESERVED, Message, Options, Producer, SendError, TYPES};
+use tokio::time::Instant;
+
+const BATCH_EVENTS_MAX: usize = 2_000;
+const CONCURRENT_LOOKUPS_MAX: usize = 64;
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) struct KafkaDestination {
+    producer: Producer,
+    /// The topic of each type that is sent.
+    topics: BTreeMap<&'static str, String>,
+    /// The CloudEvents `source`.
+    source: String,
+    node: Weak<Node>,
+    failed_batches: Mutex<HashMap<ShardId, FailedBatch>>,
+}
+
+/// What Kafka stored of a shard's failed batch. Without it, each retry would add another copy of those messages.
+struct FailedBatch {
+    after: Position,
+    missed: u64,
+    stored: BTreeSet<usize>,
+}
+
+impl KafkaDestination {
+    pub(super) fn new(
+        name: &str,
+        options: &Options,
+        cluster: &str,
+        node: Weak<Node>,
+    ) -> Result<Self, String> {
+        options.validate().map_err(|error| error.to_string())?;
+        Ok(KafkaDestination {
+            producer: Producer::new(format!("flashsale-{name}"), options.clone()),
+            topics: TYPES.into_iter().filter_map(|kind| Some((kind, options.topic(kind)?))).collect(),
+            source: format!("/flashsale/{cluster}"),
+            node,
+            failed_batches: Mutex::default(),
+        })
+    }
+
+    fn failed_batches(&self) -> MutexGuard<'_, HashMap<ShardId, FailedBatch>> {
+        self.failed_batches.lock().expect("no holder of the lock panics")
+    }
+
+    /// Finds the product of each order that a refund event in `batch` names. The event itself has no product.
+    async fn refunded_products(
+        &self,
+        batch: &EventBatch,
+    ) -> Result<HashMap<OrderId, ProductId>, DeliveryError> {
+        let mut orders = HashSet::new();
+        if self.topics.contains_key(EventType::Refund.as_str()) {
+            orders.extend(batch.events.iter().filter_map(|event| match &event.payload {
+                EventPayload::Refund(refund) => Some(refund.order),
+                _ => None,
+            }));
+        }
+        let deadline = Instant::now() + LOOKUP_TIMEOUT;
+        stream::iter(orders)
+            .map(|order| async move { Ok((order, self.product_of(batch.shard, order, deadline).await?)) })
+            .buffer_unordered(CONCURRENT_LOOKUPS_MAX)
+            .try_collect()
+            .await
+    }
+
+    async fn product_of(
+        &self,
+        shard: ShardId,
+        order: OrderId,
+        deadline: Instant,
+    ) -> Result<ProductId, DeliveryError> {
+        let failed = |cause: &str| {
+            DeliveryError::Unreachable(format!(
+                "cannot read order {order} to find its refund's product ({cause}); check `flashsale cluster status`"
+            ))
+        };
+        let node = self.node.upgrade().ok_or_else(|| failed("the node is stopping"))?;
+        match node.request_with_archive(shard, ShardOp::Query(Query::Order(order, None)), deadline).await {
+            Ok(CommandResult::Done { response: ShardResponse::Order(order), .. }) => Ok(order.product),
+            Ok(_) => Err(failed("it was not found")),
+            Err(error) => Err(failed(&error.to_string())),
+        }
+    }
+
+    /// Returns the messages of `batch`. The result for a longer batch starts with the same messages.
+    fn messages<'a>(
+        &'a self,
+        batch: &'a EventBatch,
+        refunded: &'a HashMap<OrderId, ProductId>,
+    ) -> Vec<Message<'a>> {
+        let mut messages = Vec::new();
+        let mut holds = HashSet::new();
+        for event in &batch.events {
+            if let Some(kind) = EventType::of(&event.payload) {
+                let id = event.id(batch.shard).to_string();
+                messages.extend(self.message(kind.as_str(), id, batch.shard, event, refunded));
+            }
+            if let Some(hold) = new_hold(event).filter(|&hold| holds.insert(hold)) {
+                messages.extend(self.message(
+                    INVENTORY_RESERVED,
+                    hold.to_string(),
+                    batch.shard,
+                    event,
+                    refunded,
+                ));
+            }
+        }
+        messages
+    }
+
+    /// Returns the message of type `kind` for `event`, or `None` if it is not sent.
+    fn message<'a>(
+        &'a self,
+        kind: &str,
+        id: String,
+        shard: ShardId,
+        event: &'a Event,
+        refunded: &'a HashMap<OrderId, ProductId>,
+    ) -> Option<Message<'a>> {
+        let topic = self.topics.get(kind)?;
+        let product = match &event.payload {
+            EventPayload::Product(product) => &product.id,
+            EventPayload::Adjustment(adjustment) => &adjustment.product,
+            EventPayload::Reservation(reservation) => &reservation.product,
+            EventPayload::Order(order) => &order.product,
+            EventPayload::Refund(refund) => &refunded[&refund.order],
+            EventPayload::Dispute(dispute) => &dispute.order.product,
+            EventPayload::Return(returned) => &returned.order.product,
+            EventPayload::Erasure(_) => return None,
+        };
+        let time = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(event.occurred_at.0));
+        let headers = vec![
+            ("ce_specversion", "1.0".to_owned()),
+            ("ce_id", id),
+            ("ce_source", self.source.clone()),
+            ("ce_type", format!("flashsale.{kind}")),
+            ("ce_time", time.to_string()),
+            ("content-type", "application/json".to_owned()),
+        ];
+        Some(Message { topic, key: product, headers, value: gateway::event_body(shard, event)? })
+    }
+}
+
+/// Returns the reservation that `event` created as a hold.
+///
+/// An edit in the same millisecond of log time looks the same. The message's id is therefore the reservation's, so
+/// that a consumer discards such an edit as a duplicate if it falls into the next batch.
+fn new_hold(event: &Event) -> Option<ReservationId> {
+    let EventPayload::Reservation(hold) = &event.payload else { return None };
+    let is_new = hold.status == ReservationStatus::Held
+        && hold.created_at == event.occurred_at
+        && hold.payment.is_none();
+    is_new.then_some(hold.id)
+}
+
+impl Destination for KafkaDestination {
+    fn batch_events_max(&self) -> usize {
+        BATCH_EVENTS_MAX
+    }
+
+    fn wants(&self, event: &Event) -> bool {
+        let kinds = [
+            EventType::of(&event.payload).map(EventType::as_str),
+            new_hold(event).map(|_| INVENTORY_RESERVED),
+        ];
+        kinds.into_iter().flatten().any(|kind| self.topics.contains_key(kind))
+    }
+
+    async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
+        let refunded = self.refunded_products(batch).await?;
+        let EventBatch { shard, after, missed, .. } = *batch;
+        let failed = self.failed_batches().remove(&shard);
+        let retried = failed.filter(|failed| (failed.after, failed.missed) == (after, missed));
+        let mut stored = retried.map(|failed| failed.stored).unwrap_or_default();
+        let Err(error) = self.producer.send(&self.messages(batch, &refunded), &mut stored).await else {
+            return Ok(());
+        };
+        self.failed_batches().insert(shard, FailedBatch { after, missed, stored });
+        Err(match error {
+            SendError::Refused(text) => DeliveryError::Refused(text),
+            SendError::Unreachable(text) => DeliveryError::Unreachable(text),
+        })
+    }
+}

@@ -1,0 +1,222 @@
+//! An Apache Kafka broker in KRaft mode on loopback, and its command-line tools.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::{Duration, Instant};
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use sha2::{Digest, Sha256};
+use tempfile::TempDir;
+
+pub(super) const USER: &str = "shop";
+pub(super) const PASSWORD: &str = "correct-horse";
+pub(super) const PARTITIONS: usize = 7;
+
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+/// Java options that shorten startup.
+const JAVA_OPTIONS: [&str; 4] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-cp"];
+
+/// The broker for tests that neither stop it nor let it create topics.
+pub(super) static SHARED: LazyLock<Broker> = LazyLock::new(|| {
+    let mut broker = Broker::prepare("auto.create.topics.enable=false");
+    broker.start();
+    broker
+});
+
+/// The class path. Maven fills its directory once for each version of `pom.xml`.
+static CLASS_PATH: LazyLock<PathBuf> = LazyLock::new(|| {
+    let pom = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sinks/kafka/pom.xml");
+    let version = format!("{:.16x}", Sha256::digest(fs::read(&pom).expect("pom.xml is readable")));
+    let jars = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("kafka-{version}"));
+    if !jars.exists() {
+        let partial = jars.with_extension("partial");
+        run(Command::new("mvn")
+            .env(
+                "MAVEN_OPTS",
+                format!("{} {}", JAVA_OPTIONS[0], std::env::var("MAVEN_OPTS").unwrap_or_default()),
+            )
+            .args(["--batch-mode", "--quiet", "--file"])
+            .arg(pom)
+            .arg("org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies")
+            .arg(format!("-DoutputDirectory={}", partial.display())));
+        fs::rename(partial, &jars).expect("the directory is renamed");
+    }
+    jars.join("*")
+});
+
+pub(super) struct Broker {
+    pub(super) plaintext: String,
+    pub(super) sasl_ssl: String,
+    /// A TLS listener that requires a client certificate.
+    pub(super) mutual_tls: String,
+    directory: TempDir,
+    supervisor: Option<Child>,
+}
+
+impl Broker {
+    /// Formats the storage of a broker with the extra `settings`, without starting it.
+    pub(super) fn prepare(settings: &str) -> Broker {
+        let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+        let [plaintext, sasl_ssl, mutual_tls, controller] = std::array::from_fn(|_| free_address());
+        let home = directory.path().display();
+        let listeners = format!("PLAINTEXT://{plaintext},SASL_SSL://{sasl_ssl},SSL://{mutual_tls}");
+        let security = "org.apache.kafka.common.security";
+        let properties = format!(
+            "process.roles=broker,controller
+            node.id=1
+            controller.quorum.voters=1@{controller}
+            controller.listener.names=CONTROLLER
+            listeners={listeners},CONTROLLER://{controller}
+            advertised.listeners={listeners}
+            listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,SSL:SSL,CONTROLLER:PLAINTEXT
+            log.dirs={home}/data
+            log.cleaner.enable=false
+            num.partitions={PARTITIONS}
+            offsets.topic.num.partitions=1
+            offsets.topic.replication.factor=1
+            group.initial.rebalance.delay.ms=0
+            ssl.keystore.type=PEM
+            ssl.keystore.location={home}/broker.pem
+            ssl.truststore.type=PEM
+            ssl.truststore.location={home}/ca.crt
+            listener.name.ssl.ssl.client.auth=required
+            sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
+            listener.name.sasl_ssl.plain.sasl.jaas.config=\
+                {security}.plain.PlainLoginModule required user_{USER}=\"{PASSWORD}\";
+            listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config={security}.scram.ScramLoginModule required;
+            listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config={security}.scram.ScramLoginModule required;
+            {settings}"
+        );
+        let broker = Broker { plaintext, sasl_ssl, mutual_tls, directory, supervisor: None };
+        fs::write(broker.file("server.properties"), properties).expect("the file is written");
+        broker.write_certificates();
+        run(java("kafka.tools.StorageTool")
+            .args(["format", "--cluster-id", "Zmxhc2hzYWxlLXRlc3RzIQ", "--config"])
+            .arg(broker.file("server.properties"))
+            .args(
+                [256, 512]
+                    .map(|bits| format!("--add-scram=SCRAM-SHA-{bits}=[name={USER},password={PASSWORD}]")),
+            ));
+        broker
+    }
+
+    /// Writes `ca.crt`, which signs `broker.pem` and `client.crt`, and `other-ca.crt`, which signs nothing.
+    fn write_certificates(&self) {
+        let write = |name: &str, pem: String| fs::write(self.file(name), pem).expect("the file is written");
+        let new_key = || KeyPair::generate().expect("a key");
+        let [ca, _] = ["ca", "other-ca"].map(|name| {
+            let mut params = CertificateParams::default();
+            params.distinguished_name.push(DnType::CommonName, name);
+            params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+            let ca = CertifiedIssuer::self_signed(params, new_key()).expect("a CA");
+            write(&format!("{name}.crt"), ca.pem());
+            ca
+        });
+        for name in ["broker", "client"] {
+            let (params, key) =
+                (CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name"), new_key());
+            let certificate = params.signed_by(&key, &ca).expect("a certificate").pem();
+            write(&format!("{name}.pem"), key.serialize_pem() + &certificate);
+            write(&format!("{name}.key"), key.serialize_pem());
+            write(&format!("{name}.crt"), certificate);
+        }
+    }
+
+    pub(super) fn file(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// Starts the broker and waits until it serves clients.
+    pub(super) fn start(&mut self) {
+        let log = fs::File::create(self.file("broker.log")).expect("the file is created");
+        // A static is never dropped, so a shell cleans up when this process exits and closes the shell's input.
+        let script = r#"java "$@" & read -r keep; kill -9 $!; wait; [ "$keep" ] || rm -r "$0""#;
+        let supervisor = Command::new("sh")
+            .args(["-c", script])
+            .arg(self.directory.path())
+            .args(java("kafka.Kafka").get_args())
+            .arg(self.file("server.properties"))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(log)
+            .spawn();
+        self.supervisor = Some(supervisor.expect("sh starts"));
+        let deadline = Instant::now() + START_TIMEOUT;
+        loop {
+            let log = fs::read_to_string(self.file("broker.log")).unwrap_or_default();
+            if log.contains("Kafka Server started") {
+                return;
+            }
+            assert!(
+                Instant::now() < deadline && !log.contains("Exiting Kafka"),
+                "Kafka did not start:\n{log}"
+            );
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
+    /// Kills the broker and keeps its data.
+    pub(super) fn kill(&mut self) {
+        let Some(mut supervisor) = self.supervisor.take() else { return };
+        let input = supervisor.stdin.as_mut().expect("the input is a pipe");
+        std::io::Write::write_all(input, b"keep\n").expect("the shell is running");
+        supervisor.wait().expect("the shell exits");
+    }
+
+    /// Returns the command for a tool in `org.apache.kafka.tools`, with space-separated `args`.
+    pub(super) fn tool(&self, class: &str, args: &str) -> Command {
+        let mut command = java(&format!("org.apache.kafka.tools.{class}"));
+        command.args(["--bootstrap-server", &self.plaintext]).args(args.split_whitespace());
+        command
+    }
+
+    pub(super) fn create_topic(&self, topic: &str, args: &str) {
+        run(&mut self.tool("TopicCommand", &format!("--create --topic {topic} {args}")));
+    }
+
+    pub(super) fn configure_topic(&self, topic: &str, setting: &str) {
+        run(java("kafka.admin.ConfigCommand").args([
+            "--bootstrap-server",
+            &self.plaintext,
+            "--alter",
+            "--topic",
+            topic,
+            "--add-config",
+            setting,
+        ]));
+    }
+}
+
+impl Drop for Broker {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+fn java(class: &str) -> Command {
+    let mut command = Command::new("java");
+    command.args(JAVA_OPTIONS).arg(&*CLASS_PATH).arg(class);
+    command
+}
+
+pub(super) fn run(command: &mut Command) {
+    let output =
+        command.output().unwrap_or_else(|error| panic!("cannot run {command:?} ({error}); run .ci/sinks"));
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(output.status.success(), "{command:?} failed:\n{stdout}{stderr}");
+}
+
+/// Returns a free address between the ports of test clusters and the ephemeral ones, so that it stays free while
+/// its broker is down.
+pub(super) fn free_address() -> String {
+    static NEXT: AtomicU16 = AtomicU16::new(0);
+    let first = 30_000 + u16::try_from(std::process::id() % 100).expect("below 100") * 20;
+    std::iter::repeat_with(|| format!("127.0.0.1:{}", first + NEXT.fetch_add(1, Ordering::Relaxed)))
+        .take(500)
+        .find(|address| TcpListener::bind(address).is_ok())
+        .expect("a port is free")
+}

@@ -1,0 +1,168 @@
+//! A cluster's events reach Kafka across a broker outage and a leader kill.
+
+use std::collections::{BTreeMap, HashSet};
+use std::fs;
+use std::time::Duration;
+
+use cluster::{
+    ApiRequest, BuyerLoad, Cluster, LoadProfile, NODES, Product, ReserveAttempt, Settings, confirm, edit,
+    refund, return_units, until,
+};
+use serde_json::{Value, json};
+
+use super::broker::Broker;
+use super::consumer::Consumer;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The events of each CloudEvents type and key, in order, with their CloudEvents ids.
+type Streams = BTreeMap<(String, String), Vec<(String, Value)>>;
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Java and Maven"]
+async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_leader_kill() {
+    let mut broker = Broker::prepare("auto.create.topics.enable=true");
+    broker.start();
+    let mut cluster = Cluster::prepare(Settings::default());
+    let sections = format!(
+        "\n[history]\narchive_after = \"0s\"\n\n[[sink]]\nname = \"bus\"\ntype = \"kafka\"\nbrokers = [\"{}\"]\n",
+        broker.plaintext
+    );
+    let config = fs::read_to_string(cluster.config_path()).expect("a configuration") + &sections;
+    fs::write(cluster.config_path(), config).expect("the file is written");
+    cluster.start_all().await;
+    // A replay succeeds only once every shard has the sink's cursor.
+    let replay = ApiRequest::post("/v1/sinks/bus/replay").admin().body(json!({ "from": "oldest" }));
+    until("the sink is subscribed", TIMEOUT, || async { cluster.api.read(1, &replay).await.is_some() }).await;
+
+    let profile = LoadProfile { buyers: 4, pause: Duration::from_millis(50), ..LoadProfile::default() };
+    let load = BuyerLoad::start(&cluster, Product::new("busy", 100_000), profile).await;
+    load.wait_for_grants(100).await;
+    until("the sink has sent events", TIMEOUT, || async {
+        sink_shards(&cluster).await.iter().any(|shard| shard["cursor"].as_u64() > Some(50))
+    })
+    .await;
+
+    broker.kill();
+    sell_refund_and_archive(&cluster, "finished").await;
+    until("the status names the outage", TIMEOUT, || async {
+        sink_shards(&cluster)
+            .await
+            .iter()
+            .any(|shard| shard["error"].to_string().contains("cannot reach Kafka"))
+    })
+    .await;
+    // Each shard logs the outage once.
+    assert!(NODES.into_iter().map(|node| cluster.node(node).log_count("Kafka")).sum::<usize>() <= 6);
+
+    let leader = cluster.leader_of("busy").await;
+    cluster.kill(&[leader]);
+    load.wait_for_grants(50).await;
+    cluster.start_and_wait(&[leader]).await;
+    // A graceful stop does not wait for the broker.
+    let leader = cluster.leader_of("finished").await;
+    assert!(cluster.stop(leader).await.success());
+    cluster.start_and_wait(&[leader]).await;
+    load.stop().await;
+    broker.start();
+    until("the sink has caught up", TIMEOUT, || async {
+        let shards = sink_shards(&cluster).await;
+        shards.len() == 3 && shards.iter().all(|shard| shard["lag_events"] == 0 && shard["error"].is_null())
+    })
+    .await;
+
+    let expected = expected_streams(&read_feed(&cluster).await);
+    assert_eq!(expected.keys().filter(|(_, key)| key == "finished").count(), 7, "all types but disputes");
+    let mut consumer = Consumer::start(&broker, r"flashsale\..*|inventory-reserved");
+    let (mut received, mut ids) = (Streams::new(), HashSet::new());
+    while ids.len() < expected.values().map(Vec::len).sum() {
+        let record = consumer.next().await;
+        let event: Value = serde_json::from_str(&record.value).expect("the value is JSON");
+        let header = |name: &str| record.headers[name].clone();
+        assert_eq!(
+            ["ce_specversion", "ce_source", "content-type"].map(header),
+            ["1.0", "/flashsale/test", "application/json"]
+        );
+        assert_eq!(event["created_at"], header("ce_time"));
+        if ids.insert(header("ce_id")) {
+            received
+                .entry((header("ce_type"), record.key.clone()))
+                .or_default()
+                .push((header("ce_id"), event));
+        }
+    }
+    assert_eq!(Vec::from_iter(received.keys()), Vec::from_iter(expected.keys()));
+    for (stream, events) in &expected {
+        assert_eq!(
+            received[stream].iter().zip(events).find(|(got, wanted)| got != wanted),
+            None,
+            "{stream:?}"
+        );
+    }
+}
+
+async fn sink_shards(cluster: &Cluster) -> Vec<Value> {
+    let sinks = cluster.api.read(1, &ApiRequest::get("/v1/sinks").admin()).await.unwrap_or_default();
+    sinks["sinks"][0]["shards"].as_array().cloned().unwrap_or_default()
+}
+
+/// Causes every type of event but a dispute, and an erasure, and waits until the order has left memory.
+async fn sell_refund_and_archive(cluster: &Cluster, product: &str) {
+    let call = async |request: ApiRequest| {
+        let response = cluster.api.call(1, &request).await;
+        assert!(response.is_success(), "{request:?}: {response:?}");
+        response
+    };
+    let post = |path: &str| ApiRequest::post(format!("/v1/products/{product}/{path}")).admin().key(path);
+    cluster.api.put_product(&Product::new(product, 5)).await;
+    call(post("stock-adjustments").body(json!({ "delta": 1, "reason": "found" }))).await;
+    let hold = call(ReserveAttempt::new(product, "ada", "hold").request()).await;
+    call(edit(hold.text("id"), json!({ "metadata": { "size": "42" } })).service().key("edit")).await;
+    let paid = call(confirm(hold.text("id"), "ada")).await;
+    call(return_units(paid.text("order_id"), "return", 1)).await;
+    call(refund(paid.text("order_id"), "refund", json!({}))).await;
+    call(ApiRequest::post("/v1/buyers/grace/erase").admin().key("erase")).await;
+    call(post("archive")).await;
+    for node in NODES {
+        let is_archived =
+            || async { cluster.api.metric(node, "flashsale_archive_orders", "").await == Some(1) };
+        until("the order is archived", TIMEOUT, is_archived).await;
+    }
+}
+
+async fn read_feed(cluster: &Cluster) -> Vec<Value> {
+    let path = "/v1/events?limit=100&types=product,adjustment,reservation,order,refund,dispute,return";
+    let (mut events, mut after) = (Vec::new(), String::new());
+    loop {
+        let page = cluster.api.call(1, &ApiRequest::get(format!("{path}{after}")).service()).await;
+        events.extend_from_slice(page.body["data"].as_array().expect("a list"));
+        if page.body["has_more"] == false {
+            return events;
+        }
+        after = format!("&after={}", page.text("next_cursor"));
+    }
+}
+
+fn expected_streams(feed: &[Value]) -> Streams {
+    let text = |value: &Value| value.as_str().expect("a string").to_owned();
+    let (mut streams, mut holds) = (Streams::new(), HashSet::new());
+    for event in feed {
+        let (kind, data) = (text(&event["type"]), &event["data"]);
+        let product = match kind.as_str() {
+            "product" => text(&data["id"]),
+            "refund" => "finished".to_owned(),
+            _ => text(&data["product_id"]),
+        };
+        let mut add = |kind: &str, id: &Value| {
+            streams
+                .entry((format!("flashsale.{kind}"), product.clone()))
+                .or_default()
+                .push((text(id), event.clone()));
+        };
+        add(&kind, &event["id"]);
+        if kind == "reservation" && holds.insert(text(&data["id"])) {
+            add("inventory-reserved", &data["id"]);
+        }
+    }
+    streams
+}

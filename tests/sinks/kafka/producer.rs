@@ -1,0 +1,162 @@
+//! The producer's partitioning, ordering, security and errors.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::net::TcpListener;
+use std::time::{Duration, Instant};
+
+use cluster::TestRng;
+use futures_util::future::join_all;
+use sinks::kafka::{Mechanism, Message, Options, Producer, Sasl, SendError, Tls};
+
+use super::broker::{PARTITIONS, PASSWORD, SHARED, USER, free_address, run};
+use super::consumer::Consumer;
+
+fn options(broker: &str) -> Options {
+    Options { brokers: vec![broker.to_owned()], ..Options::default() }
+}
+
+fn producer(options: Options) -> Producer {
+    Producer::new("test".to_owned(), options)
+}
+
+fn message<'a>(topic: &'a str, key: &'a str, value: &str) -> Message<'a> {
+    Message { topic, key, headers: Vec::new(), value: value.into() }
+}
+
+async fn send_one(producer: &Producer, topic: &str) -> Result<(), SendError> {
+    producer.send(&[message(topic, "key", "value")], &mut BTreeSet::new()).await
+}
+
+#[track_caller]
+fn assert_fails(result: Result<(), SendError>, expected: &[&str]) {
+    let text = result.expect_err("the send fails").to_string();
+    assert!(expected.iter().all(|part| text.contains(part)), "{text:?} lacks one of {expected:?}");
+    assert!(!text.contains(PASSWORD), "{text:?} has the password");
+}
+
+#[tokio::test]
+#[ignore = "needs Java and Maven"]
+async fn keys_go_to_the_partitions_that_the_java_producer_chooses() {
+    let topic = "partitions";
+    SHARED.create_topic(topic, "");
+    // The hash treats each remainder of the length modulo 4 differently.
+    let keys = Vec::from_iter((0..200).map(|number| format!("{}{number}", "Sku-_.".repeat(number % 9))));
+    let input = SHARED.file("keys");
+    fs::write(&input, String::from_iter(keys.iter().map(|key| format!("{key}\tjava\n")))).expect("a file");
+    run(SHARED
+        .tool("ConsoleProducer", "--topic partitions --property parse.key=true")
+        .stdin(fs::File::open(input).expect("a file")));
+    let messages = Vec::from_iter(keys.iter().map(|key| message(topic, key, "sink")));
+    producer(options(&SHARED.plaintext)).send(&messages, &mut BTreeSet::new()).await.expect("sent");
+
+    let records = Consumer::start(&SHARED, topic).take(2 * keys.len()).await;
+    let partitions = |value: &str| -> BTreeMap<&str, u32> {
+        let records = records.iter().filter(|record| record.value == value);
+        records.map(|record| (&*record.key, record.partition)).collect()
+    };
+    assert_eq!(partitions("sink"), partitions("java"));
+    assert_eq!(BTreeSet::from_iter(partitions("sink").into_values()).len(), PARTITIONS);
+}
+
+#[tokio::test]
+#[ignore = "needs Java and Maven"]
+async fn a_missing_topic_and_an_oversized_message_cause_no_gap_and_no_duplicate() {
+    let topic = "gaps";
+    let producer = producer(options(&SHARED.plaintext));
+    // The large value is random, so that compression does not bring it under the limit.
+    let mut rng = TestRng::new(1, 0);
+    let large = String::from_iter((0..40_000).map(|_| format!("{:010}", rng.below(10_000_000_000))));
+    let values =
+        Vec::from_iter((0..3_000).map(|n| if n == 1_500 { large.clone() } else { format!("{n:0300}") }));
+    let messages = Vec::from_iter(values.iter().map(|value| message(topic, "key", value)));
+    let mut stored = BTreeSet::new();
+
+    assert_fails(producer.send(&messages, &mut stored).await, &["topic gaps does not exist", "create it"]);
+    SHARED.create_topic(topic, "--config max.message.bytes=200000");
+    // From the second attempt on, the refused message is the first that its client sends.
+    for _ in 0..4 {
+        assert_fails(producer.send(&messages, &mut stored).await, &["topic gaps", "max.message.bytes"]);
+        assert_eq!(stored, (0..1_500).collect());
+    }
+    SHARED.configure_topic(topic, "max.message.bytes=1000000");
+    producer.send(&messages, &mut stored).await.expect("sent");
+
+    let records = Consumer::start(&SHARED, topic).take(values.len()).await;
+    assert_eq!(records.iter().zip(&values).position(|(record, value)| record.value != *value), None);
+}
+
+#[tokio::test]
+#[ignore = "needs Java and Maven"]
+async fn a_send_waits_for_room_in_a_full_queue() {
+    SHARED.create_topic("full", "");
+    let producer = producer(options(&SHARED.plaintext));
+    let messages = vec![message("full", "key", &"x".repeat(900_000)); 45];
+    assert_eq!(producer.send(&messages, &mut BTreeSet::new()).await, Ok(()));
+}
+
+#[tokio::test]
+#[ignore = "needs Java and Maven"]
+async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
+    let topic = "secure";
+    SHARED.create_topic(topic, "");
+    let tls = |ca: &str| Tls { ca: Some(SHARED.file(ca)), ..Tls::default() };
+    let login = |mechanism, password: &str, ca: &str| Options {
+        tls: Some(tls(ca)),
+        sasl: Some(Sasl { mechanism, username: USER.to_owned(), password: password.to_owned() }),
+        ..options(&SHARED.sasl_ssl)
+    };
+    let mutual = |tls| Options { tls: Some(tls), ..options(&SHARED.mutual_tls) };
+    let send = |options| async move { send_one(&producer(options), topic).await };
+
+    let identity = Tls {
+        certificate: Some(SHARED.file("client.crt")),
+        key: Some(SHARED.file("client.key")),
+        ..tls("ca.crt")
+    };
+    assert_eq!(send(mutual(identity)).await, Ok(()));
+    for mechanism in [Mechanism::Plain, Mechanism::ScramSha256, Mechanism::ScramSha512] {
+        assert_eq!(send(login(mechanism, PASSWORD, "ca.crt")).await, Ok(()), "{mechanism:?}");
+    }
+
+    let wrong = format!("{PASSWORD}!");
+    // The same socket, by a name that the certificate lacks.
+    let by_name = vec![SHARED.sasl_ssl.replace("127.0.0.1", "127.1")];
+    let cases: [(Options, &[&str]); 7] = [
+        (login(Mechanism::Plain, &wrong, "ca.crt"), &["refused the login", "`sasl_password`"]),
+        (login(Mechanism::ScramSha512, &wrong, "ca.crt"), &["refused the login", "`sasl_password`"]),
+        (login(Mechanism::Plain, PASSWORD, "absent.crt"), &["cannot read", "absent.crt", "`ca`"]),
+        (login(Mechanism::Plain, PASSWORD, "server.properties"), &["ssl.ca.location", "PEM"]),
+        (Options { brokers: by_name, ..login(Mechanism::Plain, PASSWORD, "ca.crt") }, &["names its address"]),
+        (mutual(tls("ca.crt")), &["`certificate`"]),
+        (options(&SHARED.sasl_ssl), &["`tls`"]),
+    ];
+    let failures =
+        cases.map(|(options, expected)| async move { assert_fails(send(options).await, expected) });
+    let repaired = async {
+        fs::copy(SHARED.file("other-ca.crt"), SHARED.file("replaced.crt")).expect("a copy");
+        let producer = producer(login(Mechanism::Plain, PASSWORD, "replaced.crt"));
+        assert_fails(send_one(&producer, topic).await, &["certificate verify failed", "`ca`"]);
+        fs::copy(SHARED.file("ca.crt"), SHARED.file("replaced.crt")).expect("a copy");
+        assert_eq!(send_one(&producer, topic).await, Ok(()));
+    };
+    tokio::join!(join_all(failures), repaired);
+}
+
+#[tokio::test]
+#[ignore = "waits for the send timeout"]
+async fn a_dead_broker_fails_the_send_and_does_not_delay_closing() {
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let addresses = [free_address(), silent.local_addr().expect("an address").to_string()];
+    join_all(addresses.iter().map(|address| async move {
+        let producer = producer(options(address));
+        assert_fails(send_one(&producer, "any").await, &["cannot reach Kafka", address, "`brokers`"]);
+
+        let cancelled = tokio::time::timeout(Duration::from_millis(200), send_one(&producer, "any")).await;
+        assert!(cancelled.is_err());
+        let started = Instant::now();
+        drop(producer);
+        assert!(started.elapsed() < Duration::from_secs(3));
+    }))
+    .await;
+}
