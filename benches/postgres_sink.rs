@@ -1,0 +1,121 @@
+//! Measures how fast the PostgreSQL sink catches up, against one INSERT per transaction.
+//!
+//! Both write the events of the same sale (a hold, its payment and its order for each buyer) to the same
+//! tables of a private server with default settings, over one connection.
+//!
+//! Run with `cargo bench --bench postgres_sink`. After `--`, `--quick` uses a fiftieth of the orders and
+//! `--json` prints one JSON object.
+
+#![allow(clippy::print_stdout, reason = "benchmarks print results")]
+
+#[allow(dead_code, reason = "shared with the tests")]
+#[path = "../tests/sinks/postgres/server.rs"]
+mod server;
+#[allow(dead_code, reason = "shared with the tests")]
+#[path = "../tests/sinks/postgres/shop.rs"]
+mod shop;
+
+use std::time::{Duration, Instant};
+
+use clap::Parser;
+use engine::{Event, EventPayload};
+use harness::{RunOptions, min_median_max, sync_micros};
+use serde_json::{Value, json};
+use server::{Server, query};
+use shop::Shop;
+use sinks::postgres::Sink;
+use tokio_postgres::Client;
+
+const INSERT_RESERVATION: &str = "INSERT INTO flashsale.reservations (id, order_id, product_id, buyer_id, metadata,
+        sequence, status, quantity, amount, currency, created_at, expires_at, cluster, shard)
+    VALUES ($1::text::uuid, $2::text::uuid, $3, $4, $5::text::jsonb, $6, CASE WHEN $2 IS NULL THEN 'held' ELSE 'paid' END,
+        2, 2000, 'eur', now(), now(), 'main', 0)
+    ON CONFLICT (id) DO UPDATE SET status = excluded.status, order_id = excluded.order_id, sequence = $6";
+const INSERT_ORDER: &str = "INSERT INTO flashsale.orders (id, reservation_id, product_id, buyer_id, metadata, sequence,
+        payment_id, status, capture, quantity, returned_quantity, amount, refunded_amount, currency, created_at,
+        cluster, shard)
+    VALUES ($1::text::uuid, $2::text::uuid, $3, $4, $5::text::jsonb, $6, $7, 'confirmed', 'external', 2, 0, 2000, 0,
+        'eur', now(), 'main', 0)";
+/// Holds that are open at once. With this many, a hold and its payment are never in the same batch.
+const OPEN_HOLDS: usize = 5_000;
+
+#[tokio::main]
+async fn main() {
+    let options = RunOptions::parse();
+    let orders = if options.quick { 2_000 } else { 100_000 };
+    let server = Server::start().await;
+    let (admin, mut rounds) = (server.admin().await, Vec::new());
+    for _ in 0..options.rounds() {
+        let sink = Sink::new(&server.url().parse().expect("a valid URL")).expect("no certificates to read");
+        let mut shop = Shop::new(0);
+        shop.put_product("shoe");
+        query(&admin, "DROP SCHEMA IF EXISTS flashsale CASCADE; CHECKPOINT").await;
+        shop.resume(&sink).await.expect("the schema is created");
+        sell(&mut shop, orders);
+        let baseline = insert_one_by_one(&admin, shop.pending_events(), options.round_duration()).await;
+        query(&admin, "TRUNCATE flashsale.reservations, flashsale.orders").await;
+
+        let (events, started_at) = (shop.pending_events().len(), Instant::now());
+        shop.deliver(&sink).await.expect("the events are written");
+        rounds.push((events as f64 / started_at.elapsed().as_secs_f64(), baseline));
+        assert_eq!(query(&admin, "SELECT count(*) FROM flashsale.orders").await, orders.to_string());
+    }
+    let [sink, baseline] =
+        [min_median_max(&rounds, |round| round.0)[1], min_median_max(&rounds, |round| round.1)[1]];
+    let (ratio @ [min, median, max], sync) =
+        (min_median_max(&rounds, |round| round.0 / round.1), sync_micros());
+    if options.json {
+        let rates = json!({"sink": sink, "insert_per_transaction": baseline});
+        println!(
+            "{}",
+            json!({"orders": orders, "events_per_second": rates, "ratio": ratio, "fdatasync_us": sync})
+        );
+    } else {
+        println!("sink: {sink:.0} events/s; one INSERT per transaction: {baseline:.0} events/s");
+        println!("ratio {median:.1} ({min:.1} to {max:.1}); fdatasync of 4 KiB: {sync:.0} µs");
+    }
+}
+
+fn sell(shop: &mut Shop, orders: usize) {
+    for first in (0..orders).step_by(OPEN_HOLDS) {
+        let buyers = first..orders.min(first + OPEN_HOLDS);
+        let holds = Vec::from_iter(buyers.map(|buyer| shop.hold("shoe", &format!("buyer-{buyer}"), "gift")));
+        holds.into_iter().for_each(|hold| _ = shop.confirm(hold));
+    }
+}
+
+/// Writes events with prepared statements for up to `duration`, and returns the events per second.
+async fn insert_one_by_one(client: &Client, events: &[Event], duration: Duration) -> f64 {
+    let insert_reservation = client.prepare(INSERT_RESERVATION).await.expect("valid SQL");
+    let insert_order = client.prepare(INSERT_ORDER).await.expect("valid SQL");
+    let (started_at, mut count) = (Instant::now(), 0);
+    for event in events.iter().take_while(|_| started_at.elapsed() < duration) {
+        let sequence = event.sequence.cast_signed();
+        let result = match &event.payload {
+            EventPayload::Reservation(view) => {
+                let (id, order) = (view.id.to_string(), view.order.map(|id| id.to_string()));
+                let metadata = Value::from_iter(view.metadata.iter()).to_string();
+                client
+                    .execute(
+                        &insert_reservation,
+                        &[&id, &order, &&*view.product, &&*view.buyer, &metadata, &sequence],
+                    )
+                    .await
+            }
+            EventPayload::Order(view) => {
+                let (id, hold, payment) =
+                    (view.id.to_string(), view.reservation.to_string(), view.payment.as_deref());
+                let metadata = Value::from_iter(view.metadata.iter()).to_string();
+                client
+                    .execute(
+                        &insert_order,
+                        &[&id, &hold, &&*view.product, &&*view.buyer, &metadata, &sequence, &payment],
+                    )
+                    .await
+            }
+            _ => unreachable!("the sale has only holds and orders"),
+        };
+        count += result.expect("the row is written");
+    }
+    count as f64 / started_at.elapsed().as_secs_f64()
+}
