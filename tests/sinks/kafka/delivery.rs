@@ -14,6 +14,8 @@ use super::broker::Broker;
 use super::consumer::Consumer;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// How far the clocks start behind, so that an order can become old enough to archive.
+const TWO_DAYS_MS: i64 = 2 * 24 * 3_600_000;
 
 /// The events of each CloudEvents type and key, in order, with their CloudEvents ids.
 type Streams = BTreeMap<(String, String), Vec<(String, Value)>>;
@@ -30,6 +32,7 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     );
     let config = fs::read_to_string(cluster.config_path()).expect("a configuration") + &sections;
     fs::write(cluster.config_path(), config).expect("the file is written");
+    NODES.into_iter().for_each(|node| cluster.install_clock(node).set(-TWO_DAYS_MS));
     cluster.start_all().await;
     // A replay succeeds only once every shard has the sink's cursor.
     let replay = ApiRequest::post("/v1/sinks/bus/replay").admin().body(json!({ "from": "oldest" }));
@@ -59,11 +62,20 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     cluster.kill(&[leader]);
     load.wait_for_grants(50).await;
     cluster.start_and_wait(&[leader]).await;
+    load.stop().await;
     // A graceful stop does not wait for the broker.
     let leader = cluster.leader_of("finished").await;
     assert!(cluster.stop(leader).await.success());
-    cluster.start_and_wait(&[leader]).await;
-    load.stop().await;
+
+    // The sink must find the refund's product in the archive.
+    cluster.kill(&cluster.others(leader));
+    NODES.into_iter().for_each(|node| cluster.clock(node).set(0));
+    cluster.start_and_wait(&NODES).await;
+    for node in NODES {
+        let is_archived =
+            || async { cluster.api.metric(node, "flashsale_archive_orders", "").await == Some(1) };
+        until("the order is archived", TIMEOUT, is_archived).await;
+    }
     broker.start();
     until("the sink has caught up", TIMEOUT, || async {
         let shards = sink_shards(&cluster).await;
@@ -106,7 +118,7 @@ async fn sink_shards(cluster: &Cluster) -> Vec<Value> {
     sinks["sinks"][0]["shards"].as_array().cloned().unwrap_or_default()
 }
 
-/// Causes every type of event but a dispute, and an erasure, and waits until the order has left memory.
+/// Causes every type of event but a dispute, and an erasure.
 async fn sell_refund_and_archive(cluster: &Cluster, product: &str) {
     let call = async |request: ApiRequest| {
         let response = cluster.api.call(1, &request).await;
@@ -123,11 +135,6 @@ async fn sell_refund_and_archive(cluster: &Cluster, product: &str) {
     call(refund(paid.text("order_id"), "refund", json!({}))).await;
     call(ApiRequest::post("/v1/buyers/grace/erase").admin().key("erase")).await;
     call(post("archive")).await;
-    for node in NODES {
-        let is_archived =
-            || async { cluster.api.metric(node, "flashsale_archive_orders", "").await == Some(1) };
-        until("the order is archived", TIMEOUT, is_archived).await;
-    }
 }
 
 async fn read_feed(cluster: &Cluster) -> Vec<Value> {
