@@ -18,7 +18,7 @@ use crate::archive::Archive;
 use crate::audit::{consistency_check, log_loss_check, report};
 use crate::call;
 use crate::delivery::DeliveryStatus;
-use crate::failover::disk_space::DiskShortage;
+use crate::failover::disk_space::{DiskShortage, is_journal_failing};
 use crate::journal::repair;
 use crate::membership::{replace, status};
 use crate::replica::Replica;
@@ -52,7 +52,9 @@ impl NodeHandler {
     }
 
     fn can_accept_leadership(&self) -> bool {
-        self.disk_shortage.borrow().is_none() && !self.draining.is_cancelled()
+        self.disk_shortage.borrow().is_none()
+            && !self.draining.is_cancelled()
+            && !is_journal_failing(&self.replicas)
     }
 
     /// Returns the highest log index of `shard` that `node` has acknowledged to this node, and in which term.

@@ -114,7 +114,7 @@ impl Inventory for NodeInventory {
             ReadError::Unavailable => ReadEventsError::Unavailable,
         };
         let after = match position {
-            EventPosition::Oldest => self.node.oldest_event_cursor(shard).await.map_err(read_error)?,
+            EventPosition::Oldest => self.node.oldest_shared_event_cursor(shard).await.map_err(read_error)?,
             EventPosition::After(sequence) => sequence,
             EventPosition::Newest => {
                 let newest = self.node.inspect(shard, engine::Shard::event_sequence).await;

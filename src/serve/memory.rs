@@ -65,7 +65,7 @@ pub(super) async fn prefault(requested: u64, limit: u64) {
              node with {PURGE_DELAY_VAR}={NEVER}"
         );
     }
-    let (bytes, started_at) = (cap_to_limit(requested, limit), Instant::now());
+    let (bytes, started_at) = (cap_to_limit(requested, limit.min(address_space_limit())), Instant::now());
     info!(bytes, "prefaulting memory");
     let bytes_per_class = usize::try_from(bytes).unwrap_or(usize::MAX) / BLOCK_BYTES.len();
     let mut blocks = Vec::new();
@@ -95,24 +95,23 @@ fn cap_to_limit(requested: u64, limit: u64) -> u64 {
     requested.min(allowed)
 }
 
-/// Returns the `configured` memory limit, or the detected one if that is 0.
+/// Returns the `configured` limit on resident memory. If that is 0, returns how much the process can use before
+/// it is killed or throttled: the lower of physical memory and the cgroup limits.
 pub(super) fn limit(configured: u64) -> u64 {
-    if configured == 0 { detect_limit() } else { configured }
-}
-
-/// Returns how much memory the process can use before it is killed or throttled: the lowest of physical
-/// memory, the cgroup limits and the rlimits. Usage by other processes is ignored.
-fn detect_limit() -> u64 {
+    if configured > 0 {
+        return configured;
+    }
     // Avoid `/proc/meminfo`, which a sandboxed service may not be able to read.
     let system = rustix::system::sysinfo();
     let physical = system.totalram.saturating_mul(system.mem_unit.into());
     let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let [address_space, data] = [Resource::As, Resource::Data]
-        .map(|resource| Some(getrlimit(resource).current?.saturating_sub(ADDRESS_HEADROOM)));
-    [cgroup_limit(&cgroups, Path::new("/sys/fs/cgroup")), address_space, data]
-        .into_iter()
-        .flatten()
-        .fold(physical, u64::min)
+    cgroup_limit(&cgroups, Path::new("/sys/fs/cgroup")).map_or(physical, |limit| limit.min(physical))
+}
+
+/// Returns how much the process can allocate under its rlimits.
+fn address_space_limit() -> u64 {
+    let limits = [Resource::As, Resource::Data].map(|resource| getrlimit(resource).current);
+    limits.into_iter().flatten().map(|limit| limit.saturating_sub(ADDRESS_HEADROOM)).fold(u64::MAX, u64::min)
 }
 
 /// Returns the lowest memory limit of the cgroups and their ancestors. `cgroups` has the format of

@@ -68,7 +68,8 @@ impl MemoryMonitor {
                 used_bytes,
                 limit_bytes,
                 "this node is short of memory, so the cluster refuses new holds; give it more memory and restart \
-                 it, or archive finished products and lower `history.archive_after`"
+                 it, or archive finished products and lower `history.archive_after`; with `storage.prefault_bytes`, \
+                 usage falls only at a restart"
             ),
             (true, false) => info!(used_bytes, limit_bytes, "this node has enough memory again"),
             _ => {}

@@ -64,6 +64,10 @@ pub struct Erasures {
 }
 
 impl Erasures {
+    pub fn is_empty(&self) -> bool {
+        self.tombstones.0.is_empty()
+    }
+
     /// Returns the sequence number of the event of the buyer's latest erasure.
     pub fn erased_at(&self, buyer: &BuyerId) -> Option<u64> {
         self.find(buyer).map(|tombstone| tombstone.event_sequence)

@@ -162,22 +162,26 @@ impl Archiver<'_> {
         }
     }
 
-    /// Tries once to rewrite each file that has restored orders. One unreadable file does not stop the others.
+    /// Tries once to rewrite each file that has restored orders. One unreadable file does not stop the others. A refusal
+    /// does: it means that restores or erasures are in progress, and they would refuse the other rewrites too.
     async fn rewrite(&self, replica: &Replica) -> io::Result<()> {
         let Some(view) = calls::view(replica).await else { return Ok(()) };
         let files = &self.context.archive.shard(replica.shard).files;
         for file in view.manifest.files().filter(|file| !file.restored.is_empty() && files.has(file.id)) {
-            self.rewrite_file(replica, file.id.number).await?;
+            if !self.rewrite_file(replica, file.id.number).await? {
+                break;
+            }
         }
         Ok(())
     }
 
-    async fn rewrite_file(&self, replica: &Replica, number: u64) -> io::Result<()> {
+    /// Returns whether the file is known to be rewritten or gone.
+    async fn rewrite_file(&self, replica: &Replica, number: u64) -> io::Result<bool> {
         let _publishing = self.publishing.lock().await;
         let Some(view) = calls::view(replica).await.filter(|_| leader_time(replica).is_some()) else {
-            return Ok(());
+            return Ok(false);
         };
-        let Some(file) = view.manifest.file(number).map(Arc::clone) else { return Ok(()) };
+        let Some(file) = view.manifest.file(number).map(Arc::clone) else { return Ok(true) };
         let rewritten = self.context.archive.on_disk(replica.shard, move |shard, _| {
             let content = shard.files.read_content(&file)?;
             let positions = (0..file.len).zip(&content);
@@ -189,7 +193,7 @@ impl Archiver<'_> {
         let bytes = rewritten.await?;
         let id =
             ArchiveFileId { number, version: view.manifest.generation(), checksum: format::checksum(&bytes) };
-        self.publish(replica, id, bytes, Command::RewriteArchiveFile(id)).await.map(drop)
+        self.publish(replica, id, bytes, Command::RewriteArchiveFile(id)).await
     }
 
     /// Stores a file on a quorum, then submits `command`. Returns whether the command is known to have applied.

@@ -64,16 +64,25 @@ impl Archive {
         response.map(Bytes::from).map_err(Refusal::failed)
     }
 
-    /// Returns whether `node` has every archive file of the shard that this node has.
+    /// Returns whether `node` has every archive file of the shard that this node has or can still fetch.
     pub(crate) async fn is_copied_to(&self, replica: &Replica, peers: &Peers, node: NodeId) -> bool {
         let Some(view) = view(replica).await else { return false };
         let files = &self.shard(replica.shard).files;
-        let ids: Vec<_> = view.manifest.files().map(|file| file.id).filter(|&id| files.has(id)).collect();
-        if ids.is_empty() {
-            return true;
+        let (held, missing): (Vec<_>, Vec<_>) =
+            view.manifest.files().map(|file| file.id).partition(|&id| files.has(id));
+        let has_all = async |node, ids| {
+            let response = send(peers, node, replica.shard, encode(&Request::HasAll(ids))).await;
+            response.is_ok_and(|response| codec::decode(&response).unwrap_or(false))
+        };
+        // A file that no reachable node has must not block the replacement.
+        for id in missing {
+            for peer in peers.connected_nodes() {
+                if has_all(peer, vec![id]).await {
+                    return false;
+                }
+            }
         }
-        let response = send(peers, node, replica.shard, encode(&Request::HasAll(ids))).await;
-        response.is_ok_and(|response| codec::decode(&response).unwrap_or(false))
+        held.is_empty() || has_all(node, held).await
     }
 
     /// Returns `None` if the node is stopping.

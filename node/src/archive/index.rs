@@ -44,10 +44,9 @@ pub(super) enum Key {
 
 impl Key {
     pub(super) fn all_of(order: &ArchivedOrder) -> impl Iterator<Item = Key> {
-        let buyer = Some(order.buyer()).filter(|buyer| !buyer.is_erased());
         let keys = [
             Some(Key::Order(order.id())),
-            buyer.cloned().map(Key::Buyer),
+            Some(Key::Buyer(order.buyer().clone())),
             order.reference().cloned().map(Key::Reference),
             order.payment().map(|(reservation, _)| Key::Payment(reservation)),
         ];

@@ -71,8 +71,11 @@ struct ListQuery {
 
 impl ListQuery {
     fn key(&self) -> Option<Key> {
-        let buyer = self.filter.buyer.clone().filter(|buyer| !buyer.is_erased());
-        buyer.map(Key::Buyer).or_else(|| self.filter.reference.clone().map(Key::Reference))
+        self.filter
+            .buyer
+            .clone()
+            .map(Key::Buyer)
+            .or_else(|| self.filter.reference.clone().map(Key::Reference))
     }
 
     /// Returns whether the manifest allows that `file` has a matching order.

@@ -55,6 +55,8 @@ pub struct DeliveryPolicy {
     pub backoff_max: Duration,
     /// Minimum interval between writes of the cursor, each of which costs a log entry.
     pub acknowledge_interval: Duration,
+    /// Idle time after which the destination's own cursor is checked.
+    pub verify_interval: Duration,
 }
 
 impl Default for DeliveryPolicy {
@@ -63,6 +65,7 @@ impl Default for DeliveryPolicy {
             backoff_min: Duration::from_secs(1),
             backoff_max: Duration::from_secs(60),
             acknowledge_interval: Duration::from_secs(1),
+            verify_interval: Duration::from_secs(60),
         }
     }
 }

@@ -58,6 +58,16 @@ pub trait Destination: Send + Sync + 'static {
         async move { Ok(position.cursor) }
     }
 
+    /// Checks that a destination that stores its own cursor is still at `position`. It is called while the shard
+    /// is idle, because no delivery would then notice that the destination has lost data.
+    fn verify(
+        &self,
+        _shard: ShardId,
+        _position: Position,
+    ) -> impl Future<Output = Result<(), DeliveryError>> + Send {
+        async { Ok(()) }
+    }
+
     /// Delivers `batch` durably, or fails within a bounded time.
     fn deliver(&self, batch: &EventBatch) -> impl Future<Output = Result<(), DeliveryError>> + Send;
 

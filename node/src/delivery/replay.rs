@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use engine::command::Replay;
 use engine::{Command, CommandResult, ConsumerName, LogTime, Refusal, ShardId, SubmitError};
-use futures_util::future::try_join_all;
+use futures_util::future::{try_join, try_join_all};
 use tokio::time::{Instant, sleep};
 
 use super::destination::Position;
@@ -80,8 +80,14 @@ impl Node {
             self.consumer_position(shard, consumer).await.ok_or(UNAVAILABLE)?;
         let cursor = match start {
             ReplayStart::Beginning => Ok(0),
-            ReplayStart::OldestRetained => self.oldest_event_cursor(shard).await.map(|at| at.min(current)),
-            ReplayStart::Time(time) => self.event_cursor_at(shard, time).await.map(|at| at.min(current)),
+            ReplayStart::OldestRetained => {
+                self.oldest_shared_event_cursor(shard).await.map(|at| at.min(current))
+            }
+            ReplayStart::Time(time) => {
+                try_join(self.event_cursor_at(shard, time), self.oldest_shared_event_cursor(shard))
+                    .await
+                    .map(|(at, oldest)| at.max(oldest).min(current))
+            }
             ReplayStart::Now => Ok(newest),
         };
         let cursor = cursor.map_err(|_| UNAVAILABLE)?;

@@ -6,7 +6,7 @@ use engine::command::Acknowledge;
 use engine::{Command, ConsumerName, Extension, ShardId};
 use futures_util::future::join_all;
 use tokio::sync::{Semaphore, watch};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::batch::{self, Run};
 use super::consumer::{Consumer, DeliveryPolicy};
@@ -100,8 +100,17 @@ impl<D: Destination> ShardLoop<'_, D> {
         loop {
             delivered.send_replace(cursor);
             self.progress.set_cursor(self.shard, cursor);
-            if newest.wait_for(|&newest| newest > cursor.max(missed_until)).await.is_err() {
-                return;
+            let new_event =
+                async { newest.wait_for(|&newest| newest > cursor.max(missed_until)).await.is_ok() };
+            match timeout(self.policy.verify_interval, new_event).await {
+                Ok(true) => {}
+                Err(_idle)
+                    if self.destination.verify(self.shard, Position { cursor, ..start }).await.is_ok() =>
+                {
+                    continue;
+                }
+                // After a failed check, `resume` reports the cause and retries.
+                Ok(false) | Err(_) => return,
             }
             match self.attempt(Position { cursor, ..start }, retry_until).await {
                 Attempt::Delivered(last) => {

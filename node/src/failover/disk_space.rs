@@ -1,5 +1,6 @@
 //! Transfers leadership away while the log cannot allocate its next segment, because the node will exit when
-//! the current segment is full.
+//! the current segment is full. It also does so while the journal cannot be written, because the shard then stops
+//! applying its log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ const TRANSFER_INTERVAL: Duration = Duration::from_millis(500);
 const SHORTAGE_DEBOUNCE: Duration = Duration::from_millis(250);
 /// How long disk space must be available before this node accepts leadership again.
 const RECOVERY_DELAY: Duration = Duration::from_secs(10);
+const JOURNAL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The cause of the current disk space shortage, or `None` if there is enough space.
 pub(crate) type DiskShortage = watch::Receiver<Option<Arc<str>>>;
@@ -41,9 +43,10 @@ impl DiskSpaceMonitor {
     /// because it may be the only node with all acknowledged entries.
     pub(crate) async fn run(mut self, replicas: Arc<[Replica]>, peers: Peers, stop: CancellationToken) {
         tokio::select! {
-            () = self.monitor(&replicas, &peers) => {}
-            () = stop.cancelled() => {}
-        }
+                    () = self.monitor(&replicas, &peers) => {}
+        () = monitor_journals(&replicas, &peers) => {}
+                    () = stop.cancelled() => {}
+                }
     }
 
     /// Runs until the log is closed.
@@ -91,10 +94,29 @@ async fn keep_transferring_leadership(replicas: &[Replica], peers: &Peers) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let connected = peers.connected_nodes().into_iter();
-        let requests =
-            connected.map(|node| async move { leadership::can_lead(peers, node).await.then_some(node) });
-        let eligible: BTreeSet<NodeId> = join_all(requests).await.into_iter().flatten().collect();
-        leadership::start_transfers(replicas, &eligible).await;
+        transfer_leadership(replicas, peers).await;
     }
+}
+
+async fn monitor_journals(replicas: &[Replica], peers: &Peers) {
+    loop {
+        tokio::time::sleep(JOURNAL_CHECK_INTERVAL).await;
+        if is_journal_failing(replicas) {
+            transfer_leadership(replicas, peers).await;
+        }
+    }
+}
+
+/// Returns whether the latest write to any shard's journal failed.
+pub(crate) fn is_journal_failing(replicas: &[Replica]) -> bool {
+    replicas.iter().any(|replica| replica.journal.is_write_failing())
+}
+
+/// Starts transfers to the peers that can accept them.
+async fn transfer_leadership(replicas: &[Replica], peers: &Peers) {
+    let connected = peers.connected_nodes().into_iter();
+    let requests =
+        connected.map(|node| async move { leadership::can_lead(peers, node).await.then_some(node) });
+    let eligible: BTreeSet<NodeId> = join_all(requests).await.into_iter().flatten().collect();
+    leadership::start_transfers(replicas, &eligible).await;
 }

@@ -100,6 +100,10 @@ impl Journal {
         }
     }
 
+    pub(crate) fn is_write_failing(&self) -> bool {
+        self.store.contents().is_write_failing
+    }
+
     fn queued_bytes(&self) -> usize {
         self.store.contents().queued_bytes()
     }

@@ -28,6 +28,7 @@ use tokio::sync::Semaphore;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use self::contents::Progress;
 pub(crate) use self::handle::Journal;
 use self::handle::{FLUSH_BYTES, SEGMENT_BYTES_MAX};
 use self::store::Store;
@@ -119,6 +120,20 @@ impl Node {
         let contents = self.journal_replica(shard)?.journal.store.contents();
         let now = LogTime(ClockReading::now().wall_ms);
         Ok(contents.skip_missed(retention::expired_through(&contents, self.config.journal.max_age, now)))
+    }
+
+    /// Like [`Node::oldest_event_cursor`], for a cursor that other nodes will read from. Nodes drop whole
+    /// segments, whose boundaries differ, so this skips the events that a peer may have dropped.
+    pub async fn oldest_shared_event_cursor(&self, shard: ShardId) -> Result<u64, ReadError> {
+        let replica = self.journal_replica(shard)?;
+        let max_age_ms = u64::try_from(self.config.journal.max_age.as_millis()).unwrap_or(u64::MAX);
+        let expired_before = LogTime(ClockReading::now().wall_ms.saturating_sub(max_age_ms));
+        let unexpired = self.event_cursor_at(shard, expired_before).await?;
+        let peer_floor = repair::highest_peer_floor(replica, &self.peers).await;
+        let contents = replica.journal.store.contents();
+        let Progress { applied, oldest_cursor, acknowledged } = contents.progress;
+        let cursor = unexpired.min(acknowledged).max(oldest_cursor).max(peer_floor.min(applied));
+        Ok(contents.skip_missed(cursor))
     }
 
     /// Returns the cursor before the first retained event that occurred at or after `time`.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::{EventBlock, codec};
+use futures_util::future::join_all;
 use raft::peer::{Error, Peers, Refusal};
 use raft::types::NodeId;
 use tokio::sync::Semaphore;
@@ -18,6 +19,8 @@ use crate::replica::Replica;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Well below the timeout of a replacement step.
 const GAPS_TIMEOUT: Duration = Duration::from_secs(1);
+/// Short, because a client waits for the result.
+const FLOOR_TIMEOUT: Duration = Duration::from_millis(250);
 /// Maximum number of gaps in a response.
 const GAPS_MAX: usize = 4_096;
 /// Backoff between attempts while a gap is neither filled nor lost.
@@ -81,6 +84,23 @@ pub(crate) async fn is_copied_to(replica: &Replica, peers: &Peers, node: NodeId)
         }),
         Err(error) => matches!(error, Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
     }
+}
+
+/// Returns the highest sequence number up to which a peer that responds has dropped events.
+pub(super) async fn highest_peer_floor(replica: &Replica, peers: &Peers) -> u64 {
+    let deadline = Instant::now() + FLOOR_TIMEOUT;
+    let fetch_floor = |node| async move {
+        // No event has the sequence number 0, so the response has only the peer's positions.
+        let body = codec::encode(&JournalRequest::Fetch(0..=0)).into();
+        let response = peers.call(node, replica.shard.0, call::JOURNAL, body, deadline).await.ok()?;
+        Some(codec::decode::<FetchResponse>(&response).ok()?.floor)
+    };
+    join_all(peers.connected_nodes().into_iter().map(fetch_floor))
+        .await
+        .into_iter()
+        .flatten()
+        .max()
+        .unwrap_or(0)
 }
 
 /// Fills the replica's gaps as they appear. Each fetch takes one of `permits`. Never returns.

@@ -335,3 +335,42 @@ async fn reads_hide_an_erased_buyer() {
     assert_eq!(are_erased().await, [true, true]);
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "local")]
+async fn oldest_shared_cursor_is_readable_on_a_node_that_dropped_more() {
+    let mut cluster = JournalCluster::start(3, |_| {}).await;
+    cluster.stop_node(3).await;
+    cluster.retention.max_bytes = 128 << 10;
+    cluster.start_node(3).await;
+    put_products(&cluster.nodes[&1], 0..3_000).await;
+    let (complete, trimmed) = (&cluster.nodes[&1], &cluster.nodes[&3]);
+    wait_until("node 3 drops events", async || trimmed.read_events(SHARD, 0, 1).await.is_err()).await;
+    let floor = trimmed.oldest_event_cursor(SHARD).await.unwrap();
+    assert_eq!(complete.oldest_event_cursor(SHARD).await, Ok(0));
+    wait_until("node 1 skips them", async || {
+        complete.oldest_shared_event_cursor(SHARD).await.unwrap() >= floor
+    })
+    .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn leader_with_an_unwritable_journal_transfers_leadership_and_loses_nothing() {
+    let cluster = JournalCluster::start(3, |_| {}).await;
+    let leader = || cluster.nodes[&1].leaders().next().unwrap().1;
+    let failing = leader().unwrap();
+    let dir = cluster.journal_dir(failing);
+    // A file in place of the directory makes every attempt to create a segment fail.
+    let _absent = std::fs::remove_dir_all(&dir);
+    std::fs::create_dir_all(dir.parent().unwrap()).unwrap();
+    std::fs::write(&dir, "").unwrap();
+    put_products(&cluster.nodes[&1], 0..3).await;
+    wait_until("another node leads", async || leader().is_some_and(|leader| leader != failing)).await;
+
+    std::fs::remove_file(&dir).unwrap();
+    std::fs::create_dir(&dir).unwrap();
+    let is_stored = |stats: JournalStats| !stats.is_write_failing && stats.bytes > 0;
+    wait_until("the events are written", async || is_stored(journal_stats(&cluster.nodes[&failing]))).await;
+    cluster.wait_for_events(failing, &cluster.events().await).await;
+    cluster.stop().await;
+}

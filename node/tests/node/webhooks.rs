@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::future::{IntoFuture, pending};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::Router;
@@ -25,6 +26,7 @@ const POLICY: DeliveryPolicy = DeliveryPolicy {
     backoff_min: Duration::from_millis(1),
     backoff_max: Duration::from_millis(10),
     acknowledge_interval: Duration::from_millis(1),
+    verify_interval: Duration::from_millis(20),
 };
 
 async fn handle(headers: HeaderMap, body: String) -> StatusCode {
@@ -202,4 +204,47 @@ async fn replay_interrupts_a_delivery_and_only_now_skips_events() {
         wait_for_cursor(&cluster.leader, SHARD, 4).await;
     })
     .await;
+}
+
+/// A destination that stores only its cursor.
+struct StoredCursor(AtomicU64);
+
+impl Destination for StoredCursor {
+    fn batch_events_max(&self) -> usize {
+        100
+    }
+
+    async fn resume(&self, _: ShardId, _: Position) -> Result<u64, DeliveryError> {
+        Ok(self.0.load(Ordering::SeqCst))
+    }
+
+    async fn verify(&self, _: ShardId, position: Position) -> Result<(), DeliveryError> {
+        (self.0.load(Ordering::SeqCst) == position.cursor).then_some(()).ok_or(DeliveryError::CursorMoved)
+    }
+
+    async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
+        self.0.fetch_add(batch.events.len() as u64, Ordering::SeqCst);
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "local")]
+async fn idle_shard_notices_that_the_destination_lost_events() {
+    let cluster = Cluster::start().await;
+    let (consumer, destination) = (consumer(), StoredCursor(AtomicU64::new(0)));
+    let configured = BTreeSet::from([consumer.cursor_name()]);
+    let test = async {
+        wait_for_cursor(&cluster.leader, SHARD, 0).await;
+        put_products(&cluster.leader, 0..3).await;
+        wait_for_cursor(&cluster.leader, SHARD, 3).await;
+        destination.0.store(1, Ordering::SeqCst);
+        wait_until("the lost events are delivered again", async || destination.0.load(Ordering::SeqCst) == 3)
+            .await;
+    };
+    tokio::select! {
+        () = delivery::sync_subscriptions(&cluster.leader, &configured) => panic!("subscriptions ended"),
+        () = delivery::deliver(&cluster.leader, &consumer, &destination, POLICY) => panic!("delivery ended"),
+        () = test => {}
+    }
+    cluster.stop().await;
 }

@@ -50,7 +50,7 @@ pub(super) async fn run(
     let snapshot = backfill.copy_archive(state).await?;
     let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erasures());
     backfill.copy_memory(snapshot).await?;
-    for table in rows::BUYER_TABLES {
+    for table in rows::BUYER_TABLES.into_iter().filter(|_| !erasures.is_empty()) {
         backfill.apply_missed_erasures(table, sequence, &erasures).await?;
     }
     backfill.end_missed_holds(sequence).await?;

@@ -5,7 +5,7 @@ use tokio_postgres::types::Type;
 use tracing::warn;
 
 use super::connection::{Statement, Transaction, bigint};
-use super::{Error, schema};
+use super::{Error, Position, schema};
 
 /// A sink of a cluster. A schema has one writer.
 #[derive(Clone, Debug)]
@@ -112,6 +112,10 @@ impl Cursor {
         .bind_number(self.replay_count)
         .bind(self.backfill_id, Type::INT8);
         transaction.execute(&upsert).await.map(drop)
+    }
+
+    pub(super) fn is_at(&self, position: Position) -> bool {
+        (self.sequence, self.replay_count) == (Some(position.sequence), position.replay_count)
     }
 
     /// Refuses a replica that has applied only the events up to `sequence` if the rows reflect later ones. It

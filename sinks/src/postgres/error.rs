@@ -13,7 +13,7 @@ pub enum Error {
     #[error("{0}")]
     Unreachable(String),
     #[error(
-        "a table is missing in PostgreSQL ({0}); restore it, or re-create and refill it with \
+        "a table is missing in PostgreSQL ({0}); restore it if you have a copy, and in either case refill it with \
          `flashsale sink replay NAME --from oldest`"
     )]
     MissingTable(String),

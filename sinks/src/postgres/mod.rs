@@ -97,11 +97,19 @@ impl Sink {
         result
     }
 
+    /// Returns [`Error::CursorMoved`] unless the database has applied exactly the events up to `position`.
+    pub async fn verify(&self, writer: &Writer, position: Position) -> Result<(), Error> {
+        let transaction = self.database.begin().await?;
+        let stored = Cursor::lock(&transaction, writer, position.shard).await?.unwrap_or_default();
+        transaction.commit().await?;
+        if stored.is_at(position) { Ok(()) } else { Err(Error::CursorMoved) }
+    }
+
     async fn try_write(&self, writer: &Writer, after: Position, events: &[Event]) -> Result<(), Error> {
         let statements = rows::apply_events(&writer.cluster, after.shard, events);
         let transaction = self.database.begin().await?;
         let stored = Cursor::lock(&transaction, writer, after.shard).await?.unwrap_or_default();
-        if (stored.sequence, stored.replay_count) != (Some(after.sequence), after.replay_count) {
+        if !stored.is_at(after) {
             transaction.commit().await?;
             return Err(Error::CursorMoved);
         }

@@ -196,4 +196,9 @@ impl Destination for KafkaDestination {
             SendError::Unreachable(text) => DeliveryError::Unreachable(text),
         })
     }
+
+    /// No message reports a gap, so there is no reason to wait for a later event.
+    async fn report_missed(&self, _: ShardId, _: Position, _missed: u64) -> Result<bool, DeliveryError> {
+        Ok(true)
+    }
 }

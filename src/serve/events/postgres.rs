@@ -47,6 +47,12 @@ impl Destination for PostgresDestination {
         Box::pin(self.sink.resume(writer, in_shard(shard, position), &replica)).await.map_err(delivery_error)
     }
 
+    async fn verify(&self, shard: ShardId, position: Position) -> Result<(), DeliveryError> {
+        Box::pin(self.sink.verify(self.writer().await?, in_shard(shard, position)))
+            .await
+            .map_err(delivery_error)
+    }
+
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
         let (writer, after) = (self.writer().await?, in_shard(batch.shard, batch.after));
         Box::pin(self.sink.write(writer, after, &batch.events)).await.map_err(delivery_error)

@@ -50,6 +50,10 @@ async fn recovers_from_a_dropped_table_or_schema() {
     shop.replay(&sink, 0).await.expect("the table is re-created");
     assert_eq!(query(&admin, "SELECT sold FROM flashsale.stock").await, "4");
 
+    assert_eq!(shop.verify(&sink).await, Ok(()));
+    query(&admin, "UPDATE flashsale.cursors SET sequence = sequence - 1").await;
+    assert_eq!(shop.verify(&sink).await, Err(Error::CursorMoved));
+
     shop.buy("shoe", "cy");
     query(&admin, "DROP SCHEMA flashsale CASCADE").await;
     assert_eq!(shop.deliver(&sink).await, Err(Error::CursorMoved));

@@ -138,6 +138,10 @@ impl Shop {
         self.resume(sink).await
     }
 
+    pub(crate) async fn verify(&self, sink: &Sink) -> Result<(), Error> {
+        sink.verify(&self.writer, self.position).await
+    }
+
     pub(crate) fn pending_events(&self) -> &[Event] {
         &self.events[self.events.partition_point(|event| event.sequence <= self.position.sequence)..]
     }
