@@ -1,13 +1,19 @@
-//! Shard snapshots for backups, covering every write acknowledged before the request.
+//! Serves the parts of a backup: a shard's snapshot, and the events and archive files that belong to it.
+
+pub(crate) mod journal_page;
 
 use std::time::Duration;
 
-use engine::ShardId;
+use bytes::Bytes;
+use engine::archive::ArchiveFileId;
+use engine::{BuyerId, Erasures, EventBlock, EventPayload, Shard, ShardId, codec};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::blocking;
 use raft::snapshot::SnapshotFile;
 use tokio::time::Instant;
 
+use self::journal_page::JournalPage;
+use crate::journal::{READERS_CONSUMER, ReadError};
 use crate::{Node, ReplicaReport};
 
 /// Interval between checks for the finished snapshot.
@@ -30,6 +36,27 @@ pub enum BackupSnapshotError {
     #[error("{0}")]
     Unreadable(String),
 }
+
+/// Why this node cannot serve a snapshot's events or archive file.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupReadError {
+    #[error("no such shard")]
+    UnknownShard,
+    /// Only a newer snapshot can be backed up.
+    #[error(
+        "a rewrite has replaced the archive file, or must first remove restored orders or an erased buyer"
+    )]
+    FileOutdated,
+    /// Another node or a later attempt may succeed.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+fn unavailable(reason: impl ToString) -> BackupReadError {
+    BackupReadError::Unavailable(reason.to_string())
+}
+
+const BEHIND: &str = "this node has not caught up with the snapshot";
 
 impl Node {
     /// Returns a snapshot of `shard` that includes every write acknowledged before this call.
@@ -71,4 +98,83 @@ impl Node {
         let snapshot = snapshot.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
         snapshot.ok_or(BackupSnapshotError::Timeout)
     }
+
+    /// Returns an encoded [`JournalPage`] that starts after the event `after` and ends by the event `through`,
+    /// which must be later. The page names no buyer that was erased up to `through`.
+    pub async fn journal_page(
+        &self,
+        shard: ShardId,
+        after: u64,
+        through: u64,
+    ) -> Result<Bytes, BackupReadError> {
+        self.replicas.get(usize::from(shard.0)).ok_or(BackupReadError::UnknownShard)?;
+        // A replica that is behind may have the events, but not know of a later erasure.
+        if self.inspect(shard, Shard::event_sequence).await.is_none_or(|applied| applied < through) {
+            return Err(unavailable(BEHIND));
+        }
+        let (last, blocks) = match self.read_event_blocks(shard, after, through).await {
+            Ok(blocks) => (blocks.last().ok_or_else(|| unavailable(BEHIND))?.last_sequence(), blocks),
+            Err(ReadError::Missed { resume_after }) => (resume_after.min(through), Vec::new()),
+            Err(error @ ReadError::Unavailable) => return Err(unavailable(error)),
+        };
+        let state = self.inspect(shard, |state| (state.erasures(), acknowledged_sequence(state))).await;
+        let (erasures, acknowledged) = state.ok_or_else(|| unavailable("this node is shutting down"))?;
+        let page = blocking::run(move || {
+            redact(&blocks, &erasures).map(|blocks| JournalPage { last, acknowledged, blocks }.to_bytes())
+        });
+        Ok(page.await.map_err(unavailable)?.map_err(unavailable)?.into())
+    }
+
+    /// Returns the archive file `id` of the snapshot at `log_index`, unless it may name an erased buyer. The
+    /// snapshot has the file's checksum, so the file cannot be redacted.
+    pub async fn archive_file(
+        &self,
+        shard: ShardId,
+        id: ArchiveFileId,
+        log_index: u64,
+    ) -> Result<Bytes, BackupReadError> {
+        let replica = self.replicas.get(usize::from(shard.0)).ok_or(BackupReadError::UnknownShard)?;
+        if replica.stats.applied_index() < log_index {
+            return Err(unavailable(BEHIND));
+        }
+        let state =
+            self.inspect(shard, move |state| (state.archive().file(id.number).cloned(), state.erasures()));
+        let (file, erasures) = state.await.ok_or_else(|| unavailable("this node is shutting down"))?;
+        // An erasure restores the buyer's orders, but they stay in the file until it is rewritten.
+        let file = file.filter(|file| file.id == id && file.restored.is_empty());
+        let file = file.ok_or(BackupReadError::FileOutdated)?;
+        // An interrupted erasure has not restored them yet.
+        let no_erasures = Shard::new(shard).erasures();
+        let stored = self.read_archive_file(shard, &file, &no_erasures).await.map_err(unavailable)?;
+        let has_erased_buyer = blocking::run(move || {
+            stored.into_iter().filter(|order| !order.buyer().is_erased()).any(|mut order| {
+                erasures.redact_order(id.number, &mut order);
+                order.buyer().is_erased()
+            })
+        });
+        if has_erased_buyer.await.map_err(unavailable)? {
+            return Err(BackupReadError::FileOutdated);
+        }
+        self.read_archive_bytes(shard, id).await.map_err(unavailable)
+    }
+}
+
+/// Returns the sequence number up to which every webhook and sink has acknowledged the events.
+pub(crate) fn acknowledged_sequence(state: &Shard) -> u64 {
+    let consumers = state.consumers().filter(|(name, _)| &***name != READERS_CONSUMER);
+    consumers.map(|(_, cursor)| cursor).fold(state.event_sequence(), u64::min)
+}
+
+fn redact(blocks: &[EventBlock], erasures: &Erasures) -> Result<Vec<EventBlock>, codec::Error> {
+    let mut redacted = Vec::new();
+    for event in blocks.iter().flat_map(|block| block.events_after(0)) {
+        let mut event = event?;
+        erasures.redact_event(&mut event);
+        // Only a PostgreSQL sink needs this id. After a restore it backfills, which applies the tombstones.
+        if let EventPayload::Erasure(buyer) = &mut event.payload {
+            *buyer = BuyerId::erased();
+        }
+        EventBlock::append(&mut redacted, &event);
+    }
+    Ok(redacted)
 }

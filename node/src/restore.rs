@@ -1,19 +1,24 @@
-//! Builds the data directory of a node in a new cluster from another cluster's snapshots.
+//! Builds the data directory of a node in a new cluster from another cluster's backup.
 //!
 //! The state and its log index are preserved. The membership is replaced and terms restart from zero.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use engine::{MAX_RULES_VERSION, ShardId};
+use engine::archive::ArchiveFile;
+use engine::{INITIAL_RULES_VERSION, MAX_RULES_VERSION, ShardId};
 use openraft::BasicNode;
 use raft::data_dir::{DataDir, Owner};
 use raft::disk::{Disk, RealDisk};
 use raft::snapshot::{self, SnapshotFile, SnapshotStore};
 use raft::types::{LeaderId, LogId, NodeId, SnapshotMeta, StoredMembership};
 
+pub use crate::backup::BackupReadError;
+use crate::backup::acknowledged_sequence;
+pub use crate::backup::journal_page::JournalPage;
 use crate::shard::state_machine;
 
 const COPY_BYTES: usize = 1 << 20;
@@ -38,16 +43,45 @@ pub enum Error {
 }
 
 /// Summary of a snapshot file that passed verification.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedSnapshot {
     /// Last log index that the snapshot covers.
     pub log_index: u64,
     pub bytes: u64,
     pub crc32c: u32,
+    /// Sequence number of the newest event that the snapshot reflects.
+    pub event_sequence: u64,
+    /// Sequence number up to which every webhook and sink had acknowledged the events.
+    pub acknowledged: u64,
+    /// False under rules version 1, whose snapshots contain the pending events.
+    pub needs_journal: bool,
+    pub archive_files: Vec<Arc<ArchiveFile>>,
+}
+
+/// The verified files of a backup.
+#[derive(Debug)]
+pub struct BackupFiles {
+    pub dir: PathBuf,
+    /// One file per shard, in shard order.
+    pub snapshots: Vec<PathBuf>,
+    /// Journal and archive files. Their paths are relative, and the same in `dir` and in a data directory.
+    pub history: Vec<PathBuf>,
 }
 
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc32c::crc32c(bytes)
+}
+
+/// Returns the size and CRC-32C of the file at `path`. Blocks the thread.
+pub fn measure_file(path: &Path) -> io::Result<(u64, u32)> {
+    let (mut file, mut buffer, mut bytes, mut crc32c) = (File::open(path)?, vec![0; COPY_BYTES], 0, 0);
+    loop {
+        let len = file.read(&mut buffer)?;
+        if len == 0 {
+            return Ok((bytes, crc32c));
+        }
+        (bytes, crc32c) = (bytes + len as u64, crc32c::crc32c_append(crc32c, &buffer[..len]));
+    }
 }
 
 /// Reads and verifies the whole snapshot of `shard` at `path`. Blocks the thread.
@@ -56,26 +90,21 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 /// Fails if the file is corrupt or does not contain that shard's state.
 pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, Error> {
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
-    state_machine::load(shard, &file, MAX_RULES_VERSION)
+    let state = state_machine::load(shard, &file, MAX_RULES_VERSION)
         .map_err(|source| Error::State { path: path.to_owned(), source })?;
-    let (mut crc32c, mut offset) = (0, 0);
-    loop {
-        let chunk = file.read_raw_at(offset, COPY_BYTES)?;
-        if chunk.is_empty() {
-            break;
-        }
-        crc32c = crc32c::crc32c_append(crc32c, &chunk);
-        offset += chunk.len() as u64;
-    }
+    let (bytes, crc32c) = measure_file(path).map_err(io_error("read", path))?;
     Ok(VerifiedSnapshot {
         log_index: file.meta().last_log_id.map_or(0, |last| last.index),
-        bytes: offset,
+        bytes,
         crc32c,
+        event_sequence: state.event_sequence(),
+        acknowledged: acknowledged_sequence(&state),
+        needs_journal: state.rules_version() > INITIAL_RULES_VERSION,
+        archive_files: state.archive().files().cloned().collect(),
     })
 }
 
-/// Atomically creates the data directory `target` for `owner`, with `members` as voters. `snapshots` must
-/// have one file per shard, in shard order. Blocks the thread.
+/// Atomically creates the data directory `target` for `owner`, with `members` as voters. Blocks the thread.
 ///
 /// # Errors
 /// Fails if `target` is not empty or a snapshot is invalid, and on I/O errors.
@@ -83,12 +112,8 @@ pub fn restore(
     target: &Path,
     owner: &Owner,
     members: &BTreeMap<NodeId, String>,
-    snapshots: &[PathBuf],
+    backup: &BackupFiles,
 ) -> Result<(), Error> {
-    let io_error = |operation: &'static str, path: &Path| {
-        let path = path.to_owned();
-        move |source| Error::Io { operation, path, source }
-    };
     if std::fs::read_dir(target).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(Error::NotEmpty { path: target.to_owned() });
     }
@@ -104,8 +129,12 @@ pub fn restore(
     }
     let data_dir = DataDir::open(&disk, &staging, owner)?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
-    for (shard_index, path) in (0..).zip(snapshots) {
+    for (shard_index, path) in (0..).zip(&backup.snapshots) {
         copy_snapshot(&store, path, ShardId(shard_index), members)?;
+    }
+    for file in &backup.history {
+        let source = backup.dir.join(file);
+        copy_file(&source, &staging.join(file)).map_err(io_error("copy", &source))?;
     }
     drop((store, data_dir));
     if target.exists() {
@@ -114,6 +143,21 @@ pub fn restore(
     disk.sync_dir(&staging).map_err(io_error("sync", &staging))?;
     disk.rename(&staging, target).map_err(io_error("rename", &staging))?;
     disk.sync_dir(&parent).map_err(io_error("sync", &parent))
+}
+
+fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
+    let path = path.to_owned();
+    move |source| Error::Io { operation, path, source }
+}
+
+/// Copies a file durably, without its permissions: a backup may have been made read-only.
+fn copy_file(source: &Path, target: &Path) -> io::Result<()> {
+    let dir = target.parent().expect("the target is in the data directory");
+    RealDisk.create_dir(dir)?;
+    let mut file = File::create(target)?;
+    io::copy(&mut File::open(source)?, &mut file)?;
+    file.sync_all()?;
+    RealDisk.sync_dir(dir)
 }
 
 fn copy_snapshot(

@@ -17,6 +17,22 @@ pub(crate) enum Error {
     Manifest { path: PathBuf, reason: String },
     #[error("{path} does not match the manifest: {reason}")]
     Mismatch { path: PathBuf, reason: String },
+    #[error(
+        "the backup is incomplete: its snapshot lists the archive file {path}, but its manifest does not; take \
+         a new backup with this version of flashsale"
+    )]
+    ArchiveFileUnlisted { path: PathBuf },
+    #[error(
+        "cannot download {what} ({reasons}); the nodes may be down or still fetching the data from each other; \
+         check `flashsale cluster status` and the nodes' logs, then take a new backup"
+    )]
+    Unavailable { what: String, reasons: String },
+    #[error(
+        "{attempts} snapshots of shard {shard} each listed an archive file that needs a rewrite, last {file}; \
+         repeat any `flashsale buyer erase` that failed, wait until archived orders stop changing, then take a \
+         new backup"
+    )]
+    ArchiveChanging { shard: u16, file: String, attempts: u32 },
     #[error(transparent)]
     Files(#[from] node::restore::Error),
     #[error(transparent)]

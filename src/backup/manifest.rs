@@ -1,17 +1,22 @@
 //! The backup manifest. It is written last, so its presence means that the backup is complete.
 
+use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use engine::ShardId;
-use node::restore;
+use engine::archive::ArchiveFileId;
+use node::restore::{self, BackupFiles, VerifiedSnapshot};
 use serde::{Deserialize, Serialize};
 
 use super::{Error, private};
 
 const FILE_NAME: &str = "manifest.json";
-const FORMAT: u32 = 1;
+/// The format of a backup that has only snapshots. Releases without a journal can restore it.
+const SNAPSHOTS_FORMAT: u32 = 1;
+/// The format that adds journal and archive files.
+const FORMAT: u32 = 2;
 
 /// The source cluster and files of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,7 +40,7 @@ pub(crate) struct Node {
     pub(crate) http: String,
 }
 
-/// A shard's snapshot file.
+/// A shard's snapshot file, and the files that belong to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Shard {
     pub(crate) file: String,
@@ -44,6 +49,90 @@ pub(crate) struct Shard {
     pub(crate) crc32c: u32,
     /// The last log index included in the snapshot.
     pub(crate) log_index: u64,
+    /// The journal up to the snapshot's last event. Empty lists are omitted, which keeps format 1's checksums.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    journal: Vec<HistoryFile>,
+    /// The archive files that the snapshot lists.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    archive: Vec<HistoryFile>,
+}
+
+/// A journal or archive file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct HistoryFile {
+    /// The path within the backup, and within a data directory.
+    file: PathBuf,
+    bytes: u64,
+    crc32c: u32,
+}
+
+impl Shard {
+    /// Lists the downloaded files of `shard` in `dir`, and makes them private. Performs blocking I/O.
+    pub(crate) fn from_dir(dir: &Path, shard: u16, snapshot: &VerifiedSnapshot) -> Result<Shard, Error> {
+        let describe = |file: PathBuf| {
+            let path = dir.join(&file);
+            private::restrict_file(&path).map_err(Error::io("restrict access to", &path))?;
+            let (bytes, crc32c) = restore::measure_file(&path).map_err(Error::io("read", &path))?;
+            Ok(HistoryFile { file, bytes, crc32c })
+        };
+        let archive = snapshot.archive_files.iter().map(|file| archive_path(shard, file.id));
+        Ok(Shard {
+            file: shard_file_name(shard),
+            bytes: snapshot.bytes,
+            crc32c: snapshot.crc32c,
+            log_index: snapshot.log_index,
+            journal: list(dir, &journal_dir(shard))?
+                .into_iter()
+                .map(describe)
+                .collect::<Result<_, Error>>()?,
+            archive: archive.map(describe).collect::<Result<_, Error>>()?,
+        })
+    }
+
+    pub(crate) fn total_bytes(&self) -> u64 {
+        self.bytes + self.history().map(|file| file.bytes).sum::<u64>()
+    }
+
+    fn history(&self) -> impl Iterator<Item = &HistoryFile> {
+        self.journal.iter().chain(&self.archive)
+    }
+
+    /// Verifies the files of `shard` in `dir`, and that none of the snapshot's archive files is left out.
+    fn verify(&self, dir: &Path, shard: u16) -> Result<(), Error> {
+        let path = dir.join(shard_file_name(shard));
+        let snapshot = restore::verify_snapshot(&path, ShardId(shard))?;
+        if (snapshot.bytes, snapshot.crc32c, snapshot.log_index) != (self.bytes, self.crc32c, self.log_index)
+        {
+            let reason = format!("its size, checksum or log index ({}) differs", snapshot.log_index);
+            return Err(Error::Mismatch { path, reason });
+        }
+        let listed: BTreeSet<&PathBuf> = self.archive.iter().map(|entry| &entry.file).collect();
+        let mut required = snapshot.archive_files.iter().map(|file| archive_path(shard, file.id));
+        if let Some(file) = required.find(|file| !listed.contains(file)) {
+            return Err(Error::ArchiveFileUnlisted { path: dir.join(file) });
+        }
+        self.history().try_for_each(|file| file.verify(dir, shard))
+    }
+}
+
+impl HistoryFile {
+    fn verify(&self, dir: &Path, shard: u16) -> Result<(), Error> {
+        // A restore writes to this path, so it must not name any other place.
+        let has_name = matches!(self.file.components().next_back(), Some(Component::Normal(_)));
+        let is_in = |parent: &PathBuf| self.file.parent() == Some(parent);
+        if !has_name || ![journal_dir(shard), archive_dir(shard)].iter().any(is_in) {
+            let reason = format!("{:?} is not a journal or archive file of shard {shard}", self.file);
+            return Err(Error::Manifest { path: dir.join(FILE_NAME), reason });
+        }
+        let path = dir.join(&self.file);
+        let reason = match restore::measure_file(&path) {
+            Ok(actual) if actual == (self.bytes, self.crc32c) => return Ok(()),
+            Ok(_) => "its size or checksum differs",
+            Err(error) if error.kind() == io::ErrorKind::NotFound => "the file is missing",
+            Err(error) => return Err(Error::io("read", &path)(error)),
+        };
+        Err(Error::Mismatch { path, reason: format!("{reason}; use another copy of the backup") })
+    }
 }
 
 /// The contents of `manifest.json`.
@@ -55,25 +144,16 @@ struct ManifestFile {
 }
 
 impl Manifest {
-    /// Verifies the shard files in `dir` and builds their manifest. Performs blocking I/O.
-    pub(crate) fn from_dir(
-        dir: &Path,
-        cluster: String,
-        nodes: Vec<Node>,
-        shard_count: u16,
-    ) -> Result<Manifest, Error> {
-        let shards = (0..shard_count).map(|number| {
-            let file = shard_file_name(number);
-            let verified = restore::verify_snapshot(&dir.join(&file), ShardId(number))?;
-            Ok(Shard { file, bytes: verified.bytes, crc32c: verified.crc32c, log_index: verified.log_index })
-        });
+    pub(crate) fn new(cluster: String, nodes: Vec<Node>, shards: Vec<Shard>) -> Manifest {
+        let has_history = shards.iter().flat_map(Shard::history).next().is_some();
+        let format = if has_history { FORMAT } else { SNAPSHOTS_FORMAT };
         let taken_at = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
         let version = env!("CARGO_PKG_VERSION").to_owned();
-        let shards = shards.collect::<Result<_, Error>>()?;
-        Ok(Manifest { format: FORMAT, cluster, taken_at, version, nodes, shards })
+        Manifest { format, cluster, taken_at, version, nodes, shards }
     }
 
-    /// Syncs the shard files, then writes the manifest to `dir` atomically and durably.
+    /// Syncs the snapshots, then writes the manifest to `dir` atomically and durably. The other files are
+    /// synced as they are written.
     pub(crate) fn write(self, dir: &Path) -> Result<(), Error> {
         for shard in &self.shards {
             let path = dir.join(&shard.file);
@@ -98,9 +178,8 @@ impl Manifest {
         dir.join(shard_file_name(0)).exists() && !dir.join(FILE_NAME).exists()
     }
 
-    /// Reads the manifest in `dir` and verifies its files. Returns the manifest and the file paths in shard
-    /// order. Performs blocking I/O.
-    pub(crate) fn read(dir: &Path) -> Result<(Manifest, Vec<PathBuf>), Error> {
+    /// Reads the manifest in `dir` and verifies its files. Performs blocking I/O.
+    pub(crate) fn read(dir: &Path) -> Result<(Manifest, BackupFiles), Error> {
         let path = dir.join(FILE_NAME);
         let invalid = |reason: String| Error::Manifest { path: path.clone(), reason };
         let text = match catalog::text::read(&path) {
@@ -112,25 +191,21 @@ impl Manifest {
         let contents: ManifestFile =
             serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
         let ManifestFile { manifest, crc32c } = contents;
-        if manifest.crc32c() != crc32c {
-            return Err(invalid("checksum mismatch".to_owned()));
-        }
-        if manifest.format != FORMAT {
+        // Checked first, because the checksum of a newer format covers fields that this version ignores.
+        if !(SNAPSHOTS_FORMAT..=FORMAT).contains(&manifest.format) {
             return Err(invalid(format!(
-                "unsupported format {}; this version supports format {FORMAT}",
+                "unsupported format {}; this version supports formats up to {FORMAT}",
                 manifest.format
             )));
         }
-        let mut files = Vec::new();
+        if manifest.crc32c() != crc32c {
+            return Err(invalid("checksum mismatch".to_owned()));
+        }
+        let mut files = BackupFiles { dir: dir.to_owned(), snapshots: Vec::new(), history: Vec::new() };
         for (number, shard) in (0..).zip(&manifest.shards) {
-            let file = dir.join(shard_file_name(number));
-            let verified = restore::verify_snapshot(&file, ShardId(number))?;
-            let actual = (verified.bytes, verified.crc32c, verified.log_index);
-            if actual != (shard.bytes, shard.crc32c, shard.log_index) {
-                let reason = format!("its size, checksum or log index ({}) differs", verified.log_index);
-                return Err(Error::Mismatch { path: file, reason });
-            }
-            files.push(file);
+            shard.verify(dir, number)?;
+            files.snapshots.push(dir.join(shard_file_name(number)));
+            files.history.extend(shard.history().map(|entry| entry.file.clone()));
         }
         Ok((manifest, files))
     }
@@ -143,4 +218,27 @@ impl Manifest {
 
 pub(crate) fn shard_file_name(shard: u16) -> String {
     format!("shard-{shard:05}.snapshot")
+}
+
+pub(crate) fn journal_dir(shard: u16) -> PathBuf {
+    format!("journal/{shard}").into()
+}
+
+pub(crate) fn archive_dir(shard: u16) -> PathBuf {
+    format!("archive/{shard}").into()
+}
+
+pub(crate) fn archive_path(shard: u16, id: ArchiveFileId) -> PathBuf {
+    archive_dir(shard).join(node::archive::file_name(id))
+}
+
+/// Returns the files in `subdir` of `dir`, relative to `dir`. A directory that does not exist has none.
+pub(crate) fn list(dir: &Path, subdir: &Path) -> Result<BTreeSet<PathBuf>, Error> {
+    let path = dir.join(subdir);
+    let entries = match std::fs::read_dir(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeSet::new()),
+        entries => entries.map_err(Error::io("list", &path))?,
+    };
+    let files = entries.map(|entry| Ok(subdir.join(entry?.file_name())));
+    files.collect::<io::Result<_>>().map_err(Error::io("list", &path))
 }

@@ -1,4 +1,4 @@
-//! Backup and restore. A backup is a directory with a snapshot of every shard and a manifest.
+//! Backup and restore. A backup is a directory with a manifest, and every shard's snapshot, journal and archive.
 
 mod error;
 pub(crate) mod manifest;

@@ -1,8 +1,8 @@
 //! Creates files and directories that only their owner can read. Backups contain buyer data.
 
-use std::fs::{DirBuilder, File};
+use std::fs::{DirBuilder, File, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 /// Creates a directory and its parents with mode 0700. An existing directory is left unchanged.
@@ -13,4 +13,9 @@ pub(crate) fn create_dir(path: &Path) -> io::Result<()> {
 /// Opens a file for writing, truncating it or creating it with mode 0600.
 pub(crate) fn create_file(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
+}
+
+/// Sets an existing file's mode to 0600.
+pub(crate) fn restrict_file(path: &Path) -> io::Result<()> {
+    std::fs::set_permissions(path, Permissions::from_mode(0o600))
 }

@@ -1,9 +1,12 @@
-//! `flashsale backup`: downloads a snapshot of every shard.
+//! `flashsale backup`: downloads every shard and writes the manifest.
+
+mod shard;
 
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
+use self::shard::ShardDownload;
 use super::responses::ClusterStatus;
 use super::{Call, Error, Target};
 use crate::backup::{self, Manifest, manifest};
@@ -12,9 +15,9 @@ use crate::output;
 /// Backs up a running cluster, for use with `flashsale restore`.
 ///
 /// Each shard is snapshotted at one committed log index and includes every write acknowledged before the
-/// backup started. Sales continue during the backup. All files are verified and listed in a manifest, which
-/// is written last: a directory without one is incomplete. A backup contains buyer data, so protect it like
-/// the data directories.
+/// backup started, with its retained events and archived orders. Sales continue during the backup. All files
+/// are verified and listed in a manifest, which is written last: a directory without one is incomplete. A
+/// backup contains buyer data, so protect it like the data directories.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The output directory, which must be new or empty.
@@ -26,22 +29,25 @@ pub(crate) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { out, target } = args;
-    let api = target.api()?;
-    let status: ClusterStatus = api.call(Call::get("/v1/cluster")).await?.json()?;
+    let reply = target.api()?.call(Call::get("/v1/cluster")).await?;
+    // Each download tries the nodes in order, so a node that hangs must not come first.
+    let mut urls: Vec<String> = target.node_apis()?.into_iter().map(|(url, _)| url).collect();
+    urls.sort_by_key(|url| url.trim_end_matches('/') != reply.url.trim_end_matches('/'));
+    let (api, status) = (target.api_at(&urls)?, reply.json::<ClusterStatus>()?);
     prepare_dir(&out)?;
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
+    let mut shards = Vec::new();
     for shard in 0..shard_count {
-        let call = Call::get(format!("/v1/cluster/shards/{shard}/snapshot"));
-        api.download(&call, &out.join(manifest::shard_file_name(shard))).await?;
-        output::note(format!("downloaded shard {shard} of {shard_count}"));
+        shards.push(ShardDownload { api: &api, out: &out, shard }.run().await?);
+        output::note(format!("downloaded {} of {shard_count} shards", shards.len()));
     }
     let nodes = status.nodes.iter().map(|node| manifest::Node { id: node.id, http: node.http.clone() });
-    let manifest = Manifest::from_dir(&out, status.name, nodes.collect(), shard_count)?;
+    let manifest = Manifest::new(status.name, nodes.collect(), shards);
     manifest.clone().write(&out)?;
     if target.json {
         output::json(&json!({ "out": out.display().to_string(), "manifest": manifest }));
     } else {
-        let bytes: u64 = manifest.shards.iter().map(|shard| shard.bytes).sum();
+        let bytes: u64 = manifest.shards.iter().map(manifest::Shard::total_bytes).sum();
         let (out, taken_at) = (out.display(), manifest.taken_at);
         output::line(format!("{out} has {shard_count} shards, {bytes} bytes, taken at {taken_at}"));
     }

@@ -15,6 +15,7 @@ use gateway::port::{
     ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus, ReplicaStatus, ShardSnapshot,
     ShardStatus, SnapshotExportError,
 };
+use node::restore::BackupReadError;
 use node::{BackupSnapshotError, Node, ReplaceError, ReplaceStage, ReplicaReport};
 use raft::members::Members;
 use raft::snapshot::SnapshotFile;
@@ -155,6 +156,26 @@ impl ClusterAdmin for NodeClusterAdmin {
         Ok(ShardSnapshot { index, size_bytes, content: content.boxed() })
     }
 
+    async fn journal_page(&self, shard: u16, after: u64, through: u64) -> Result<Bytes, SnapshotExportError> {
+        self.node
+            .journal_page(ShardId(shard), after, through)
+            .await
+            .map_err(|error| export_error(shard, &error))
+    }
+
+    async fn archive_file(
+        &self,
+        shard: u16,
+        name: &str,
+        log_index: u64,
+    ) -> Result<Bytes, SnapshotExportError> {
+        let id = node::archive::parse_file_name(name).ok_or(SnapshotExportError::InvalidFileName)?;
+        self.node
+            .archive_file(ShardId(shard), id, log_index)
+            .await
+            .map_err(|error| export_error(shard, &error))
+    }
+
     fn check_ready(&self) -> Result<(), String> {
         if self.is_draining.load(Ordering::Acquire) {
             return Err("this node is shutting down".into());
@@ -182,6 +203,17 @@ impl ClusterAdmin for NodeClusterAdmin {
         }
         self.was_ready.store(true, Ordering::Release);
         Ok(())
+    }
+}
+
+fn export_error(shard: u16, error: &BackupReadError) -> SnapshotExportError {
+    match error {
+        BackupReadError::UnknownShard => SnapshotExportError::ShardNotFound,
+        BackupReadError::FileOutdated => SnapshotExportError::FileOutdated,
+        BackupReadError::Unavailable(_) => {
+            tracing::warn!(shard, %error, "cannot provide events or an archive file for a backup");
+            SnapshotExportError::Unavailable
+        }
     }
 }
 

@@ -36,6 +36,28 @@ pub trait ClusterAdmin: Send + Sync + 'static {
         deadline: Instant,
     ) -> impl Future<Output = Result<ShardSnapshot, SnapshotExportError>> + Send;
 
+    /// Returns the next encoded page of a shard's events, from `after + 1` up to at most `through`.
+    ///
+    /// # Errors
+    /// Fails if the shard does not exist, or if this node cannot read the next event at the moment.
+    fn journal_page(
+        &self,
+        shard: u16,
+        after: u64,
+        through: u64,
+    ) -> impl Future<Output = Result<Bytes, SnapshotExportError>> + Send;
+
+    /// Returns the archive file `name`, which the shard's snapshot at `log_index` lists.
+    ///
+    /// # Errors
+    /// Fails if the shard does not exist, the file is outdated, or this node cannot read it at the moment.
+    fn archive_file(
+        &self,
+        shard: u16,
+        name: &str,
+        log_index: u64,
+    ) -> impl Future<Output = Result<Bytes, SnapshotExportError>> + Send;
+
     /// Audits one product, or all products, on every replica.
     fn audit(&self, product: Option<ProductId>) -> impl Future<Output = AuditReport> + Send;
 
@@ -135,8 +157,13 @@ pub struct ShardSnapshot {
     pub content: BoxStream<'static, io::Result<Bytes>>,
 }
 
+/// Why a snapshot, or its events or archive files, cannot be downloaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotExportError {
     ShardNotFound,
+    /// The text is not the name of an archive file.
+    InvalidFileName,
+    /// The archive file was replaced, or must be rewritten first.
+    FileOutdated,
     Unavailable,
 }

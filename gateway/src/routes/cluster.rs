@@ -7,9 +7,11 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use engine::ProductId;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
+use utoipa::openapi::{Object, Type};
 
 use super::products;
 use super::table::{RouteGroup, RouteSet, RouteTable};
@@ -32,6 +34,11 @@ use crate::schemas;
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for creating the snapshot. The file is written completely before its first byte is sent.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
+/// Timeout for reading about a megabyte of events or archived orders from a busy disk.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+const BINARY: &str = "application/octet-stream";
+const POSITION_EXPECTED: &str = "a non-negative integer";
+const FILE_NAME_EXPECTED: &str = "the name of an archive file, as `NUMBER-VERSION-CHECKSUM.orders`";
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
@@ -61,9 +68,35 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         .serve(table, RouteGroup::Operator, replace_node);
     get("/v1/cluster/shards/{id}/snapshot", "get_snapshot", "Download a shard snapshot")
         .access(Access::Role(Role::Admin))
-        .raw_response("application/octet-stream", "Returns the snapshot file, which includes checksums.")
+        .raw_response(BINARY, "Returns the snapshot file, which includes checksums.")
         .response_headers(&[("Log-Index", "The last log index that the snapshot includes.")])
         .serve(table, RouteGroup::Operator, snapshot);
+    let position = |name, description| {
+        parameters::required(parameters::query(name, schemas::integer(0, u64::MAX >> 1), description))
+    };
+    get("/v1/cluster/shards/{id}/journal", "get_journal_page", "Download a page of a shard's journal")
+        .access(Access::Role(Role::Admin))
+        .description("Used by `flashsale backup`. Erased buyers are redacted.")
+        .parameters([
+            position("after", "The sequence number of the event before the page."),
+            position("through", "The sequence number of the snapshot's last event. Must be above `after`."),
+        ])
+        .raw_response(BINARY, "Returns about 1 MiB of events, or the end of a gap, with a checksum.")
+        .serve(table, RouteGroup::Operator, journal_page);
+    get("/v1/cluster/shards/{id}/archive", "get_archive_file", "Download an archive file")
+        .access(Access::Role(Role::Admin))
+        .description("Used by `flashsale backup`. After a conflict, continue with a newer snapshot.")
+        .parameters([
+            parameters::required(parameters::query(
+                "file",
+                Object::with_type(Type::String),
+                "The file's name.",
+            )),
+            position("log_index", "The log index of the snapshot that lists the file."),
+        ])
+        .raw_response(BINARY, "Returns the file. Its name includes its checksum.")
+        .errors(&[Code::Conflict])
+        .serve(table, RouteGroup::Operator, archive_file);
     let operation = get("/metrics", "get_metrics", "Retrieve node metrics")
         .access(Access::Role(Role::Viewer))
         .description(
@@ -130,17 +163,61 @@ async fn snapshot<P: Ports>(
     context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
     let snapshot = with_deadline(deadline, context.ports.cluster_admin().snapshot(shard, deadline)).await;
-    let snapshot = snapshot.ok_or(SubmitError::Unavailable)?.map_err(|error| match error {
-        SnapshotExportError::ShardNotFound => Problem::not_found(),
-        SnapshotExportError::Unavailable => SubmitError::Unavailable.into(),
-    })?;
+    let snapshot = snapshot.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?;
     let mut response = Response::new(Body::from_stream(snapshot.content));
     let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(BINARY));
     headers.insert(header::CONTENT_LENGTH, snapshot.size_bytes.into());
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert("log-index", snapshot.index.into());
     Ok(response)
+}
+
+async fn journal_page<P: Ports>(
+    State(context): State<Context<P>>,
+    PathId(shard): PathId<ShardNumber>,
+    call: Call,
+) -> Result<Response, Problem> {
+    let query = call.query(&["after", "through"])?;
+    let after: Option<u64> = query.parse_param("after", POSITION_EXPECTED)?;
+    let after = after.ok_or_else(|| Problem::invalid_field("after", POSITION_EXPECTED))?;
+    let through = query.parse_param("through", POSITION_EXPECTED)?.filter(|&through: &u64| through > after);
+    let through = through.ok_or_else(|| Problem::invalid_field("through", "an integer above `after`"))?;
+    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    download(context.ports.cluster_admin().journal_page(shard, after, through)).await
+}
+
+async fn archive_file<P: Ports>(
+    State(context): State<Context<P>>,
+    PathId(shard): PathId<ShardNumber>,
+    call: Call,
+) -> Result<Response, Problem> {
+    let query = call.query(&["file", "log_index"])?;
+    let name = query.get("file").ok_or_else(|| Problem::invalid_field("file", FILE_NAME_EXPECTED))?;
+    let log_index = query.parse_param("log_index", POSITION_EXPECTED)?;
+    let log_index = log_index.ok_or_else(|| Problem::invalid_field("log_index", POSITION_EXPECTED))?;
+    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    download(context.ports.cluster_admin().archive_file(shard, name, log_index)).await
+}
+
+async fn download(
+    read: impl Future<Output = Result<Bytes, SnapshotExportError>>,
+) -> Result<Response, Problem> {
+    let content = with_deadline(Instant::now() + READ_TIMEOUT, read).await;
+    let content = content.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?;
+    Ok(([(header::CONTENT_TYPE, BINARY), (header::CACHE_CONTROL, "no-store")], content).into_response())
+}
+
+fn export_problem(error: SnapshotExportError) -> Problem {
+    match error {
+        SnapshotExportError::ShardNotFound => Problem::not_found(),
+        SnapshotExportError::InvalidFileName => Problem::invalid_field("file", FILE_NAME_EXPECTED),
+        SnapshotExportError::FileOutdated => Problem::new(
+            Code::Conflict,
+            "the archive file was replaced, or must be rewritten first; download a newer snapshot",
+        ),
+        SnapshotExportError::Unavailable => SubmitError::Unavailable.into(),
+    }
 }
 
 /// Returns the metrics to a caller with any API token.

@@ -2,6 +2,6 @@
 
 mod erasure;
 mod late_changes;
-mod past_sale;
+pub(crate) mod past_sale;
 mod reads;
 mod repair;

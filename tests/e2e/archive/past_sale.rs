@@ -9,51 +9,51 @@ use cluster::{
 };
 use serde_json::{Value, json};
 
-pub(super) const TIMEOUT: Duration = Duration::from_secs(40);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(40);
 const TWO_DAYS_MS: i64 = 48 * 3_600_000;
 
-pub(super) struct PastSale {
-    pub(super) cluster: Cluster,
+pub(crate) struct PastSale {
+    pub(crate) cluster: Cluster,
 }
 
 impl PastSale {
-    pub(super) fn prepare(settings: Settings) -> PastSale {
+    pub(crate) fn prepare(settings: Settings) -> PastSale {
         let mut cluster = Cluster::prepare(settings);
         cluster.set_env("FLASHSALE__HISTORY__ARCHIVE_AFTER", "0s");
         NODES.into_iter().for_each(|node| cluster.install_clock(node).set(-TWO_DAYS_MS));
         PastSale { cluster }
     }
 
-    pub(super) async fn start(settings: Settings) -> PastSale {
+    pub(crate) async fn start(settings: Settings) -> PastSale {
         let mut sale = PastSale::prepare(settings);
         sale.cluster.start_all().await;
         sale
     }
 
-    pub(super) async fn send(&self, request: &ApiRequest) -> ApiResponse {
+    pub(crate) async fn send(&self, request: &ApiRequest) -> ApiResponse {
         self.cluster.api.call(1, request).await
     }
 
     /// Sends a request that must succeed, and returns the body.
-    pub(super) async fn ok(&self, request: &ApiRequest) -> Value {
+    pub(crate) async fn ok(&self, request: &ApiRequest) -> Value {
         let response = self.send(request).await;
         assert!(response.is_success(), "{request:?}: {response:?}");
         response.body
     }
 
-    pub(super) async fn get(&self, path: &str) -> Value {
+    pub(crate) async fn get(&self, path: &str) -> Value {
         self.ok(&ApiRequest::get(path).admin()).await
     }
 
     /// Creates a product with external payment. `fields` override the defaults.
-    pub(super) async fn put_product(&self, id: &str, fields: Value) {
+    pub(crate) async fn put_product(&self, id: &str, fields: Value) {
         let product = Product { max_per_buyer: 100, ..Product::new(id, 100) };
         let response = self.cluster.api.put_product_with(&product, fields).await;
         assert!(response.is_success(), "{response:?}");
     }
 
     /// Reserves one unit. The reference is `cart-KEY`, and the metadata is an address that contains `buyer`.
-    pub(super) async fn reserve(&self, product: &str, buyer: &str, key: &str) -> ApiResponse {
+    pub(crate) async fn reserve(&self, product: &str, buyer: &str, key: &str) -> ApiResponse {
         let metadata = json!({ "email": format!("{buyer}@example.com") });
         let body = json!({ "quantity": 1, "reference": format!("cart-{key}"), "metadata": metadata });
         let request = ApiRequest::post(format!("/v1/products/{product}/reservations"));
@@ -61,7 +61,7 @@ impl PastSale {
     }
 
     /// Buys one unit, and returns the order's id.
-    pub(super) async fn buy(&self, product: &str, buyer: &str, key: &str) -> String {
+    pub(crate) async fn buy(&self, product: &str, buyer: &str, key: &str) -> String {
         let held = self.reserve(product, buyer, key).await;
         assert_eq!(held.status, 201, "{held:?}");
         let payment = json!({ "payment_reference": key, "amount": cluster::PRICE, "currency": "usd" });
@@ -71,7 +71,7 @@ impl PastSale {
     }
 
     /// Archives `products`, restarts the cluster two days later, and waits until `orders` have left memory.
-    pub(super) async fn finish(&mut self, products: &[&str], orders: u64) {
+    pub(crate) async fn finish(&mut self, products: &[&str], orders: u64) {
         for product in products {
             self.ok(&ApiRequest::post(format!("/v1/products/{product}/archive")).admin().key("archive"))
                 .await;
@@ -83,7 +83,7 @@ impl PastSale {
     }
 
     /// Waits until the sum of a gauge over the shards is `expected` on every running node.
-    pub(super) async fn wait_for_metric(&self, name: &str, expected: u64) {
+    pub(crate) async fn wait_for_metric(&self, name: &str, expected: u64) {
         until_empty(&format!("{name} is {expected}"), TIMEOUT, || async {
             let mut others = Vec::new();
             for node in self.cluster.running_nodes() {
@@ -96,7 +96,7 @@ impl PastSale {
     }
 
     /// Reads all pages of a list from `node`, two orders at a time. Consistent reads need a token.
-    pub(super) async fn list(&self, node: u64, request: &ApiRequest) -> Vec<Value> {
+    pub(crate) async fn list(&self, node: u64, request: &ApiRequest) -> Vec<Value> {
         let (mut orders, mut after) = (Vec::new(), String::new());
         loop {
             let separator = if request.path.contains('?') { '&' } else { '?' };
@@ -110,12 +110,12 @@ impl PastSale {
         }
     }
 
-    pub(super) async fn all_orders(&self, node: u64) -> Vec<Value> {
+    pub(crate) async fn all_orders(&self, node: u64) -> Vec<Value> {
         self.list(node, &ApiRequest::get("/v1/orders").admin()).await
     }
 
     /// Reads from `node` only. The node may be unavailable for a while, but must not refuse.
-    pub(super) async fn read_from(&self, node: u64, request: &ApiRequest) -> Value {
+    pub(crate) async fn read_from(&self, node: u64, request: &ApiRequest) -> Value {
         let response = cluster::until_some("the node answers", TIMEOUT, || async {
             self.cluster.api.client.send(node, request).await.ok().filter(|response| response.status < 500)
         })
@@ -124,22 +124,22 @@ impl PastSale {
         response.body
     }
 
-    pub(super) async fn assert_clean_audit(&self) {
+    pub(crate) async fn assert_clean_audit(&self) {
         wait_until_caught_up(&self.cluster).await;
         assert_no_violations(&clean_audit::violations(1, &self.get("/v1/audit").await));
     }
 
     /// Returns the archive files on `node` of the shard that has `product`.
-    pub(super) fn archive_files(&self, node: u64, product: &str) -> Vec<PathBuf> {
+    pub(crate) fn archive_files(&self, node: u64, product: &str) -> Vec<PathBuf> {
         files_under(&self.cluster.data_dir(node).join(format!("archive/{}", shard_of(product))))
     }
 }
 
-pub(super) fn id_of(object: &Value) -> &str {
+pub(crate) fn id_of(object: &Value) -> &str {
     object["id"].as_str().expect("an id")
 }
 
-pub(super) fn files_under(dir: &Path) -> Vec<PathBuf> {
+pub(crate) fn files_under(dir: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     paths.flat_map(|path| if path.is_dir() { files_under(&path) } else { vec![path] }).collect()
 }

@@ -1,6 +1,7 @@
 //! Tests operator tasks under buyer load: node replacement, rolling restarts, backup and restore.
 
 mod backup;
+mod backup_history;
 mod backup_payments;
 mod cluster_loss;
 mod concurrent;

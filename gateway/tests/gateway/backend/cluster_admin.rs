@@ -69,6 +69,27 @@ impl ClusterAdmin for FakeBackend {
         }
     }
 
+    async fn journal_page(&self, shard: u16, after: u64, through: u64) -> Result<Bytes, SnapshotExportError> {
+        match shard {
+            0 => Ok(format!("events after {after} through {through}").into()),
+            1 => Err(SnapshotExportError::Unavailable),
+            _ => Err(SnapshotExportError::ShardNotFound),
+        }
+    }
+
+    async fn archive_file(
+        &self,
+        shard: u16,
+        name: &str,
+        log_index: u64,
+    ) -> Result<Bytes, SnapshotExportError> {
+        match shard {
+            0 => Ok(format!("{name} at {log_index}").into()),
+            1 => Err(SnapshotExportError::FileOutdated),
+            _ => Err(SnapshotExportError::ShardNotFound),
+        }
+    }
+
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {
         let snapshots: Vec<_> = self.state().shards.iter().map(engine::Shard::snapshot).collect();
         let (mut payments, mut alarms) = (PaymentStats::default(), OpenAlarms::default());

@@ -1,0 +1,175 @@
+//! Downloads one shard: a snapshot, then the archive files and events that belong to it.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::{EventBlock, ShardId};
+use node::restore::{self, JournalPage, VerifiedSnapshot};
+use raft::disk::RealDisk;
+use tokio::sync::mpsc;
+
+use crate::backup::{self, manifest};
+use crate::client::api::Api;
+use crate::client::{Call, Error};
+use crate::output;
+
+/// Maximum number of snapshots that are tried.
+const ATTEMPTS_MAX: u32 = 8;
+/// Number of attempts after which a gap is kept. With a short retention, a busy shard always has one.
+const GAP_ATTEMPTS_MAX: u32 = 3;
+/// Time for the leader to rewrite archive files. It is multiplied by the number of attempts so far.
+const REWRITE_DELAY: Duration = Duration::from_secs(1);
+/// Number of event blocks, of about 64 KiB each, that may wait to be written.
+const QUEUED_BLOCKS_MAX: usize = 64;
+/// The file that holds a response until it is verified.
+const DOWNLOAD_FILE: &str = "download.unfinished";
+
+pub(super) struct ShardDownload<'a> {
+    pub(super) api: &'a Api,
+    pub(super) out: &'a Path,
+    pub(super) shard: u16,
+}
+
+/// Whether a snapshot's events could be downloaded.
+#[derive(PartialEq)]
+enum Journal {
+    Downloaded,
+    /// Events that are pending in the snapshot were delivered and dropped since.
+    SnapshotOutdated,
+}
+
+impl ShardDownload<'_> {
+    /// Starts again with a newer snapshot if the cluster has deleted data that the current one needs.
+    pub(super) async fn run(&self) -> Result<manifest::Shard, Error> {
+        let (shard, mut attempts) = (self.shard, 0);
+        loop {
+            attempts += 1;
+            let path = self.out.join(manifest::shard_file_name(shard));
+            self.api.download(&self.call("snapshot"), &path).await?;
+            let snapshot = restore::verify_snapshot(&path, ShardId(shard)).map_err(backup::Error::from)?;
+            if let Some(file) = self.download_archive(&snapshot).await? {
+                if attempts == ATTEMPTS_MAX {
+                    return Err(backup::Error::ArchiveChanging { shard, file, attempts }.into());
+                }
+                output::note(format!("shard {shard}: waiting for the rewrite of an archive file"));
+                tokio::time::sleep(REWRITE_DELAY * attempts).await;
+            } else if !snapshot.needs_journal
+                || self.download_journal(&snapshot, attempts < GAP_ATTEMPTS_MAX).await? == Journal::Downloaded
+            {
+                return Ok(manifest::Shard::from_dir(self.out, shard, &snapshot)?);
+            }
+        }
+    }
+
+    /// Downloads the snapshot's archive files, keeping those that earlier attempts stored. Returns the name of
+    /// an outdated file, if there is one.
+    async fn download_archive(&self, snapshot: &VerifiedSnapshot) -> Result<Option<String>, Error> {
+        let path_of = |id| manifest::archive_path(self.shard, id);
+        // A file with restored orders is about to be rewritten, and may name an erased buyer until then.
+        let (current, outdated): (Vec<_>, Vec<_>) =
+            snapshot.archive_files.iter().partition(|file| file.restored.is_empty());
+        let mut outdated = outdated.first().map(|file| node::archive::file_name(file.id));
+        let stored = manifest::list(self.out, &manifest::archive_dir(self.shard))?;
+        let wanted: BTreeSet<_> = current.iter().map(|file| path_of(file.id)).collect();
+        for path in stored.difference(&wanted).map(|file| self.out.join(file)) {
+            std::fs::remove_file(&path).map_err(backup::Error::io("remove", &path))?;
+        }
+        // Continue after an outdated file, so that the next attempt is short and less likely to meet another.
+        for file in current.into_iter().filter(|file| !stored.contains(&path_of(file.id))) {
+            let name = node::archive::file_name(file.id);
+            let call = self.call("archive").query("file", Some(&name));
+            let call = call.query("log_index", Some(snapshot.log_index.to_string()));
+            match self.fetch(&call, &format!("the archive file {name}")).await {
+                Ok(bytes) => {
+                    node::archive::restore_file(
+                        Arc::new(RealDisk),
+                        self.out,
+                        ShardId(self.shard),
+                        file,
+                        &bytes,
+                    )
+                    .map_err(backup::Error::io("store", &self.out.join(path_of(file.id))))?;
+                }
+                Err(Error::Refused { status: 409, .. }) => outdated = Some(name),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(outdated)
+    }
+
+    /// Writes the retained events up to the snapshot's last one as journal segments.
+    async fn download_journal(&self, snapshot: &VerifiedSnapshot, can_retry: bool) -> Result<Journal, Error> {
+        let (sender, mut receiver) = mpsc::channel::<EventBlock>(QUEUED_BLOCKS_MAX);
+        let (out, shard, through) = (self.out.to_owned(), ShardId(self.shard), snapshot.event_sequence);
+        let writer = tokio::task::spawn_blocking(move || {
+            let mut blocks = std::iter::from_fn(|| receiver.blocking_recv()).fuse().peekable();
+            let floor = blocks.peek().map_or(through, |block| block.first_sequence - 1);
+            node::journal::restore(Arc::new(RealDisk), &out, shard, floor, blocks.map(Ok))
+        });
+        let downloaded = self.send_events(snapshot, can_retry, sender).await;
+        let dir = self.out.join(manifest::journal_dir(self.shard));
+        writer.await.map_err(std::io::Error::other).flatten().map_err(backup::Error::io("write", &dir))?;
+        if let Ok(Journal::SnapshotOutdated) = downloaded {
+            std::fs::remove_dir_all(&dir).map_err(backup::Error::io("remove", &dir))?;
+        }
+        downloaded
+    }
+
+    /// Stops early if the receiver of `sender` has failed.
+    async fn send_events(
+        &self,
+        snapshot: &VerifiedSnapshot,
+        can_retry: bool,
+        sender: mpsc::Sender<EventBlock>,
+    ) -> Result<Journal, Error> {
+        let (shard, mut after, through) = (self.shard, 0, snapshot.event_sequence);
+        while after < through && !sender.is_closed() {
+            let call = self.call("journal").query("after", Some(after.to_string()));
+            let call = call.query("through", Some(through.to_string()));
+            let bytes = self.fetch(&call, &format!("the events after number {after}")).await?;
+            let page = JournalPage::from_bytes(&bytes, after, through)
+                .map_err(backup::Error::io("download", &self.out.join(manifest::journal_dir(shard))))?;
+            let first_pending = after.max(snapshot.acknowledged) + 1;
+            if page.blocks.is_empty() && first_pending <= page.last {
+                if can_retry && page.acknowledged >= first_pending {
+                    return Ok(Journal::SnapshotOutdated);
+                }
+                output::note(format!(
+                    "shard {shard}: events {first_pending} to {} are no longer retained; after a restore, \
+                     webhooks and sinks that had not acknowledged them will miss them",
+                    page.last
+                ));
+            }
+            after = page.last;
+            for block in page.blocks {
+                // The writer reports its own failure.
+                drop(sender.send(block).await);
+            }
+        }
+        Ok(Journal::Downloaded)
+    }
+
+    /// Returns a response of at most a few megabytes. `what` names it in an error.
+    async fn fetch(&self, call: &Call, what: &str) -> Result<Vec<u8>, Error> {
+        let path = self.out.join(DOWNLOAD_FILE);
+        let downloaded = self.api.download(call, &path).await.map_err(|error| match error {
+            Error::NoResponse { reasons } => {
+                backup::Error::Unavailable { what: format!("{what} of shard {}", self.shard), reasons }.into()
+            }
+            error => error,
+        });
+        let bytes =
+            downloaded.and_then(|()| Ok(std::fs::read(&path).map_err(backup::Error::io("read", &path))?));
+        // A failed transfer may also have created the file.
+        if path.exists() {
+            std::fs::remove_file(&path).map_err(backup::Error::io("remove", &path))?;
+        }
+        bytes
+    }
+
+    fn call(&self, resource: &str) -> Call {
+        Call::get(format!("/v1/cluster/shards/{}/{resource}", self.shard))
+    }
+}
