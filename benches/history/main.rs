@@ -1,0 +1,160 @@
+//! Measures how a node's memory, restart time and buyer's order list depend on the number of past orders.
+//!
+//! Two single nodes start from snapshots of sales that ended days ago, one with ten times the orders of the other.
+//! Each order has its own buyer. The nodes first serve the orders from memory, then archive them, and then restart
+//! in alternating rounds. The files stay in the page cache.
+//!
+//! Run with `cargo bench --bench history`. After `--`, `--orders` and `--baseline-orders` set the sizes, `--quick`
+//! runs a smoke test and `--json` prints one JSON object.
+
+#![allow(clippy::print_stdout, reason = "benchmarks print results")]
+
+mod past_sales;
+mod shop;
+
+use std::time::{Duration, Instant};
+
+use clap::{Parser, value_parser};
+use harness::{RunOptions, min_median_max};
+use serde_json::json;
+use shop::Shop;
+
+const MEMORY_TARGET: Option<f64> = Some(1.5);
+const RESTART_TARGET: Option<f64> = Some(1.5);
+const LIST_TARGET: Option<f64> = Some(2.0);
+/// Order lists per start of a node, each of another buyer.
+const LISTS: u64 = 200;
+/// Limits the rounds with live orders, because each start loads all of them.
+const LIVE_ROUNDS_MAX: usize = 3;
+/// Time for the allocator to return freed memory to the system.
+const IDLE_TIME: Duration = Duration::from_secs(5);
+
+#[derive(Parser)]
+struct Options {
+    #[command(flatten)]
+    run: RunOptions,
+    /// Number of orders of the larger node.
+    #[arg(long, default_value_t = 3_000_000, default_value_if("quick", "true", "30000"))]
+    #[arg(value_parser = value_parser!(u64).range(1_000..))]
+    orders: u64,
+    /// Number of orders of the smaller node. The default is a tenth of `--orders`.
+    #[arg(long, value_parser = value_parser!(u64).range(100..))]
+    baseline_orders: Option<u64>,
+}
+
+/// The samples of one quantity on one node.
+struct Series {
+    name: &'static str,
+    /// The highest acceptable ratio of the larger node's median to the smaller node's.
+    target: Option<f64>,
+    samples: Vec<f64>,
+}
+
+/// One node's measurements, in the order in which they were first taken.
+#[derive(Default)]
+struct Results(Vec<Series>);
+
+impl Results {
+    fn record(&mut self, name: &'static str, target: Option<f64>, sample: f64) {
+        match self.0.iter_mut().find(|series| series.name == name) {
+            Some(series) => series.samples.push(sample),
+            None => self.0.push(Series { name, target, samples: vec![sample] }),
+        }
+    }
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() {
+    let options = Options::parse();
+    let sizes = [options.baseline_orders.unwrap_or(options.orders / 10), options.orders];
+    let started_at = Instant::now();
+    let log = |step: &str| eprintln!("{:>4} s  {step}", started_at.elapsed().as_secs());
+
+    log("writing the snapshots");
+    let mut nodes = sizes.map(|orders| (Shop::prepare(orders), Results::default()));
+    log("listing live orders");
+    for _ in 0..options.run.rounds().min(LIVE_ROUNDS_MAX) {
+        for (shop, results) in &mut nodes {
+            measure_live(shop, results).await;
+        }
+    }
+    for (shop, results) in &mut nodes {
+        log(&format!("archiving {} orders", shop.orders));
+        measure_archiving(shop, results).await;
+    }
+    log("restarting");
+    for _ in 0..options.run.rounds() {
+        for (shop, results) in &mut nodes {
+            measure_restart(shop, results).await;
+        }
+    }
+    log("done");
+    report(sizes, &nodes.map(|(_, results)| results), options.run.json);
+}
+
+async fn measure_live(shop: &mut Shop, results: &mut Results) {
+    results.record("live: start until ready, ms", None, millis(shop.start("off").await));
+    results.record("live: first order list, ms", LIST_TARGET, millis(shop.list_next_buyer().await));
+    results.record("live: memory, MiB", None, shop.memory_mib());
+    for _ in 0..LISTS {
+        results.record("live: median order list, ms", LIST_TARGET, millis(shop.list_next_buyer().await));
+    }
+    shop.stop().await;
+}
+
+async fn measure_archiving(shop: &mut Shop, results: &mut Results) {
+    shop.start("0s").await;
+    let ready_at = Instant::now();
+    shop.wait_until_archived().await;
+    results.record("archiving: until all orders are in files, ms", None, millis(ready_at.elapsed()));
+    // A list fails until the index has every file.
+    shop.list_next_buyer().await;
+    results.record("archiving: until they are indexed, ms", None, millis(ready_at.elapsed()));
+    shop.wait_for_snapshots().await;
+    results.record("archiving: until they left the snapshots, ms", None, millis(ready_at.elapsed()));
+    results.record("archived: memory right after archiving, MiB", MEMORY_TARGET, shop.memory_mib());
+    cluster::let_time_pass(IDLE_TIME).await;
+    results.record("archived: memory 5 s later, MiB", MEMORY_TARGET, shop.memory_mib());
+    shop.stop().await;
+}
+
+async fn measure_restart(shop: &mut Shop, results: &mut Results) {
+    let (ready, list) = (shop.start("0s").await, shop.list_next_buyer().await);
+    results.record("archived: memory after restart and a read, MiB", MEMORY_TARGET, shop.memory_mib());
+    results.record("archived: restart until ready, ms", RESTART_TARGET, millis(ready));
+    results.record("archived: restart until first read, ms", RESTART_TARGET, millis(ready + list));
+    results.record("archived: first order list, ms", LIST_TARGET, millis(list));
+    for _ in 0..LISTS {
+        results.record("archived: median order list, ms", LIST_TARGET, millis(shop.list_next_buyer().await));
+    }
+    // After a crash, the index may need a repair.
+    shop.kill();
+    let (ready, list) = (shop.start("0s").await, shop.list_next_buyer().await);
+    results.record("archived: SIGKILL, restart until ready, ms", RESTART_TARGET, millis(ready));
+    results.record("archived: SIGKILL, restart until first read, ms", RESTART_TARGET, millis(ready + list));
+    shop.stop().await;
+}
+
+fn millis(duration: Duration) -> f64 {
+    duration.as_secs_f64() * 1e3
+}
+
+fn report(sizes: [u64; 2], [baseline, large]: &[Results; 2], is_json: bool) {
+    let rows = baseline.0.iter().zip(&large.0).map(|(baseline, large)| {
+        let medians = [baseline, large].map(|series| min_median_max(&series.samples, |&sample| sample)[1]);
+        (large.name, medians, medians[1] / medians[0], large.target)
+    });
+    if is_json {
+        let rows = rows.map(|(name, medians, ratio, target)| {
+            json!({ "name": name, "medians": medians, "ratio": ratio, "target": target })
+        });
+        return println!("{}", json!({ "orders": sizes, "results": Vec::from_iter(rows) }));
+    }
+    println!("{:<48}{:>11}{:>11}{:>7}  target", "orders", sizes[0], sizes[1], "ratio");
+    for (name, [baseline, large], ratio, target) in rows {
+        let verdict =
+            |target| format!("  at most {target:.1}: {}", if ratio <= target { "met" } else { "MISSED" });
+        let verdict = target.map(verdict).unwrap_or_default();
+        println!("{name:<48}{baseline:>11.2}{large:>11.2}{ratio:>7.2}{verdict}");
+    }
+}

@@ -1,0 +1,123 @@
+//! Writes a data directory whose sales ended days ago. A release binary has no clock offset, so the engine runs
+//! here, at past log times.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use engine::command::{ActivateRules, Confirm, InitShard, PutProduct, Reserve};
+use engine::{
+    Batch, Command, Fingerprint, LogDuration, LogTime, MAX_RULES_VERSION, Money, OrderId, Outcome,
+    PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId,
+};
+use openraft::{BasicNode, Membership};
+use raft::data_dir::{DataDir, Owner};
+use raft::disk::{Disk, RealDisk};
+use raft::snapshot::SnapshotStore;
+use raft::types::{LeaderId, LogId, SnapshotMeta, StoredMembership};
+
+const DAY_MS: u64 = 86_400_000;
+/// Orders per batch. Batches are a millisecond apart.
+const BATCH_ORDERS: usize = 100;
+
+pub(crate) fn buyer_id(number: u64) -> String {
+    format!("buyer-{number:012}")
+}
+
+/// Creates the directory of a single node with one archived product per shard, and `orders` paid orders in total.
+/// Their reservations and idempotency keys have expired.
+pub(crate) fn write(path: &Path, owner: &Owner, peer_address: &str, orders: u64) {
+    let disk: Arc<dyn Disk> = Arc::new(RealDisk);
+    let data_dir = DataDir::open(&disk, path, owner).expect("the data directory is created");
+    let store = SnapshotStore::open(disk, &data_dir.snapshot_dir()).expect("the snapshot store opens");
+    // As after a restore, the snapshots have term 0 and name the members.
+    let last_log_id = Some(LogId::new(LeaderId { term: 0, node_id: 0 }, 1));
+    let nodes = BTreeMap::from([(owner.node, BasicNode::new(peer_address))]);
+    let members = Membership::new(vec![[owner.node].into()], nodes).expect("the voter has an address");
+    let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::new(last_log_id, members) };
+    let write_shard = |id: ShardId| {
+        let buyers = Vec::from_iter((u64::from(id.0)..orders).step_by(owner.shards.into()));
+        let shard = run_sale(id, owner.shards, &buyers);
+        let mut writer = store.create(id, meta.clone()).expect("the snapshot is created");
+        for chunk in shard.snapshot().chunks() {
+            let length = u32::try_from(chunk.len()).expect("chunks are small").to_le_bytes();
+            writer.write(&length).and_then(|()| writer.write(&chunk)).expect("the chunk is written");
+        }
+        writer.finish().expect("the snapshot is written");
+    };
+    std::thread::scope(|scope| {
+        for id in 0..owner.shards {
+            scope.spawn(move || write_shard(ShardId(id)));
+        }
+    });
+}
+
+fn run_sale(id: ShardId, shards: u16, buyers: &[u64]) -> Shard {
+    let today = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs() * 1_000;
+    let (mut shard, opens_at) = (Shard::new(id), today - 5 * DAY_MS);
+    let product: ProductId = harness::product_id_on_shard(id.0, shards, 0).parse().expect("a product id");
+    let price = Money { amount: 1_999, currency: "usd".parse().expect("a currency") };
+    let terms = SaleTerms {
+        name: "Ticket".parse().expect("a name"),
+        price,
+        stock: buyers.len() as u64,
+        max_per_buyer: 1,
+        max_per_buyer_in_group: None,
+        hold: LogDuration::from_secs(600),
+        opens_at: LogTime::default(),
+        closes_at: None,
+        payment: PaymentMode::External,
+        lanes: 1,
+    };
+    for command in [
+        Command::InitShard(InitShard { secret: scatter(id.0.into()).to_le_bytes() }),
+        Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }),
+        Command::PutProduct(Box::new(PutProduct { product: product.clone(), terms, if_revision: None })),
+    ] {
+        apply(&mut shard, opens_at, vec![Proposal::new(command)]);
+    }
+    for (now, buyers) in (opens_at..).zip(buyers.chunks(BATCH_ORDERS)) {
+        let purchases = buyers.iter().flat_map(|&buyer| purchase(id, now, &product, price, buyer));
+        apply(&mut shard, now, purchases.collect());
+    }
+    apply(&mut shard, today - 4 * DAY_MS, vec![Proposal::new(Command::ArchiveProduct(product))]);
+    apply(&mut shard, today - DAY_MS, Vec::new());
+    assert_eq!((shard.order_count(), shard.next_purge()), (buyers.len(), None), "only the orders are left");
+    shard
+}
+
+/// Returns a buyer's hold, which has an idempotency key, and its payment.
+fn purchase(shard: ShardId, now: u64, product: &ProductId, paid: Money, buyer: u64) -> [Proposal; 2] {
+    let bits = scatter(buyer);
+    let [high, low] =
+        [bits >> 64, bits & u128::from(u64::MAX)].map(|half| u64::try_from(half).expect("64 bits"));
+    let (reservation, order) = (ReservationId::new(shard, now, high), OrderId::new(shard, now, low));
+    let reserve = Command::Reserve(Reserve {
+        reservation,
+        order,
+        product: product.clone(),
+        buyer: buyer_id(buyer).parse().expect("a buyer id"),
+        quantity: 1,
+        metadata: Default::default(),
+        reference: None,
+        order_immediately: false,
+    });
+    let key = Some(Fingerprint { scope: bits.to_le_bytes(), request: bits.to_be_bytes() });
+    let payment = format!("payment-{buyer}").parse().expect("a payment reference");
+    let confirm = Command::Confirm(Confirm { reservation, buyer: None, order, payment, paid });
+    [Proposal { key, ..Proposal::new(reserve) }, Proposal::new(confirm)]
+}
+
+/// Spreads consecutive numbers over 128 bits. Consecutive ids would make the archive's index cheaper to write
+/// than random ones do.
+fn scatter(number: u64) -> u128 {
+    (u128::from(number) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)
+}
+
+fn apply(shard: &mut Shard, now_ms: u64, proposals: Vec<Proposal>) {
+    let batch = Batch { now: LogTime(now_ms), rules_version: shard.rules_version(), proposals };
+    let mut outcomes = Vec::new();
+    shard.apply_without_events(&batch, &mut outcomes);
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
+}
