@@ -2,4 +2,5 @@
 
 #[cfg(feature = "kafka")]
 mod kafka;
+mod outage;
 mod postgres;

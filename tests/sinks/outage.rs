@@ -1,0 +1,236 @@
+//! A whole sale runs while every consumer is down, leaders are killed and a node is replaced. Each consumer must
+//! then receive every order, in order per product. `FLASHSALE_ORDERS` sets the number of orders.
+
+#![allow(clippy::print_stdout, reason = "the campaign prints its times")]
+
+#[cfg(feature = "kafka")]
+#[allow(dead_code, clippy::duplicate_mod, reason = "shared with the Kafka tests")]
+#[path = "kafka/broker.rs"]
+mod broker;
+#[cfg(feature = "kafka")]
+#[allow(dead_code, clippy::duplicate_mod, reason = "shared with the Kafka tests")]
+#[path = "kafka/consumer.rs"]
+mod consumer;
+#[allow(dead_code, clippy::duplicate_mod, reason = "shared with the PostgreSQL tests")]
+#[path = "postgres/server.rs"]
+mod server;
+
+mod destinations;
+mod sale;
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant, SystemTime};
+
+use cluster::{
+    ApiRequest, CliOutput, Cluster, MachineShare, Product, Settings, binary, env_number, let_time_pass,
+    list_orders, sized, until, until_some,
+};
+use destinations::{Arrival, Destinations};
+use engine::OrderId;
+use sale::Sale;
+use serde_json::{Value, json};
+
+const SHARDS: u16 = 3;
+const PRODUCTS_PER_SHARD: u16 = 2;
+const NEW_NODE: u64 = 4;
+const STATUS_INTERVAL: Duration = Duration::from_millis(200);
+
+fn order_count() -> usize {
+    env_number("FLASHSALE_ORDERS").unwrap_or(sized(2_000, 100_000))
+}
+
+/// Returns the time allowed for each step. It exceeds the longest delay between delivery attempts.
+fn step_timeout() -> Duration {
+    Duration::from_secs(120) + Duration::from_millis(order_count() as u64 / 2)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL, and Java and Maven for Kafka"]
+async fn every_order_arrives_in_order_after_a_sale_without_consumers() {
+    let (count, mut destinations) = (order_count(), Destinations::prepare().await);
+    let share = if count > 10_000 { MachineShare::Whole } else { MachineShare::Half };
+    let mut cluster = Cluster::prepare(Settings { spare_nodes: &[NEW_NODE], share, ..Settings::default() });
+    let sections = destinations.config_sections();
+    append(&cluster.config_path(), &sections);
+    cluster.start_all().await;
+    let products = create_products(&cluster, count).await;
+    destinations.stop_after_products(products.len()).await;
+    until("every consumer has its cursors", step_timeout(), async || {
+        let sinks = sink_status(&cluster).await;
+        let has_cursors =
+            |sink: &Value| (0..SHARDS).all(|id| sink["shards"][usize::from(id)]["cursor"].is_u64());
+        sinks.len() == Destinations::COUNT && sinks.iter().all(has_cursors)
+    })
+    .await;
+
+    let (sale, started_at) = (Sale::new(&cluster, &products), Instant::now());
+    let mut sold = sale.sell_during(0..count / 3, restart_leader(&mut cluster, 0)).await;
+    sold.extend(sale.sell_during(count / 3..count / 3 * 2, restart_leader(&mut cluster, 1)).await);
+    sold.extend(sale.sell_during(count / 3 * 2..count, replace_leader(&mut cluster, 2, &sections)).await);
+    println!("sold {count} orders in {:.1?}", started_at.elapsed());
+    // The new node must deliver events from before it joined.
+    let is_leading = async || cluster.api.leaders(NEW_NODE).await.contains(&Some(NEW_NODE));
+    until("the new node leads a shard", step_timeout(), is_leading).await;
+
+    let backlogs = until_some("every consumer lacks every order", step_timeout(), async || {
+        let lags = lags(&cluster).await;
+        (lags.len() == Destinations::COUNT && lags.values().all(|&lag| lag >= count as u64)).then_some(lags)
+    })
+    .await;
+    let catch_up = |name| wait_for_catch_up(&cluster, name, backlogs[name]);
+    destinations.start_postgres_and_webhook().await;
+    tokio::join!(catch_up("webhook"), catch_up("postgres"), async {
+        #[cfg(feature = "kafka")]
+        {
+            destinations.start_kafka().await;
+            catch_up("kafka").await;
+        }
+    });
+
+    let (listed, received) = tokio::join!(list_all_orders(&cluster, &products), destinations.arrivals(count));
+    let sold = HashSet::<OrderId>::from_iter(sold);
+    assert_eq!((sold.len(), listed.len()), (count, count), "distinct orders sold, and listed");
+    assert_eq!(sold.iter().find(|order| !listed.contains_key(order)), None, "a sold order is not listed");
+    let mut histories = Vec::new();
+    for (name, arrivals) in received {
+        histories.push((name, check_arrivals(name, &arrivals, &listed)));
+        println!("{name}: all {count} orders in order, {} duplicates", arrivals.len() - count);
+    }
+    for (name, history) in &histories {
+        assert!(*history == histories[0].1, "{name} and {} have different sequences", histories[0].0);
+    }
+}
+
+fn append(path: &Path, sections: &str) {
+    let config = fs::read_to_string(path).expect("the configuration is readable");
+    fs::write(path, config + sections).expect("the configuration is written");
+}
+
+/// Creates free products, so that one request makes an order.
+async fn create_products(cluster: &Cluster, stock: usize) -> Vec<String> {
+    let mut ids = Vec::new();
+    for number in 0..SHARDS * PRODUCTS_PER_SHARD {
+        let product = Product::on_shard(number % SHARDS, &format!("ticket{number}"), stock as u64);
+        let free = json!({ "payment": "none", "price": { "amount": 0, "currency": "usd" } });
+        let response = cluster.api.put_product_with(&product, free).await;
+        assert!(response.is_success(), "{response:?}");
+        ids.push(product.id);
+    }
+    ids
+}
+
+/// Kills the leader of `shard`, and returns it once another node leads.
+async fn kill_leader(cluster: &mut Cluster, shard: u16) -> u64 {
+    let leader = cluster.leader_among(shard, &cluster.running_nodes()).await;
+    cluster.kill(&[leader]);
+    cluster.leader_among(shard, &cluster.running_nodes()).await;
+    leader
+}
+
+async fn restart_leader(cluster: &mut Cluster, shard: u16) {
+    let leader = kill_leader(cluster, shard).await;
+    cluster.start_node(leader);
+    until("the killed node is ready", step_timeout(), || cluster.api.is_ready(leader)).await;
+}
+
+/// Replaces the leader of `shard`, which is lost with its disk.
+async fn replace_leader(cluster: &mut Cluster, shard: u16, sections: &str) {
+    let old = kill_leader(cluster, shard).await;
+    fs::remove_dir_all(cluster.data_dir(old)).expect("the data directory is removed");
+    let (config, started_at) = (cluster.config_replacing(old, NEW_NODE), Instant::now());
+    append(&config, sections);
+    cluster.start_node_with(NEW_NODE, &config);
+    let health_check = ApiRequest::get("/healthz");
+    let is_up = async || cluster.api.client.send(NEW_NODE, &health_check).await.is_ok();
+    until("the new node responds", step_timeout(), is_up).await;
+
+    // `Cluster::cli` allows too little time to copy a large sale.
+    let args =
+        format!("cluster replace --old {old} --new {NEW_NODE} --peer {}", cluster.ports.peer(NEW_NODE));
+    let mut command = tokio::process::Command::from(cluster.command(binary(), &cluster.others(old)));
+    let output =
+        tokio::time::timeout(step_timeout(), command.args(args.split(' ')).kill_on_drop(true).output());
+    CliOutput::from(output.await.expect("the replacement ends").expect("the command starts"))
+        .assert_success();
+    cluster.api.client.replace_member(old, NEW_NODE);
+    println!("replaced node {old} in {:.1?}", started_at.elapsed());
+}
+
+async fn sink_status(cluster: &Cluster) -> Vec<Value> {
+    let status = cluster.api.read(cluster.running_nodes()[0], &ApiRequest::get("/v1/sinks").admin()).await;
+    status.and_then(|status| status["sinks"].as_array().cloned()).unwrap_or_default()
+}
+
+/// Returns the number of undelivered events of each consumer.
+async fn lags(cluster: &Cluster) -> BTreeMap<String, u64> {
+    let lag = |sink: &Value| {
+        assert_eq!(sink["missed_events"], 0, "{sink}");
+        (sink["name"].as_str().expect("a name").to_owned(), sink["lag_events"].as_u64().expect("a number"))
+    };
+    sink_status(cluster).await.iter().map(lag).collect()
+}
+
+/// Waits until a consumer that has just started has no lag, and prints the time. It includes the wait for each
+/// shard's next retry.
+async fn wait_for_catch_up(cluster: &Cluster, name: &str, backlog: u64) {
+    let (started_at, mut resumed_after) = (Instant::now(), None);
+    loop {
+        let_time_pass(STATUS_INTERVAL).await;
+        let (lag, elapsed) =
+            (lags(cluster).await.get(name).copied().unwrap_or(backlog), started_at.elapsed());
+        assert!(elapsed < step_timeout(), "{name} still lags: {:#}", json!(sink_status(cluster).await));
+        if lag < backlog {
+            let resumed = resumed_after.get_or_insert(elapsed);
+            if lag == 0 {
+                return println!(
+                    "{name}: caught up on {backlog} events in {elapsed:.1?}, resumed after {resumed:.1?}"
+                );
+            }
+        }
+    }
+}
+
+/// The product and creation time of each order that the cluster lists.
+type Listed<'a> = HashMap<OrderId, (&'a str, SystemTime)>;
+
+async fn list_all_orders<'a>(cluster: &Cluster, products: &'a [String]) -> Listed<'a> {
+    let mut listed = Listed::new();
+    for product in products {
+        // A follower's list may be behind.
+        let list = async || list_orders(&cluster.api, cluster.leader_of(product).await, product).await;
+        for order in until_some("the orders are listed", step_timeout(), list).await {
+            listed.insert(order.id.parse().expect("an order id"), (product, order.created_at));
+        }
+    }
+    listed
+}
+
+/// Asserts that exactly the `listed` orders arrived, and that each product's orders first arrived in the order of
+/// their events and of their creation. Returns those first arrivals.
+fn check_arrivals<'a>(
+    name: &str,
+    arrivals: &[Arrival],
+    listed: &Listed<'a>,
+) -> BTreeMap<&'a str, Vec<Arrival>> {
+    let (mut sequences, mut by_product) = (HashMap::new(), BTreeMap::<_, Vec<Arrival>>::new());
+    for &arrival in arrivals {
+        let Some(&(product, created_at)) = listed.get(&arrival.order) else {
+            panic!("{name} has an order that the cluster lacks: {arrival:?}");
+        };
+        if let Some(sequence) = sequences.insert(arrival.order, arrival.sequence) {
+            assert_eq!(sequence, arrival.sequence, "{name}: a duplicate has another event id");
+            continue;
+        }
+        let history = by_product.entry(product).or_default();
+        if let Some(last) = history.last() {
+            let is_in_order = last.sequence < arrival.sequence && listed[&last.order].1 <= created_at;
+            assert!(is_in_order, "{name}: {arrival:?} of {product} arrived after {last:?}");
+        }
+        history.push(arrival);
+    }
+    let missing = Vec::from_iter(listed.keys().filter(|order| !sequences.contains_key(order)));
+    assert!(missing.is_empty(), "{name} lacks {} orders, such as {}", missing.len(), missing[0]);
+    by_product
+}

@@ -1,0 +1,165 @@
+//! A webhook receiver, PostgreSQL and, with the `kafka` feature, Kafka. All refuse connections during the sale.
+
+use std::future::IntoFuture;
+use std::net::Ipv4Addr;
+use std::sync::{Arc, Mutex};
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::routing::post;
+use cluster::until;
+use engine::{EventId, OrderId};
+use serde_json::Value;
+use tokio::net::TcpSocket;
+
+use super::server::Server;
+use super::{SHARDS, step_timeout};
+#[cfg(feature = "kafka")]
+use super::{broker, consumer::Consumer};
+
+/// An order that reached a consumer, with the sequence number of its event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Arrival {
+    pub(super) order: OrderId,
+    pub(super) sequence: u64,
+}
+
+impl Arrival {
+    fn of_event(event: &Value) -> Arrival {
+        let id: EventId = event["id"].as_str().and_then(|id| id.parse().ok()).expect("an event id");
+        let order = event["data"]["id"].as_str().and_then(|id| id.parse().ok()).expect("an order id");
+        // The top two bits are the same in every id.
+        Arrival { order, sequence: id.random() << 2 >> 2 }
+    }
+}
+
+pub(super) struct Destinations {
+    webhook_socket: Option<TcpSocket>,
+    webhook_arrivals: Arc<Mutex<Vec<Arrival>>>,
+    postgres: Server,
+    postgres_socket: Option<TcpSocket>,
+    #[cfg(feature = "kafka")]
+    kafka: Arc<Mutex<broker::Broker>>,
+}
+
+/// Binds a port without listening, so that connections are refused and no other socket takes the port.
+fn reserve_port(port: u16) -> TcpSocket {
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket.set_reuseaddr(true).expect("the option is set");
+    socket.bind((Ipv4Addr::LOCALHOST, port).into()).expect("the port is free");
+    socket
+}
+
+impl Destinations {
+    pub(super) const COUNT: usize = if cfg!(feature = "kafka") { 3 } else { 2 };
+
+    /// Starts only PostgreSQL.
+    pub(super) async fn prepare() -> Destinations {
+        #[cfg(feature = "kafka")]
+        let kafka = tokio::task::spawn_blocking(|| {
+            // This copy of the module counts ports from the same start as that of the Kafka tests, so skip theirs.
+            std::iter::repeat_with(broker::free_address).take(100).for_each(drop);
+            broker::Broker::prepare("auto.create.topics.enable=true")
+        });
+        Destinations {
+            webhook_socket: Some(reserve_port(0)),
+            webhook_arrivals: Arc::default(),
+            postgres: Server::start().await,
+            postgres_socket: None,
+            #[cfg(feature = "kafka")]
+            kafka: Arc::new(Mutex::new(kafka.await.expect("the broker is prepared"))),
+        }
+    }
+
+    pub(super) fn config_sections(&self) -> String {
+        let webhook = self.webhook_socket.as_ref().and_then(|socket| socket.local_addr().ok());
+        let sections = [
+            format!(
+                "[[webhook]]\nname = \"webhook\"\nurl = \"http://{}/\"\nevents = [\"order\"]\n\
+                 secrets = [\"whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\"]",
+                webhook.expect("the receiver has not started")
+            ),
+            format!("[[sink]]\nname = \"postgres\"\ntype = \"postgres\"\nurl = \"{}\"", self.postgres.url()),
+            #[cfg(feature = "kafka")]
+            format!(
+                "[[sink]]\nname = \"kafka\"\ntype = \"kafka\"\nbrokers = [\"{}\"]\ntopics = [\"order=orders\"]",
+                self.kafka.lock().expect("lock is not poisoned").plaintext
+            ),
+        ];
+        format!("\n{}\n", sections.join("\n\n"))
+    }
+
+    /// Stops PostgreSQL once it has the products and its cursors. Without cursors, the sink would later copy the
+    /// current state instead of reading the journal.
+    pub(super) async fn stop_after_products(&mut self, products: usize) {
+        const IS_READY: &str = "SELECT (SELECT count(*) FROM flashsale.products) = $1
+            AND (SELECT count(sequence) FROM flashsale.cursors) = $2";
+        let (admin, products) = (self.postgres.admin().await, i64::try_from(products).expect("few products"));
+        until("PostgreSQL has the products", step_timeout(), async || {
+            admin.query_one(IS_READY, &[&products, &i64::from(SHARDS)]).await.is_ok_and(|row| row.get(0))
+        })
+        .await;
+        self.postgres.stop();
+        self.postgres_socket = Some(reserve_port(self.postgres.port));
+    }
+
+    #[cfg(feature = "kafka")]
+    pub(super) async fn start_kafka(&self) {
+        let kafka = Arc::clone(&self.kafka);
+        let start = move || kafka.lock().expect("lock is not poisoned").start();
+        tokio::task::spawn_blocking(start).await.expect("the broker starts");
+    }
+
+    pub(super) async fn start_postgres_and_webhook(&mut self) {
+        self.postgres_socket = None;
+        self.postgres.restart(&[]).await;
+        let arrivals = Arc::clone(&self.webhook_arrivals);
+        let receive = async move |body: Bytes| {
+            let body: Value = serde_json::from_slice(&body).expect("the body is JSON");
+            let events = body["data"].as_array().expect("a list").iter().map(Arrival::of_event);
+            arrivals.lock().expect("lock is not poisoned").extend(events);
+        };
+        let socket = self.webhook_socket.take().expect("the receiver starts once");
+        let listener = socket.listen(16).expect("the socket listens");
+        drop(tokio::spawn(axum::serve(listener, Router::new().route("/", post(receive))).into_future()));
+    }
+
+    /// Returns what each consumer has received, in the order of arrival. A topic has no end, so Kafka is read until
+    /// `order_count` distinct orders have arrived.
+    #[cfg_attr(not(feature = "kafka"), allow(unused_variables))]
+    pub(super) async fn arrivals(&self, order_count: usize) -> [(&'static str, Vec<Arrival>); Self::COUNT] {
+        let webhook = std::mem::take(&mut *self.webhook_arrivals.lock().expect("lock is not poisoned"));
+        [
+            ("webhook", webhook),
+            ("postgres", self.read_postgres().await),
+            #[cfg(feature = "kafka")]
+            ("kafka", self.read_kafka(order_count).await),
+        ]
+    }
+
+    async fn read_postgres(&self) -> Vec<Arrival> {
+        // `xmin` is the id of the transaction that wrote the row.
+        let sql = "SELECT id::text, sequence FROM flashsale.orders ORDER BY xmin::text::bigint, sequence";
+        let rows = self.postgres.admin().await.query(sql, &[]).await.expect("the orders are read");
+        let arrival = |row: tokio_postgres::Row| Arrival {
+            order: row.get::<_, &str>(0).parse().expect("an order id"),
+            sequence: row.get::<_, i64>(1).cast_unsigned(),
+        };
+        rows.into_iter().map(arrival).collect()
+    }
+
+    #[cfg(feature = "kafka")]
+    async fn read_kafka(&self, order_count: usize) -> Vec<Arrival> {
+        let mut consumer = Consumer::start(&self.kafka.lock().expect("lock is not poisoned"), "orders");
+        let (mut arrivals, mut orders) = (Vec::new(), std::collections::HashSet::new());
+        while orders.len() < order_count {
+            let record = consumer.next().await;
+            let event: Value = serde_json::from_slice(record.value.as_bytes()).expect("the value is JSON");
+            assert_eq!(event["data"]["product_id"], record.key);
+            let arrival = Arrival::of_event(&event);
+            orders.insert(arrival.order);
+            arrivals.push(arrival);
+        }
+        arrivals
+    }
+}
