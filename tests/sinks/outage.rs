@@ -3,18 +3,6 @@
 
 #![allow(clippy::print_stdout, reason = "the campaign prints its times")]
 
-#[cfg(feature = "kafka")]
-#[allow(dead_code, clippy::duplicate_mod, reason = "shared with the Kafka tests")]
-#[path = "kafka/broker.rs"]
-mod broker;
-#[cfg(feature = "kafka")]
-#[allow(dead_code, clippy::duplicate_mod, reason = "shared with the Kafka tests")]
-#[path = "kafka/consumer.rs"]
-mod consumer;
-#[allow(dead_code, clippy::duplicate_mod, reason = "shared with the PostgreSQL tests")]
-#[path = "postgres/server.rs"]
-mod server;
-
 mod destinations;
 mod sale;
 

@@ -12,16 +12,16 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
-pub(super) const USER: &str = "shop";
-pub(super) const PASSWORD: &str = "correct-horse";
-pub(super) const PARTITIONS: usize = 7;
+pub(crate) const USER: &str = "shop";
+pub(crate) const PASSWORD: &str = "correct-horse";
+pub(crate) const PARTITIONS: usize = 7;
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Java options that shorten startup.
 const JAVA_OPTIONS: [&str; 4] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-cp"];
 
 /// The broker for tests that neither stop it nor let it create topics.
-pub(super) static SHARED: LazyLock<Broker> = LazyLock::new(|| {
+pub(crate) static SHARED: LazyLock<Broker> = LazyLock::new(|| {
     let mut broker = Broker::prepare("auto.create.topics.enable=false");
     broker.start();
     broker
@@ -48,18 +48,18 @@ static CLASS_PATH: LazyLock<PathBuf> = LazyLock::new(|| {
     jars.join("*")
 });
 
-pub(super) struct Broker {
-    pub(super) plaintext: String,
-    pub(super) sasl_ssl: String,
+pub(crate) struct Broker {
+    pub(crate) plaintext: String,
+    pub(crate) sasl_ssl: String,
     /// A TLS listener that requires a client certificate.
-    pub(super) mutual_tls: String,
+    pub(crate) mutual_tls: String,
     directory: TempDir,
     supervisor: Option<Child>,
 }
 
 impl Broker {
     /// Formats the storage of a broker with the extra `settings`, without starting it.
-    pub(super) fn prepare(settings: &str) -> Broker {
+    pub(crate) fn prepare(settings: &str) -> Broker {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
         let [plaintext, sasl_ssl, mutual_tls, controller] = std::array::from_fn(|_| free_address());
         let home = directory.path().display();
@@ -126,12 +126,12 @@ impl Broker {
         }
     }
 
-    pub(super) fn file(&self, name: &str) -> PathBuf {
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
     /// Starts the broker and waits until it serves clients.
-    pub(super) fn start(&mut self) {
+    pub(crate) fn start(&mut self) {
         let log = fs::File::create(self.file("broker.log")).expect("the file is created");
         // A static is never dropped, so a shell cleans up when this process exits and closes the shell's input.
         let script = r#"java "$@" & read -r keep; kill -9 $!; wait; [ "$keep" ] || rm -r "$0""#;
@@ -160,7 +160,7 @@ impl Broker {
     }
 
     /// Kills the broker and keeps its data.
-    pub(super) fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         let Some(mut supervisor) = self.supervisor.take() else { return };
         let input = supervisor.stdin.as_mut().expect("the input is a pipe");
         std::io::Write::write_all(input, b"keep\n").expect("the shell is running");
@@ -168,17 +168,17 @@ impl Broker {
     }
 
     /// Returns the command for a tool in `org.apache.kafka.tools`, with space-separated `args`.
-    pub(super) fn tool(&self, class: &str, args: &str) -> Command {
+    pub(crate) fn tool(&self, class: &str, args: &str) -> Command {
         let mut command = java(&format!("org.apache.kafka.tools.{class}"));
         command.args(["--bootstrap-server", &self.plaintext]).args(args.split_whitespace());
         command
     }
 
-    pub(super) fn create_topic(&self, topic: &str, args: &str) {
+    pub(crate) fn create_topic(&self, topic: &str, args: &str) {
         run(&mut self.tool("TopicCommand", &format!("--create --topic {topic} {args}")));
     }
 
-    pub(super) fn configure_topic(&self, topic: &str, setting: &str) {
+    pub(crate) fn configure_topic(&self, topic: &str, setting: &str) {
         run(java("kafka.admin.ConfigCommand").args([
             "--bootstrap-server",
             &self.plaintext,
@@ -203,7 +203,7 @@ fn java(class: &str) -> Command {
     command
 }
 
-pub(super) fn run(command: &mut Command) {
+pub(crate) fn run(command: &mut Command) {
     let output =
         command.output().unwrap_or_else(|error| panic!("cannot run {command:?} ({error}); run .ci/sinks"));
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
@@ -212,7 +212,7 @@ pub(super) fn run(command: &mut Command) {
 
 /// Returns a free address between the ports of test clusters and the ephemeral ones, so that it stays free while
 /// its broker is down.
-pub(super) fn free_address() -> String {
+pub(crate) fn free_address() -> String {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = 30_000 + u16::try_from(std::process::id() % 100).expect("below 100") * 20;
     std::iter::repeat_with(|| format!("127.0.0.1:{}", first + NEXT.fetch_add(1, Ordering::Relaxed)))

@@ -12,21 +12,21 @@ use super::broker::Broker;
 const RECORD_TIMEOUT: Duration = Duration::from_secs(90);
 
 #[derive(Debug)]
-pub(super) struct Record {
-    pub(super) partition: u32,
-    pub(super) headers: BTreeMap<String, String>,
-    pub(super) key: String,
-    pub(super) value: String,
+pub(crate) struct Record {
+    pub(crate) partition: u32,
+    pub(crate) headers: BTreeMap<String, String>,
+    pub(crate) key: String,
+    pub(crate) value: String,
 }
 
-pub(super) struct Consumer {
+pub(crate) struct Consumer {
     lines: Lines<BufReader<ChildStdout>>,
     _process: Child,
 }
 
 impl Consumer {
     /// Reads the existing topics that match `pattern` from their beginning.
-    pub(super) fn start(broker: &Broker, pattern: &str) -> Consumer {
+    pub(crate) fn start(broker: &Broker, pattern: &str) -> Consumer {
         let args = format!(
             "--include {pattern} --from-beginning \
              --property print.partition=true --property print.headers=true --property print.key=true"
@@ -41,7 +41,7 @@ impl Consumer {
         Consumer { lines, _process: process }
     }
 
-    pub(super) async fn next(&mut self) -> Record {
+    pub(crate) async fn next(&mut self) -> Record {
         let line = tokio::time::timeout(RECORD_TIMEOUT, self.lines.next_line()).await;
         let line =
             line.expect("another record arrives").expect("the output is text").expect("the consumer runs");
@@ -57,7 +57,7 @@ impl Consumer {
         }
     }
 
-    pub(super) async fn take(&mut self, count: usize) -> Vec<Record> {
+    pub(crate) async fn take(&mut self, count: usize) -> Vec<Record> {
         let mut records = Vec::new();
         while records.len() < count {
             records.push(self.next().await);

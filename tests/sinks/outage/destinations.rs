@@ -12,10 +12,10 @@ use engine::{EventId, OrderId};
 use serde_json::Value;
 use tokio::net::TcpSocket;
 
-use super::server::Server;
 use super::{SHARDS, step_timeout};
 #[cfg(feature = "kafka")]
-use super::{broker, consumer::Consumer};
+use crate::kafka::{broker, consumer::Consumer};
+use crate::postgres::server::Server;
 
 /// An order that reached a consumer, with the sequence number of its event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,11 +56,7 @@ impl Destinations {
     /// Starts only PostgreSQL.
     pub(super) async fn prepare() -> Destinations {
         #[cfg(feature = "kafka")]
-        let kafka = tokio::task::spawn_blocking(|| {
-            // This copy of the module counts ports from the same start as that of the Kafka tests, so skip theirs.
-            std::iter::repeat_with(broker::free_address).take(100).for_each(drop);
-            broker::Broker::prepare("auto.create.topics.enable=true")
-        });
+        let kafka = tokio::task::spawn_blocking(|| broker::Broker::prepare("auto.create.topics.enable=true"));
         Destinations {
             webhook_socket: Some(reserve_port(0)),
             webhook_arrivals: Arc::default(),

@@ -3,7 +3,7 @@
 mod backfill;
 mod delivery;
 mod failures;
-mod server;
+pub(crate) mod server;
 mod shop;
 mod tls;
 mod writes;
