@@ -8,14 +8,28 @@ pub(crate) const EPOCH_MS: u64 = 1_767_225_600_000;
 
 /// The virtual clock. Clones share the same time.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SimClock(Rc<Cell<u64>>);
+pub(crate) struct SimClock {
+    now: Rc<Cell<u64>>,
+    /// Time that has passed only for wall clocks.
+    skipped_ms: Rc<Cell<u64>>,
+}
 
 impl SimClock {
     pub(crate) fn now(&self) -> u64 {
-        self.0.get()
+        self.now.get()
     }
 
     pub(crate) fn advance(&self) {
-        self.0.set(self.0.get() + 1);
+        self.now.set(self.now.get() + 1);
+    }
+
+    /// Returns the true wall-clock time, in Unix milliseconds.
+    pub(crate) fn wall_ms(&self) -> u64 {
+        EPOCH_MS + self.skipped_ms.get() + self.now()
+    }
+
+    /// Moves the wall-clock time forward. No node may be running.
+    pub(crate) fn skip(&self, millis: u64) {
+        self.skipped_ms.set(self.skipped_ms.get() + millis);
     }
 }

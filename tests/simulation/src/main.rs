@@ -12,6 +12,7 @@ mod fault_stats;
 mod machine;
 mod network;
 mod provider;
+mod receiver;
 mod rng;
 mod stepped_runtime;
 mod timeline;

@@ -15,7 +15,7 @@ struct Summary {
 /// Runs seeds until one has a violation and returns the violations found.
 fn find_violations(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
     // Few seeds expose this bug. To save time, start at one that did; if it no longer does, the search continues.
-    let first_seed = if bug == "late-twin" { "114" } else { "1" };
+    let first_seed = if bug == "late-twin" { "122" } else { "1" };
     let output = Command::new(env!("CARGO_BIN_EXE_simulation"))
         .args(["run", "--bug", bug, "--until-found", "--json", "--seeds", &seeds.to_string()])
         .args(["--nodes", &nodes.to_string(), "--from", first_seed])
@@ -110,6 +110,12 @@ fn detects_duplicate_charge_after_timeout() {
 #[test]
 fn detects_ack_before_sync_with_one_node() {
     assert_detected(1, "ack-before-sync", 40, &["log conflict", "durability", "failed to start: "]);
+}
+
+/// A cluster would hide the loss, because a replica fetches lost events from its peers.
+#[test]
+fn detects_log_purged_before_journal_sync_with_one_node() {
+    assert_detected(1, "purge-before-journal", 40, &["delivery (I13)", "journal (I13)"]);
 }
 
 #[test]

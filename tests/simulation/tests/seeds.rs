@@ -19,6 +19,7 @@ struct Summary {
 #[derive(Debug, Deserialize)]
 struct Report {
     trace: u64,
+    counts: BTreeMap<String, u64>,
     violations: Vec<String>,
 }
 
@@ -48,7 +49,7 @@ fn three_nodes_pass_and_cover_every_fault() {
     assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
     assert_eq!(summary.seeds, seeds);
     let effective = summary.counts.iter().filter(|(kind, _)| kind.starts_with("faults effective: "));
-    assert_eq!(effective.clone().count(), 20, "{:#?}", summary.counts);
+    assert_eq!(effective.clone().count(), 21, "{:#?}", summary.counts);
     assert!(effective.map(|(_, count)| *count).all(|count| count >= seeds / 40), "{:#?}", summary.counts);
     let faultless_runs = summary.counts["runs without an effective fault"];
     assert!(faultless_runs < 5, "{faultless_runs} runs had no effective fault: {:#?}", summary.counts);
@@ -75,6 +76,19 @@ fn three_nodes_pass_and_cover_every_fault() {
         "snapshots installed",
         "snapshots loaded",
         "node starts",
+        "deliveries: refused",
+        "deliveries: stalled",
+        "deliveries: response lost",
+        "deliveries: receiver down",
+        "deliveries: cursor moved",
+        "events redelivered",
+        "events replayed",
+        "events delivered redacted",
+        "archive files written",
+        "archive files rewritten",
+        "archived orders read",
+        "archived orders restored",
+        "archived orders erased",
     ] {
         assert!(
             summary.counts.get(kind).is_some_and(|count| *count > seeds / 20),
@@ -108,7 +122,8 @@ fn regression_seeds_pass() {
 
 #[test]
 fn same_seed_reproduces_trace() {
-    let [first, repeated, other] = ["11", "11", "12"].map(replay);
+    let [first, repeated, other] = ["13", "13", "14"].map(replay);
+    assert!(first.counts.contains_key("archive files rewritten"), "choose a seed with an archive phase");
     assert!(first.violations.is_empty(), "{:#?}", first.violations);
     assert_eq!(first.trace, repeated.trace);
     assert_ne!(first.trace, other.trace);

@@ -9,13 +9,15 @@ use node::shard::message::CommittedEntry;
 use node::shard::request::Request;
 use raft::types::LogId;
 
+use super::delivery::DeliveryCheck;
 use super::expiry::ExpiryCheck;
 use super::fairness::FairnessCheck;
 use super::inventory::InventoryCheck;
 use super::payments::PaymentCheck;
 use super::reference::ReferenceShard;
 use super::{coverage, edits};
-use crate::clock::{EPOCH_MS, SimClock};
+use crate::clock::SimClock;
+use crate::receiver::{Delivery, ReceiverPlan};
 use crate::timeline::RunTimeline;
 
 /// Maximum number of violations kept. The first ones are the most informative.
@@ -27,6 +29,7 @@ pub(crate) struct InvariantChecker {
     timeline: Rc<RunTimeline>,
     references: BTreeMap<ShardId, ReferenceShard>,
     inventory: BTreeMap<ShardId, InventoryCheck>,
+    delivery: BTreeMap<ShardId, DeliveryCheck>,
     fairness: FairnessCheck,
     pub(crate) expiry: ExpiryCheck,
     pub(crate) payments: PaymentCheck,
@@ -36,12 +39,18 @@ pub(crate) struct InvariantChecker {
 }
 
 impl InvariantChecker {
-    pub(crate) fn new(clock: SimClock, timeline: Rc<RunTimeline>, shards: u16) -> InvariantChecker {
+    pub(crate) fn new(
+        clock: SimClock,
+        timeline: Rc<RunTimeline>,
+        shards: u16,
+        receiver: ReceiverPlan,
+    ) -> InvariantChecker {
         let shards = (0..shards).map(ShardId);
         InvariantChecker {
             clock,
             timeline,
             references: shards.clone().map(|shard| (shard, ReferenceShard::new(shard))).collect(),
+            delivery: shards.clone().map(|shard| (shard, DeliveryCheck::new(shard, receiver))).collect(),
             inventory: shards.map(|shard| (shard, InventoryCheck::default())).collect(),
             fairness: FairnessCheck::default(),
             expiry: ExpiryCheck::default(),
@@ -87,6 +96,38 @@ impl InvariantChecker {
     /// Forgets a node's applied positions, because a new process resumes from its durable state.
     pub(crate) fn on_process_start(&mut self, node: u64) {
         self.last_applied.retain(|(replica_node, _), _| *replica_node != node);
+        self.delivery.values_mut().for_each(|check| check.on_process_start(node));
+    }
+
+    /// Starts to track the state of each order. No order may be archived yet.
+    pub(crate) fn start_order_history(&mut self) {
+        self.references.values_mut().for_each(ReferenceShard::start_order_history);
+    }
+
+    /// Allows the journals to drop the events that the receiver has acknowledged.
+    pub(crate) fn allow_event_expiry(&mut self) {
+        self.delivery.values_mut().for_each(|check| check.may_drop_acknowledged = true);
+    }
+
+    /// Returns the cursor after which every replica's journal must have all events.
+    pub(crate) fn retained_after(&self, shard: ShardId) -> u64 {
+        self.delivery[&shard].retained_after(self.reference(shard))
+    }
+
+    pub(crate) fn are_events_delivered(&self) -> bool {
+        self.references().all(|(shard, reference)| self.delivery[&shard].is_complete(reference))
+    }
+
+    pub(crate) fn on_delivery(&mut self, delivery: &Delivery) {
+        let Delivery { node, batch, outcome } = delivery;
+        let (shard, count) = (batch.shard, batch.events.len());
+        let summary = format!("node {node} sent {count} events of shard {shard} after {:?}", batch.after);
+        self.timeline.log(format_args!("{summary}: {outcome:?}"));
+        self.timeline.increment(outcome.counter_name());
+        let applied_index = self.last_applied(*node, shard).map_or(0, |applied| applied.index);
+        let check = self.delivery.get_mut(&shard).expect("every shard has a delivery check");
+        let checked = check.on_delivery(&self.references[&shard], delivery, applied_index, &self.timeline);
+        self.report_violations(checked.err().map(|reason| format!("delivery (I13): {summary}: {reason}")));
     }
 
     pub(crate) fn on_requests<'a>(
@@ -119,7 +160,7 @@ impl InvariantChecker {
             Ok(None) => {}
             Ok(Some(effects)) => {
                 self.timeline.increment("entries with commands");
-                let lag_ms = i128::from(EPOCH_MS + now) - i128::from(effects.batch.now.0);
+                let lag_ms = i128::from(self.clock.wall_ms()) - i128::from(effects.batch.now.0);
                 self.timeline.log(format_args!(
                     "shard {shard} {log_id}, log time lag {lag_ms} ms: {}",
                     OutcomeSummary(&effects.outcomes)
@@ -132,6 +173,8 @@ impl InvariantChecker {
                 coverage::counters(&effects).for_each(|counter| self.timeline.increment(counter));
                 self.payments.on_events(&effects.events);
                 violations.extend(effects.limit_violations);
+                let delivery = self.delivery.get_mut(&shard).expect("every shard has a delivery check");
+                violations.extend(delivery.on_entry(reference));
             }
         }
         let expected = self.reference(shard).entry(log_id.index).map(|entry| entry.hash);

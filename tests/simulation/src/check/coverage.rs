@@ -21,6 +21,12 @@ fn command_counter(command: &Command) -> Option<&'static str> {
         Command::ReturnUnits(_) => "returns",
         Command::SyncOrder(_) => "syncs requested",
         Command::AdvanceProviderCursor(..) => "event polls with new events",
+        Command::Replay(_) => "replays",
+        Command::ArchiveOrders(_) => "archive files written",
+        Command::RestoreOrder(restore) if restore.order.buyer().is_erased() => "archived orders erased",
+        Command::RestoreOrder(_) => "archived orders restored",
+        Command::RewriteArchiveFile(_) => "archive files rewritten",
+        Command::EraseBuyer(_) => "erasures",
         Command::Report(report) => match report.result {
             ProviderResult::PartiallyCaptured(_) => "payments captured in part",
             ProviderResult::RequestFailed(_) => "payment requests failed",

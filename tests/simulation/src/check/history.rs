@@ -1,9 +1,10 @@
 //! The history of client operations and their results.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use engine::{CommandResult, Refusal, ReservationId, ShardId, SubmitError};
+use engine::{BuyerId, Command, CommandResult, Query, Refusal, ReservationId, ShardId, SubmitError};
 use node::shard::request::ShardOp;
 
 use super::checker::InvariantChecker;
@@ -63,6 +64,10 @@ impl History {
         let mut records = self.records.borrow_mut();
         let record = &mut records[record_id];
         (record.completed_at, record.result) = (Some(now), Some(result.clone()));
+        if let (ShardOp::Query(query @ Query::Order(..)), Some(_)) = (&record.op, record.response()) {
+            let is_archived = self.checker.borrow().reference(record.shard).state().query(query).is_err();
+            self.timeline.increment_by("archived orders read", is_archived.into());
+        }
         let violation = check_acknowledged_write(record, &self.checker.borrow());
         self.checker.borrow_mut().report_violations(violation);
     }
@@ -70,6 +75,15 @@ impl History {
     /// Records that the provider has accepted a buyer's response to a 3-D Secure challenge.
     pub(crate) fn record_authentication(&self, reservation: ReservationId, attempt: u8) {
         self.checker.borrow_mut().expiry.on_authenticated(reservation, attempt, self.clock.now());
+    }
+
+    /// Returns the buyers whose erasure was acknowledged.
+    pub(crate) fn erased_buyers(&self) -> BTreeSet<BuyerId> {
+        let erased_buyer = |record: &OpRecord| match &record.op {
+            ShardOp::Command(Command::EraseBuyer(buyer), _) => record.response().map(|_| buyer.clone()),
+            _ => None,
+        };
+        self.records.borrow().iter().filter_map(erased_buyer).collect()
     }
 
     /// Checks idempotency and linearizability over the full history.

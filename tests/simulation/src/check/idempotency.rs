@@ -7,11 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::{Command, Refusal, ShardId, SubmitError};
+use engine::{Command, Refusal, ShardId, ShardResponse, SubmitError};
 use node::shard::request::ShardOp;
 
 use super::checker::InvariantChecker;
 use super::op_record::OpRecord;
+use super::orders::without_buyer;
 use super::write_id::{WriteId, reserve_of_op};
 use crate::machine::ClientResult;
 
@@ -51,7 +52,7 @@ fn violations_for_key(records: &[&OpRecord], writes: &BTreeMap<WriteId, u64>) ->
     }
     let mut responses = records.iter().filter_map(|record| record.response());
     if let Some(first) = responses.next()
-        && let Some(other) = responses.find(|response| *response != first)
+        && let Some(other) = responses.find(|response| !is_same_response(response, first))
     {
         violations.push(format!("had different responses: {first:?} and {other:?}"));
     }
@@ -63,6 +64,16 @@ fn violations_for_key(records: &[&OpRecord], writes: &BTreeMap<WriteId, u64>) ->
         violations.push(format!("was refused as reused, but all its requests had the same body: {bodies:?}"));
     }
     violations
+}
+
+/// Returns whether two responses are equal, except that an erasure may have removed the buyer from one.
+fn is_same_response(one: &ShardResponse, other: &ShardResponse) -> bool {
+    let is_redacted_copy = |copy: &ShardResponse, original: &ShardResponse| {
+        let ShardResponse::Return(mut view) = original.clone() else { return false };
+        view.order = without_buyer(view.order);
+        *copy == ShardResponse::Return(view)
+    };
+    one == other || is_redacted_copy(one, other) || is_redacted_copy(other, one)
 }
 
 /// Checks a request against the granted request with the same key.

@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 
 use engine::command::Reserve;
+use engine::view::{OrderView, RefundView};
 use engine::{Command, ProductId, Query, Refusal, ReservationId, ShardId, ShardResponse};
 use node::shard::request::ShardOp;
 
@@ -35,6 +36,9 @@ enum Observation<'a> {
     Stock(&'a ProductId, engine::Stock),
     /// The reservation had this status.
     Reservation(ReservationId, engine::view::ReservationStatus),
+    /// The order had this state, in memory or in the archive.
+    Order(&'a Versions<OrderView>, &'a OrderView),
+    Refund(&'a Versions<RefundView>, &'a RefundView),
     /// The result places no constraint that is checked here.
     Unchecked,
 }
@@ -106,6 +110,10 @@ fn linearization_index(
             .reservations
             .get(&id)
             .and_then(|versions| versions.first_match(from, to, |status| *status == observed)),
+        Observation::Order(versions, observed) => versions.first_match(from, to, |order| order == observed),
+        Observation::Refund(versions, observed) => {
+            versions.first_match(from, to, |refund| refund == observed)
+        }
     };
     // The state machine may also have refused the request partway through an entry's batch, in an
     // intermediate state that has no log index.
@@ -115,7 +123,7 @@ fn linearization_index(
     index.map(Some).ok_or_else(|| format!("{:?} returned {:?}", record.op, record.result))
 }
 
-fn observation<'a>(reference: &ReferenceShard, record: &'a OpRecord) -> Observation<'a> {
+fn observation<'a>(reference: &'a ReferenceShard, record: &'a OpRecord) -> Observation<'a> {
     if let Some(write) = record.acknowledged_write() {
         return reference
             .writes
@@ -128,6 +136,17 @@ fn observation<'a>(reference: &ReferenceShard, record: &'a OpRecord) -> Observat
         }
         (ShardOp::Query(Query::Product(product)), Some(ShardResponse::Product(view, _))) => {
             return Observation::Stock(product, view.stock);
+        }
+        (ShardOp::Query(Query::Order(id, _)), Some(ShardResponse::Order(view))) => {
+            let versions = reference.order_history().and_then(|history| history.orders.get(id));
+            return versions.map_or(Observation::Unchecked, |versions| Observation::Order(versions, view));
+        }
+        (ShardOp::Query(Query::Refund(id)), Some(ShardResponse::Refund(view))) => {
+            let versions = reference.order_history().and_then(|history| history.refunds.get(id));
+            return versions.map_or(Observation::Unchecked, |versions| Observation::Refund(versions, view));
+        }
+        (ShardOp::Command(Command::EraseBuyer(buyer), _), Some(_)) => {
+            return Observation::Write(reference.erasures.get(buyer).copied().unwrap_or(u64::MAX));
         }
         _ => {}
     }
@@ -147,8 +166,8 @@ fn observation<'a>(reference: &ReferenceShard, record: &'a OpRecord) -> Observat
 /// Returns the index at which the target of `op` was created: `Some(None)` if it never was, and `None` if
 /// this kind of operation is not checked.
 ///
-/// There is no other cause of "not found": clients request only their own objects, and records are retained
-/// for a day.
+/// There is no other cause of "not found": clients request only their own objects, reservations are retained
+/// for a day, and archived orders are still found.
 fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64>> {
     let product = |id| reference.stocks.get(id).and_then(Versions::created_at);
     let reservation = |id| reference.reservations.get(id).and_then(Versions::created_at);
@@ -159,7 +178,10 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
     match op {
         ShardOp::Query(Query::Product(id)) => Some(product(id)),
         ShardOp::Query(Query::Reservation(id, _)) => Some(reservation(id)),
-        ShardOp::Query(Query::Order(id, _)) => Some(order(id)),
+        ShardOp::Query(Query::Order(id, _) | Query::Refunds { order: id, .. }) => Some(order(id)),
+        ShardOp::Query(Query::Refund(id)) => {
+            Some(reference.order_history()?.refunds.get(id).and_then(Versions::created_at))
+        }
         ShardOp::Command(command, _) => match command {
             Command::AdjustStock(adjust) => Some(product(&adjust.product)),
             Command::Cancel(cancel) => Some(reservation(&cancel.reservation)),
@@ -172,13 +194,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
             Command::SyncOrder(id) => Some(order(id)),
             _ => None,
         },
-        ShardOp::Query(
-            Query::Refund(_)
-            | Query::Refunds { .. }
-            | Query::EventSequence
-            | Query::ArchiveGeneration
-            | Query::CanErase(_),
-        ) => None,
+        ShardOp::Query(Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_)) => None,
     }
 }
 

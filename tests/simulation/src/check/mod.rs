@@ -5,6 +5,7 @@
 mod buyer_limit;
 mod checker;
 mod coverage;
+mod delivery;
 mod edits;
 mod expiry;
 mod fairness;
@@ -15,6 +16,7 @@ mod idempotency;
 mod inventory;
 mod linearizability;
 mod op_record;
+mod orders;
 mod payments;
 mod reference;
 mod restock;

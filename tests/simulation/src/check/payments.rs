@@ -14,6 +14,8 @@ use simulator::{
 pub(crate) struct PaymentCheck {
     orders: BTreeMap<OrderId, OrderView>,
     pending_refunds: BTreeSet<RefundId>,
+    /// Whether the provider has forgotten its idempotency keys, which show why an attempt has a second intent.
+    pub(crate) have_keys_expired: bool,
 }
 
 impl PaymentCheck {
@@ -51,7 +53,9 @@ impl PaymentCheck {
             violations
                 .extend(account.totals.violations.iter().map(|violation| format!("provider: {violation}")));
         }
-        violations.extend(ledger.accounts.iter().flat_map(duplicate_intents));
+        if !self.have_keys_expired {
+            violations.extend(ledger.accounts.iter().flat_map(duplicate_intents));
+        }
         for intent in intents(ledger) {
             if intent.status == IntentStatus::RequiresCapture {
                 violations.push(format!(

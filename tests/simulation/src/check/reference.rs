@@ -3,10 +3,14 @@
 use std::collections::BTreeMap;
 
 use engine::view::{ProductView, ReservationStatus};
-use engine::{Batch, Event, EventPayload, OrderId, Outcome, ProductId, ReservationId, Shard, ShardId, Stock};
+use engine::{
+    Batch, BuyerId, Event, EventPayload, Metadata, OrderId, Outcome, ProductId, ReservationId, Shard,
+    ShardId, Stock,
+};
 use raft::types::{LeaderId, LogId};
 
 use super::buyer_limit::BuyerLimitCheck;
+use super::orders::{OrderHistory, personal_data};
 use super::versions::Versions;
 use super::write_id::{WriteId, reserve_of_command};
 
@@ -42,6 +46,11 @@ pub(crate) struct ReferenceShard {
     pub(crate) orders: BTreeMap<OrderId, u64>,
     /// Held and purchased units per buyer and product.
     pub(crate) buyer_limits: BuyerLimitCheck,
+    /// Every event, in order.
+    events: Vec<Event>,
+    /// The log index of each buyer's first erasure. No buyer orders again after it.
+    pub(crate) erasures: BTreeMap<BuyerId, u64>,
+    order_history: Option<OrderHistory>,
 }
 
 /// The effects of a newly applied entry.
@@ -65,12 +74,50 @@ impl ReferenceShard {
             reservations: BTreeMap::new(),
             orders: BTreeMap::new(),
             buyer_limits: BuyerLimitCheck::default(),
+            events: Vec::new(),
+            erasures: BTreeMap::new(),
+            order_history: None,
         }
     }
 
     /// Returns the state that all replicas must reach.
     pub(crate) fn state(&self) -> &Shard {
         &self.state
+    }
+
+    /// Starts to track the state of each order. No order may be archived yet.
+    pub(super) fn start_order_history(&mut self) {
+        self.order_history = Some(OrderHistory::new(&self.state.snapshot()));
+    }
+
+    pub(crate) fn order_history(&self) -> Option<&OrderHistory> {
+        self.order_history.as_ref()
+    }
+
+    pub(super) fn events_after(&self, cursor: u64) -> &[Event] {
+        &self.events[self.events.partition_point(|event| event.sequence <= cursor)..]
+    }
+
+    /// Checks that `event` is the committed event `sequence`, as read from the state at `read_index` or a later
+    /// one. Returns whether it is redacted.
+    pub(crate) fn check_event(&self, sequence: u64, event: &Event, read_index: u64) -> Result<bool, String> {
+        let committed = self
+            .events_after(sequence - 1)
+            .first()
+            .ok_or_else(|| format!("{event:?} was never committed"))?;
+        let mut redacted = committed.clone();
+        let erased_at = personal_data(&mut redacted).and_then(|(buyer, metadata)| {
+            *metadata = Metadata::default();
+            self.erasures.get(&std::mem::replace(buyer, BuyerId::erased())).copied()
+        });
+        match erased_at {
+            Some(_) if *event == redacted => Ok(true),
+            Some(index) if index <= read_index => {
+                Err(format!("expected {redacted:?} after an erasure, got {event:?}"))
+            }
+            _ if event == committed => Ok(false),
+            _ => Err(format!("expected {committed:?}, got {event:?}")),
+        }
     }
 
     /// Returns the highest index that any replica has applied, or 0 if there is none.
@@ -129,8 +176,8 @@ impl ReferenceShard {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
         if let Some(batch) = batch {
             self.state.apply(batch, &mut outcomes, &mut events);
-            // The reference copy runs no payment tasks. Discard the updates so that they do not accumulate.
-            drop(self.state.take_changed_tasks());
+            // The reference copy has no payment tasks or journal. Discard their input so that it does not accumulate.
+            drop((self.state.take_changed_tasks(), self.state.take_event_blocks()));
         }
         let entry =
             ReferenceEntry { log_id, applied_at: now, hash: self.state.hash(), batch: batch.cloned() };
@@ -181,8 +228,13 @@ impl ReferenceShard {
                 EventPayload::Order(view) => {
                     self.orders.entry(view.id).or_insert(index);
                 }
+                EventPayload::Erasure(buyer) => {
+                    self.erasures.entry(buyer.clone()).or_insert(index);
+                }
                 _ => {}
             }
+            self.events.push(event.clone());
+            self.order_history.iter_mut().for_each(|history| history.on_event(index, event));
             self.buyer_limits.on_event(index, event);
         }
     }

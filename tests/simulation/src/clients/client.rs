@@ -6,15 +6,17 @@ use std::time::Duration;
 
 use engine::view::ReservationView;
 use engine::{
-    Command, CommandResult, IdempotencyScope, OrderId, Query, ReservationId, ShardId, ShardResponse,
+    BuyerId, Command, CommandResult, ConsumerName, IdempotencyScope, OrderId, Query, ReservationId, ShardId,
+    ShardResponse,
 };
+use node::delivery::ReplayStart;
 use node::shard::request::ShardOp;
 use payment::webhook::VerifiedEvent;
 use tokio::time::sleep;
 
 use super::catalog::SimCatalog;
 use crate::check::History;
-use crate::clock::{EPOCH_MS, SimClock};
+use crate::clock::SimClock;
 use crate::machine::{ClientLink, ClientRequest, ClientResult};
 use crate::provider::SimProvider;
 use crate::rng::SimRng;
@@ -32,6 +34,9 @@ pub(crate) struct ClientEnv {
     pub(crate) history: Rc<History>,
     pub(crate) catalog: SimCatalog,
     pub(crate) nodes: Vec<u64>,
+    pub(crate) shards: u16,
+    /// The name of the event receiver's cursor.
+    pub(crate) consumer: ConsumerName,
     pub(crate) provider: Option<Rc<SimProvider>>,
     /// The orders that buyers have seen, oldest first.
     pub(crate) orders: RefCell<Vec<(OrderId, ReservationId)>>,
@@ -89,6 +94,29 @@ impl SimClient {
         self.send_with_retry(shard, || ShardOp::Command(command.clone(), scope.clone())).await
     }
 
+    /// Erases a buyer, with retries like [`SimClient::send_with_retry`]. The history gets a record per shard.
+    pub(super) async fn erase(&self, buyer: &BuyerId) -> Option<CommandResult> {
+        let (history, op) = (&self.env.history, ShardOp::Command(Command::EraseBuyer(buyer.clone()), None));
+        for _ in 0..SENDS_MAX {
+            let records: Vec<_> =
+                (0..self.env.shards).map(|shard| history.record_invocation(ShardId(shard), &op)).collect();
+            let (node, body) = (*self.rng.choose(&self.env.nodes), ClientRequest::Erase(buyer.clone()));
+            let result = self.env.link.send(node, body, REQUEST_TIMEOUT, || ()).await;
+            records.into_iter().for_each(|record_id| history.record_completion(record_id, node, &result));
+            if let ClientResult::Definite(result) = result {
+                return Some(result);
+            }
+            self.pause(20, 400).await;
+        }
+        None
+    }
+
+    /// Asks a random node once to deliver events again.
+    pub(super) async fn replay(&self, start: ReplayStart) {
+        let body = ClientRequest::Replay(self.env.consumer.clone(), start);
+        self.env.link.send(*self.rng.choose(&self.env.nodes), body, REQUEST_TIMEOUT, || ()).await;
+    }
+
     /// Sends a provider's webhook once to a random node. Returns whether the node acknowledged it.
     pub(super) async fn send_webhook(&self, event: &VerifiedEvent) -> bool {
         let (node, body) = (*self.rng.choose(&self.env.nodes), ClientRequest::Webhook(event.clone()));
@@ -118,7 +146,7 @@ impl SimClient {
 
     /// Returns the current Unix time in milliseconds, for generating ids.
     pub(super) fn unix_millis(&self) -> u64 {
-        EPOCH_MS + self.env.clock.now()
+        self.env.clock.wall_ms()
     }
 }
 

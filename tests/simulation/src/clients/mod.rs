@@ -1,6 +1,7 @@
 //! Simulated clients: buyers, an operator, support staff, a user of the provider's dashboard, and the sender
 //! of the provider's webhooks.
 
+mod after_sale;
 mod buyer;
 mod catalog;
 mod client;
@@ -14,11 +15,11 @@ mod webhook_sender;
 use std::cell::Cell;
 use std::rc::Rc;
 
+pub(crate) use after_sale::FinishedSale;
 pub(crate) use catalog::{SimCatalog, price};
 pub(crate) use client::ClientEnv;
 use client::SimClient;
 use engine::ShardId;
-use futures_util::future::LocalBoxFuture;
 use webhook_sender::WebhookSender;
 
 use crate::rng::SimRng;
@@ -28,37 +29,62 @@ use crate::stepped_runtime::SteppedRuntime;
 pub(crate) struct ClientDriver {
     runtime: SteppedRuntime,
     env: Rc<ClientEnv>,
+    rng: SimRng,
     active_count: Rc<Cell<usize>>,
     webhooks: Option<Rc<WebhookSender>>,
 }
 
 impl ClientDriver {
     /// Spawns the clients, with `buyers` buyers. The buyers start after the operator has created the products.
-    pub(crate) fn new(env: ClientEnv, buyers: u64, rng: &SimRng) -> ClientDriver {
-        let (runtime, env) = (SteppedRuntime::new(), Rc::new(env));
-        let active_count = Rc::new(Cell::new(0));
-        let new_client = |name: &str| SimClient { env: Rc::clone(&env), rng: rng.fork(name) };
-        let spawn = |task: LocalBoxFuture<'static, ()>| {
-            let active_count = Rc::clone(&active_count);
-            active_count.set(active_count.get() + 1);
-            runtime.spawn(async move {
-                task.await;
-                active_count.set(active_count.get() - 1);
-            });
+    pub(crate) fn new(env: ClientEnv, buyers: u64, rng: SimRng) -> ClientDriver {
+        let mut driver = ClientDriver {
+            runtime: SteppedRuntime::new(),
+            env: Rc::new(env),
+            rng,
+            active_count: Rc::default(),
+            webhooks: None,
         };
-        spawn(Box::pin(operator::run(new_client("operator"))));
+        driver.spawn("operator", operator::run);
+        driver.spawn("replays", operator::replay_events);
         for number in 0..buyers {
-            spawn(Box::pin(buyer::run(new_client(&format!("buyer {number}")), number)));
+            driver.spawn(&format!("buyer {number}"), |client| buyer::run(client, number));
         }
-        spawn(Box::pin(support::run(new_client("support"))));
-        if let Some(provider) = env.provider.clone() {
-            spawn(Box::pin(dashboard::run(new_client("dashboard"), provider)));
+        driver.spawn("support", support::run);
+        if let Some(provider) = driver.env.provider.clone() {
+            let webhooks = WebhookSender::new(driver.new_client("post"), Rc::clone(&provider));
+            driver.runtime.spawn(Rc::clone(&webhooks).run());
+            driver.webhooks = Some(webhooks);
+            driver.spawn("dashboard", |client| dashboard::run(client, provider));
         }
-        let webhooks = env.provider.clone().map(|provider| WebhookSender::new(new_client("post"), provider));
-        if let Some(webhooks) = webhooks.clone() {
-            runtime.spawn(webhooks.run());
+        driver
+    }
+
+    /// Spawns the clients of a finished sale. The earlier clients must have finished.
+    pub(crate) fn start_after_sale(&self, sale: FinishedSale) {
+        let sale = Rc::new(sale);
+        self.env.may_start_work.set(true);
+        self.spawn("archiving", after_sale::archive_products);
+        for _ in 0..3 {
+            self.spawn("reads", |client| after_sale::read(client, Rc::clone(&sale)));
         }
-        ClientDriver { runtime, env, active_count, webhooks }
+        self.spawn("changes", |client| after_sale::change(client, Rc::clone(&sale)));
+        self.spawn("erasures", |client| after_sale::erase(client, sale));
+        if let Some(provider) = self.env.provider.clone() {
+            self.spawn("dashboard", |client| dashboard::run(client, provider));
+        }
+    }
+
+    fn new_client(&self, name: &str) -> SimClient {
+        SimClient { env: Rc::clone(&self.env), rng: self.rng.fork(name) }
+    }
+
+    fn spawn<F: Future<Output = ()> + 'static>(&self, name: &str, run: impl FnOnce(SimClient) -> F) {
+        let (task, active_count) = (run(self.new_client(name)), Rc::clone(&self.active_count));
+        active_count.set(active_count.get() + 1);
+        self.runtime.spawn(async move {
+            task.await;
+            active_count.set(active_count.get() - 1);
+        });
     }
 
     /// Advances time by one millisecond.

@@ -1,9 +1,12 @@
-//! An operator that creates the products, then periodically adjusts stock and edits the catalog.
+//! An operator that creates the products, then periodically adjusts stock, edits the catalog and replays events.
 
 use engine::command::{
     AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, SaveProduct, StatusChange, StockChange,
 };
-use engine::{AdjustmentId, Command, CommandResult, Details, IdempotencyScope, Query, ShardResponse};
+use engine::{
+    AdjustmentId, Command, CommandResult, Details, IdempotencyScope, LogTime, Query, ShardResponse,
+};
+use node::delivery::ReplayStart;
 use node::shard::request::ShardOp;
 
 use super::client::SimClient;
@@ -26,6 +29,17 @@ pub(super) async fn run(client: SimClient) {
             round += 1;
             adjust_stock(&client, round).await;
             edit_catalog(&client, round).await;
+        }
+    }
+}
+
+/// Replays events now and then, until the clients are stopped.
+pub(super) async fn replay_events(client: SimClient) {
+    while client.may_start_work() {
+        client.pause(200, 1_000).await;
+        if client.may_start_work() && client.rng.percent(5) {
+            let time = LogTime(client.unix_millis() - client.rng.below(10_000));
+            client.replay(*client.rng.choose(&[ReplayStart::OldestRetained, ReplayStart::Time(time)])).await;
         }
     }
 }

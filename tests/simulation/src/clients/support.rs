@@ -15,15 +15,20 @@ pub(super) async fn run(client: SimClient) {
         client.pause(100, 1_200).await;
         let Some((order, _)) = client.choose_recent(&client.env.orders.borrow()) else { continue };
         round += 1;
-        if client.rng.percent(35) {
-            return_units(&client, order, round).await;
-        }
-        if client.rng.percent(70) {
-            refund(&client, order, round).await;
-        }
-        if client.rng.percent(10) {
-            client.submit(order.shard(), Command::SyncOrder(order), None).await;
-        }
+        change_order(&client, order, round).await;
+    }
+}
+
+/// Sends some of a return, a refund and a sync. `round` is their idempotency key.
+pub(super) async fn change_order(client: &SimClient, order: OrderId, round: u64) {
+    if client.rng.percent(35) {
+        return_units(client, order, round).await;
+    }
+    if client.rng.percent(70) {
+        refund(client, order, round).await;
+    }
+    if client.rng.percent(10) {
+        client.submit(order.shard(), Command::SyncOrder(order), None).await;
     }
 }
 

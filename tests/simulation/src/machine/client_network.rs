@@ -4,7 +4,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use engine::{CommandResult, ShardId, ShardResponse, SubmitError};
+use engine::{BuyerId, CommandResult, ConsumerName, ShardId, ShardResponse, SubmitError};
+use node::delivery::{ReplayError, ReplayStart};
 use node::provider_events;
 use node::shard::request::ShardOp;
 use payment::webhook::VerifiedEvent;
@@ -34,6 +35,8 @@ pub(crate) enum ClientRequest {
     Op(ShardId, ShardOp),
     /// A webhook from the payment provider. A definite result acknowledges it.
     Webhook(VerifiedEvent),
+    Erase(BuyerId),
+    Replay(ConsumerName, ReplayStart),
 }
 
 /// A request in flight to a node.
@@ -62,6 +65,7 @@ pub(crate) struct ClientNetwork {
 
 /// Minimum and maximum one-way latency.
 const LATENCY_MS: (u64, u64) = (1, 8);
+const DONE: CommandResult = CommandResult::Done { response: ShardResponse::Empty, replayed: false };
 
 impl ClientNetwork {
     pub(crate) fn new(clock: SimClock, rng: SimRng) -> Rc<ClientNetwork> {
@@ -103,11 +107,21 @@ impl ClientNetwork {
         process.spawn_job(move |node| async move {
             let deadline = Instant::now() + request_timeout;
             let response = match body {
-                ClientRequest::Op(shard, op) => node.request(shard, op, deadline).await,
+                ClientRequest::Op(shard, op) => node.request_with_archive(shard, op, deadline).await,
+                ClientRequest::Erase(buyer) => {
+                    let result = node.erase_buyer(&buyer, deadline).await;
+                    result.map(|erased| erased.map_or_else(CommandResult::Refused, |()| DONE))
+                }
+                ClientRequest::Replay(consumer, start) => match node.replay(&consumer, start, deadline).await
+                {
+                    Ok(_) => Ok(DONE),
+                    Err(ReplayError::Refused(refusal)) => Ok(CommandResult::Refused(refusal)),
+                    Err(ReplayError::Submit(error)) => Err(error),
+                },
                 ClientRequest::Webhook(event) => {
                     let provider = provider.expect("a node that receives webhooks has a provider");
                     match provider_events::record(&node, &provider, &event, deadline).await {
-                        Ok(_) => Ok(CommandResult::Done { response: ShardResponse::Empty, replayed: false }),
+                        Ok(_) => Ok(DONE),
                         Err(_) => Err(SubmitError::OutcomeUnknown),
                     }
                 }

@@ -14,7 +14,7 @@ use raft::types::LogId;
 
 use super::liveness::Liveness;
 use crate::check::InvariantChecker;
-use crate::clock::{EPOCH_MS, SimClock};
+use crate::clock::SimClock;
 use crate::fault_stats::FaultHandle;
 use crate::rng::SimRng;
 
@@ -99,7 +99,7 @@ impl raft::simulation::Host for SimHost {
     }
 
     fn wall_ms(&self) -> u64 {
-        self.timing.read_wall_clock(EPOCH_MS + self.clock.now())
+        self.timing.read_wall_clock(self.clock.wall_ms())
     }
 
     fn blocking_delay(&self) -> Duration {

@@ -11,19 +11,22 @@ use node::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
 use node::{Config, Env, Node};
 use payment::Provider;
 use raft::log::OnFatal;
+use tokio::task::{JoinHandle, spawn_local};
 
 use super::host::SimHost;
 use super::liveness::Liveness;
 use crate::network::Dialer;
 use crate::provider::SimProvider;
+use crate::receiver::SimReceiver;
 use crate::stepped_runtime::SteppedRuntime;
 
-/// A node and its payment worker.
+/// A node with its payment worker and event delivery.
 pub(crate) struct SimProcess {
     runtime: SteppedRuntime,
     host: Rc<SimHost>,
     state: Rc<RefCell<NodeState>>,
     payment_worker: Rc<RefCell<Option<PaymentWorker>>>,
+    delivery: Rc<RefCell<Option<JoinHandle<()>>>>,
     job_count: Rc<Cell<usize>>,
 }
 
@@ -46,11 +49,14 @@ impl SimProcess {
         dialer: &Dialer,
         config: Config,
         provider: Option<Rc<SimProvider>>,
+        receiver: SimReceiver,
     ) -> SimProcess {
         let (runtime, state) = (SteppedRuntime::new(), Rc::new(RefCell::new(NodeState::Starting)));
         let (listener, task_state) = (dialer.listen(), Rc::clone(&state));
         let payment_worker = Rc::<RefCell<Option<PaymentWorker>>>::default();
         let (liveness, worker_slot) = (Arc::clone(&host.liveness), Rc::clone(&payment_worker));
+        let delivery = Rc::<RefCell<Option<JoinHandle<()>>>>::default();
+        let delivery_slot = Rc::clone(&delivery);
         let _host_guard = node::simulation::enter(host.clone());
         runtime.spawn(async move {
             let provider_handle = provider.map(|provider| provider.provider_handle(&liveness));
@@ -63,12 +69,14 @@ impl SimProcess {
                     let node = Arc::new(node);
                     *worker_slot.borrow_mut() =
                         provider_handle.map(|provider_handle| PaymentWorker::start(provider_handle, &node));
+                    delivery_slot
+                        .replace(Some(spawn_local(receiver.run_delivery(Arc::clone(&node), liveness))));
                     *task_state.borrow_mut() = NodeState::Up(node);
                 }
                 Err(error) => *task_state.borrow_mut() = NodeState::Failed(error.to_string()),
             }
         });
-        SimProcess { runtime, host, state, payment_worker, job_count: Rc::default() }
+        SimProcess { runtime, host, state, payment_worker, delivery, job_count: Rc::default() }
     }
 
     /// Returns a handler for fatal log errors that terminates the process.
@@ -119,7 +127,7 @@ impl SimProcess {
         let NodeState::Up(node) = self.state() else { return false };
         self.state.replace(NodeState::Stopping);
         let (job_count, state) = (Rc::clone(&self.job_count), Rc::clone(&self.state));
-        let payment_worker = self.payment_worker.take();
+        let (payment_worker, delivery) = (self.payment_worker.take(), self.delivery.take());
         self.runtime.spawn(async move {
             node.transfer_leadership().await;
             let mut poll_interval = tokio::time::interval(Duration::from_millis(5));
@@ -128,6 +136,10 @@ impl SimProcess {
             }
             if let Some(payment_worker) = payment_worker {
                 payment_worker.shutdown().await;
+            }
+            if let Some(delivery) = delivery {
+                delivery.abort();
+                let _cancelled = delivery.await;
             }
             let node = Arc::into_inner(node).expect("finished jobs hold no reference to the node");
             node.stop().await;
@@ -138,8 +150,10 @@ impl SimProcess {
 
     /// Drops the process's tasks. It must already be terminated, so that destructors have no external effect.
     pub(crate) fn destroy(self) {
-        let SimProcess { runtime, host, state, payment_worker, .. } = self;
+        let SimProcess { runtime, host, state, payment_worker, delivery, .. } = self;
         let _host_guard = node::simulation::enter(host);
+        // The handle would keep the task's memory beyond the runtime's shutdown.
+        drop(delivery);
         runtime.shutdown();
         drop((state, payment_worker));
     }

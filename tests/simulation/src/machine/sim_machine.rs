@@ -17,6 +17,7 @@ use crate::clock::SimClock;
 use crate::fault_stats::FaultHandle;
 use crate::network::{Dialer, SimNetwork};
 use crate::provider::SimProvider;
+use crate::receiver::SimReceiver;
 
 /// How a process crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +50,7 @@ pub(crate) struct MachineEnv {
     pub(crate) processes: LiveProcesses,
     pub(crate) checker: Rc<RefCell<InvariantChecker>>,
     pub(crate) provider: Option<Rc<SimProvider>>,
+    pub(crate) receiver: SimReceiver,
 }
 
 impl SimMachine {
@@ -78,7 +80,7 @@ impl SimMachine {
         self.env.network.reset_connections(self.node);
         self.liveness = Liveness::new(self.disk.clone());
         self.env.processes.register(self.node, Arc::clone(&self.liveness));
-        let MachineEnv { clock, network, processes, checker, provider } = self.env.clone();
+        let MachineEnv { clock, network, processes, checker, provider, receiver } = self.env.clone();
         let dialer = Dialer::new(self.node, Arc::clone(&self.liveness), processes, network);
         let host = Rc::new(SimHost {
             node: self.node,
@@ -98,7 +100,8 @@ impl SimMachine {
             tls: None,
         };
         self.env.checker.borrow_mut().on_process_start(self.node);
-        self.process = Some(SimProcess::start(host, node_env, &dialer, self.config.clone(), provider));
+        self.process =
+            Some(SimProcess::start(host, node_env, &dialer, self.config.clone(), provider, receiver));
     }
 
     /// Makes the next process support the newest rules version.

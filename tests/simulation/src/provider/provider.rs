@@ -73,6 +73,11 @@ impl SimProvider {
         self.link.deliver_responses();
     }
 
+    /// Moves the provider's clock forward.
+    pub(crate) fn skip(&self, millis: u64) {
+        self.simulator.advance(Duration::from_millis(millis));
+    }
+
     pub(crate) fn link(&self) -> &ProviderLink {
         &self.link
     }

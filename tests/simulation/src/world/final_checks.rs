@@ -1,4 +1,4 @@
-//! The last phase of a run. With all faults healed, service must recover, clients must finish and replicas
+//! The end of a fault phase. With all faults healed, service must recover, clients must finish and replicas
 //! must converge.
 
 use std::cell::{Cell, RefCell};
@@ -8,6 +8,7 @@ use std::rc::Rc;
 use engine::saga::{Task, TaskStep};
 use engine::{Outcome, ShardId};
 
+use super::storage_checks;
 use super::world::World;
 use crate::check;
 
@@ -25,6 +26,8 @@ const PAYMENTS_TIMEOUT_MS: u64 = 300_000;
 const POLL_TIMEOUT_MS: u64 = 120_000;
 /// Interval between comparisons of the orders with the provider's ledger.
 const COMPARE_INTERVAL_MS: u64 = 100;
+/// Time for the receiver to get all events, which may be a replay of the whole run in small batches.
+const DELIVERY_TIMEOUT_MS: u64 = 30_000;
 /// Time for all replicas to reach the same index.
 const CONVERGENCE_TIMEOUT_MS: u64 = 10_000;
 
@@ -53,6 +56,10 @@ pub(super) fn run(world: &mut World) {
     run_until(world, HOLDS_TIMEOUT_MS, "final status (I6): holds did not end", |world| {
         world.checker.borrow().live_reservations().next().is_none()
     });
+    run_until(world, DELIVERY_TIMEOUT_MS, "delivery (I13): events were not delivered", |world| {
+        world.checker.borrow().are_events_delivered()
+    });
+    storage_checks::run(world);
     run_until(
         world,
         CONVERGENCE_TIMEOUT_MS,
@@ -61,9 +68,6 @@ pub(super) fn run(world: &mut World) {
     );
     audit_replicas(world);
     world.history.check();
-    world
-        .timeline
-        .increment_by("runs without an effective fault", u64::from(!world.fault_stats.has_effective()));
     let violation = check_not_vacuous(world);
     world.checker.borrow_mut().report_violations(violation);
 }
@@ -80,7 +84,7 @@ fn check_not_vacuous(world: &World) -> Option<String> {
         .then(|| format!("vacuous run: attempts granted: {has_grants}, faults injected: {has_faults}"))
 }
 
-fn run_until(world: &mut World, timeout_ms: u64, failure: &str, is_done: impl Fn(&World) -> bool) {
+pub(super) fn run_until(world: &mut World, timeout_ms: u64, failure: &str, is_done: impl Fn(&World) -> bool) {
     if !world.is_passing() {
         return;
     }
@@ -175,7 +179,7 @@ fn audit_replicas(world: &mut World) {
             world.report_violation(violation);
             continue;
         };
-        // The event poller may have added entries since the replicas converged.
+        // The event poller, delivery and the archiver may have added entries since the replicas converged.
         let expected = world.checker.borrow().reference(shard).hashes_from(first_indexes[&shard]);
         let mut violations = Vec::new();
         if !expected.contains(&snapshot.hash()) || snapshot.recomputed_hash() != snapshot.hash() {

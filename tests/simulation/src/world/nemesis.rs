@@ -1,6 +1,7 @@
 //! Injects faults on a random schedule and repairs them later.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use raft::disk::SimDisk;
 
@@ -22,6 +23,8 @@ pub(crate) struct Nemesis {
     repairs: Vec<(u64, Repair)>,
     /// The only node whose wall clock is skewed in this run.
     skewed_node: Option<u64>,
+    /// The only node whose files are damaged in this run, so that a quorum always has a good copy.
+    damaged_node: Option<u64>,
 }
 
 /// A fault to undo.
@@ -36,7 +39,7 @@ enum Repair {
 impl Nemesis {
     pub(crate) fn new(rng: SimRng) -> Nemesis {
         let next_fault_at = 1_500 + rng.below(1_000);
-        Nemesis { rng, next_fault_at, repairs: Vec::new(), skewed_node: None }
+        Nemesis { rng, next_fault_at, repairs: Vec::new(), skewed_node: None, damaged_node: None }
     }
 
     /// Applies the repairs that are due and injects a fault if one is due.
@@ -66,6 +69,7 @@ impl Nemesis {
         world.network.heal_links();
         world.network.reset_faulted_connections();
         self.repair(world, Repair::Provider);
+        world.receiver.set_faulty(false);
         let now = world.clock.now();
         for slot in &mut world.slots {
             slot.is_disk_full = false;
@@ -86,6 +90,21 @@ impl Nemesis {
             slot.machine.timing.unstall_disk();
         }
         self.repairs.clear();
+    }
+
+    /// Cuts the power of all nodes, lets `millis` pass for every wall clock, and schedules the restarts.
+    pub(crate) fn skip_time(&mut self, world: &mut World, millis: u64) {
+        world.timeline.log(format_args!("all nodes are down for {millis} ms"));
+        let now = world.clock.now();
+        for slot in &mut world.slots {
+            slot.machine.crash(CrashKind::PowerLoss(self.rng.next_u64()));
+            slot.start_at = Some(now + self.rng.in_range(20..=500));
+            // After a full outage, log time resumes from the wall clocks, and a skewed one could hold it back.
+            slot.machine.timing.reset_wall_clock();
+        }
+        world.clock.skip(millis);
+        world.provider.iter().for_each(|provider| provider.skip(millis));
+        self.next_fault_at = now + self.rng.in_range(1_000..=2_500);
     }
 
     fn update_health(&self, world: &World) {
@@ -224,6 +243,10 @@ impl Nemesis {
                 disk.set_capacity(Some(self.nearly_full_capacity(&disk)));
                 self.schedule_repair(world, 500, 4_000, Repair::DiskFull(node));
             }
+            FaultKind::FileDamage => {
+                let node = *self.damaged_node.get_or_insert(node);
+                self.damage_file(world, node, &handle);
+            }
             FaultKind::WallClock => {
                 let offset =
                     *self.rng.choose(&[-24 * HOUR_MS, -HOUR_MS, HOUR_MS, 24 * HOUR_MS, -30_000, 30_000, 0]);
@@ -254,6 +277,30 @@ impl Nemesis {
     fn record_max_delay(&self, world: &World, millis: u64) {
         let max_delay = &mut world.checker.borrow_mut().expiry.max_delay_ms;
         *max_delay = (*max_delay).max(millis);
+    }
+
+    /// Damages one of the node's archive files or journal segments, if it has any.
+    fn damage_file(&self, world: &mut World, node: u64, handle: &FaultHandle) {
+        let disk = world.slot(node).machine.disk.clone();
+        let files_in = |directory: &str| -> Vec<PathBuf> {
+            let is_selected = |path: &PathBuf| path.starts_with(directory) && !disk.contents(path).is_empty();
+            disk.files().into_iter().filter(is_selected).collect()
+        };
+        let archive_files = Some(files_in("/data/archive")).filter(|files| !files.is_empty());
+        let files = archive_files.unwrap_or_else(|| files_in("/data/journal"));
+        if files.is_empty() {
+            return;
+        }
+        let path = self.rng.choose(&files);
+        let offset = self.rng.below(disk.contents(path).len() as u64);
+        world.timeline.log(format_args!("damaging {} on node {node} at offset {offset}", path.display()));
+        let offset = usize::try_from(offset).expect("the offset fits in usize");
+        if self.rng.percent(70) {
+            disk.flip_bit(path, offset, 0);
+        } else {
+            disk.truncate(path, offset);
+        }
+        handle.mark_effective();
     }
 
     fn nearly_full_capacity(&self, disk: &SimDisk) -> usize {

@@ -7,10 +7,12 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use node::journal::Retention;
 use node::{Config, Timing};
 
 use crate::network::address;
 use crate::provider::ProviderPlan;
+use crate::receiver::ReceiverPlan;
 use crate::rng::SimRng;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,6 +46,8 @@ pub(crate) enum FaultKind {
     DiskStall,
     SyncFailure,
     DiskFull,
+    /// A journal segment or archive file is corrupted or truncated.
+    FileDamage,
     /// A wall clock is skewed by 30 seconds, an hour or a day, or is corrected.
     WallClock,
     ProviderUnreachable,
@@ -110,6 +114,7 @@ impl FaultKind {
             FaultKind::DiskStall => "stalled disk",
             FaultKind::SyncFailure => "failed sync",
             FaultKind::DiskFull => "disk full",
+            FaultKind::FileDamage => "damaged file",
             FaultKind::WallClock => "wall clock skew",
             FaultKind::ProviderUnreachable => "provider unreachable",
             FaultKind::ProviderDelay => "provider delay",
@@ -133,12 +138,30 @@ pub(crate) struct RunPlan {
     pub(crate) provider: Option<ProviderPlan>,
     /// If set, [`OLD_NODE`] supports only rules version 1 until this time, which is within the fault phase.
     pub(crate) upgrade_at: Option<u64>,
+    pub(crate) receiver: ReceiverPlan,
+    /// Age at which the journal drops acknowledged events.
+    pub(crate) event_retention: Duration,
+    pub(crate) archive_phase: Option<ArchivePhase>,
     segment_bytes: u32,
     cache_bytes: usize,
     snapshot_log_bytes: u64,
     retained_entries: u64,
 }
 
+/// A second fault phase, in which the orders of the finished sale move to the archive.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ArchivePhase {
+    /// Duration of the full outage before it. Reservations are purged after a day, and refunds through the
+    /// provider settle after thirty.
+    pub(crate) outage: Duration,
+    pub(crate) fault_phase_ms: u64,
+}
+
+const HOUR: Duration = Duration::from_secs(3_600);
+/// Percentage of runs with an archive phase.
+const ARCHIVE_PERCENT: u64 = 25;
+/// Percentage of runs in which acknowledged events expire within seconds.
+const SHORT_RETENTION_PERCENT: u64 = 20;
 /// Percentage of runs that start as a rolling upgrade.
 const UPGRADE_PERCENT: u64 = 15;
 /// The node that is upgraded last in those runs.
@@ -163,6 +186,14 @@ impl RunPlan {
         }
         let min_interval = *rng.choose(&[150, 400, 1_000]);
         let duration_factor = if rng.percent(LONG_FAULTS_PERCENT) { LONG_FAULTS_FACTOR } else { 1 };
+        let archive_phase = rng.percent(ARCHIVE_PERCENT).then(|| ArchivePhase {
+            outage: if rng.percent(30) { 32 * 24 * HOUR } else { 25 * HOUR },
+            fault_phase_ms: rng.in_range(8_000..=12_000),
+        });
+        // A single node has no other copy of a file.
+        if nodes > 1 && rng.percent(if archive_phase.is_some() { 50 } else { 15 }) {
+            faults.insert(FaultKind::FileDamage);
+        }
         RunPlan {
             nodes: (1..=nodes).collect(),
             shards: u16::try_from(rng.in_range(1..=3)).expect("the shard count fits in u16"),
@@ -175,8 +206,15 @@ impl RunPlan {
             upgrade_at,
             segment_bytes: *rng.choose(&[64 << 10, 128 << 10, 1 << 20]),
             cache_bytes: *rng.choose(&[4 << 10, 64 << 10, 4 << 20]),
-            snapshot_log_bytes: *rng.choose(&[4 << 10, 16 << 10, 64 << 10, 1 << 20]),
-            retained_entries: *rng.choose(&[0, 4, 32, Config::RETAINED_ENTRIES]),
+            snapshot_log_bytes: *rng.choose(&[1 << 10, 4 << 10, 16 << 10, 64 << 10, 1 << 20]),
+            retained_entries: *rng.choose(&[0, 0, 4, 32, Config::RETAINED_ENTRIES]),
+            receiver: ReceiverPlan::random(rng),
+            event_retention: if rng.percent(SHORT_RETENTION_PERCENT) {
+                Duration::from_secs(rng.below(3))
+            } else {
+                Retention::default().max_age
+            },
+            archive_phase,
         }
     }
 
@@ -195,8 +233,8 @@ impl RunPlan {
             cache_bytes: self.cache_bytes,
             snapshot_log_bytes: self.snapshot_log_bytes,
             retained_entries: self.retained_entries,
-            journal: node::journal::Retention::default(),
-            archive_after: None,
+            journal: Retention { max_age: self.event_retention, ..Retention::default() },
+            archive_after: self.archive_phase.map(|_| Duration::ZERO),
             max_rules: if is_old { engine::INITIAL_RULES_VERSION } else { engine::MAX_RULES_VERSION },
         }
     }

@@ -3,6 +3,8 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use node::journal::Retention;
+
 use super::plan::RunPlan;
 use crate::check::{History, InvariantChecker, duplicate_charges};
 use crate::clients::{ClientDriver, ClientEnv, SimCatalog};
@@ -14,6 +16,7 @@ use crate::machine::{
 };
 use crate::network::{SegmentDelivery, SimNetwork};
 use crate::provider::SimProvider;
+use crate::receiver::SimReceiver;
 use crate::rng::SimRng;
 use crate::timeline::RunTimeline;
 use crate::watchdog::{self, Watchdog};
@@ -78,6 +81,7 @@ pub(crate) struct World {
     pub(crate) slots: Vec<NodeSlot>,
     pub(crate) clients: ClientDriver,
     pub(crate) provider: Option<Rc<SimProvider>>,
+    pub(crate) receiver: SimReceiver,
     client_network: Rc<ClientNetwork>,
     watchdog: Watchdog,
     step_order_rng: SimRng,
@@ -90,19 +94,25 @@ impl World {
         let (rng, clock) = (SimRng::new(seed), SimClock::default());
         let plan = RunPlan::random(&rng.fork("plan"), nodes);
         let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
-        let checker =
-            Rc::new(RefCell::new(InvariantChecker::new(clock.clone(), Rc::clone(&timeline), plan.shards)));
+        let mut checker =
+            InvariantChecker::new(clock.clone(), Rc::clone(&timeline), plan.shards, plan.receiver);
+        if plan.event_retention < Retention::default().max_age {
+            checker.allow_event_expiry();
+        }
+        let checker = Rc::new(RefCell::new(checker));
         let history = History::new(clock.clone(), Rc::clone(&timeline), Rc::clone(&checker));
         let network = SimNetwork::new(rng.fork("network"));
         let provider =
             plan.provider.as_ref().map(|plan| SimProvider::new(clock.clone(), &rng.fork("bank"), plan));
         let client_network = ClientNetwork::new(clock.clone(), rng.fork("mail"));
+        let receiver = SimReceiver::new(plan.receiver, rng.fork("receiver"));
         let machine_env = MachineEnv {
             clock: clock.clone(),
             network: network.clone(),
             processes: LiveProcesses::default(),
             checker: Rc::clone(&checker),
             provider: provider.clone(),
+            receiver: receiver.clone(),
         };
         let new_slot = |node| NodeSlot {
             machine: SimMachine::new(
@@ -126,11 +136,13 @@ impl World {
             history: Rc::clone(&history),
             catalog: SimCatalog::random(&rng.fork("shelf"), plan.shards, provider.is_some()),
             nodes: plan.nodes.clone(),
+            shards: plan.shards,
+            consumer: plan.receiver.cursor_name(),
             provider: provider.clone(),
             orders: RefCell::default(),
             may_start_work: Cell::new(true),
         };
-        let clients = ClientDriver::new(client_env, plan.buyers, &rng.fork("crowd"));
+        let clients = ClientDriver::new(client_env, plan.buyers, rng.fork("crowd"));
         timeline.log(format_args!("seed {seed}: {plan:?}"));
         let watchdog = Watchdog::start();
         let (step_order_rng, restart_rng) = (rng.fork("order"), rng.fork("restarts"));
@@ -145,6 +157,7 @@ impl World {
             slots,
             clients,
             provider,
+            receiver,
             client_network,
             watchdog,
             step_order_rng,
@@ -184,6 +197,7 @@ impl World {
             self.slots[index].machine.step();
             self.supervise(index);
         }
+        self.receiver.step().iter().for_each(|delivery| self.checker.borrow_mut().on_delivery(delivery));
         self.clients.step();
         if let Some(provider) = &self.provider {
             provider.step();

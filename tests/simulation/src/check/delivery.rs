@@ -1,0 +1,117 @@
+//! Checks event delivery (I13) against the events of the reference copy, which no journal has stored.
+
+use std::collections::BTreeMap;
+
+use engine::{ConsumerName, ShardId};
+
+use super::reference::ReferenceShard;
+use crate::receiver::{Delivery, ReceiverPlan};
+use crate::timeline::RunTimeline;
+
+/// The receiver's progress on one shard.
+pub(crate) struct DeliveryCheck {
+    shard: ShardId,
+    plan: ReceiverPlan,
+    consumer: ConsumerName,
+    /// By replay count, the sequence number up to which the receiver needs no more events.
+    received: BTreeMap<u32, u64>,
+    /// The highest cursor that the shard has committed.
+    acknowledged_max: u64,
+    /// By node, the log index that its process had applied when it last sent a batch. It reads the next batch
+    /// from that state or a later one.
+    applied_at_last_delivery: BTreeMap<u64, u64>,
+    /// Whether a replica may lack acknowledged events, so that a replay can miss them.
+    pub(super) may_drop_acknowledged: bool,
+}
+
+impl DeliveryCheck {
+    pub(super) fn new(shard: ShardId, plan: ReceiverPlan) -> DeliveryCheck {
+        DeliveryCheck {
+            shard,
+            plan,
+            consumer: plan.cursor_name(),
+            received: BTreeMap::new(),
+            acknowledged_max: 0,
+            applied_at_last_delivery: BTreeMap::new(),
+            may_drop_acknowledged: false,
+        }
+    }
+
+    pub(super) fn on_process_start(&mut self, node: u64) {
+        self.applied_at_last_delivery.remove(&node);
+    }
+
+    /// Checks that the newest entry has not moved the cursor past an event that the receiver needs.
+    pub(super) fn on_entry(&mut self, reference: &ReferenceShard) -> Option<String> {
+        let cursor = reference.state().consumer_cursor(&self.consumer)?;
+        let replay_count = reference.state().replay_count(&self.consumer);
+        let received_max = self.received.values().copied().max().unwrap_or(cursor);
+        let received = *self.received.entry(replay_count).or_insert(cursor.min(received_max));
+        self.acknowledged_max = self.acknowledged_max.max(cursor);
+        let (shard, skipped) = (self.shard, self.first_wanted(reference, received, cursor)?);
+        Some(format!(
+            "delivery (I13): shard {shard}: the cursor is {cursor}, but event {skipped} was not received"
+        ))
+    }
+
+    /// Checks a batch from a node that has applied the log up to `applied_index`.
+    pub(super) fn on_delivery(
+        &mut self,
+        reference: &ReferenceShard,
+        Delivery { node, batch, outcome }: &Delivery,
+        applied_index: u64,
+        timeline: &RunTimeline,
+    ) -> Result<(), String> {
+        let read_index = self.applied_at_last_delivery.insert(*node, applied_index).unwrap_or(0);
+        let (cursor, replay_count) = (batch.after.cursor, batch.after.replay_count);
+        let received = *self.received.get(&replay_count).ok_or("the replay count was never committed")?;
+        if let Some(skipped) = self.first_wanted(reference, received, cursor) {
+            return Err(format!("event {skipped} was skipped"));
+        }
+        let start = cursor + batch.missed;
+        // Before its subscription or an upgrade, the journal has only some of the events.
+        let optional_max = if self.may_drop_acknowledged {
+            self.acknowledged_max
+        } else {
+            reference.state().oldest_cursor()
+        };
+        if batch.missed > 0 && (replay_count == 0 || start > optional_max) {
+            return Err(format!("{} events were missed", batch.missed));
+        }
+        let last = start + batch.events.len() as u64;
+        for (sequence, event) in (start + 1..).zip(&batch.events) {
+            let is_redacted = reference.check_event(sequence, event, read_index)?;
+            timeline.increment_by("events delivered redacted", is_redacted.into());
+        }
+        if outcome.is_stored() {
+            let received_max = self.received.values().copied().max().unwrap_or(0);
+            timeline.increment_by("events delivered", last.saturating_sub(received_max.max(start)));
+            let counter = if replay_count == 0 { "events redelivered" } else { "events replayed" };
+            timeline.increment_by(counter, last.min(received_max).saturating_sub(start));
+            timeline.increment_by("expired events missed by replays", batch.missed);
+            self.received.insert(replay_count, received.max(last));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the receiver is subscribed and has every event that it wants since the latest replay.
+    pub(super) fn is_complete(&self, reference: &ReferenceShard) -> bool {
+        self.received.last_key_value().is_some_and(|(_, &received)| {
+            // A gap at the end is reported only with the next event.
+            let received =
+                if self.may_drop_acknowledged { received.max(self.acknowledged_max) } else { received };
+            self.first_wanted(reference, received, u64::MAX).is_none()
+        })
+    }
+
+    /// Returns the cursor after which every replica's journal must have all events.
+    pub(super) fn retained_after(&self, reference: &ReferenceShard) -> u64 {
+        let dropped_max = if self.may_drop_acknowledged { self.acknowledged_max } else { 0 };
+        reference.state().oldest_cursor().max(dropped_max)
+    }
+
+    fn first_wanted(&self, reference: &ReferenceShard, after: u64, last: u64) -> Option<u64> {
+        let mut events = reference.events_after(after).iter().take_while(|event| event.sequence <= last);
+        events.find(|event| self.plan.wants(event)).map(|event| event.sequence)
+    }
+}

@@ -1,0 +1,85 @@
+//! The expected state of orders and refunds once archiving starts (I14, I15). Only events change it, so an order
+//! must look the same in memory, in an archive file and after it is restored.
+
+use std::collections::BTreeMap;
+
+use engine::view::{OrderView, RefundView};
+use engine::{BuyerId, Event, EventPayload, Metadata, OrderId, RefundId, StateSnapshot};
+
+use super::versions::Versions;
+
+#[derive(Debug, Default)]
+pub(crate) struct OrderHistory {
+    pub(super) orders: BTreeMap<OrderId, Versions<OrderView>>,
+    pub(super) refunds: BTreeMap<RefundId, Versions<RefundView>>,
+}
+
+impl OrderHistory {
+    /// Starts from `state`, which must have no archive.
+    pub(super) fn new(state: &StateSnapshot) -> OrderHistory {
+        let mut history = OrderHistory::default();
+        state.order_views().for_each(|order| history.orders.entry(order.id).or_default().push(0, order));
+        state.refund_views().for_each(|refund| history.refunds.entry(refund.id).or_default().push(0, refund));
+        history
+    }
+
+    /// Processes an event of the entry at `index`.
+    pub(super) fn on_event(&mut self, index: u64, event: &Event) {
+        let changed = match &event.payload {
+            EventPayload::Order(order) => vec![OrderView::clone(order)],
+            EventPayload::Dispute(dispute) => vec![dispute.order.clone()],
+            EventPayload::Return(units) => vec![units.order.clone()],
+            EventPayload::Erasure(buyer) => {
+                self.orders().filter(|order| order.buyer == *buyer).cloned().map(without_buyer).collect()
+            }
+            EventPayload::Refund(refund) => {
+                return self.refunds.entry(refund.id).or_default().push(index, RefundView::clone(refund));
+            }
+            _ => return,
+        };
+        changed.into_iter().for_each(|order| self.orders.entry(order.id).or_default().push(index, order));
+    }
+
+    /// Iterates over the latest state of each order.
+    pub(crate) fn orders(&self) -> impl Iterator<Item = &OrderView> {
+        self.orders.values().filter_map(Versions::latest)
+    }
+
+    /// Iterates over the latest state of each refund.
+    pub(crate) fn refunds(&self) -> impl Iterator<Item = &RefundView> {
+        self.refunds.values().filter_map(Versions::latest)
+    }
+
+    /// Compares a replica's orders and refunds, from memory and archive together, with their latest states.
+    pub(crate) fn compare(&self, mut orders: Vec<OrderView>, mut refunds: Vec<RefundView>) -> Option<String> {
+        orders.sort_by_key(|order| order.id);
+        refunds.sort_by_key(|refund| refund.id);
+        first_difference(&orders, self.orders()).or_else(|| first_difference(&refunds, self.refunds()))
+    }
+}
+
+fn first_difference<'a, T: PartialEq + std::fmt::Debug>(
+    found: &'a [T],
+    expected: impl Iterator<Item = &'a T>,
+) -> Option<String> {
+    let mut pairs = found.iter().map(Some).chain([None]).zip(expected.map(Some).chain([None]));
+    let (found, expected) = pairs.find(|(found, expected)| found != expected)?;
+    Some(format!("found {found:?}, expected {expected:?}"))
+}
+
+pub(super) fn without_buyer(mut order: OrderView) -> OrderView {
+    (order.buyer, order.metadata.0) = (BuyerId::erased(), Metadata::default());
+    order
+}
+
+/// Returns the buyer id and metadata in `event`, which an erasure removes.
+pub(super) fn personal_data(event: &mut Event) -> Option<(&mut BuyerId, &mut Metadata)> {
+    let order = match &mut event.payload {
+        EventPayload::Reservation(view) => return Some((&mut view.buyer, &mut view.metadata.0)),
+        EventPayload::Order(order) => &mut **order,
+        EventPayload::Dispute(dispute) => &mut dispute.order,
+        EventPayload::Return(units) => &mut units.order,
+        _ => return None,
+    };
+    Some((&mut order.buyer, &mut order.metadata.0))
+}

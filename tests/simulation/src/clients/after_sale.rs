@@ -1,0 +1,84 @@
+//! The clients of a finished sale. They archive its products, and read, refund and erase orders while those move
+//! to the archive.
+
+use std::rc::Rc;
+
+use engine::view::OrderView;
+use engine::{Command, Query, RefundId};
+use node::delivery::ReplayStart;
+use node::shard::request::ShardOp;
+
+use super::client::SimClient;
+use super::support;
+
+/// Number of orders that get half of the requests, so that requests for one order overlap.
+const POPULAR_COUNT: usize = 3;
+
+/// The orders and refunds at the end of the sale.
+pub(crate) struct FinishedSale {
+    /// Never empty.
+    pub(crate) orders: Vec<OrderView>,
+    pub(crate) refunds: Vec<RefundId>,
+}
+
+impl FinishedSale {
+    fn choose_order(&self, client: &SimClient) -> &OrderView {
+        let count = if client.rng.percent(50) { POPULAR_COUNT } else { usize::MAX };
+        client.rng.choose(&self.orders[..count.min(self.orders.len())])
+    }
+}
+
+/// Archives every product, some of them later than others.
+pub(super) async fn archive_products(client: SimClient) {
+    for product in &client.env.catalog.products {
+        let command = Command::ArchiveProduct(product.id.clone());
+        client.submit(product.shard, command, None).await;
+        if client.rng.percent(30) {
+            client.pause(0, 2_000).await;
+        }
+    }
+}
+
+/// Reads orders and refunds until the clients are stopped.
+pub(super) async fn read(client: SimClient, sale: Rc<FinishedSale>) {
+    while client.may_start_work() {
+        client.pause(10, 200).await;
+        let order = sale.choose_order(&client).id;
+        let (shard, query) = match client.rng.below(10) {
+            0..=1 if !sale.refunds.is_empty() => {
+                let refund = *client.rng.choose(&sale.refunds);
+                (refund.shard(), Query::Refund(refund))
+            }
+            2 => (order.shard(), Query::Refunds { order, after: None, limit: u8::MAX }),
+            _ => (order.shard(), Query::Order(order, None)),
+        };
+        client.send(shard, &ShardOp::Query(query)).await;
+    }
+}
+
+/// Refunds, returns and syncs orders until the clients are stopped.
+pub(super) async fn change(client: SimClient, sale: Rc<FinishedSale>) {
+    // The idempotency keys of the sale have expired, but the history does not know that.
+    let mut round = 1_000_000;
+    // A changed order stays in memory for another day, so let the first orders leave before changing any.
+    client.pause(1_000, 4_000).await;
+    while client.may_start_work() {
+        round += 1;
+        support::change_order(&client, sale.choose_order(&client).id, round).await;
+        client.pause(100, 1_200).await;
+    }
+}
+
+/// Erases buyers until the clients are stopped. A read or replay right afterwards must not show the buyer.
+pub(super) async fn erase(client: SimClient, sale: Rc<FinishedSale>) {
+    client.pause(1_000, 4_000).await;
+    while client.may_start_work() {
+        let order = sale.choose_order(&client);
+        client.erase(&order.buyer).await;
+        client.send(order.id.shard(), &ShardOp::Query(Query::Order(order.id, None))).await;
+        if client.rng.percent(15) {
+            client.replay(ReplayStart::OldestRetained).await;
+        }
+        client.pause(100, 2_000).await;
+    }
+}

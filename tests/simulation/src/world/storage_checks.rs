@@ -1,0 +1,163 @@
+//! The final checks of each replica's event journal (I13) and archive files (I14, I15).
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::{BuyerId, Shard, ShardId};
+use node::Node;
+use node::archive::{ArchiveUnavailable, parse_file_name};
+use node::journal::ReadError;
+use tokio::time::sleep;
+
+use super::final_checks::run_until;
+use super::world::World;
+use crate::check::InvariantChecker;
+
+/// Time for a replica to fetch the events and files that it lacks, and for the leader to rewrite files.
+const REPAIR_TIMEOUT_MS: u64 = 20_000;
+/// Interval between listings of the disks.
+const LIST_INTERVAL_MS: u64 = 50;
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+type Checker = Rc<RefCell<InvariantChecker>>;
+
+pub(super) fn run(world: &mut World) {
+    on_every_replica(world, "journal (I13): a replica did not return its events", check_journal);
+    if world.checker.borrow().references().all(|(_, reference)| reference.order_history().is_none()) {
+        return;
+    }
+    run_until(world, REPAIR_TIMEOUT_MS, "archive (I14): the disks did not match the manifests", |world| {
+        world.clock.now().is_multiple_of(LIST_INTERVAL_MS) && do_disks_match_manifests(world)
+    });
+    let erased = Rc::new(world.history.erased_buyers());
+    on_every_replica(world, "archive (I14): a replica did not pass its audit", |node, shard, checker| {
+        check_archive(node, shard, checker, Rc::clone(&erased))
+    });
+}
+
+/// Runs `check` for each shard on each node, and reports the violation that it returns.
+fn on_every_replica<F: Future<Output = Result<(), String>> + 'static>(
+    world: &mut World,
+    timeout_failure: &str,
+    check: impl Fn(Arc<Node>, ShardId, Checker) -> F,
+) {
+    if !world.is_passing() {
+        return;
+    }
+    let pending = Rc::new(Cell::new(0_usize));
+    for slot in &world.slots {
+        for shard in (0..world.plan.shards).map(ShardId) {
+            let (node_id, pending, checker) =
+                (slot.machine.node, Rc::clone(&pending), Rc::clone(&world.checker));
+            pending.set(pending.get() + 1);
+            let Some(process) = slot.machine.process() else { continue };
+            process.spawn_job(|node| {
+                let result = check(node, shard, Rc::clone(&checker));
+                async move {
+                    let violation =
+                        result.await.err().map(|text| format!("node {node_id} {text} (shard {shard})"));
+                    checker.borrow_mut().report_violations(violation);
+                    pending.set(pending.get() - 1);
+                }
+            });
+        }
+    }
+    run_until(world, REPAIR_TIMEOUT_MS, timeout_failure, |_| pending.get() == 0);
+}
+
+/// Compares every event that the replica must retain with the reference.
+async fn check_journal(node: Arc<Node>, shard: ShardId, checker: Checker) -> Result<(), String> {
+    let last = checker.borrow().reference(shard).state().event_sequence();
+    let mut cursor = checker.borrow().retained_after(shard);
+    while cursor < last {
+        let applied =
+            checker.borrow().last_applied(node.config().node, shard).map_or(0, |applied| applied.index);
+        match node.read_events(shard, cursor, 10_000).await {
+            Ok(events) if !events.is_empty() => {
+                for event in events {
+                    cursor += 1;
+                    let checked = checker.borrow().reference(shard).check_event(cursor, &event, applied);
+                    checked.map_err(|reason| format!("journal (I13): {reason}"))?;
+                }
+            }
+            Err(ReadError::Missed { resume_after })
+                if resume_after > checker.borrow().retained_after(shard) =>
+            {
+                return Err(format!("journal (I13): events {} to {resume_after} are lost", cursor + 1));
+            }
+            Err(ReadError::Missed { resume_after }) => cursor = resume_after,
+            Ok(_) | Err(ReadError::Unavailable) => sleep(RETRY_INTERVAL).await,
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether no file needs a rewrite, and every disk has all listed files and no obsolete one.
+fn do_disks_match_manifests(world: &World) -> bool {
+    world.checker.borrow().references().all(|(shard, reference)| {
+        let manifest = reference.state().archive();
+        let listed: BTreeSet<_> = manifest.files().map(|file| file.id).collect();
+        let directory = format!("archive/{}", shard.0);
+        manifest.files().all(|file| file.restored.is_empty())
+            && world.slots.iter().all(|slot| {
+                let paths = slot.machine.disk.files();
+                let paths =
+                    paths.iter().filter(|path| path.parent().is_some_and(|dir| dir.ends_with(&directory)));
+                let ids = paths.filter_map(|path| parse_file_name(path.file_name()?.to_str()?));
+                // A file of the current generation may still be listed.
+                ids.filter(|id| id.version < manifest.generation()).collect::<BTreeSet<_>>() == listed
+            })
+    })
+}
+
+/// Checks that the replica's memory and files together have each order once, and no file has an `erased` buyer.
+async fn check_archive(
+    node: Arc<Node>,
+    shard: ShardId,
+    checker: Checker,
+    erased: Rc<BTreeSet<BuyerId>>,
+) -> Result<(), String> {
+    // The archiver is still running, so a file may be on its way or just replaced.
+    while !node.audit_archive(None).await.is_empty() {
+        sleep(RETRY_INTERVAL).await;
+    }
+    loop {
+        match compare_orders(&node, shard, &checker, &erased).await {
+            Ok(violation) => return violation.map_or(Ok(()), Err),
+            Err(_) => sleep(RETRY_INTERVAL).await,
+        }
+    }
+}
+
+async fn compare_orders(
+    node: &Node,
+    shard: ShardId,
+    checker: &Checker,
+    erased: &BTreeSet<BuyerId>,
+) -> Result<Option<String>, ArchiveUnavailable> {
+    let state = node.state_snapshot(shard).await.ok_or_else(|| ArchiveUnavailable("stopped".to_owned()))?;
+    let (mut orders, mut refunds): (Vec<_>, Vec<_>) =
+        (state.order_views().collect(), state.refund_views().collect());
+    let no_erasures = Shard::new(shard).erasures();
+    for file in state.archive().files() {
+        for mut order in node.read_archive_file(shard, file, &no_erasures).await? {
+            if erased.contains(order.buyer()) {
+                return Ok(Some(format!("erasure (I15): an archive file still has {order:?}")));
+            }
+            // An erasure whose request failed may not have reached the files yet.
+            state.erasures().redact_order(file.id.number, &mut order);
+            orders.push(order.view());
+            refunds.extend(order.refund_views());
+        }
+    }
+    let checker = checker.borrow();
+    let reference = checker.reference(shard);
+    if reference.state().event_sequence() != state.event_sequence() {
+        return Err(ArchiveUnavailable("the orders have changed meanwhile".to_owned()));
+    }
+    let difference = reference.order_history().and_then(|history| history.compare(orders, refunds));
+    Ok(difference.map(|difference| format!("archive (I14): {difference}")))
+}
