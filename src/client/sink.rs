@@ -68,7 +68,7 @@ fn parse_position(text: &str, zone: Option<&TimeZone>, now: Timestamp) -> Result
     let age = text.strip_suffix("ago").unwrap_or(text).trim_end_matches([' ', '-']);
     // The parser accepts a bare 0, which could mean either the oldest event or now.
     let time = match humantime::parse_duration(age).ok().filter(|_| age != "0") {
-        Some(age) => now.checked_sub(age).unwrap_or(Timestamp::UNIX_EPOCH),
+        Some(age) => now.checked_sub(age).and_then(|time| Timestamp::from_second(time.as_second())).unwrap_or(Timestamp::UNIX_EPOCH),
         None => catalog::time::parse(text, zone).map_err(|error| match error {
             catalog::time::Error::Invalid(_) => format!(
                 "{text:?} is not a position; use oldest, now, a time like 2030-11-27T10:00:00+01:00 or an age \

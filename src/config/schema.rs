@@ -314,8 +314,13 @@ pub(super) fn nearest(key: &str) -> String {
         (strsim::damerau_levenshtein(known, &wanted), usize::from(!same_depth))
     };
     let is_item = |known: &str| LISTS.iter().any(|list| list.item("*") == known);
-    let closest =
-        candidates.filter(|known| !is_item(known)).min_by_key(|known| distance(known)).unwrap_or_default();
+    // An item of one list cannot have a setting of another.
+    let list = LISTS.iter().find(|list| list.split(key).is_some());
+    let is_in_list = |known: &str| list.is_none_or(|list| known.starts_with(list.path));
+    let closest = candidates
+        .filter(|known| !is_item(known) && is_in_list(known))
+        .min_by_key(|known| distance(known))
+        .unwrap_or_default();
     match LISTS.iter().find_map(|list| list.split(key)) {
         Some((name, _)) => closest.replace('*', name),
         None => closest.to_owned(),

@@ -187,7 +187,8 @@ fn conflict(state: ConflictState) -> Problem {
         ConflictState::BuyerCountsAgainstLimit => {
             return Problem::new(
                 Code::Conflict,
-                "the buyer's orders count against the limit of a running sale; wait until the sale closes, or archive its products",
+                "the buyer's orders count against the per-buyer limit of a running sale; list the buyer's orders to \
+                 find the product, and retry after its `closes_at`",
             );
         }
         // Only the node's own commands cause this, so clients should never see it.

@@ -169,22 +169,29 @@ pub(super) fn refusal(client: &Client, message: &Message<'_>, code: Code) -> Sen
 
 /// Explains why `message` was not acknowledged in time.
 pub(super) fn timeout(client: &Client, message: &Message<'_>) -> SendError {
-    match &*client.context().connection_error() {
-        Some((Code::Authentication, reason)) => SendError::Refused(format!(
-            "Kafka refused the login ({reason}); check `sasl_mechanism`, `sasl_username` and `sasl_password`"
-        )),
-        Some((Code::SSL, reason)) => SendError::Refused(format!(
-            "TLS with Kafka failed ({reason}); check that `ca` has the broker's CA, that the broker's certificate \
-             names its address, and whether the broker requires a `certificate`"
-        )),
-        Some((_, reason)) => SendError::Unreachable(format!(
-            "cannot reach Kafka ({reason}); check `brokers`, the broker's advertised.listeners, and whether the \
-             listener requires `tls` or SASL"
-        )),
-        None => SendError::Unreachable(format!(
+    let unacknowledged = || {
+        SendError::Unreachable(format!(
             "Kafka did not acknowledge a message for the topic {} in time; check that the brokers respond, that \
              each partition has a leader and min.insync.replicas, and whether the listener requires `tls` or SASL",
             message.topic
+        ))
+    };
+    connection_error(client).unwrap_or_else(unacknowledged)
+}
+
+/// Explains the latest failure to connect, if there was one since a message was stored.
+pub(super) fn connection_error(client: &Client) -> Option<SendError> {
+    Some(match client.context().connection_error().as_ref()? {
+        (Code::Authentication, reason) => SendError::Refused(format!(
+            "Kafka refused the login ({reason}); check `sasl_mechanism`, `sasl_username` and `sasl_password`"
         )),
-    }
+        (Code::SSL, reason) => SendError::Refused(format!(
+            "TLS with Kafka failed ({reason}); check that `ca` has the broker's CA, that the broker's certificate \
+             names its address, and whether the broker requires a `certificate`"
+        )),
+        (_, reason) => SendError::Unreachable(format!(
+            "cannot reach Kafka ({reason}); check `brokers`, the broker's advertised.listeners, and whether the \
+             listener requires `tls` or SASL"
+        )),
+    })
 }

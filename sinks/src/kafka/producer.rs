@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rdkafka::error::RDKafkaErrorCode as Code;
 use rdkafka::message::{Header, OwnedHeaders};
-use rdkafka::producer::BaseRecord;
+use rdkafka::producer::{BaseRecord, Producer as _};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -17,6 +17,7 @@ use super::client::{self, Client};
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// librdkafka has no notification for free space in its queue.
 const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const CHECK_STEP: Duration = Duration::from_millis(200);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,17 +91,40 @@ impl Producer {
         if first.is_empty() {
             return Ok(());
         }
-        let shared = Arc::clone(&self.shared);
-        let connection = tokio::task::spawn_blocking(move || shared.connect())
-            .await
-            .map_err(|error| SendError::Unreachable(format!("cannot create the Kafka client: {error}")))??;
-        let mut attempt = Attempt { shared: &self.shared, connection, has_succeeded: false };
+        let mut attempt = self.begin().await?;
         let deadline = Instant::now() + SEND_TIMEOUT;
         for indexes in [first, rest] {
             send_all(attempt.connection.client(), messages, &indexes, stored, deadline).await?;
         }
         attempt.has_succeeded = true;
         Ok(())
+    }
+
+    /// Checks that a broker accepts the connection and the login, without sending a message.
+    pub async fn check(&self) -> Result<(), SendError> {
+        let mut attempt = self.begin().await?;
+        let deadline = Instant::now() + SEND_TIMEOUT;
+        while Instant::now() < deadline {
+            // Wait in short steps, because a blocking call cannot be cancelled at shutdown.
+            let connection = Arc::clone(&attempt.connection);
+            let is_connected = move || connection.client().client().fetch_cluster_id(CHECK_STEP).is_some();
+            if tokio::task::spawn_blocking(is_connected).await.unwrap_or(false) {
+                attempt.has_succeeded = true;
+                return Ok(());
+            }
+        }
+        Err(client::connection_error(attempt.connection.client()).unwrap_or_else(|| {
+            let text = "Kafka did not respond in time; check `brokers`, and whether the listener requires `tls` or SASL";
+            SendError::Unreachable(text.to_owned())
+        }))
+    }
+
+    async fn begin(&self) -> Result<Attempt<'_>, SendError> {
+        let shared = Arc::clone(&self.shared);
+        let connection = tokio::task::spawn_blocking(move || shared.connect())
+            .await
+            .map_err(|error| SendError::Unreachable(format!("cannot create the Kafka client: {error}")))??;
+        Ok(Attempt { shared: &self.shared, connection, has_succeeded: false })
     }
 }
 

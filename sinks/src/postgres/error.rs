@@ -35,7 +35,9 @@ impl Error {
         let remedy = match *code {
             SqlState::UNDEFINED_TABLE => return Error::MissingTable(message.to_owned()),
             SqlState::LOCK_NOT_AVAILABLE => return Error::Locked,
-            SqlState::INVALID_PASSWORD => "correct the user and password in the sink's url",
+            SqlState::INVALID_PASSWORD => {
+                "correct the role's password, or the sink's url and then restart the nodes"
+            }
             SqlState::INVALID_AUTHORIZATION_SPECIFICATION => {
                 "check the user and sslmode in the sink's url, and the server's pg_hba.conf"
             }

@@ -108,6 +108,13 @@ impl FromStr for Options {
             )));
         }
 
+        // Prisma's URLs name the default schema, which does not concern the sink's tables.
+        if find("schema").is_some_and(|schema| !["public", "flashsale"].contains(&schema)) {
+            return Err(InvalidUrl(
+                "the tables are always in the schema flashsale; remove `schema`".to_owned(),
+            ));
+        }
+
         let mut pairs = String::new();
         for (key, value) in DRIVER_PARAMETERS.iter().filter_map(|key| Some((key, find(key)?))) {
             let pair = format!("{key}='{}' ", value.replace('\\', "\\\\").replace('\'', "\\'"));
@@ -266,6 +273,7 @@ mod tests {
             ("postgres://u:hunter2@/x", "host is missing"),
             ("postgres://u:hunter2", "`port` is invalid"),
             ("host=db password=my hunter=2", "not supported"),
+            ("postgres://db/x?schema=hunter2", "always in the schema flashsale"),
             ("host=db password='hunter2", "expected postgres://"),
             ("host=db sslmode=hunter2", "sslmode must be"),
             ("host=db sslmode=verify-ca", "needs sslrootcert"),

@@ -181,6 +181,11 @@ impl Destination for KafkaDestination {
         kinds.into_iter().flatten().any(|kind| self.topics.contains_key(kind))
     }
 
+    /// Connects, so that wrong settings show before the first event.
+    async fn resume(&self, _: ShardId, position: Position) -> Result<u64, DeliveryError> {
+        self.producer.check().await.map(|()| position.cursor).map_err(delivery_error)
+    }
+
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
         let refunded = self.refunded_products(batch).await?;
         let EventBatch { shard, after, missed, .. } = *batch;
@@ -191,14 +196,18 @@ impl Destination for KafkaDestination {
             return Ok(());
         };
         self.failed_batches().insert(shard, FailedBatch { after, missed, stored });
-        Err(match error {
-            SendError::Refused(text) => DeliveryError::Refused(text),
-            SendError::Unreachable(text) => DeliveryError::Unreachable(text),
-        })
+        Err(delivery_error(error))
     }
 
     /// No message reports a gap, so there is no reason to wait for a later event.
     async fn report_missed(&self, _: ShardId, _: Position, _missed: u64) -> Result<bool, DeliveryError> {
         Ok(true)
+    }
+}
+
+fn delivery_error(error: SendError) -> DeliveryError {
+    match error {
+        SendError::Refused(text) => DeliveryError::Refused(text),
+        SendError::Unreachable(text) => DeliveryError::Unreachable(text),
     }
 }

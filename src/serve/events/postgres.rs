@@ -33,7 +33,16 @@ impl PostgresDestination {
             let origin = key[..16].iter().map(|byte| format!("{byte:02x}")).collect();
             Ok(Writer { origin, cluster: node.config().cluster.clone(), sink: self.name.clone() })
         };
-        self.writer.get_or_try_init(|| identify).await.map_err(delivery_error)
+        self.writer.get_or_try_init(|| identify).await.map_err(|error| self.delivery_error(error))
+    }
+
+    fn delivery_error(&self, error: Error) -> DeliveryError {
+        match error {
+            Error::CursorMoved => DeliveryError::CursorMoved,
+            Error::Unreachable(message) => DeliveryError::Unreachable(message),
+            Error::MissingTable(_) => DeliveryError::Refused(error.to_string().replace("NAME", &self.name)),
+            Error::Refused(_) | Error::Locked => DeliveryError::Refused(error.to_string()),
+        }
     }
 }
 
@@ -44,18 +53,22 @@ impl Destination for PostgresDestination {
 
     async fn resume(&self, shard: ShardId, position: Position) -> Result<u64, DeliveryError> {
         let (writer, replica) = (self.writer().await?, LocalReplica { node: &self.node, shard });
-        Box::pin(self.sink.resume(writer, in_shard(shard, position), &replica)).await.map_err(delivery_error)
+        Box::pin(self.sink.resume(writer, in_shard(shard, position), &replica))
+            .await
+            .map_err(|error| self.delivery_error(error))
     }
 
     async fn verify(&self, shard: ShardId, position: Position) -> Result<(), DeliveryError> {
         Box::pin(self.sink.verify(self.writer().await?, in_shard(shard, position)))
             .await
-            .map_err(delivery_error)
+            .map_err(|error| self.delivery_error(error))
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
         let (writer, after) = (self.writer().await?, in_shard(batch.shard, batch.after));
-        Box::pin(self.sink.write(writer, after, &batch.events)).await.map_err(delivery_error)
+        Box::pin(self.sink.write(writer, after, &batch.events))
+            .await
+            .map_err(|error| self.delivery_error(error))
     }
 
     async fn report_missed(
@@ -65,7 +78,7 @@ impl Destination for PostgresDestination {
         _missed: u64,
     ) -> Result<bool, DeliveryError> {
         let write = self.sink.write(self.writer().await?, in_shard(shard, after), &[]);
-        Box::pin(write).await.map(|()| false).map_err(delivery_error)
+        Box::pin(write).await.map(|()| false).map_err(|error| self.delivery_error(error))
     }
 }
 
@@ -99,14 +112,4 @@ fn upgrade(node: &Weak<Node>) -> Result<Arc<Node>, Error> {
 
 fn not_ready() -> Error {
     Error::Unreachable("this node is starting or stopping".to_owned())
-}
-
-fn delivery_error(error: Error) -> DeliveryError {
-    match error {
-        Error::CursorMoved => DeliveryError::CursorMoved,
-        Error::Unreachable(message) => DeliveryError::Unreachable(message),
-        Error::Refused(_) | Error::MissingTable(_) | Error::Locked => {
-            DeliveryError::Refused(error.to_string())
-        }
-    }
 }

@@ -24,7 +24,6 @@ type Streams = BTreeMap<(String, String), Vec<(String, Value)>>;
 #[ignore = "needs Java and Maven"]
 async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_leader_kill() {
     let mut broker = Broker::prepare("auto.create.topics.enable=true");
-    broker.start();
     let mut cluster = Cluster::prepare(Settings::default());
     let sections = format!(
         "\n[history]\narchive_after = \"0s\"\n\n[[sink]]\nname = \"bus\"\ntype = \"kafka\"\nbrokers = [\"{}\"]\n",
@@ -38,6 +37,9 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     let replay = ApiRequest::post("/v1/sinks/bus/replay").admin().body(json!({ "from": "oldest" }));
     until("the sink is subscribed", TIMEOUT, || async { cluster.api.read(1, &replay).await.is_some() }).await;
 
+    until("the status names the outage before any event exists", TIMEOUT, || is_unreachable(&cluster)).await;
+    broker.start();
+
     let profile = LoadProfile { buyers: 4, pause: Duration::from_millis(50), ..LoadProfile::default() };
     let load = BuyerLoad::start(&cluster, Product::new("busy", 100_000), profile).await;
     load.wait_for_grants(100).await;
@@ -48,15 +50,9 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
 
     broker.kill();
     sell_refund_and_archive(&cluster, "finished").await;
-    until("the status names the outage", TIMEOUT, || async {
-        sink_shards(&cluster)
-            .await
-            .iter()
-            .any(|shard| shard["error"].to_string().contains("cannot reach Kafka"))
-    })
-    .await;
-    // Each shard logs the outage once.
-    assert!(NODES.into_iter().map(|node| cluster.node(node).log_count("Kafka")).sum::<usize>() <= 6);
+    until("the status names the outage", TIMEOUT, || is_unreachable(&cluster)).await;
+    // A shard logs each of the two outages once, not at every retry.
+    assert!(NODES.into_iter().map(|node| cluster.node(node).log_count("Kafka")).sum::<usize>() <= 12);
 
     let leader = cluster.leader_of("busy").await;
     cluster.kill(&[leader]);
@@ -111,6 +107,10 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
             "{stream:?}"
         );
     }
+}
+
+async fn is_unreachable(cluster: &Cluster) -> bool {
+    sink_shards(cluster).await.iter().any(|shard| shard["error"].to_string().contains("cannot reach Kafka"))
 }
 
 async fn sink_shards(cluster: &Cluster) -> Vec<Value> {
