@@ -36,7 +36,9 @@ pub(super) fn parse_size(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_lowercase();
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
     let unit_bytes = match unit.split_at_checked(1) {
-        None | Some(("b", "")) => 1,
+        None if unit.is_empty() => 1,
+        None => return None,
+        Some(("b", "")) => 1,
         Some((prefix, suffix)) => {
             let exponent = u32::try_from("kmgt".find(prefix)? + 1).ok()?;
             match suffix {
