@@ -202,6 +202,10 @@ pub(crate) fn event_cursor() -> Object {
     string().pattern(Some("^[A-Za-z0-9_-]+$")).examples(["now"]).build()
 }
 
+pub(crate) fn archive_file_name() -> Object {
+    string().pattern(Some(r"^(0|[1-9][0-9]{0,17})-(0|[1-9][0-9]{0,17})-[0-9a-f]{32}\.orders$")).build()
+}
+
 /// A comma-separated list of event types.
 pub(crate) fn event_types() -> Object {
     let names = EventType::ALL.map(EventType::as_str).join("|");

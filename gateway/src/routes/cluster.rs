@@ -11,7 +11,6 @@ use bytes::Bytes;
 use engine::ProductId;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
-use utoipa::openapi::{Object, Type};
 
 use super::products;
 use super::table::{RouteGroup, RouteSet, RouteTable};
@@ -87,11 +86,7 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         .access(Access::Role(Role::Admin))
         .description("Used by `flashsale backup`. After a conflict, continue with a newer snapshot.")
         .parameters([
-            parameters::required(parameters::query(
-                "file",
-                Object::with_type(Type::String),
-                "The file's name.",
-            )),
+            parameters::required(parameters::query("file", schemas::archive_file_name(), "The file's name.")),
             position("log_index", "The log index of the snapshot that lists the file."),
         ])
         .raw_response(BINARY, "Returns the file. Its name includes its checksum.")
@@ -181,9 +176,12 @@ async fn journal_page<P: Ports>(
     let query = call.query(&["after", "through"])?;
     let after: Option<u64> = query.parse_param("after", POSITION_EXPECTED)?;
     let after = after.ok_or_else(|| Problem::invalid_field("after", POSITION_EXPECTED))?;
-    let through = query.parse_param("through", POSITION_EXPECTED)?.filter(|&through: &u64| through > after);
-    let through = through.ok_or_else(|| Problem::invalid_field("through", "an integer above `after`"))?;
+    let through: Option<u64> = query.parse_param("through", POSITION_EXPECTED)?;
+    let through = through.ok_or_else(|| Problem::invalid_field("through", POSITION_EXPECTED))?;
     context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    if through <= after {
+        return Err(Problem::invalid_field("through", "an integer above `after`"));
+    }
     download(context.ports.cluster_admin().journal_page(shard, after, through)).await
 }
 

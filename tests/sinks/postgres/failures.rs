@@ -23,7 +23,7 @@ async fn recovers_from_a_stopped_server_and_a_wrong_password() {
     server.restart(&[]).await;
     assert_error(
         shop.deliver(&sink).await,
-        &["password authentication failed", "correct the user and password"],
+        &["password authentication failed", "correct the role's password"],
     );
     let admin = server.admin().await;
     query(&admin, &format!("ALTER ROLE shop PASSWORD '{PASSWORD}'")).await;
