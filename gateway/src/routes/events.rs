@@ -135,7 +135,7 @@ async fn scan<P: Ports>(
     let counts = successors(Some(limit + 1), |count| Some((count * 2).min(EVENTS_PER_READ_MAX)));
     let mut first_beyond_page = None;
     for count in counts.take(READS_MAX) {
-        // A shard that is past the page would be read in vain, and again for every following page.
+        // A shard that is past the page would be read needlessly, and again for every following page.
         let is_needed = |scan: &&mut Scan| {
             let examined = (scan.last_time, scan.shard, scan.last_sequence);
             !scan.has_reached_end && first_beyond_page.is_none_or(|first| examined < first)

@@ -32,7 +32,7 @@ pub enum DeliveryError {
     /// The destination did not respond. The same batch is retried.
     #[error("{0}")]
     Unreachable(String),
-    /// The destination stores its own cursor and cannot continue with this batch. Delivery resumes anew.
+    /// The destination stores its own cursor and cannot continue with this batch. Delivery calls `resume` again.
     #[error("the destination's cursor has moved")]
     CursorMoved,
 }

@@ -116,7 +116,7 @@ impl Progress {
         self.state().shard(shard).oldest_pending_at = occurred_at;
     }
 
-    /// Forgets the shard's lag and failures, because its delivery starts anew, possibly on another node.
+    /// Forgets the shard's lag and failures, because its delivery restarts, possibly on another node.
     pub(super) fn reset(&self, shard: ShardId) {
         let mut state = self.state();
         state.clear_failures(shard);

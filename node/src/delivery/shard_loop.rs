@@ -137,7 +137,7 @@ impl<D: Destination> ShardLoop<'_, D> {
         }
     }
 
-    /// Returns the cursor after which the destination continues, or `None` if delivery must start anew.
+    /// Returns the cursor after which the destination continues, or `None` if delivery must restart.
     async fn resume(&self, start: Position) -> Option<u64> {
         loop {
             match self.destination.resume(self.shard, start).await {
