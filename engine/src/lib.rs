@@ -15,7 +15,7 @@ pub use codec::Extension;
 pub use primitives::codec;
 #[cfg(feature = "injected-bugs")]
 pub use primitives::injected_bugs;
-pub use shard::{Availability, Claim, PREFETCH_WINDOW, Shard};
+pub use shard::{Availability, Claim, DrawSnapshot, PREFETCH_WINDOW, Shard};
 pub use snapshot::{Loader, PaymentAudit, PaymentTotals, ProductAudit, StateSnapshot};
 pub use state::archive::ArchiveManifest;
 pub use state::erasures::Erasures;
@@ -24,9 +24,9 @@ pub use types::{
     ConflictState, ConsumerName, Currency, CustomerId, DeclineCode, Details, DisputeCode, DisputeId, Done,
     EditReservation, EmailAddress, Event, EventBlock, EventId, EventPayload, Field, Fingerprint, GroupId,
     INITIAL_RULES_VERSION, IdempotencyScope, ImageUrl, IntentId, InvalidMetadata, LogDuration, LogTime,
-    LongText, MAX_RULES_VERSION, Metadata, MetadataPatch, Money, Name, NextAction, OrderId, Outcome,
+    LongText, MAX_RULES_VERSION, Message, Metadata, MetadataPatch, Money, Name, NextAction, OrderId, Outcome,
     PaymentMethod, PaymentMode, PaymentReference, ProductFilter, ProductId, ProductStatus, Proposal,
     ProviderEventId, ProviderRefundId, Query, Reason, Reference, RefundId, Refusal, ReservationId, ReturnId,
-    ReturnUrl, Revenue, SaleTerms, SalesStats, ShardId, ShardResponse, Sku, Stock, SubmitError, archive,
-    command, lane, limits, policy, saga, view,
+    ReturnUrl, Revenue, SaleTerms, SalesStats, ShardId, ShardResponse, Sku, Stock, SubmitError, access,
+    archive, command, lane, limits, policy, saga, view,
 };

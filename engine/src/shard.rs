@@ -3,6 +3,7 @@
 //! A batch is the commands of one log entry, and log time is the leader's timestamp on it. The rules version
 //! fixes how commands are applied, so that replicas agree during a rolling upgrade.
 
+mod access;
 mod admission;
 mod advance;
 mod apply;
@@ -21,9 +22,11 @@ mod views;
 
 use std::collections::BTreeMap;
 
+pub use access::DrawSnapshot;
 pub use commands::attempt::{Availability, Claim};
 pub use prefetch::PREFETCH_WINDOW;
 
+use crate::state::access::Access;
 use crate::state::archive::{ArchiveManifest, ArchivedUnitsTable};
 use crate::state::buyer::Buyers;
 use crate::state::digest::{DigestSum, Kind, Mixer};
@@ -71,6 +74,7 @@ pub struct Shard {
     pub(crate) archive: ArchiveManifest,
     pub(crate) archived_units: ArchivedUnitsTable,
     pub(crate) tombstones: Tombstones,
+    pub(crate) access: Access,
     /// For each provider account, the time up to which its events have been handled.
     pub(crate) provider_cursors: BTreeMap<AccountName, LogTime>,
     pub(crate) stats: StatsByProduct,
@@ -102,6 +106,7 @@ impl Shard {
             archive: ArchiveManifest::default(),
             archived_units: ArchivedUnitsTable::default(),
             tombstones: Tombstones::default(),
+            access: Access::default(),
             provider_cursors: BTreeMap::new(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),

@@ -53,9 +53,14 @@ impl Shard {
         }
     }
 
-    /// Returns the next time at which a reservation or payment times out, or a sale opens or closes. Purges
+    /// Returns the next time at which a timer fires, or a queue, waitlist or draw has a step to take. Purges
     /// of old records do not count: they can wait for the next batch, so an idle shard need not wake up.
     pub fn next_deadline(&self) -> Option<LogTime> {
+        self.next_timer().into_iter().chain(self.access.next_step()).min()
+    }
+
+    /// Returns the next time at which a reservation or payment times out, or a sale opens or closes.
+    pub(super) fn next_timer(&self) -> Option<LogTime> {
         let (timeout, sale_change) = (self.timers.next_deadline(), self.products.next_scheduled_time());
         timeout.into_iter().chain(sale_change).min()
     }

@@ -20,10 +20,11 @@ impl Shard {
         self.expire_rechecks();
         self.purge_expired();
         let mut ctx = ApplyContext::new(self, events);
-        while let Some(deadline) = ctx.shard.next_deadline().filter(|&deadline| deadline <= ctx.now()) {
+        while let Some(deadline) = ctx.shard.next_timer().filter(|&deadline| deadline <= ctx.now()) {
             ctx.fire_timers(deadline);
             ctx.open_and_close_sales(deadline);
         }
+        ctx.begin_access_steps();
     }
 
     /// Stops polling the succeeded refunds whose recheck period has ended. Until then they are polled,

@@ -39,6 +39,7 @@ impl Shard {
             outcomes.extend(proposals.iter().zip(buyer_hashes).map(execute));
         }
         self.products.flush_digests(&mut self.digest);
+        self.access.flush_digests(&mut self.digest);
     }
 
     fn execute(
@@ -61,13 +62,15 @@ impl Shard {
         let is_key_reused = recorded.is_some();
         let mut ctx =
             ApplyContext { key: proposal.key, is_key_reused, buyer_hash, ..ApplyContext::new(self, events) };
-        match commands::run(&mut ctx, &proposal.command) {
+        let outcome = match commands::run(&mut ctx, &proposal.command) {
             Ok((done, target)) => {
                 ctx.record_result(&done, target);
                 Outcome::Done(done)
             }
             Err(refusal) => Outcome::Refused(refusal),
-        }
+        };
+        ctx.take_access_steps();
+        outcome
     }
 
     fn is_ready(&self, command: &Command, batch_version: u16) -> bool {

@@ -187,7 +187,9 @@ fn result_kind(done: &Done) -> ResultKind {
         | Done::Group(_)
         | Done::Reservation(_)
         | Done::Returned(_)
-        | Done::SyncRequested(_) => ResultKind::Stored,
+        | Done::SyncRequested(_)
+        | Done::Access(_)
+        | Done::Entry(_) => ResultKind::Stored,
         Done::Reserved(_) => ResultKind::Reserved,
         Done::Ordered(_) => ResultKind::Ordered,
         Done::Cancelled(_) => ResultKind::Cancelled,

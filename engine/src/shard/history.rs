@@ -33,15 +33,20 @@ impl Shard {
         products.any(|product| product.is_finished(archived_by))
     }
 
-    /// Returns when the next reservation or idempotency record can be purged, or the polling of a succeeded
+    /// Returns when the next reservation, idempotency record or list entry can be purged, or the polling of a succeeded
     /// refund ends. Only a batch does either, so an idle shard needs one before its orders can be archived.
     pub fn next_purge(&self) -> Option<LogTime> {
         let reservation =
             self.timers.retained().next().map(|slot| self.reservations.at(slot).retained_until());
-        [reservation, self.idempotency.nth_expiry(0), self.pending_tasks.expiries().next()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            reservation,
+            self.idempotency.nth_expiry(0),
+            self.pending_tasks.expiries().next(),
+            self.access.next_purge(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Returns a buyer's orders in memory, in no particular order, or `None` if there are more than `max`.

@@ -112,6 +112,9 @@ impl ApplyContext<'_> {
         });
         shard.timers.start_retention(slot);
         self.emit_reservation(slot);
+        if self.shard.products.at(product).tracking.is_watched {
+            self.end_entries_of_hold(slot);
+        }
     }
 
     fn move_units(&mut self, slot: Slot, to: Pool) -> Result<(), InvariantViolation> {

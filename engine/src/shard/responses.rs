@@ -21,6 +21,8 @@ impl Shard {
             Done::Reservation(view) => ShardResponse::Reservation(view.clone()),
             Done::Returned(view) => ShardResponse::Return(view.clone()),
             Done::SyncRequested(view) => ShardResponse::Order(view.clone()),
+            Done::Access(view) => ShardResponse::Access(view.clone()),
+            Done::Entry(view) => ShardResponse::Entry(view.clone()),
             Done::Reserved(id) | Done::Released(id) => reservation(id, ReservationStatus::Held),
             Done::Ordered(id) | Done::Confirmed(id) => reservation(id, ReservationStatus::Paid),
             Done::Cancelled(id) => {
@@ -98,6 +100,8 @@ impl Shard {
             }
             Query::EventSequence => Some(ShardResponse::EventSequence(self.event_sequence)),
             Query::ArchiveGeneration => Some(ShardResponse::ArchiveGeneration(self.archive.generation())),
+            Query::Access(group) => Some(ShardResponse::Access(Box::new(self.access(group)?))),
+            Query::Entry(name, buyer) => Some(ShardResponse::Entry(Box::new(self.entry(name, buyer)?))),
             Query::CanErase(buyer) => return erase_buyer::check(self, buyer).map(|()| ShardResponse::Empty),
         };
         response.ok_or(Refusal::NotFound)

@@ -69,6 +69,11 @@ impl StateSnapshot {
             .chain(archive_files)
             .chain(archived_units)
             .chain(tombstones)
+            .chain((self.access.next_list > 0).then_some(Section::NextAccessList(self.access.next_list)))
+            .chain(sections(self.access.lists, 1, &ranks, Section::AccessLists, |_, list| list.clone()))
+            .chain(sections(self.access.entries, 32, &ranks, Section::AccessEntries, |_, entry| {
+                entry.clone()
+            }))
             .chain(iter::once(end))
             .map(|section| codec::encode_with_capacity(&section, CHUNK_BYTES))
     }

@@ -8,6 +8,7 @@
 use bincode::{Decode, Encode};
 
 use crate::codec::Extension;
+use crate::state::access_list::{Entry, List};
 use crate::state::annotations::Edits;
 use crate::state::erasures::Tombstone;
 use crate::state::idempotency::ResultKind;
@@ -16,6 +17,7 @@ use crate::state::order::Charge;
 use crate::state::outbox::{JournalState, Page};
 use crate::state::refund::ProviderRefund;
 use crate::state::saga::Saga;
+use crate::types::access::ListId;
 use crate::types::archive::ArchiveFile;
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{
@@ -48,6 +50,9 @@ pub(super) enum Section {
     ArchiveFiles(Vec<ArchiveFile>),
     ArchivedUnits(Vec<ArchivedUnitsRow>),
     Tombstones(Vec<Tombstone>),
+    NextAccessList(ListId),
+    AccessLists(Vec<List>),
+    AccessEntries(Vec<Entry>),
 }
 
 /// The shard's scalar fields.
@@ -198,7 +203,10 @@ impl Section {
             Section::ArchiveFiles(_) => 17,
             Section::ArchivedUnits(_) => 18,
             Section::Tombstones(_) => 19,
-            Section::End(_) => 20,
+            Section::NextAccessList(_) => 20,
+            Section::AccessLists(_) => 21,
+            Section::AccessEntries(_) => 22,
+            Section::End(_) => 23,
         }
     }
 }

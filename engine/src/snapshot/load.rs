@@ -78,6 +78,12 @@ impl Loader {
             Section::ArchiveFiles(rows) => rows.into_iter().try_for_each(|row| self.archive_file(row)),
             Section::ArchivedUnits(rows) => rows.iter().try_for_each(|row| self.archived_units(row)),
             Section::Tombstones(rows) => rows.into_iter().try_for_each(|row| self.tombstone(row)),
+            Section::NextAccessList(id) => {
+                self.shard.access.set_next_list(id, &mut self.shard.digest);
+                Ok(())
+            }
+            Section::AccessLists(rows) => rows.into_iter().try_for_each(|row| self.access_list(row)),
+            Section::AccessEntries(rows) => rows.into_iter().try_for_each(|row| self.access_entry(row)),
             Section::End(end) => {
                 self.end = Some(end);
                 Ok(())
@@ -98,6 +104,8 @@ impl Loader {
         self.start_retention()?;
         let mut shard = self.shard;
         shard.products.flush_digests(&mut shard.digest);
+        shard.access.flush_digests(&mut shard.digest);
+        shard.schedule_access();
         let found = shard.hash();
         if found == end.hash { Ok(shard) } else { Err(Error::HashMismatch { found, expected: end.hash }) }
     }

@@ -9,6 +9,7 @@ use super::format::{
     ReservationRow,
 };
 use super::load::Loader;
+use crate::state::access_list::{Entry, List};
 use crate::state::annotations::Annotations;
 use crate::state::erasures::Tombstone;
 use crate::state::idempotency::{IdempotencyRecord, Subject};
@@ -19,6 +20,7 @@ use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
 use crate::state::{NO_SLOT, Slot, hashing};
+use crate::types::access::EntryStatus;
 use crate::types::archive::ArchiveFile;
 use crate::types::limits::CONSUMERS_MAX;
 use crate::types::view::ReservationStatus;
@@ -230,6 +232,27 @@ impl Loader {
 
     pub(super) fn tombstone(&mut self, tombstone: Tombstone) -> Result<(), Error> {
         check_absent(self.shard.tombstones.put(tombstone, &mut self.shard.digest))
+    }
+
+    pub(super) fn access_list(&mut self, list: List) -> Result<(), Error> {
+        check_in_range(list.id, self.shard.access.next_list() as usize)?;
+        for &product in list.draw().into_iter().flat_map(|draw| draw.stock.keys()).chain([&list.product]) {
+            check_in_range(product, self.shard.products.len())?;
+        }
+        check_absent(self.shard.access.get(list.id))?;
+        check_absent(self.shard.register_list(list))
+    }
+
+    pub(super) fn access_entry(&mut self, entry: Entry) -> Result<(), Error> {
+        let access = &self.shard.access;
+        access.get(entry.list).ok_or(Error::DanglingReference)?;
+        check_in_range(entry.product, self.shard.products.len())?;
+        check_absent(access.find(&self.secret(), entry.list, &entry.buyer))?;
+        check_absent(
+            access.index(entry.list).waiting.get(entry.key).filter(|_| entry.status == EntryStatus::Waiting),
+        )?;
+        self.shard.add_entry(entry);
+        Ok(())
     }
 
     pub(super) fn idempotency_record(&mut self, row: &IdempotencyRow) -> Result<(), Error> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::shard::{Shard, scalars_digest};
+use crate::state::access::AccessSnapshot;
 use crate::state::archive::{ArchiveManifest, ArchivedUnits};
 use crate::state::digest::{self, DigestSum};
 use crate::state::erasures::Tombstones;
@@ -42,6 +43,7 @@ pub struct StateSnapshot {
     pub(crate) archive: ArchiveManifest,
     pub(super) archived_units: PagesSnapshot<ArchivedUnits>,
     pub(super) tombstones: Tombstones,
+    pub(super) access: AccessSnapshot,
     pub(super) provider_cursors: BTreeMap<AccountName, LogTime>,
 }
 
@@ -68,6 +70,7 @@ impl Shard {
             archive: self.archive.clone(),
             archived_units: self.archived_units.snapshot(),
             tombstones: self.tombstones.clone(),
+            access: self.access.snapshot(),
             provider_cursors: self.provider_cursors.clone(),
         }
     }
@@ -83,7 +86,14 @@ impl StateSnapshot {
     pub(crate) fn for_lists(self) -> StateSnapshot {
         let (refunds, idempotency_records, stored_results) =
             (PagesSnapshot::default(), PagesSnapshot::default(), PagesSnapshot::default());
-        StateSnapshot { refunds, idempotency_records, stored_results, outbox: Outbox::default(), ..self }
+        StateSnapshot {
+            refunds,
+            idempotency_records,
+            stored_results,
+            outbox: Outbox::default(),
+            access: AccessSnapshot::default(),
+            ..self
+        }
     }
 
     /// Recomputes the state hash from every object. Cost: O(state size).
@@ -111,6 +121,7 @@ impl StateSnapshot {
             .for_each(|(account, &cursor)| digest.add(digest_of_cursor(account, cursor)));
         digest.add(self.outbox.journal().digest());
         digest.add(self.archive.digest());
+        digest.add(self.access.digest());
         for units in self.archived_units.iter() {
             digest.add(units.digest(self.product_hash(units.product), self.buyer_hash(units.buyer)));
         }

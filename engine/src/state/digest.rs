@@ -35,6 +35,9 @@ pub(crate) enum Kind {
     ArchiveFile,
     ArchivedUnits,
     Erasure,
+    AccessListCount,
+    AccessList,
+    AccessEntry,
 }
 
 /// Computes the digest of one object.

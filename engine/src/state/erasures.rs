@@ -80,6 +80,7 @@ impl Erasures {
             EventPayload::Order(view) => (&mut view.buyer, &mut view.metadata.0),
             EventPayload::Dispute(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
             EventPayload::Return(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
+            EventPayload::Access(access) => (&mut access.buyer, &mut Metadata::default()),
             EventPayload::Product(_)
             | EventPayload::Adjustment(_)
             | EventPayload::Refund(_)

@@ -4,6 +4,8 @@
 //! differ between replicas, so no observable behaviour depends on them. Indexes, timers and buyer counters
 //! are derived from the records and are not part of snapshots. All structures grow incrementally.
 
+pub(crate) mod access;
+pub(crate) mod access_list;
 pub(crate) mod annotations;
 pub(crate) mod archive;
 pub(crate) mod archived_order;
@@ -32,6 +34,7 @@ pub(crate) mod stats;
 pub(crate) mod stock;
 pub(crate) mod timers;
 pub(crate) mod usage;
+pub(crate) mod waiting;
 
 /// A record's index in its [`pages::Pages`].
 pub(crate) type Slot = u32;

@@ -48,6 +48,8 @@ pub(crate) struct ChangeTracking {
     is_dirty: bool,
     /// Whether the product changed since the last [`Products::take_changed`].
     is_unreported: bool,
+    /// Whether the product's group has or had a queue, a draw or a waitlist. Other products skip their checks.
+    pub(crate) is_watched: bool,
 }
 
 impl Product {
@@ -175,10 +177,14 @@ pub(crate) struct Products {
     pages: Pages<Product>,
     index: HashIndex,
     by_id: BTreeMap<ProductId, Slot>,
-    group_numbers: BTreeMap<String, u32>,
+    /// Each group's number and oldest product.
+    groups: BTreeMap<String, (u32, Slot)>,
     sale_timers: BTreeSet<(LogTime, ProductId)>,
     dirty: Vec<Slot>,
     unreported: Vec<Slot>,
+    watched_groups: BTreeSet<u32>,
+    /// The watched products that changed since their lists were last scheduled.
+    touched: Vec<Slot>,
     /// The product that changed last. During a flash sale, most lookups are for this product.
     last_changed: Option<Slot>,
 }
@@ -211,6 +217,9 @@ impl Products {
         if !std::mem::replace(&mut product.tracking.is_unreported, true) {
             self.unreported.push(slot);
         }
+        if product.tracking.is_watched {
+            self.touched.push(slot);
+        }
         product
     }
 
@@ -232,14 +241,31 @@ impl Products {
     pub(crate) fn add(&mut self, secret: &[u8; 16], mut product: Product) -> Slot {
         product.hash = hashing::of_text(secret, &product.id);
         product.group = self.group_number(product.id.group());
-        product.tracking = ChangeTracking { is_dirty: true, is_unreported: true, flushed_digest: 0 };
+        let is_watched = self.watched_groups.contains(&product.group);
+        product.tracking =
+            ChangeTracking { is_dirty: true, is_unreported: true, flushed_digest: 0, is_watched };
         let (id, hash) = (product.id.clone(), product.hash);
         let slot = self.pages.insert(product);
         self.index.insert(hash, slot);
         self.by_id.insert(id, slot);
         self.dirty.push(slot);
         self.unreported.push(slot);
+        self.touched.extend(is_watched.then_some(slot));
         slot
+    }
+
+    /// Reports each product of the group of `slot` through [`Products::pop_touched`], now and on every change.
+    pub(crate) fn watch_group(&mut self, slot: Slot) {
+        if self.watched_groups.insert(self.at(slot).group) {
+            for member in self.group_members(slot) {
+                self.pages.at_mut(member).tracking.is_watched = true;
+                self.touched.push(member);
+            }
+        }
+    }
+
+    pub(crate) fn pop_touched(&mut self) -> Option<Slot> {
+        self.touched.pop()
     }
 
     /// Records `now` as the time of archiving, if the product is archived and has none. Clients see no change.
@@ -324,11 +350,18 @@ impl Products {
 
     /// Iterates over the products that share a group with the one in `slot`, including it.
     pub(crate) fn in_group_of(&self, slot: Slot) -> impl Iterator<Item = &Product> {
+        self.group_members(slot).into_iter().map(|slot| self.at(slot))
+    }
+
+    fn group_members(&self, slot: Slot) -> Vec<Slot> {
         // An id that starts with a dot has no valid group name.
         let group = GroupId::new(self.at(slot).id.group()).ok();
-        let members =
-            group.map_or_else(|| self.slots_in_group(self.at(slot).group), |group| self.of_group(&group));
-        members.into_iter().map(|slot| self.at(slot))
+        group.map_or_else(|| self.slots_in_group(self.at(slot).group), |group| self.of_group(&group))
+    }
+
+    /// Returns the group's oldest product.
+    pub(crate) fn first_of_group(&self, group: &str) -> Option<Slot> {
+        self.groups.get(group).map(|&(_, first)| first)
     }
 
     /// Scans all products.
@@ -340,12 +373,14 @@ impl Products {
         self.pages.snapshot()
     }
 
+    /// Returns the number of the group that the next product joins.
     fn group_number(&mut self, name: &str) -> u32 {
-        if let Some(&group) = self.group_numbers.get(name) {
+        if let Some(&(group, _)) = self.groups.get(name) {
             return group;
         }
-        let group = u32::try_from(self.group_numbers.len()).unwrap_or(u32::MAX);
-        self.group_numbers.insert(name.to_owned(), group);
+        let [group, next_slot] =
+            [self.groups.len(), self.len()].map(|len| u32::try_from(len).unwrap_or(u32::MAX));
+        self.groups.insert(name.to_owned(), (group, next_slot));
         group
     }
 }

@@ -6,6 +6,7 @@
 
 use bincode::{Decode, Encode};
 
+use super::access::AccessCommand;
 use super::archive::{ArchiveFileId, ArchiveOrders, RestoreOrder};
 use super::edit::EditReservation;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
@@ -83,6 +84,7 @@ pub enum Command {
     RewriteArchiveFile(ArchiveFileId),
     /// Removes a buyer's id and metadata from the shard's records.
     EraseBuyer(BuyerId),
+    Access(Box<AccessCommand>),
 }
 
 /// A reservation request, standalone or as the first half of a purchase. "Attempt" does not imply a retry.

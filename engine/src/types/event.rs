@@ -2,6 +2,7 @@
 
 use bincode::{Decode, Encode};
 
+use super::access::AccessEvent;
 use super::id::{EventId, ShardId};
 use super::text::BuyerId;
 use super::time::LogTime;
@@ -46,4 +47,6 @@ pub enum EventPayload {
     /// A buyer was erased. Only a sink that stores the buyer's rows may use this event: it names the buyer, so
     /// it is never published.
     Erasure(BuyerId),
+    /// A buyer was admitted, got a waitlist offer, or won or lost a draw.
+    Access(Box<AccessEvent>),
 }

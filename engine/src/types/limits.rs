@@ -8,6 +8,8 @@ pub const STOCK_MAX: u64 = 1_000_000_000;
 pub const QUANTITY_MAX: u32 = 1_000_000;
 /// Maximum unit price, in minor units. A total for [`QUANTITY_MAX`] units is below 2^53, so exact in JSON.
 pub const AMOUNT_MAX: u64 = 5_000_000_000;
+/// Minimum duration of a hold, an offer or an admission.
+pub const HOLD_MIN: LogDuration = LogDuration::from_secs(1);
 /// Maximum hold duration, unless the shop collects the payment itself.
 pub const HOLD_MAX: LogDuration = LogDuration::from_secs(86_400);
 
@@ -87,3 +89,19 @@ pub const ARCHIVE_FILE_BYTES: usize = 1 << 20;
 pub const ARCHIVED_REFUNDS_MAX: usize = 100;
 /// Maximum erased buyers per shard.
 pub const ERASURES_MAX: usize = 10_000_000;
+/// Maximum entries of one queue, waitlist or draw, including ended ones that are still retained.
+pub const LIST_ENTRIES_MAX: u32 = 2_000_000;
+/// The number of entries in all lists of a shard at which it refuses to add more. A draw's losers still get
+/// their waitlist entries.
+pub const ENTRIES_PER_SHARD: u32 = 10_000_000;
+/// Maximum buyers that an operator admits with one command.
+pub const ADMIT_BUYERS_MAX: usize = 1_000;
+/// Maximum entries that one command of a draw decides, within a few milliseconds.
+pub const ALLOCATE_ENTRIES_MAX: usize = 1_000;
+/// The work that one batch does for queues, waitlists and draws, in steps of about a microsecond.
+pub const ACCESS_STEPS_PER_BATCH: usize = 4_000;
+/// Retention period of a finished draw's entries, and of the entries that still wait when a sale has ended or a
+/// queue's group has sold out.
+pub const ACCESS_RETENTION: LogDuration = LogDuration::from_secs(30 * 24 * 3600);
+/// The period after its beacon round is due in which a draw cannot be cancelled.
+pub const DRAW_CANCEL_DELAY: LogDuration = LogDuration::from_secs(24 * 3600);

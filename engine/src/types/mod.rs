@@ -1,5 +1,6 @@
 //! Domain types: ids, products, money, commands, refusals, events and views.
 
+pub mod access;
 pub mod archive;
 pub mod batch;
 pub mod command;
@@ -39,7 +40,7 @@ pub use refusal::{ConflictState, Field, Refusal};
 pub use stats::{Revenue, SalesStats};
 pub use text::{
     AccountName, BuyerId, ConsumerName, CustomerId, DeclineCode, DisputeCode, DisputeId, EmailAddress,
-    GroupId, ImageUrl, IntentId, LongText, Name, NextAction, PaymentMethod, PaymentReference, ProductId,
-    ProviderEventId, ProviderRefundId, Reason, Reference, ReturnUrl, Sku,
+    GroupId, ImageUrl, IntentId, LongText, Message, Name, NextAction, PaymentMethod, PaymentReference,
+    ProductId, ProviderEventId, ProviderRefundId, Reason, Reference, ReturnUrl, Sku,
 };
 pub use time::{LogDuration, LogTime};

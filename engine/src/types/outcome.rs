@@ -2,6 +2,7 @@
 
 use bincode::{Decode, Encode};
 
+use super::access::{AccessView, EntryView};
 use super::id::{RefundId, ReservationId};
 use super::query::ShardResponse;
 use super::refusal::Refusal;
@@ -65,6 +66,10 @@ pub enum Done {
     Returned(Box<ReturnView>),
     /// A read of this order's payment from the provider was requested.
     SyncRequested(Box<OrderView>),
+    /// A group's mode and lists after the command.
+    Access(Box<AccessView>),
+    /// A buyer joined a queue, waitlist or draw, by this command or an earlier one.
+    Entry(Box<EntryView>),
 }
 
 /// The definite result of a command or query.

@@ -4,6 +4,7 @@
 //! The matches are exhaustive, so the compiler lists each decision that a new command needs.
 #![deny(clippy::wildcard_enum_match_arm)]
 
+use super::access::{AccessCommand, JoinRequest, Ticket};
 use super::command::{AbandonPayment, Attempt, Cancel, Checkout, Command, Confirm, Pay, Purchase, Release};
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::limits::HOLD_MAX;
@@ -84,7 +85,8 @@ impl Command {
             | Command::ArchiveOrders(_)
             | Command::RestoreOrder(_)
             | Command::RewriteArchiveFile(_)
-            | Command::EraseBuyer(_) => 2,
+            | Command::EraseBuyer(_)
+            | Command::Access(_) => 2,
             Command::Acknowledge(acknowledge) => {
                 if *acknowledge.replay_count == 0 {
                     1
@@ -135,6 +137,7 @@ impl Command {
                 Policy { target: Some(Target::Order(*order)), is_idempotent: true, ..base }
             }
             Command::Refund(refund) => Policy { target: Some(Target::Order(refund.order)), ..base },
+            Command::Access(command) => Policy { is_idempotent: command.is_idempotent(), ..base },
             Command::Report(_)
             | Command::ProviderEvent(_)
             | Command::PaymentChanged(_)
@@ -189,6 +192,11 @@ impl Command {
             Command::Refund(refund) => refund.id = RefundId::default(),
             Command::ReturnUnits(units) => units.id = ReturnId::default(),
             Command::EditReservation(edit) => edit.provider_limits = None,
+            Command::Access(command) => {
+                if let AccessCommand::Join(_, JoinRequest::Draw { ticket, .. }) = &mut **command {
+                    *ticket = Ticket::default();
+                }
+            }
             Command::Pay(pay) => {
                 pay.order = OrderId::default();
                 pay.params.account = placeholder_account();
@@ -230,6 +238,24 @@ impl Command {
             | Command::EraseBuyer(_) => {}
         }
         command
+    }
+}
+
+impl AccessCommand {
+    /// A delayed retry of any other command could undo a later one, such as a buyer's next join.
+    fn is_idempotent(&self) -> bool {
+        match self {
+            AccessCommand::Join(..)
+            | AccessCommand::Shuffle { .. }
+            | AccessCommand::CommitDraw { .. }
+            | AccessCommand::RevealDraw { .. }
+            | AccessCommand::AllocateDraw { .. } => true,
+            AccessCommand::SetMode { .. }
+            | AccessCommand::ChangeQueue(..)
+            | AccessCommand::Admit { .. }
+            | AccessCommand::ClearWaitlist(_)
+            | AccessCommand::Leave(..) => false,
+        }
     }
 }
 

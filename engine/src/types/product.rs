@@ -62,6 +62,10 @@ pub struct Details {
     pub buyer_can_edit: bool,
     /// Whether the shop must set a hold's charges, such as shipping, before it can be paid.
     pub require_charges: bool,
+    /// Whether buyers can join the product's waitlist. Existing entries are served regardless.
+    pub waitlist: bool,
+    /// The duration of a hold that the waitlist offers. `None` means that of an ordinary hold.
+    pub offer: Option<LogDuration>,
 }
 
 /// Selects products for a list. A field that is `None` matches every product.

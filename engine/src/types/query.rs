@@ -2,8 +2,9 @@
 
 use bincode::{Decode, Encode};
 
+use super::access::{AccessView, EntryView, ListName};
 use super::id::{OrderId, RefundId, ReservationId};
-use super::text::{BuyerId, ProductId, rules_for_id};
+use super::text::{BuyerId, GroupId, ProductId, rules_for_id};
 use super::view::{
     Adjustment, GroupSummary, OrderView, ProductView, RefundView, ReservationView, ReturnView,
 };
@@ -30,6 +31,10 @@ pub enum Query {
     ArchiveGeneration,
     /// Whether the buyer can be erased now. The response is empty, or the refusal that the command would get.
     CanErase(BuyerId),
+    /// A group's mode and lists.
+    Access(GroupId),
+    /// A buyer's entry in a queue, waitlist or draw.
+    Entry(ListName, BuyerId),
 }
 
 impl Query {
@@ -38,7 +43,12 @@ impl Query {
         match self {
             Query::Product(_) | Query::Refund(_) => 1,
             Query::Reservation(_, buyer) | Query::Order(_, buyer) => rules_for_id(buyer.as_deref()),
-            Query::Refunds { .. } | Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_) => 2,
+            Query::Refunds { .. }
+            | Query::EventSequence
+            | Query::ArchiveGeneration
+            | Query::CanErase(_)
+            | Query::Access(_)
+            | Query::Entry(..) => 2,
         }
     }
 }
@@ -60,4 +70,6 @@ pub enum ShardResponse {
     EventSequence(u64),
     Return(Box<ReturnView>),
     ArchiveGeneration(u64),
+    Access(Box<AccessView>),
+    Entry(Box<EntryView>),
 }

@@ -2,6 +2,7 @@
 
 use bincode::{Decode, Encode};
 
+use super::access::{AccessConflict, AccessField, ModeKind};
 use super::id::ReservationId;
 use super::money::AmountLimits;
 use super::product::{PaymentMode, ProductStatus};
@@ -74,6 +75,10 @@ pub enum Refusal {
     },
     /// A buyer tried to make a change that only the shop can make. In precedence it follows `NotFound`.
     EditForbidden,
+    /// The group's queue or draw has not given the buyer a turn. In precedence it comes before `SaleNotStarted`.
+    NotAdmitted(ModeKind),
+    /// A queue, waitlist or draw, or all those of the shard together, already have `limit` entries.
+    ListFull { limit: u32 },
 }
 
 /// The state that caused a [`Refusal::Conflict`].
@@ -113,6 +118,9 @@ pub enum ConflictState {
     BuyerHasOpenPayment,
     /// The buyer to erase has units that count against a limit of a product that is not closed or archived.
     BuyerCountsAgainstLimit,
+    /// The buyer to erase is in a queue, on a waitlist or in an undecided draw.
+    BuyerIsWaiting,
+    Access(AccessConflict),
 }
 
 /// The invalid field in a [`Refusal::Invalid`].
@@ -161,17 +169,25 @@ pub enum Field {
     /// A hold's charges: too many, too large, or with the wrong sign.
     Charges,
     /// A hold's total after a change: negative, or outside the provider's `limits`.
-    TotalAmount { total: i64, limits: Option<AmountLimits> },
+    TotalAmount {
+        total: i64,
+        limits: Option<AmountLimits>,
+    },
     /// A hold's new deadline: in the future, and not after `latest`.
-    ExpiresAt { latest: LogTime },
+    ExpiresAt {
+        latest: LogTime,
+    },
     /// A hold's metadata after a change: within the limits on keys and size.
     Metadata,
     /// The units to return: at least 1, and at most those that the buyer still has.
-    ReturnQuantity { returnable: u32 },
+    ReturnQuantity {
+        returnable: u32,
+    },
     /// The limit on provider cursors per shard.
     ProviderCursors,
     /// The buyer to erase: not the placeholder for erased buyers.
     Buyer,
     /// The limit on erased buyers per shard.
     Erasures,
+    Access(AccessField),
 }

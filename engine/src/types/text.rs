@@ -160,6 +160,14 @@ text!(
 );
 
 text!(
+    /// An operator's plain-text message to waiting buyers.
+    Message,
+    1..=1_000,
+    |c| !c.is_control() || matches!(c, '\n' | '\r' | '\t'),
+    "1 to 1000 characters of text without control characters other than line breaks and tabs"
+);
+
+text!(
     /// The URL of a product image. The gateway checks the scheme and the host.
     ImageUrl,
     1..=2048,

@@ -34,6 +34,9 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
     if is_read_only {
         return product_edit::refuse_as_conflict(ctx, slot);
     }
+    if delta != 0 {
+        ctx.shard.check_not_drawing(slot)?;
+    }
     let available = before.available.checked_add_signed(delta);
     let available = available.ok_or(Refusal::StockCommitted { held: before.held, sold: before.sold })?;
     ctx.or_freeze(slot, stock::check(&before))?;

@@ -2,10 +2,11 @@
 //! replica when applying. A `Slot` is a record's index in the shard's storage.
 
 use crate::shard::Shard;
+use crate::state::product::Product;
 use crate::state::{Slot, hashing};
 use crate::types::command::{Attempt, Reserve};
 use crate::types::limits::{LISTED_HOLDS_MAX, QUANTITY_MAX};
-use crate::types::{ConflictState, Field, PaymentMode, Refusal, ReservationId};
+use crate::types::{BuyerId, ConflictState, Field, PaymentMode, Refusal, ReservationId};
 
 /// The keyed hash of a buyer's id, and the buyer's slot if the buyer is already stored.
 #[derive(Clone, Copy)]
@@ -48,7 +49,7 @@ pub(in crate::shard) fn find_product(
     Ok(slot)
 }
 
-/// Runs the checks that come after [`find_product`]: sale status, buyer limits, stock and conflicts.
+/// Runs the checks that come after [`find_product`]: admission, sale status, buyer limits, stock and conflicts.
 pub(in crate::shard) fn admit(
     shard: &Shard,
     attempt: &Attempt<'_>,
@@ -62,7 +63,8 @@ pub(in crate::shard) fn admit(
             shard.products.at(product).terms.price.amount.saturating_mul(u64::from(quantity)),
         )?;
     }
-    let (allowance, group_allowance) = check_units(shard, product, buyer.slot, quantity)?;
+    let (allowance, group_allowance) =
+        check_units(shard, product, (&attempt.reserve.buyer, buyer.slot), quantity)?;
     check_conflicts(shard, attempt, product)?;
     let group = group_allowance.map(|_| shard.usage_key(product).group);
     let claim = Claim::new(quantity, product, group, buyer.hash);
@@ -80,17 +82,35 @@ pub(in crate::shard) fn admit(
 pub(super) fn check_units(
     shard: &Shard,
     product: Slot,
+    (buyer_id, buyer): (&BuyerId, Option<Slot>),
+    quantity: u32,
+) -> Result<(u64, Option<u64>), Refusal> {
+    let Product { stock, tracking, .. } = shard.products.at(product);
+    let mut available = stock.available;
+    if tracking.is_watched {
+        shard.check_admitted(product, buyer_id)?;
+        available = shard.unclaimed_units(product);
+    }
+    check_sale_open(shard, product)?;
+    let allowances = check_limits(shard, product, buyer, quantity)?;
+    if available < u64::from(quantity) {
+        return Err(Refusal::SoldOut {
+            available,
+            may_return: stock.held > 0 || available < stock.available,
+        });
+    }
+    Ok(allowances)
+}
+
+/// Checks the buyer's limits for the product and for its group, and returns both allowances.
+#[inline]
+pub(in crate::shard) fn check_limits(
+    shard: &Shard,
+    product: Slot,
     buyer: Option<Slot>,
     quantity: u32,
 ) -> Result<(u64, Option<u64>), Refusal> {
-    check_sale_open(shard, product)?;
-    let allowances =
-        (allowance(shard, quantity, product, buyer)?, group_allowance(shard, quantity, product, buyer)?);
-    let stock = shard.products.at(product).stock;
-    if stock.available < u64::from(quantity) {
-        return Err(Refusal::SoldOut { available: stock.available, may_return: stock.held > 0 });
-    }
-    Ok(allowances)
+    Ok((allowance(shard, quantity, product, buyer)?, group_allowance(shard, quantity, product, buyer)?))
 }
 
 /// Refuses a payment whose total is not the one that the buyer agreed to.
@@ -98,7 +118,8 @@ pub(super) fn check_amount(expected: u64, amount: u64) -> Result<(), Refusal> {
     if expected == amount { Ok(()) } else { Err(Refusal::AmountMismatch { amount }) }
 }
 
-fn check_sale_open(shard: &Shard, product: Slot) -> Result<(), Refusal> {
+#[inline]
+pub(in crate::shard) fn check_sale_open(shard: &Shard, product: Slot) -> Result<(), Refusal> {
     let product = shard.products.at(product);
     let terms = &product.terms;
     if shard.now < terms.opens_at {

@@ -20,6 +20,7 @@ pub(super) fn run(
     if change == StatusChange::Archive {
         // This is the only change allowed for a frozen product (one stopped by an invariant violation).
         if !product.archived {
+            ctx.shard.check_not_drawing(slot)?;
             ctx.shard.products.unschedule(slot);
             ctx.shard.products.change(slot).archived = true;
             if ctx.has_rules_2() {

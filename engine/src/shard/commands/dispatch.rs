@@ -5,6 +5,7 @@ use super::{
     confirm, consumers, edit_reservation, erase_buyer, init_shard, pay, provider_event, purchase,
     put_product, refund, release, report, reserve, return_units, sync_order, transfer,
 };
+use crate::shard::access;
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::types::command::{Command, StatusChange};
 
@@ -53,5 +54,6 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::RestoreOrder(command) => archive::restore_order(ctx, command),
         Command::RewriteArchiveFile(file) => archive::rewrite_file(ctx, *file),
         Command::EraseBuyer(buyer) => erase_buyer::run(ctx, buyer),
+        Command::Access(command) => access::run(ctx, command),
     }
 }

@@ -36,7 +36,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     }
     let edited = edited(ctx.shard, hold, command)?;
     if edited.quantity > hold.quantity {
-        attempt::check_units(ctx.shard, product, Some(buyer), edited.quantity - hold.quantity)?;
+        attempt::check_units(
+            ctx.shard,
+            product,
+            (ctx.shard.buyers.id(buyer), Some(buyer)),
+            edited.quantity - hold.quantity,
+        )?;
     }
     if has_changes(hold, &edited) {
         let moved = ctx.check_hold(slot).and_then(|()| resize(ctx.shard, slot, edited.quantity));

@@ -13,7 +13,7 @@ use crate::state::{NO_SLOT, Slot, hashing};
 use crate::types::view::{CaptureStatus, RefundStatus};
 use crate::types::{BuyerId, ConflictState, EventPayload, Field, LogTime, Refusal};
 
-/// Cost: one scan of the stored results and, if the shard knows the buyer, of the reservations and the
+/// Cost: a lookup in each list, one scan of the stored results and, if the shard knows the buyer, of the reservations and the
 /// idempotency records.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult {
     ctx.check_operator_key_limit()?;
@@ -23,6 +23,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult 
     let shard = &mut *ctx.shard;
     let secret = shard.secret.ok_or(Refusal::NotReady)?;
     redact_stored_results(shard, buyer);
+    shard.erase_entries(buyer);
     if let Some(from) = shard.buyers.find(hashing::of_text(&secret, buyer), buyer) {
         let to = shard.buyers.find_or_add(&secret, &BuyerId::erased());
         // A buyer is removed with its last reference, so keep one on both until all records have moved.
@@ -62,6 +63,9 @@ fn validate(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
 /// Refuses while the shard still needs the buyer's id.
 fn check_unused(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
     let secret = shard.secret.as_ref().ok_or(Refusal::NotReady)?;
+    if shard.has_open_entry(buyer) {
+        return Err(Refusal::Conflict(ConflictState::BuyerIsWaiting));
+    }
     let Some(slot) = shard.buyers.find(hashing::of_text(secret, buyer), buyer) else { return Ok(()) };
     let usage = shard.buyers.all_usage(slot);
     let state = if usage.iter().any(|entry| entry.live_head != NO_SLOT) {

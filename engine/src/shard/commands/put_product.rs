@@ -4,11 +4,10 @@ use super::product_edit::{self, product_result};
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::state::Slot;
 use crate::state::product::Product;
+use crate::types::access::AccessField;
 use crate::types::command::{PutLane, PutProduct, SaveProduct};
-use crate::types::limits::{AMOUNT_MAX, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX};
-use crate::types::{Details, Field, LogDuration, Refusal, SaleTerms};
-
-const HOLD_MIN: LogDuration = LogDuration::from_secs(1);
+use crate::types::limits::{AMOUNT_MAX, HOLD_MIN, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX};
+use crate::types::{Details, Field, Refusal, SaleTerms};
 
 /// The fields that [`SaveProduct`] and [`PutLane`] add to [`PutProduct`].
 #[derive(Clone, Copy, Default)]
@@ -33,6 +32,10 @@ pub(super) fn put_lane(ctx: &mut ApplyContext<'_>, command: &PutLane) -> Handler
 fn put(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>) -> HandlerResult {
     ctx.check_operator_key_limit()?;
     validate(&command.terms, options.lane)?;
+    let offer = options.details.and_then(|details| details.offer);
+    if offer.is_some_and(|offer| !(HOLD_MIN..=command.terms.payment.hold_max()).contains(&offer)) {
+        return Err(Refusal::Invalid(Field::Access(AccessField::OfferSeconds)));
+    }
     match product_edit::find(ctx, &command.product) {
         Err(_) => create(ctx, command, options),
         Ok(slot) => update(ctx, command, options, slot),
@@ -46,6 +49,9 @@ fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>
     ctx.check_key_unused()?;
     if command.if_revision.is_some_and(|revision| revision != 0) {
         return Err(Refusal::RevisionMismatch { revision: 0 });
+    }
+    if options.lane.is_some() {
+        ctx.shard.check_lanes_allowed(command.product.group())?;
     }
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
     let now = ctx.now();
@@ -75,6 +81,9 @@ fn update(
     let lanes_differ = product.lane.as_ref().map(|lane| lane.index) != options.lane || old.lanes != new.lanes;
     if product.archived || product.frozen || old.stock != new.stock || lanes_differ {
         return product_edit::refuse_as_conflict(ctx, slot);
+    }
+    if (old.max_per_buyer, old.max_per_buyer_in_group) != (new.max_per_buyer, new.max_per_buyer_in_group) {
+        ctx.shard.check_not_drawing(slot)?;
     }
     product_edit::edit(ctx, slot, new, options.details, options.paused);
     product_result(ctx, slot, false)

@@ -2,14 +2,16 @@
 
 use super::attempt::{self, BuyerLookup};
 use super::order::{self, OrderPayment};
+use crate::codec::Extension;
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::state::annotations::{Annotations, Edits};
 use crate::state::reservation::Reservation;
 use crate::state::stock::Pool;
 use crate::state::{NO_SLOT, Slot};
 use crate::types::command::{Attempt, Reserve};
+use crate::types::idempotency::keyed_hash;
 use crate::types::view::ReservationStatus;
-use crate::types::{Done, PaymentMode, Refusal};
+use crate::types::{BuyerId, Done, LogDuration, OrderId, PaymentMode, Refusal, ReservationId};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResult {
     let (product, buyer) = admit(ctx, &Attempt::from(command))?;
@@ -43,6 +45,49 @@ pub(super) fn order_immediately(
     let slot = insert_reservation(ctx, command, product, buyer, Pool::Sold)?;
     order::create(ctx, slot, command.order, OrderPayment::Free);
     Ok((Done::Ordered(command.reservation), CommandTarget::Reservation(slot)))
+}
+
+/// Reserves units without a request from the buyer, for `duration` instead of the product's hold time. The
+/// caller has checked the stock.
+pub(in crate::shard) fn on_behalf(
+    ctx: &mut ApplyContext<'_>,
+    product: Slot,
+    buyer: &BuyerId,
+    quantity: u32,
+    duration: LogDuration,
+) -> Result<Slot, Refusal> {
+    let shard = &*ctx.shard;
+    let secret = shard.secret.ok_or(Refusal::NotReady)?;
+    // The event sequence differs for each reservation, and the secret makes the ids unpredictable.
+    let ids = |attempt: u64| {
+        let hash = keyed_hash(&secret, [shard.event_sequence, attempt].map(u64::to_le_bytes).as_flattened());
+        let (words, _) = hash.as_chunks();
+        let [first, second] = [words[0], words[1]].map(u64::from_le_bytes);
+        (ReservationId::new(shard.id, shard.now.0, first), OrderId::new(shard.id, shard.now.0, second))
+    };
+    let is_unused = |&(hold, order): &_| shard.reservations.find(hold).or(shard.orders.find(order)).is_none();
+    let (reservation, order) = (0..).map(ids).find(is_unused).unwrap_or_default();
+    let command = Reserve {
+        reservation,
+        order,
+        product: shard.products.at(product).id.clone(),
+        buyer: buyer.clone(),
+        quantity,
+        metadata: Extension::default(),
+        reference: None,
+        order_immediately: false,
+    };
+    let buyer = attempt::find_buyer(shard, &secret, &command, None);
+    if shard.products.at(product).terms.payment == PaymentMode::None {
+        let slot = insert_reservation(ctx, &command, product, buyer, Pool::Sold)?;
+        order::create(ctx, slot, order, OrderPayment::Free);
+        return Ok(slot);
+    }
+    let slot = insert_reservation(ctx, &command, product, buyer, Pool::Held)?;
+    ctx.shard.change_reservation(slot, |hold| hold.hold_ms = u32::try_from(duration.0).unwrap_or(u32::MAX));
+    ctx.shard.timers.arm(ctx.shard.reservations.at(slot).expires_at(), slot);
+    ctx.emit_reservation(slot);
+    Ok(slot)
 }
 
 /// Moves the units to `pool`, stores the reservation and counts it against the buyer's limits. The caller

@@ -1,0 +1,187 @@
+//! The records of queues, waitlists and draws. Both kinds of record are stored in snapshots as they are: they
+//! refer to products by slot, which is the same on every replica because products are never removed.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+
+use super::Slot;
+use super::digest::{self, Kind, Mixer};
+use crate::types::access::{DrawProgress, DrawSettings, EntryStatus, ListId, QueueSettings, Ticket};
+use crate::types::{BuyerId, GroupId, LogDuration, LogTime, ReservationId};
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) struct List {
+    pub(crate) id: ListId,
+    /// A waitlist's product, or any product of a queue's or a draw's group.
+    pub(crate) product: Slot,
+    /// The number of entries ever added.
+    pub(crate) next_number: u32,
+    pub(crate) kind: ListKind,
+}
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) enum ListKind {
+    Queue(Box<Queue>),
+    Waitlist,
+    Draw(Box<Draw>),
+    /// A list that is no longer visible. Its entries are deleted a few thousand per batch.
+    Dropped,
+}
+
+impl List {
+    pub(crate) fn digest(&self) -> u64 {
+        Mixer::new(Kind::AccessList).encoded(self).finish()
+    }
+
+    pub(crate) fn queue(&self) -> Option<&Queue> {
+        if let ListKind::Queue(queue) = &self.kind { Some(queue) } else { None }
+    }
+
+    pub(crate) fn draw(&self) -> Option<&Draw> {
+        if let ListKind::Draw(draw) = &self.kind { Some(draw) } else { None }
+    }
+}
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) struct Queue {
+    pub(crate) group: GroupId,
+    pub(crate) settings: QueueSettings,
+    pub(crate) seed: Option<[u8; 16]>,
+    /// Whether the opening time was reached. It is a separate step, so that the leader notices it.
+    pub(crate) has_opened: bool,
+    /// The earliest time of the next admission under the rate limit, in microseconds.
+    pub(crate) next_admission_us: u64,
+    /// Since when the group has been sold out or ended.
+    pub(crate) finished_at: Option<LogTime>,
+    pub(crate) slots: SlotUsage,
+    pub(crate) admitted_total: u64,
+    pub(crate) no_show_total: u64,
+}
+
+/// Counts the slots in use, and measures how long a buyer keeps one: the total time in use divided by the
+/// number of releases. Unlike a mean over released slots, this is not misled by the fast buyers finishing first.
+#[derive(Clone, Copy, Default, Encode, Decode)]
+pub(crate) struct SlotUsage {
+    pub(crate) active: u32,
+    busy_ms: u64,
+    releases: u64,
+    updated_at: LogTime,
+}
+
+impl SlotUsage {
+    pub(crate) fn acquire(&mut self, now: LogTime) {
+        (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
+        self.active = self.active.saturating_add(1);
+    }
+
+    pub(crate) fn release(&mut self, now: LogTime, max_active: u32) {
+        (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
+        self.active = self.active.saturating_sub(1);
+        self.releases = self.releases.saturating_add(1);
+        // Halving gives recent admissions more weight. No-shows expire in waves, so the window spans several.
+        if self.releases >= 8 * u64::from(max_active.max(32)) {
+            (self.busy_ms, self.releases) = (self.busy_ms / 2, self.releases / 2);
+        }
+    }
+
+    /// Returns the mean time in use, which cannot exceed `admission`.
+    pub(crate) fn mean_time(&self, now: LogTime, admission: LogDuration) -> LogDuration {
+        self.busy_ms_at(now).checked_div(self.releases).map_or(admission, LogDuration).min(admission)
+    }
+
+    fn busy_ms_at(&self, now: LogTime) -> u64 {
+        self.busy_ms.saturating_add(now.since(self.updated_at).0.saturating_mul(self.active.into()))
+    }
+}
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) struct Draw {
+    pub(crate) group: GroupId,
+    pub(crate) settings: DrawSettings,
+    pub(crate) progress: DrawProgress,
+    /// Whether the group is in draw mode. Otherwise the draw is over and is kept for its proof.
+    pub(crate) is_enforced: bool,
+    /// For each product, the units available when entries closed, and those not yet won.
+    pub(crate) stock: BTreeMap<Slot, (u64, u64)>,
+    pub(crate) done_at: Option<LogTime>,
+}
+
+/// The top two bits of an entry's key. Its low 32 bits are the entry's number, which makes keys unique.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tier {
+    /// Joined a queue before the opening and is not shuffled yet, or was admitted by an operator. Draw entries
+    /// also use it, so that their key is their number.
+    Early,
+    /// Has 30 random bits above the number.
+    Shuffled,
+    /// Joined a queue after the opening.
+    InOrder,
+    /// Joined a waitlist without a place in a queue.
+    Last,
+}
+
+impl Tier {
+    pub(crate) fn key(self, low_bits: u64) -> u64 {
+        (self as u64) << 62 | (low_bits & (u64::MAX >> 2))
+    }
+
+    pub(crate) fn contains(self, key: u64) -> bool {
+        key >> 62 == self as u64
+    }
+}
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) struct Entry {
+    pub(crate) buyer: BuyerId,
+    pub(crate) list: ListId,
+    /// The entry's order in its list. See [`Tier`].
+    pub(crate) key: u64,
+    pub(crate) status: EntryStatus,
+    /// When an admission ends, or an ended entry is deleted. [`LogTime::NEVER`] for other entries.
+    pub(crate) deadline: LogTime,
+    pub(crate) product: Slot,
+    pub(crate) quantity: u32,
+    /// Boxed because a waiting queue or waitlist entry has neither id.
+    pub(crate) ids: Option<Box<EntryIds>>,
+}
+
+const _: () = assert!(size_of::<Option<Entry>>() <= 64);
+
+#[derive(Clone, Copy, Default, Encode, Decode)]
+pub(crate) struct EntryIds {
+    pub(crate) ticket: Option<Ticket>,
+    pub(crate) reservation: Option<ReservationId>,
+}
+
+impl Entry {
+    pub(crate) fn ids(&self) -> EntryIds {
+        self.ids.as_deref().copied().unwrap_or_default()
+    }
+
+    pub(crate) fn set_reservation(&mut self, reservation: ReservationId) {
+        self.ids.get_or_insert_default().reservation = Some(reservation);
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "the number is the low half of the key")]
+    pub(crate) fn number(&self) -> u32 {
+        self.key as u32
+    }
+
+    /// Returns whether the entry counts against its queue's `max_active`.
+    pub(crate) fn has_slot(&self) -> bool {
+        self.status == EntryStatus::Admitted && !Tier::Early.contains(self.key)
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        let mix = Mixer::new(Kind::AccessEntry)
+            .bytes(self.buyer.as_bytes())
+            .pair(self.list, self.status as u32)
+            .word(self.key)
+            .word(self.deadline.0)
+            .pair(self.product, self.quantity);
+        let EntryIds { ticket, reservation } = self.ids();
+        let mix = ticket.map_or(mix, |ticket| mix.bytes(&ticket));
+        reservation.map_or(mix, |id| mix.word(digest::of_id(id.0))).finish()
+    }
+}

@@ -1,0 +1,175 @@
+//! The waiting entries of one list, in order. It is a sorted list in chunks: an update moves at most one chunk,
+//! and a position is a sum over the chunk lengths, about a microsecond for a million entries.
+
+use super::Slot;
+
+const CHUNK_LEN_MAX: usize = 1_024;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Waiter {
+    /// Unique within the list. Lower keys are served first.
+    pub(crate) key: u64,
+    pub(crate) slot: Slot,
+    pub(crate) quantity: u32,
+}
+
+#[derive(Default)]
+pub(crate) struct Waiting {
+    /// No chunk is empty.
+    chunks: Vec<Chunk>,
+    len: u32,
+    units: u64,
+}
+
+struct Chunk {
+    /// No key in the chunk is higher, and no key in a later chunk is as low.
+    max_key: u64,
+    min_quantity: u32,
+    waiters: Vec<Waiter>,
+}
+
+impl Chunk {
+    fn new(waiters: Vec<Waiter>) -> Chunk {
+        Chunk {
+            max_key: waiters.last().map_or(0, |waiter| waiter.key),
+            min_quantity: waiters.iter().map(|waiter| waiter.quantity).min().unwrap_or(0),
+            waiters,
+        }
+    }
+
+    fn count_before(&self, key: u64) -> usize {
+        self.waiters.partition_point(|waiter| waiter.key < key)
+    }
+}
+
+impl Waiting {
+    pub(crate) fn len(&self) -> u32 {
+        self.len
+    }
+
+    /// Returns the sum of all quantities.
+    pub(crate) fn units(&self) -> u64 {
+        self.units
+    }
+
+    pub(crate) fn first(&self) -> Option<Waiter> {
+        self.chunks.first()?.waiters.first().copied()
+    }
+
+    /// Returns the first waiter whose quantity is at most `units`.
+    pub(crate) fn first_within(&self, units: u64) -> Option<Waiter> {
+        if units == 0 {
+            return None;
+        }
+        let chunk = self.chunks.iter().find(|chunk| u64::from(chunk.min_quantity) <= units)?;
+        chunk.waiters.iter().find(|waiter| u64::from(waiter.quantity) <= units).copied()
+    }
+
+    pub(crate) fn get(&self, key: u64) -> Option<Waiter> {
+        let chunk = self.chunks.get(self.chunk_index(key))?;
+        chunk.waiters.get(chunk.count_before(key)).copied().filter(|waiter| waiter.key == key)
+    }
+
+    /// Returns the number of waiters with a lower key.
+    pub(crate) fn count_before(&self, key: u64) -> u32 {
+        let (earlier, rest) = self.chunks.split_at(self.chunk_index(key));
+        let count = earlier.iter().map(|chunk| chunk.waiters.len()).sum::<usize>()
+            + rest.first().map_or(0, |chunk| chunk.count_before(key));
+        u32::try_from(count).unwrap_or(u32::MAX)
+    }
+
+    pub(crate) fn insert(&mut self, waiter: Waiter) {
+        self.len += 1;
+        self.units += u64::from(waiter.quantity);
+        let index = self.chunk_index(waiter.key).min(self.chunks.len().saturating_sub(1));
+        let has_room = |chunk: &&mut Chunk| chunk.waiters.len() < CHUNK_LEN_MAX || waiter.key < chunk.max_key;
+        // Appending starts a new chunk instead of splitting the last, so that arrivals in order fill each chunk.
+        let is_last = index + 1 >= self.chunks.len();
+        let Some(chunk) = self.chunks.get_mut(index).filter(|chunk| has_room(chunk) || !is_last) else {
+            return self.chunks.push(Chunk::new(vec![waiter]));
+        };
+        if chunk.waiters.len() == chunk.waiters.capacity() {
+            // Doubling would waste up to half of the memory.
+            chunk.waiters.reserve_exact(chunk.waiters.len().clamp(4, CHUNK_LEN_MAX / 8));
+        }
+        chunk.waiters.insert(chunk.count_before(waiter.key), waiter);
+        chunk.max_key = chunk.max_key.max(waiter.key);
+        chunk.min_quantity = chunk.min_quantity.min(waiter.quantity);
+        if chunk.waiters.len() > CHUNK_LEN_MAX {
+            let halves = chunk.waiters.split_at(CHUNK_LEN_MAX / 2);
+            let halves = [Chunk::new(halves.0.to_vec()), Chunk::new(halves.1.to_vec())];
+            self.chunks.splice(index..=index, halves);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, key: u64) {
+        let index = self.chunk_index(key);
+        let Some(chunk) = self.chunks.get_mut(index) else { return };
+        let Ok(position) = chunk.waiters.binary_search_by_key(&key, |waiter| waiter.key) else { return };
+        let removed = chunk.waiters.remove(position);
+        self.len -= 1;
+        self.units -= u64::from(removed.quantity);
+        chunk.max_key = chunk.waiters.last().map_or(0, |waiter| waiter.key);
+        if chunk.waiters.is_empty() {
+            self.chunks.remove(index);
+            return;
+        }
+        if !chunk.waiters.iter().any(|waiter| waiter.quantity == chunk.min_quantity) {
+            *chunk = Chunk::new(std::mem::take(&mut chunk.waiters));
+        }
+        self.merge_with_next(index);
+        self.merge_with_next(index.saturating_sub(1));
+    }
+
+    /// Merges small neighbours, so that removals cannot leave one chunk per waiter.
+    fn merge_with_next(&mut self, index: usize) {
+        if let Some([chunk, next]) = self.chunks.get(index..index + 2)
+            && chunk.waiters.len() + next.waiters.len() <= CHUNK_LEN_MAX / 2
+        {
+            let merged = Chunk::new([&chunk.waiters[..], &next.waiters[..]].concat());
+            self.chunks.splice(index..index + 2, [merged]);
+        }
+    }
+
+    /// Returns the first chunk that could contain `key`, or the number of chunks.
+    fn chunk_index(&self, key: u64) -> usize {
+        self.chunks.partition_point(|chunk| chunk.max_key < key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::state::hashing::of_random;
+
+    #[test]
+    fn agrees_with_a_sorted_map_through_growth_and_shrinkage() {
+        let (mut waiting, mut expected) = (Waiting::default(), BTreeMap::new());
+        for step in 0..40_000_u64 {
+            let random = of_random(step);
+            // Ascending keys first, then random ones; the last steps only remove.
+            let key = if step < 3_000 { step * 2 } else { random % 8_000 };
+            if expected.remove(&key).is_some() {
+                waiting.remove(key);
+            } else if step < 15_000 {
+                let quantity = if random >> 56 == 0 { 1 } else { 2 + u32::from(random >> 40 & 1 == 0) };
+                let waiter = Waiter { key, slot: 0, quantity };
+                expected.insert(key, waiter);
+                waiting.insert(waiter);
+            }
+            if step % 97 == 0 {
+                assert_eq!(waiting.get(key), expected.get(&key).copied());
+                assert_eq!(waiting.count_before(key) as usize, expected.range(..key).count());
+                assert_eq!(waiting.first(), expected.values().next().copied());
+                assert_eq!(
+                    waiting.first_within(1),
+                    expected.values().find(|waiter| waiter.quantity == 1).copied()
+                );
+                assert_eq!(waiting.units(), expected.values().map(|waiter| u64::from(waiter.quantity)).sum());
+            }
+        }
+        assert_eq!((waiting.len() as usize, waiting.chunks.len()), (expected.len(), 1));
+    }
+}

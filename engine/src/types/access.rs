@@ -1,0 +1,369 @@
+//! Fair access: a group's waiting room (queue) or draw, and a product's waitlist.
+//!
+//! Each of the three is a list with at most one entry per buyer.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+
+use super::id::ReservationId;
+use super::text::{BuyerId, GroupId, Message, ProductId};
+use super::time::{LogDuration, LogTime};
+
+/// Identifies a list within its shard. Ids are never reused.
+pub type ListId = u32;
+
+/// A draw entry's random public identifier.
+pub type Ticket = [u8; 32];
+
+/// The way in which buyers get a group's units.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub enum Mode {
+    /// Any buyer can reserve.
+    #[default]
+    Open,
+    Queue(QueueSettings),
+    Draw(DrawSettings),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ModeKind {
+    Open,
+    Queue,
+    Draw,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct QueueSettings {
+    /// The number of slots: buyers admitted at the same time, not counting those that an operator admitted.
+    pub max_active: u32,
+    /// The rate limit on admissions.
+    pub admit_per_minute: Option<u32>,
+    /// The time that an admitted buyer has to reserve.
+    pub admission: LogDuration,
+    /// Buyers who join before this time are shuffled.
+    pub opens_at: Option<LogTime>,
+    /// The maximum number of waiting buyers.
+    pub max_waiting: u32,
+    pub paused: bool,
+    pub message: Option<Message>,
+}
+
+/// Changes to a queue's settings. `None` keeps the value.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct QueuePatch {
+    pub max_active: Option<u32>,
+    pub admit_per_minute: Option<Option<u32>>,
+    pub admission: Option<LogDuration>,
+    pub max_waiting: Option<u32>,
+    pub paused: Option<bool>,
+    pub message: Option<Option<Message>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct DrawSettings {
+    /// When entries open. `None` means immediately.
+    pub opens_at: Option<LogTime>,
+    pub closes_at: LogTime,
+    pub beacon: BeaconRound,
+    /// The duration of a winner's hold. `None` means that of the product's waitlist offers.
+    pub offer: Option<LogDuration>,
+    pub message: Option<Message>,
+}
+
+/// The round of a public randomness beacon that decides a draw.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct BeaconRound {
+    /// The hash that identifies the beacon.
+    pub chain: [u8; 32],
+    pub round: u64,
+    /// When the beacon publishes the round.
+    pub due_at: LogTime,
+}
+
+/// Names a list.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ListName {
+    Queue(GroupId),
+    Waitlist(ProductId),
+    Draw(GroupId),
+}
+
+/// Variant order is persisted: add new variants at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum AccessCommand {
+    /// Sets a group's mode and settings. A change that would discard waiting buyers needs `force`.
+    SetMode {
+        group: GroupId,
+        mode: Mode,
+        force: bool,
+    },
+    ChangeQueue(GroupId, QueuePatch),
+    /// Admits buyers now, whether or not they are waiting.
+    Admit {
+        group: GroupId,
+        buyers: Vec<BuyerId>,
+        /// `None` means one admission period after now or after the opening, whichever is later.
+        expires_at: Option<LogTime>,
+    },
+    /// Removes all entries of a waitlist. Holds that were already offered stay.
+    ClearWaitlist(ProductId),
+    Join(BuyerId, JoinRequest),
+    /// Removes a buyer's entry, and cancels the hold of a waitlist offer.
+    Leave(BuyerId, ListName),
+    /// Provides the random seed that orders the buyers who joined before the opening.
+    Shuffle {
+        queue: ListId,
+        seed: [u8; 16],
+    },
+    CommitDraw {
+        draw: ListId,
+        commitment: [u8; 32],
+    },
+    /// Records the beacon's signature. The caller must have verified it.
+    RevealDraw {
+        draw: ListId,
+        signature: [u8; 48],
+    },
+    /// Decides the next entries of the ranking.
+    AllocateDraw {
+        draw: ListId,
+        /// The number of entries decided before these.
+        start: u32,
+        /// [`DrawEntry::number`]s in ranking order.
+        entries: Vec<u32>,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum JoinRequest {
+    Queue(GroupId),
+    Waitlist { product: ProductId, quantity: u32 },
+    Draw { product: ProductId, quantity: u32, ticket: Ticket },
+}
+
+/// Why an [`AccessCommand`] conflicts with the state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum AccessConflict {
+    /// The group is in this mode, which the command does not apply to.
+    Mode(ModeKind),
+    /// The change would discard this many waiting buyers, and was not forced.
+    BuyersWaiting(u64),
+    /// The product does not accept waitlist entries.
+    WaitlistDisabled,
+    /// The units can be reserved now, so there is nothing to wait for.
+    UnitsAvailable,
+    /// The buyer already has an entry for another product or quantity.
+    EntryExists,
+    /// The draw's phase does not allow the command.
+    DrawPhase(DrawPhase),
+    /// An internal command was already applied, or names a list that was replaced.
+    Stale,
+    /// A product of the group is split across shards.
+    Lanes,
+}
+
+/// The invalid field of an [`AccessCommand`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum AccessField {
+    /// 1 to [`LIST_ENTRIES_MAX`](super::limits::LIST_ENTRIES_MAX).
+    MaxActive,
+    /// At least 1.
+    AdmitPerMinute,
+    /// 1 second to a day.
+    AdmissionSeconds,
+    /// 1 to [`LIST_ENTRIES_MAX`](super::limits::LIST_ENTRIES_MAX).
+    MaxWaiting,
+    /// A draw closes in the future, after it opens and before its beacon round is due.
+    DrawClosesAt,
+    /// 1 second up to the longest hold.
+    OfferSeconds,
+    /// 1 to [`ADMIT_BUYERS_MAX`](super::limits::ADMIT_BUYERS_MAX) buyers.
+    Buyers,
+    /// In the future.
+    AdmissionExpiresAt,
+}
+
+/// A group's mode and the state of its lists.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AccessView {
+    pub group: GroupId,
+    pub mode: ModeKind,
+    /// Set in queue mode.
+    pub queue: Option<QueueView>,
+    /// The latest draw. It outlasts draw mode, so that its proof stays available.
+    pub draw: Option<DrawView>,
+    /// The entries that wait on the waitlists of the group's products.
+    pub waitlisted: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct QueueView {
+    pub settings: QueueSettings,
+    pub state: QueueState,
+    pub waiting: u32,
+    /// The slots in use.
+    pub active: u32,
+    /// The buyers admitted from the queue so far.
+    pub admitted_total: u64,
+    /// The admissions that ended without a hold or an order.
+    pub no_show_total: u64,
+    /// The measured mean time for which a buyer keeps a slot.
+    pub slot_time: LogDuration,
+    /// The seed of the shuffle, once there was one.
+    pub seed: Option<[u8; 16]>,
+}
+
+/// Declared in order of precedence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum QueueState {
+    /// Every product is closed or archived.
+    Ended,
+    /// Before the queue's `opens_at`.
+    Scheduled,
+    /// The buyers who joined before the opening are being ordered.
+    Shuffling,
+    /// No unit is free, held or still to go on sale. Places are kept in case of a restock.
+    SoldOut,
+    Paused,
+    /// No unit is free now, but some are held or are not on sale yet.
+    WaitingForStock,
+    Admitting,
+}
+
+impl QueueView {
+    /// Estimates the time until a buyer with `ahead` buyers in front is admitted. Returns `None` while the
+    /// queue is not admitting.
+    pub fn estimated_wait(&self, ahead: u32) -> Option<LogDuration> {
+        let QueueSettings { max_active, admit_per_minute, .. } = self.settings;
+        let slots_needed = (u64::from(ahead) + 1 + u64::from(self.active)).saturating_sub(max_active.into());
+        let by_slots = slots_needed.saturating_mul(self.slot_time.0) / u64::from(max_active.max(1));
+        let by_rate =
+            admit_per_minute.map_or(0, |rate| (u64::from(ahead) + 1) * 60_000 / u64::from(rate.max(1)));
+        (self.state == QueueState::Admitting).then_some(LogDuration(by_slots.max(by_rate)))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct DrawView {
+    pub id: ListId,
+    pub group: GroupId,
+    pub settings: DrawSettings,
+    pub progress: DrawProgress,
+    pub entries: u32,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct DrawProgress {
+    pub phase: DrawPhase,
+    pub commitment: Option<[u8; 32]>,
+    pub committed_at: Option<LogTime>,
+    pub signature: Option<[u8; 48]>,
+    /// The entries that have won or lost.
+    pub decided: u32,
+    pub winners: u32,
+}
+
+impl DrawView {
+    /// Returns whether the beacon's round was already due at the commitment. Such a draw is unproven.
+    pub fn is_late(&self) -> bool {
+        self.progress.committed_at.is_some_and(|time| time >= self.settings.beacon.due_at)
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum DrawPhase {
+    #[default]
+    Scheduled,
+    Open,
+    /// Entries and stock are fixed, and the leader computes the commitment.
+    Closed,
+    /// The draw waits for the beacon.
+    Committed,
+    Allocating,
+    Done,
+    /// The retention period has ended, and the entries are deleted.
+    Purged,
+}
+
+impl DrawPhase {
+    /// Returns whether the group's stock and limits are frozen.
+    pub fn freezes_products(self) -> bool {
+        (DrawPhase::Closed..DrawPhase::Done).contains(&self)
+    }
+}
+
+/// One buyer's entry in a list.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct EntryView {
+    pub status: EntryStatus,
+    /// The waiting entries in front of this one. `None` unless it waits and the order is known.
+    pub ahead: Option<u32>,
+    /// The end of the admission, or of the offered or won hold.
+    pub expires_at: Option<LogTime>,
+    /// The product and quantity of a waitlist or draw entry.
+    pub units: Option<(ProductId, u32)>,
+    pub reservation: Option<ReservationId>,
+    pub ticket: Option<Ticket>,
+    /// The queue that the entry is in.
+    pub queue: Option<QueueView>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum EntryStatus {
+    Waiting,
+    /// Queue: the buyer may reserve.
+    Admitted,
+    /// Queue: the buyer did not reserve in time. Waitlist: the offer was not paid in time.
+    Expired,
+    /// Queue: the buyer ordered, had a hold when the admission ended, or got a waitlist offer. Waitlist: the
+    /// offer became an order.
+    Done,
+    /// Waitlist: the buyer has a hold.
+    Offered,
+    /// Waitlist: the offered hold was cancelled.
+    Declined,
+    /// Waitlist: an offer would have exceeded the buyer's limit.
+    LimitReached,
+    /// Waitlist: the entry waits, but the sale has ended.
+    SaleEnded,
+    Won,
+    Lost,
+}
+
+/// An admission, an offer, a win or a loss. `entry.status` says which.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AccessEvent {
+    pub list: ListName,
+    pub buyer: BuyerId,
+    pub entry: EntryView,
+}
+
+/// Work that only the shard's leader can do, because it needs randomness, the network or another thread.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AccessTask {
+    /// Propose [`AccessCommand::Shuffle`].
+    Shuffle { queue: ListId, group: GroupId },
+    /// Advance a draw that is closed, committed or allocating.
+    Draw(Box<DrawView>),
+}
+
+/// The inputs and results of a draw, without buyer ids.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DrawContents {
+    pub view: DrawView,
+    /// Each product's available units when entries closed. Empty before then.
+    pub stock: BTreeMap<ProductId, u64>,
+    /// Sorted by ticket.
+    pub entries: Vec<DrawEntry>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DrawEntry {
+    /// Identifies the entry within its draw.
+    pub number: u32,
+    pub ticket: Ticket,
+    pub product: ProductId,
+    pub quantity: u32,
+    pub has_won: bool,
+}
