@@ -46,6 +46,8 @@ fn done_summary(done: &Done) -> String {
         }
         Done::Returned(view) => format!("{} returned in all", *view.order.returned),
         Done::SyncRequested(view) => format!("sync of {} requested", order_name(view.id)),
+        Done::Access(view) => format!("{view:?}"),
+        Done::Entry(view) => format!("{view:?}"),
         Done::Reserved(id) => format!("{} held", reservation_name(*id)),
         Done::Ordered(id) | Done::Confirmed(id) => format!("{} paid", reservation_name(*id)),
         Done::Cancelled(id) => format!("{} cancelled", reservation_name(*id)),

@@ -72,6 +72,8 @@ pub(crate) fn reservation_of(done: &Done) -> Option<engine::ReservationId> {
         | Done::SyncRequested(_)
         | Done::Product { .. }
         | Done::Group(_)
+        | Done::Access(_)
+        | Done::Entry(_)
         | Done::Adjusted(_)
         | Done::Refunded(_)
         | Done::RefundStarted(_) => None,
