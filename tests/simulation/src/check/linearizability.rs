@@ -195,6 +195,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
             _ => None,
         },
         ShardOp::Query(Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_)) => None,
+        ShardOp::Query(Query::Access(_) | Query::Entry(..)) => None,
     }
 }
 
