@@ -1,0 +1,62 @@
+//! The verifiable draw: drand beacons, commitments, rankings and proofs.
+//!
+//! With H as SHA-256:
+//!
+//! ```text
+//! lines      = "{ticket as lower-case hex},{product_id},{quantity}\n" for each entry, sorted by ticket
+//! commitment = H("flashsale-draw-v1" ‖ H(manifest) ‖ lines)
+//! seed       = H(commitment ‖ H(beacon signature))
+//! ranking    = entries by H(seed ‖ ticket), ascending
+//! ```
+//!
+//! In ranking order, an entry wins if its quantity fits in the remaining stock of its product. The
+//! [`Manifest`] names a round of a [`Chain`]. The commitment is published before that round is due, so the
+//! operator cannot know the seed while the entries can still change.
+//!
+//! Only [`local`] reads a clock or opens a socket.
+
+mod chain;
+mod encoding;
+pub mod local;
+mod manifest;
+mod proof;
+mod ranking;
+mod verify;
+
+pub use chain::{Beacon, BeaconError, Chain, DEFAULT_RELAYS};
+pub use encoding::{FormatError, format_time, parse_hex};
+pub use local::{LocalBeacon, LocalRelay};
+pub use manifest::Manifest;
+pub use proof::Proof;
+pub use ranking::{Entry, commitment, ranking, seed, winners};
+pub use verify::{Report, TicketResult, VerifyError, VerifyOptions};
+
+/// An entry's public identifier. It reveals nothing about the buyer.
+pub type Ticket = [u8; 32];
+
+/// A beacon's BLS signature of one round: a compressed point in G1.
+pub type Signature = [u8; 48];
+
+/// Returns the SHA-256 of the concatenated `parts`.
+fn sha256(parts: &[&[u8]]) -> [u8; 32] {
+    let mut hasher = Sha256::new();
+    parts.iter().for_each(|part| hasher.update(part));
+    hasher.finish()
+}
+
+/// Uses ring, whose assembly is faster than the `sha2` crate on processors without SHA instructions.
+struct Sha256(ring::digest::Context);
+
+impl Sha256 {
+    fn new() -> Sha256 {
+        Sha256(ring::digest::Context::new(&ring::digest::SHA256))
+    }
+
+    fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    fn finish(self) -> [u8; 32] {
+        self.0.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")
+    }
+}

@@ -1,0 +1,164 @@
+//! A beacon with its own key, for tests, local clusters and the simulation.
+//!
+//! Anyone who has the key can compute every round in advance, so a draw that uses this beacon proves nothing
+//! to an entrant.
+
+use std::future::IntoFuture;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
+use std::time::{Duration, UNIX_EPOCH};
+
+use axum::Router;
+use axum::extract::{Path, State};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use blst::min_sig::SecretKey;
+use tokio::sync::oneshot;
+
+use crate::chain::{DST, Info, Metadata, SCHEME, message};
+use crate::encoding::Hex;
+use crate::{Beacon, Chain, Signature, sha256};
+
+/// Signs rounds as quicknet does. Equal arguments give an equal chain and equal signatures.
+#[derive(Clone)]
+pub struct LocalBeacon {
+    key: SecretKey,
+    chain: Chain,
+    info_json: String,
+}
+
+impl LocalBeacon {
+    /// # Panics
+    ///
+    /// If `period_seconds` is 0.
+    pub fn new(key_seed: [u8; 32], genesis_seconds: u64, period_seconds: u32) -> LocalBeacon {
+        let key = SecretKey::key_gen(&key_seed, &[]).expect("32 bytes are enough key material");
+        let public_key = key.sk_to_pk().compress();
+        let mut info = Info {
+            public_key: Hex(public_key),
+            period: period_seconds,
+            genesis_time: genesis_seconds,
+            hash: Hex([0; 32]),
+            // drand hashes the group of signers here. This beacon has one signer.
+            group_hash: Hex(sha256(&[&public_key])),
+            scheme: SCHEME.to_owned(),
+            metadata: Metadata { beacon_id: "flashsale-local".to_owned() },
+            beacon_id: None,
+        };
+        info.hash = Hex(info.computed_hash());
+        let chain = Chain::new(info.hash.0, public_key, genesis_seconds, period_seconds);
+        let info_json = serde_json::to_string(&info).expect("a chain description serializes");
+        LocalBeacon { key, chain: chain.expect("the period is not 0"), info_json }
+    }
+
+    pub fn chain(&self) -> Chain {
+        self.chain.clone()
+    }
+
+    /// Returns the relay's `/info` document, which [`Chain::from_info_json`] reads.
+    pub fn to_info_json(&self) -> String {
+        self.info_json.clone()
+    }
+
+    /// Signs `round`, whether or not it is due.
+    pub fn sign(&self, round: u64) -> Signature {
+        self.key.sign(&message(round), DST, &[]).compress()
+    }
+
+    /// Starts a relay on `port` of the loopback interface. Port 0 selects a free port.
+    ///
+    /// The relay has its own thread, so the caller needs no runtime and may block.
+    pub fn serve(&self, port: u16) -> io::Result<LocalRelay> {
+        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+        listener.set_nonblocking(true)?;
+        let address = listener.local_addr()?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let listener = {
+            let _context = runtime.enter();
+            tokio::net::TcpListener::from_std(listener)?
+        };
+        let relay = Arc::new(Relay { beacon: self.clone(), available: AtomicBool::new(true) });
+        let routes = Router::new()
+            .route(&self.chain.info_path(), get(info))
+            .route(&format!("/{}/public/{{round}}", hex::encode(self.chain.hash)), get(round))
+            .with_state(Arc::clone(&relay));
+        let (stop, stopped) = oneshot::channel();
+        let thread = std::thread::Builder::new().name("local-beacon".to_owned()).spawn(move || {
+            runtime.spawn(axum::serve(listener, routes).into_future());
+            // Dropping the runtime afterwards closes the listener and all connections.
+            let _ = runtime.block_on(stopped);
+        })?;
+        Ok(LocalRelay { address, relay, running: Some((stop, thread)) })
+    }
+}
+
+/// Omits the secret key.
+impl std::fmt::Debug for LocalBeacon {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter) -> std::fmt::Result {
+        formatter.debug_struct("LocalBeacon").field("chain", &self.chain).finish_non_exhaustive()
+    }
+}
+
+/// An HTTP server with the routes of a drand relay. It stops when dropped.
+#[derive(Debug)]
+pub struct LocalRelay {
+    address: SocketAddr,
+    relay: Arc<Relay>,
+    running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
+}
+
+impl LocalRelay {
+    /// Returns the base URL, without a trailing slash.
+    pub fn url(&self) -> String {
+        format!("http://{}", self.address)
+    }
+
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Switches the relay on or off. While it is off, its routes answer 503.
+    pub fn set_available(&self, available: bool) {
+        self.relay.available.store(available, Ordering::SeqCst);
+    }
+}
+
+impl Drop for LocalRelay {
+    fn drop(&mut self) {
+        if let Some((stop, thread)) = self.running.take() {
+            drop(stop);
+            let _ = thread.join();
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Relay {
+    beacon: LocalBeacon,
+    available: AtomicBool,
+}
+
+impl Relay {
+    fn respond(&self, json: Option<String>) -> Response {
+        match json {
+            _ if !self.available.load(Ordering::SeqCst) => StatusCode::SERVICE_UNAVAILABLE.into_response(),
+            Some(json) => ([(header::CONTENT_TYPE, "application/json")], json).into_response(),
+            None => StatusCode::NOT_FOUND.into_response(),
+        }
+    }
+}
+
+async fn info(State(relay): State<Arc<Relay>>) -> Response {
+    relay.respond(Some(relay.beacon.to_info_json()))
+}
+
+/// Answers 404 for a round that is not due yet, as drand's relay does.
+async fn round(State(relay): State<Arc<Relay>>, Path(round): Path<u64>) -> Response {
+    let due_at = Duration::from_millis(relay.beacon.chain.due_at_ms(round));
+    let is_due = round > 0 && UNIX_EPOCH.elapsed().is_ok_and(|now| now >= due_at);
+    relay.respond(is_due.then(|| Beacon { round, signature: relay.beacon.sign(round) }.to_json()))
+}

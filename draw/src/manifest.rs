@@ -1,0 +1,99 @@
+//! The terms of a draw, which the commitment covers together with the entries.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use jiff::Timestamp;
+use serde::de::{self, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::encoding::{FormatError, Hex, format_time, from_json};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Manifest {
+    pub group: String,
+    /// The hash of the beacon's chain.
+    pub chain: [u8; 32],
+    pub round: u64,
+    /// The Unix time at which entries close.
+    pub closes_at_ms: u64,
+    /// Units to be drawn, by product id.
+    pub stock: BTreeMap<String, u64>,
+}
+
+/// The order of the fields is part of the commitment.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields, expecting = "an object")]
+struct Document {
+    group: String,
+    chain: Hex<32>,
+    round: u64,
+    closes_at: String,
+    #[serde(deserialize_with = "unique_keys")]
+    stock: BTreeMap<String, u64>,
+}
+
+impl Manifest {
+    /// Returns the exact text that the commitment covers.
+    pub fn to_json(&self) -> String {
+        let document = Document {
+            group: self.group.clone(),
+            chain: Hex(self.chain),
+            round: self.round,
+            closes_at: format_time(self.closes_at_ms),
+            stock: self.stock.clone(),
+        };
+        serde_json::to_string(&document).expect("a manifest serializes")
+    }
+
+    /// Parses a manifest, and rejects any that two verifiers could read differently.
+    pub fn from_json(json: &str) -> Result<Manifest, FormatError> {
+        let Document { group, chain, round, closes_at, stock } = from_json(json.as_bytes())?;
+        // With a comma or a newline in a product id, different lists of entries could have the same lines.
+        if let Some(id) = stock.keys().chain([&group]).find(|id| !is_valid_id(id)) {
+            return Err(FormatError::new(format_args!(
+                "an id must have 1 to 64 characters of A-Z a-z 0-9 _ . -, found {id:?}"
+            )));
+        }
+        if round == 0 {
+            return Err(FormatError::new("round: rounds start at 1"));
+        }
+        let time = closes_at.parse::<Timestamp>().ok();
+        let closes_at_ms =
+            time.and_then(|time| u64::try_from(time.as_millisecond()).ok()).ok_or_else(|| {
+                FormatError::new(format_args!("closes_at: expected an RFC 3339 time, found {closes_at:?}"))
+            })?;
+        Ok(Manifest { group, chain: chain.0, round, closes_at_ms, stock })
+    }
+}
+
+fn is_valid_id(id: &str) -> bool {
+    (1..=64).contains(&id.len())
+        && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte))
+}
+
+/// JSON parsers disagree on which of two equal keys counts, so a repeated product would commit to two stocks.
+fn unique_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, u64>, D::Error> {
+    struct Stock;
+
+    impl<'de> Visitor<'de> for Stock {
+        type Value = BTreeMap<String, u64>;
+
+        fn expecting(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
+            formatter.write_str("an object")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+            let mut stock = BTreeMap::new();
+            while let Some((id, units)) = map.next_entry::<String, u64>()? {
+                if stock.contains_key(&id) {
+                    return Err(de::Error::custom(format_args!("duplicate product {id:?}")));
+                }
+                stock.insert(id, units);
+            }
+            Ok(stock)
+        }
+    }
+
+    deserializer.deserialize_map(Stock)
+}

@@ -1,0 +1,58 @@
+//! The formulas of the draw. Published proofs depend on every byte that is hashed here.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+
+use smol_str::SmolStr;
+
+use crate::{Sha256, Signature, Ticket, sha256};
+
+/// The public part of a buyer's entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    pub ticket: Ticket,
+    pub product_id: SmolStr,
+    pub quantity: u32,
+}
+
+/// Returns the commitment to a manifest and its entries, which must be sorted by ticket.
+pub fn commitment<'a>(manifest_json: &str, entries: impl IntoIterator<Item = &'a Entry>) -> [u8; 32] {
+    let mut hasher = Sha256::new();
+    hasher.update(b"flashsale-draw-v1");
+    hasher.update(&sha256(&[manifest_json.as_bytes()]));
+    let mut line = Vec::new();
+    for entry in entries {
+        line.resize(2 * entry.ticket.len(), 0);
+        hex::encode_to_slice(entry.ticket, &mut line).expect("two digits for each byte");
+        writeln!(line, ",{},{}", entry.product_id, entry.quantity).expect("writing to memory succeeds");
+        hasher.update(&line);
+    }
+    hasher.finish()
+}
+
+/// Returns the seed of the ranking. The signature must have passed [`Chain::verify`](crate::Chain::verify).
+pub fn seed(commitment: &[u8; 32], signature: &Signature) -> [u8; 32] {
+    sha256(&[commitment, &sha256(&[signature])])
+}
+
+/// Returns the indexes of `tickets` in ranking order, best first.
+pub fn ranking<'a>(seed: &[u8; 32], tickets: impl IntoIterator<Item = &'a Ticket>) -> Vec<u32> {
+    let keys = tickets.into_iter().map(|ticket| sha256(&[seed, ticket]));
+    let mut keys: Vec<([u8; 32], u32)> = keys.zip(0..).collect();
+    keys.sort_unstable();
+    keys.iter().map(|&(_, index)| index).collect()
+}
+
+/// Returns the indexes of the winning `entries`, in the order of `ranking`.
+///
+/// An entry that does not fit loses, and a later, smaller entry can still win.
+pub fn winners(stock: &BTreeMap<String, u64>, entries: &[Entry], ranking: &[u32]) -> Vec<u32> {
+    let mut remaining = stock.clone();
+    let wins = |index: &u32| {
+        let entry = &entries[*index as usize];
+        let quantity = u64::from(entry.quantity);
+        let units = remaining.get_mut(entry.product_id.as_str()).filter(|units| **units >= quantity);
+        units.map(|units| *units -= quantity).is_some()
+    };
+    ranking.iter().copied().filter(wins).collect()
+}

@@ -1,0 +1,230 @@
+//! Verification of a proof.
+
+use std::collections::HashSet;
+
+use hex::encode as hex;
+
+use crate::encoding::{FormatError, format_time};
+use crate::{BeaconError, Chain, Entry, Manifest, Proof, Ticket};
+
+/// What an entrant knows independently of the proof.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct VerifyOptions {
+    /// A ticket that must be in the draw.
+    pub ticket: Option<Ticket>,
+    /// The commitment as fetched before the round was due. A proof cannot show when it was made.
+    pub commitment: Option<[u8; 32]>,
+}
+
+/// The facts of a valid proof.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    pub manifest: Manifest,
+    /// The Unix time at which the round was due.
+    pub due_at_ms: u64,
+    pub commitment: [u8; 32],
+    pub entries: usize,
+    pub winners: usize,
+    /// Whether the commitment was compared with [`VerifyOptions::commitment`].
+    pub timing_checked: bool,
+    /// The result of [`VerifyOptions::ticket`].
+    pub ticket: Option<TicketResult>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TicketResult {
+    pub entry: Entry,
+    /// The position among all entries of the group, starting at 1.
+    pub rank: usize,
+    pub won: bool,
+}
+
+/// Why a proof does not prove a fair draw.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum VerifyError {
+    #[error("the manifest is invalid: {0}")]
+    Manifest(FormatError),
+    #[error("the draw uses the unknown beacon chain {}, not {}", hex(.found), hex(.expected))]
+    UnknownChain { found: [u8; 32], expected: [u8; 32] },
+    #[error(
+        "round {round} was due at {}, which is not after entries closed at {}, so its randomness was known \
+         while entries could change",
+        format_time(*.due_at_ms),
+        format_time(*.closes_at_ms)
+    )]
+    RoundTooEarly { round: u64, due_at_ms: u64, closes_at_ms: u64 },
+    #[error("duplicate ticket {} in the entries", hex(.0))]
+    DuplicateTicket(Ticket),
+    #[error("ticket {} is for product {product_id:?}, which is not in the manifest", hex(.ticket))]
+    UnknownProduct { ticket: Ticket, product_id: String },
+    #[error("ticket {} has a quantity of 0", hex(.0))]
+    ZeroQuantity(Ticket),
+    #[error(
+        "the commitment {} does not match the manifest and the entries, which hash to {}",
+        hex(.stated),
+        hex(.computed)
+    )]
+    CommitmentMismatch { stated: [u8; 32], computed: [u8; 32] },
+    #[error(
+        "the proof's commitment {} differs from the expected commitment {}; the proof is of another draw, or \
+         its manifest or entries were changed",
+        hex(.stated),
+        hex(.expected)
+    )]
+    UnexpectedCommitment { stated: [u8; 32], expected: [u8; 32] },
+    #[error("ticket {} is not in the draw", hex(.0))]
+    TicketNotFound(Ticket),
+    #[error(
+        "the draw has not happened yet: the proof has no signature and no winners. Its commitment {} matches \
+         its entries. Keep the commitment, and fetch the proof again after round {round}, due at {}",
+        hex(.commitment),
+        format_time(*.due_at_ms)
+    )]
+    NotDrawn { commitment: [u8; 32], round: u64, due_at_ms: u64 },
+    #[error("the proof has `{present}` but no `{missing}`")]
+    Incomplete { present: &'static str, missing: &'static str },
+    #[error(transparent)]
+    Signature(BeaconError),
+    #[error("ticket {} won, but is missing from the winners", hex(.0))]
+    MissingWinner(Ticket),
+    #[error("ticket {} is listed among the winners, but did not win", hex(.0))]
+    ExtraWinner(Ticket),
+    #[error("ticket {} is listed among the winners more than once", hex(.0))]
+    DuplicateWinner(Ticket),
+    #[error("the winners are not in ranking order: winner {position} must be ticket {}", hex(.expected))]
+    WinnerOrder { position: usize, expected: Ticket },
+    #[error(
+        "the draw is unproven: its commitment is marked late, so the operator could have known round {round} \
+         before committing to the entries"
+    )]
+    Late { round: u64 },
+}
+
+impl VerifyError {
+    /// Returns a stable name for scripts.
+    pub fn code(&self) -> &'static str {
+        match self {
+            VerifyError::Manifest(_) => "invalid_manifest",
+            VerifyError::UnknownChain { .. } => "unknown_chain",
+            VerifyError::RoundTooEarly { .. } => "round_too_early",
+            VerifyError::DuplicateTicket(_) => "duplicate_ticket",
+            VerifyError::UnknownProduct { .. } => "unknown_product",
+            VerifyError::ZeroQuantity(_) => "zero_quantity",
+            VerifyError::CommitmentMismatch { .. } => "commitment_mismatch",
+            VerifyError::UnexpectedCommitment { .. } => "unexpected_commitment",
+            VerifyError::TicketNotFound(_) => "ticket_not_found",
+            VerifyError::NotDrawn { .. } => "not_drawn",
+            VerifyError::Incomplete { .. } => "invalid_proof",
+            VerifyError::Signature(_) => "invalid_signature",
+            VerifyError::MissingWinner(_)
+            | VerifyError::ExtraWinner(_)
+            | VerifyError::DuplicateWinner(_)
+            | VerifyError::WinnerOrder { .. } => "wrong_winners",
+            VerifyError::Late { .. } => "late",
+        }
+    }
+}
+
+impl Proof {
+    /// Repeats the draw with the beacon of `chain`, and returns the first thing that is wrong.
+    pub fn verify(&self, chain: &Chain, options: &VerifyOptions) -> Result<Report, VerifyError> {
+        let manifest = Manifest::from_json(&self.manifest).map_err(VerifyError::Manifest)?;
+        let Manifest { round, closes_at_ms, .. } = manifest;
+        if manifest.chain != chain.hash {
+            return Err(VerifyError::UnknownChain { found: manifest.chain, expected: chain.hash });
+        }
+        let due_at_ms = chain.due_at_ms(round);
+        if due_at_ms <= closes_at_ms {
+            return Err(VerifyError::RoundTooEarly { round, due_at_ms, closes_at_ms });
+        }
+        self.check_entries(&manifest)?;
+        let commitment = self.commitment;
+        if let Some(expected) = options.commitment.filter(|expected| *expected != commitment) {
+            return Err(VerifyError::UnexpectedCommitment { stated: commitment, expected });
+        }
+        let find = |ticket| {
+            let index = self.entries.iter().position(|entry| entry.ticket == ticket);
+            index.ok_or(VerifyError::TicketNotFound(ticket))
+        };
+        let own_index = options.ticket.map(find).transpose()?;
+
+        let (signature, listed) = match (&self.signature, &self.winners) {
+            (Some(signature), Some(listed)) => (signature, listed),
+            (Some(_), None) => {
+                return Err(VerifyError::Incomplete { present: "signature", missing: "winners" });
+            }
+            (None, Some(_)) => {
+                return Err(VerifyError::Incomplete { present: "winners", missing: "signature" });
+            }
+            (None, None) if self.late => return Err(VerifyError::Late { round }),
+            (None, None) => return Err(VerifyError::NotDrawn { commitment, round, due_at_ms }),
+        };
+        chain.verify(round, signature).map_err(VerifyError::Signature)?;
+        let (ranking, winners) = self.rank(&manifest, signature);
+        compare_winners(listed, &winners)?;
+        // Last, so that a late proof that is also wrong is reported as wrong.
+        if self.late {
+            return Err(VerifyError::Late { round });
+        }
+
+        let ticket = own_index.map(|own| TicketResult {
+            entry: self.entries[own].clone(),
+            rank: 1 + ranking.iter().take_while(|&&index| index as usize != own).count(),
+            won: winners.contains(&self.entries[own].ticket),
+        });
+        Ok(Report {
+            manifest,
+            due_at_ms,
+            commitment,
+            entries: self.entries.len(),
+            winners: winners.len(),
+            timing_checked: options.commitment.is_some(),
+            ticket,
+        })
+    }
+
+    /// Checks that the entries are valid and are the ones that were committed to.
+    fn check_entries(&self, manifest: &Manifest) -> Result<(), VerifyError> {
+        let mut sorted: Vec<&Entry> = self.entries.iter().collect();
+        sorted.sort_unstable_by_key(|entry| &entry.ticket);
+        if let Some(pair) = sorted.windows(2).find(|pair| pair[0].ticket == pair[1].ticket) {
+            return Err(VerifyError::DuplicateTicket(pair[0].ticket));
+        }
+        for Entry { ticket, product_id, quantity } in &self.entries {
+            if !manifest.stock.contains_key(product_id.as_str()) {
+                let product_id = product_id.chars().take(100).collect();
+                return Err(VerifyError::UnknownProduct { ticket: *ticket, product_id });
+            }
+            if *quantity == 0 {
+                return Err(VerifyError::ZeroQuantity(*ticket));
+            }
+        }
+        let computed = crate::commitment(&self.manifest, sorted);
+        if computed != self.commitment {
+            return Err(VerifyError::CommitmentMismatch { stated: self.commitment, computed });
+        }
+        Ok(())
+    }
+}
+
+fn compare_winners(listed: &[Ticket], winners: &[Ticket]) -> Result<(), VerifyError> {
+    if listed == winners {
+        return Ok(());
+    }
+    let won: HashSet<&Ticket> = winners.iter().collect();
+    let mut seen = HashSet::new();
+    for ticket in listed {
+        if !won.contains(ticket) {
+            return Err(VerifyError::ExtraWinner(*ticket));
+        }
+        if !seen.insert(ticket) {
+            return Err(VerifyError::DuplicateWinner(*ticket));
+        }
+    }
+    if let Some(ticket) = winners.iter().find(|ticket| !seen.contains(ticket)) {
+        return Err(VerifyError::MissingWinner(*ticket));
+    }
+    // The lists differ but have the same tickets, so some position differs.
+    let index = listed.iter().zip(winners).take_while(|(listed, winner)| listed == winner).count();
+    Err(VerifyError::WinnerOrder { position: index + 1, expected: winners[index] })
+}

@@ -1,0 +1,121 @@
+//! Known answers, serialization and parsing.
+
+use draw::{Chain, Entry, LocalBeacon, Manifest, Proof, VerifyOptions};
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::Index;
+
+use crate::{ROUND_123, proof, verify};
+
+#[test]
+fn drawing_reproduces_the_known_proof_byte_for_byte() {
+    let known = proof();
+    let manifest = Manifest {
+        group: "coat".to_owned(),
+        chain: Chain::quicknet().hash,
+        round: 123,
+        closes_at_ms: 1_692_803_550_250,
+        stock: [("coat.m".to_owned(), 4), ("coat.l".to_owned(), 2)].into(),
+    };
+    let mut drawn = Proof::commit(&manifest, known.entries.iter().rev().cloned().collect());
+    assert_eq!(drawn.draw(known.signature.expect("a signature")), Ok(vec![5, 3, 0, 6, 2, 4, 1]));
+    assert_eq!(String::from_utf8(drawn.to_json()), Ok(ROUND_123.split_whitespace().collect()));
+    assert_eq!(verify(&known).expect("a valid proof").manifest, manifest);
+}
+
+#[test]
+fn a_smaller_entry_wins_after_a_larger_one_does_not_fit() {
+    let proof = proof();
+    let result = |entry: &Entry| {
+        let options = VerifyOptions { ticket: Some(entry.ticket), commitment: None };
+        let ticket = proof.verify(&Chain::quicknet(), &options).expect("valid").ticket.expect("a result");
+        (ticket.rank, ticket.entry.quantity, ticket.won)
+    };
+    let mut results: Vec<_> = proof.entries.iter().filter(|e| e.product_id == "coat.m").map(result).collect();
+    results.sort_unstable();
+    assert_eq!(results, [(1, 3, true), (2, 2, false), (4, 1, true), (7, 2, false)]);
+}
+
+#[test]
+fn optional_fields_are_written_only_when_set() {
+    let pending = Proof { signature: None, winners: None, late: true, ..proof() };
+    let json = String::from_utf8(pending.to_json()).expect("UTF-8");
+    assert!(json.ends_with(&format!(r#""{}","late":true}}"#, hex::encode(pending.commitment))), "{json}");
+    assert_eq!(Proof::from_json(json.as_bytes()), Ok(pending));
+}
+
+#[test]
+fn hexadecimal_may_have_either_case_a_prefix_and_whitespace() {
+    let ticket = hex::encode(proof().entries[0].ticket);
+    let json = ROUND_123.replace(&ticket, &format!(" 0x{} {}\\n", &ticket[..9], ticket[9..].to_uppercase()));
+    assert_eq!(Proof::from_json(json.as_bytes()), Ok(proof()));
+}
+
+#[test]
+fn a_parse_error_names_the_value() {
+    let long = format!(r#""quantity": "{}""#, "é".repeat(10_000));
+    for (from, to, expected) in [
+        (r#""version": 1"#, r#""version": 2"#, "this verifier reads version 1, found 2"),
+        (r#""version": 1"#, r#""version": 1, "winners": []"#, "duplicate field `winners`"),
+        (r#""version": 1,"#, "", "missing field `version`"),
+        (r#""ticket": "0c"#, r#""ticket": ""#, "entries[0].ticket: expected 64 hexadecimal digits, found 62"),
+        (r#""signature": "b"#, r#""signature": "x"#, "signature: expected 96 hexadecimal digits, found 'x'"),
+        (r#""quantity": 3"#, r#""quantity": -3"#, "entries[5].quantity"),
+        (r#""quantity": 3"#, &long, "éé..."),
+        ("]\n}", "]}{}", "invalid JSON: trailing characters"),
+    ] {
+        let error = Proof::from_json(ROUND_123.replace(from, to).as_bytes()).expect_err(to).to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn an_edited_proof_is_rejected_or_means_the_same(
+        edits in vec((any::<Index>(), 0..3usize, "[-0-9a-fA-Fx\"\\\\,:{}\\[\\] .é\\x00]{0,2}"), 1..3),
+    ) {
+        let mut json = ROUND_123.as_bytes().to_vec();
+        for (index, removed, inserted) in edits {
+            let start = index.index(json.len() - removed);
+            json.splice(start..start + removed, inserted.bytes());
+        }
+        if let Ok(edited) = Proof::from_json(&json) {
+            prop_assert_eq!(verify(&edited).is_ok(), edited == proof());
+        }
+    }
+
+    #[test]
+    fn any_draw_verifies_and_wastes_no_unit(
+        stock in [0..12u64, 0..12u64],
+        entries in vec((any::<[u8; 32]>(), 0..2usize, 1..5u32), 0..20),
+        round in 2..u64::from(u32::MAX),
+    ) {
+        let (ids, beacon) = (["a.x", "a.y"], LocalBeacon::new([2; 32], 1, 1));
+        let manifest = Manifest {
+            group: "a".to_owned(),
+            chain: beacon.chain().hash,
+            round,
+            closes_at_ms: round * 1000 - 1,
+            stock: ids.map(str::to_owned).into_iter().zip(stock).collect(),
+        };
+        let entry = |&(ticket, id, quantity): &(_, usize, _)| Entry { ticket, product_id: ids[id].into(), quantity };
+        let mut proof = Proof::commit(&manifest, entries.iter().map(entry).collect());
+        proof.draw(beacon.sign(round))?;
+        let proof = Proof::from_json(&proof.to_json())?;
+        proof.verify(&beacon.chain(), &VerifyOptions::default())?;
+
+        let winners = proof.winners.expect("winners");
+        for (id, units) in manifest.stock {
+            let entries = proof.entries.iter().filter(|entry| entry.product_id == id);
+            let (won, lost): (Vec<_>, Vec<_>) = entries.partition(|entry| winners.contains(&entry.ticket));
+            let sold: u64 = won.iter().map(|entry| u64::from(entry.quantity)).sum();
+            prop_assert!(sold <= units && lost.iter().all(|entry| sold + u64::from(entry.quantity) > units));
+        }
+    }
+}

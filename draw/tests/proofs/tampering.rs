@@ -1,0 +1,131 @@
+//! A change to any part of a proof is detected and named.
+
+use draw::{Chain, Proof, Ticket, VerifyError, VerifyOptions};
+
+use crate::{proof, verify};
+
+#[track_caller]
+fn error_after(change: impl FnOnce(&mut Proof)) -> VerifyError {
+    let mut proof = proof();
+    change(&mut proof);
+    verify(&proof).expect_err("the change is detected")
+}
+
+/// Recomputes the commitment, as a dishonest operator would.
+fn recommit(proof: &mut Proof) {
+    proof.entries.sort_by_key(|entry| entry.ticket);
+    proof.commitment = draw::commitment(&proof.manifest, &proof.entries);
+}
+
+fn winners(proof: &mut Proof) -> &mut Vec<Ticket> {
+    proof.winners.as_mut().expect("winners")
+}
+
+#[test]
+fn entries_may_be_in_any_order() {
+    let mut shuffled = proof();
+    shuffled.entries.rotate_left(3);
+    assert_eq!(verify(&shuffled), Ok(verify(&proof()).expect("a valid proof")));
+}
+
+#[test]
+fn the_commitment_covers_the_manifest_and_every_entry() {
+    let changes: [fn(&mut Proof); 8] = [
+        |proof| proof.commitment[31] ^= 1,
+        |proof| proof.manifest.push(' '),
+        |proof| proof.manifest = proof.manifest.replace(":4}", ":5}"),
+        |proof| proof.manifest = proof.manifest.replace(":123", ":124"),
+        |proof| proof.entries[1].ticket[31] ^= 1,
+        |proof| proof.entries[1].product_id = "coat.l".into(),
+        |proof| proof.entries[1].quantity += 1,
+        |proof| drop(proof.entries.remove(1)),
+    ];
+    for change in changes {
+        assert_eq!(error_after(change).code(), "commitment_mismatch");
+    }
+}
+
+#[test]
+fn an_invalid_manifest_is_rejected_even_if_it_was_committed_to() {
+    for (from, to, expected) in [
+        ("52db", "62db", "unknown beacon chain 62db"),
+        (":123", ":124", "not the beacon's signature of round 124"),
+        (":123", ":0", "rounds start at 1"),
+        ("15:12:30.250Z", "15:15:33.000Z", "due at 2023-08-23T15:15:33.000Z, which is not after"),
+        ("15:12:30.250Z", "15:00:00.000-01:00", "not after entries closed at 2023-08-23T16:00:00.000Z"),
+        ("15:12:30.250Z", "15:12:30", "closes_at: expected an RFC 3339 time"),
+        (r#""coat.l":2,"#, "", r#"product "coat.l", which is not in the manifest"#),
+        (r#""coat.l":2"#, r#""coat.l":9,"coat\u002el":2"#, r#"duplicate product "coat.l""#),
+        (r#""round""#, r#""round":7,"round""#, "duplicate field `round`"),
+        (r#""round""#, r#""Round":7,"round""#, "unknown field `Round`"),
+        (r#""coat.l":2"#, r#""coat.l":2,"coat.l,1\n00":1"#, "an id must have"),
+        (r#""coat""#, r#""\u001b[2J""#, "an id must have"),
+    ] {
+        let error = error_after(|proof| {
+            proof.manifest = proof.manifest.replace(from, to);
+            recommit(proof);
+        });
+        assert!(error.to_string().contains(expected), "{to}: {error}");
+    }
+}
+
+#[test]
+fn invalid_entries_are_rejected_even_if_they_were_committed_to() {
+    let ticket = proof().entries[0].ticket;
+    let duplicate = error_after(|proof| {
+        proof.entries[4].ticket = ticket;
+        recommit(proof);
+    });
+    assert_eq!(duplicate, VerifyError::DuplicateTicket(ticket));
+    let zero = error_after(|proof| {
+        proof.entries[0].quantity = 0;
+        recommit(proof);
+    });
+    assert_eq!(zero, VerifyError::ZeroQuantity(ticket));
+}
+
+#[test]
+fn wrong_winners_are_named() {
+    let (won, loser) = (winners(&mut proof()).clone(), proof().entries[1].ticket);
+    assert_eq!(error_after(|proof| winners(proof).truncate(3)), VerifyError::MissingWinner(won[3]));
+    assert_eq!(error_after(|proof| winners(proof).push(loser)), VerifyError::ExtraWinner(loser));
+    assert_eq!(error_after(|proof| winners(proof)[0] = [9; 32]), VerifyError::ExtraWinner([9; 32]));
+    assert_eq!(error_after(|proof| winners(proof).push(won[0])), VerifyError::DuplicateWinner(won[0]));
+    let swapped = error_after(|proof| winners(proof).swap(1, 2));
+    assert_eq!(swapped, VerifyError::WinnerOrder { position: 2, expected: won[1] });
+}
+
+#[test]
+fn only_a_saved_commitment_exposes_entries_changed_after_the_round() {
+    let mut forged = proof();
+    let options = VerifyOptions { ticket: None, commitment: Some(forged.commitment) };
+    assert!(forged.verify(&Chain::quicknet(), &options).expect("a valid proof").timing_checked);
+
+    let removed = forged.entries.remove(0);
+    recommit(&mut forged);
+    forged.draw(forged.signature.expect("a signature")).expect("a valid manifest");
+    assert!(!verify(&forged).expect("a consistent proof").timing_checked);
+    assert_eq!(
+        forged.verify(&Chain::quicknet(), &options).map_err(|e| e.code()),
+        Err("unexpected_commitment")
+    );
+    let options = VerifyOptions { ticket: Some(removed.ticket), commitment: None };
+    assert_eq!(forged.verify(&Chain::quicknet(), &options), Err(VerifyError::TicketNotFound(removed.ticket)));
+}
+
+#[test]
+fn a_late_draw_is_unproven() {
+    assert_eq!(error_after(|proof| proof.late = true), VerifyError::Late { round: 123 });
+    let pending = Proof { signature: None, winners: None, late: true, ..proof() };
+    assert_eq!(verify(&pending), Err(VerifyError::Late { round: 123 }));
+}
+
+#[test]
+fn a_proof_before_the_round_has_only_its_commitment_checked() {
+    let mut pending = Proof { signature: None, winners: None, ..proof() };
+    assert_eq!(verify(&pending).map_err(|error| error.code()), Err("not_drawn"));
+    pending.entries.pop();
+    assert_eq!(verify(&pending).map_err(|error| error.code()), Err("commitment_mismatch"));
+    assert_eq!(error_after(|proof| proof.signature = None).code(), "invalid_proof");
+    assert_eq!(error_after(|proof| proof.winners = None).code(), "invalid_proof");
+}
