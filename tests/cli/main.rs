@@ -3,6 +3,7 @@
 mod catalog;
 mod certs;
 mod config;
+mod draw_verify;
 mod orders;
 mod rehearse;
 mod runner;

@@ -1,0 +1,104 @@
+//! `flashsale draw verify`.
+
+use std::fs::{self, File};
+use std::process::Command;
+
+use draw::{LocalBeacon, Manifest, Proof};
+use serde_json::json;
+
+use crate::runner::{CliOutput, assert_usage_error, flashsale, path_str, windows_encodings};
+
+const PROOF_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/draw/tests/round-123.json");
+const PROOF: &str = include_str!("../../draw/tests/round-123.json");
+const COMMITMENT: &str = "7161c07a14978b6a73c7ba1dc8f9e8b9afce5d9be7ba56d55d2049aac5e98165";
+const WINNER: &str = "d4ea3fc5537ce615543ea44f074bff451fb6c9749e9e8692c111f7070b4780c7";
+const LOSER: &str = "8655173af1ec080de2dae0c6d0a7a2da5ade8b2cf8117645da18b90aaefd0ee2";
+
+fn verify(contents: impl AsRef<[u8]>, options: &[&str]) -> CliOutput {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    fs::write(&file, contents).expect("the proof is written");
+    flashsale(&[&["draw", "verify", path_str(file.path())], options].concat(), &[])
+}
+
+#[track_caller]
+fn assert_prints(run: &CliOutput, expected: &str) {
+    assert!(run.status == 0 && run.stdout.contains(expected), "expected `{expected}`: {run:?}");
+}
+
+#[test]
+fn a_valid_proof_reports_the_ticket_and_whether_timing_was_checked() {
+    let run = verify(PROOF, &["--ticket", LOSER]);
+    assert_prints(&run, "lost: rank 2 of 7, product coat.m, quantity 2");
+    assert_prints(&run, "Timing was not checked");
+    let run = verify(PROOF, &["--commitment", &format!(" 0x{} ", COMMITMENT.to_uppercase())]);
+    assert_prints(&run, "on time if you saved it before 2023-08-23T15:15:33.000Z");
+
+    let run = verify(PROOF, &["--ticket", WINNER, "--commitment", COMMITMENT, "--json"]);
+    run.assert_success();
+    let expected = json!({
+        "ok": true, "group": "coat", "quicknet": true, "round": 123, "entries": 7, "winners": 4,
+        "chain": "52db9ba70e0cc0f6eaf7803dd07447a1f5477735fd3f661792ba94600c84e971",
+        "closes_at": "2023-08-23T15:12:30.250Z", "round_due_at": "2023-08-23T15:15:33.000Z",
+        "commitment": COMMITMENT, "timing_checked": true,
+        "ticket": { "ticket": WINNER, "product_id": "coat.m", "quantity": 1, "rank": 4, "won": true },
+    });
+    assert_eq!(run.json(), expected);
+}
+
+#[test]
+fn an_invalid_proof_exits_with_1_and_names_the_problem() {
+    let changed = PROOF.replace(r#""quantity": 3"#, r#""quantity": 4"#);
+    verify(&changed, &[]).assert_one_line_error(1, &["does not match the manifest and the entries"]);
+    verify(PROOF, &["--commitment", WINNER]).assert_one_line_error(1, &["differs from the expected", WINNER]);
+    verify(PROOF, &["--ticket", COMMITMENT]).assert_one_line_error(1, &["is not in the draw"]);
+    verify("<html>", &[]).assert_one_line_error(1, &["is not a draw proof"]);
+    let run = verify(&changed, &["--json"]);
+    assert_eq!(run.status, 1);
+    assert_eq!((&run.json()["ok"], &run.json()["code"]), (&json!(false), &json!("commitment_mismatch")));
+}
+
+#[test]
+fn text_from_the_proof_cannot_control_the_terminal() {
+    let run = verify(PROOF.replace("closes_at", r"\\u001b[2J\\n\\u009b"), &[]);
+    run.assert_one_line_error(1, &["unknown field", r"\u001b[2J"]);
+    assert!(!run.stderr.trim_end().contains(char::is_control), "{run:?}");
+}
+
+#[test]
+fn a_proof_is_read_from_windows_files_and_stdin() {
+    let without_mark = PROOF.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for contents in windows_encodings(PROOF).into_iter().chain([without_mark]) {
+        assert_prints(&verify(contents, &[]), COMMITMENT);
+    }
+    let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
+    command.args(["draw", "verify", "-"]).stdin(File::open(PROOF_PATH).expect("the proof exists"));
+    assert_prints(&command.output().expect("run flashsale").into(), COMMITMENT);
+}
+
+#[test]
+fn another_beacon_is_trusted_only_with_the_chain_option() {
+    let beacon = LocalBeacon::new([1; 32], 1_692_803_367, 3);
+    let known = Proof::from_json(PROOF.as_bytes()).expect("a valid proof");
+    let manifest = Manifest::from_json(&known.manifest).expect("a valid manifest");
+    let mut proof = Proof::commit(&Manifest { chain: beacon.chain().hash, ..manifest }, known.entries);
+    let info = tempfile::NamedTempFile::new().expect("a temporary file");
+    fs::write(&info, beacon.to_info_json()).expect("the description is written");
+    let options = ["--chain", path_str(info.path())];
+
+    verify(proof.to_json(), &options).assert_one_line_error(1, &["the draw has not happened yet"]);
+    proof.draw(beacon.sign(123)).expect("a valid manifest");
+    verify(proof.to_json(), &[]).assert_one_line_error(1, &["unknown beacon chain", "--chain"]);
+    assert_prints(&verify(proof.to_json(), &options), "This is not drand quicknet");
+}
+
+#[test]
+fn invalid_arguments_are_usage_errors() {
+    assert_usage_error(&verify(PROOF, &["--ticket", "abc"]), &["--ticket", "64 hexadecimal digits, found 3"]);
+    assert_usage_error(&verify(PROOF, &["--chain", PROOF_PATH]), &["not a drand chain description"]);
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let path = directory.path().join("proof.json");
+    let run = || flashsale(&["draw", "verify", path_str(&path)], &[]);
+    assert_usage_error(&run(), &["cannot read", "proof.json"]);
+    File::create(&path).and_then(|file| file.set_len((1 << 30) + 1)).expect("a sparse file");
+    assert_usage_error(&run(), &["larger than the limit"]);
+}
