@@ -1,5 +1,6 @@
 //! Parses golden scripts and runs them against a shard.
 
+mod access;
 mod archive;
 mod clock;
 mod edit;

@@ -1,5 +1,7 @@
 //! Short names for ids: `r1` is a reservation, `o1` an order, `f1` a refund, `t1` a return and `a1` an
-//! adjustment.
+//! adjustment. The ids that the shard generates for offers and wins are numbered from 101 as they appear.
+
+use std::cell::RefCell;
 
 use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
 
@@ -7,15 +9,43 @@ use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
 pub(crate) const SHARD: ShardId = ShardId(3);
 const ID_TIMESTAMP_MS: u64 = 1_795_737_600_000;
 
+const FIRST_GENERATED: usize = 101;
+
+thread_local! {
+    /// The generated ids of the script that runs on this thread.
+    static GENERATED: RefCell<Vec<[u8; 16]>> = const { RefCell::new(Vec::new()) };
+}
+
+pub(crate) fn forget_generated() {
+    GENERATED.take();
+}
+
+fn generated_id(number: u64) -> Option<[u8; 16]> {
+    let index = usize::try_from(number).ok()?.checked_sub(FIRST_GENERATED)?;
+    GENERATED.with_borrow(|ids| ids.get(index).copied())
+}
+
+fn generated_number(id: [u8; 16]) -> usize {
+    GENERATED.with_borrow_mut(|ids| {
+        if !ids.contains(&id) {
+            ids.push(id);
+        }
+        FIRST_GENERATED + ids.iter().take_while(|&&known| known != id).count()
+    })
+}
+
 /// Defines the parser and the formatter for one id type.
 macro_rules! names {
     ($read:ident, $write:ident, $kind:ident, $letter:literal) => {
         pub(crate) fn $read(text: &str) -> Option<$kind> {
             let number = text.strip_prefix($letter)?.parse().ok()?;
-            Some($kind::new(SHARD, ID_TIMESTAMP_MS, number))
+            Some(generated_id(number).map_or($kind::new(SHARD, ID_TIMESTAMP_MS, number), $kind))
         }
 
         pub(crate) fn $write(id: $kind) -> String {
+            if id.millis() != ID_TIMESTAMP_MS {
+                return format!("{}{}", $letter, generated_number(id.0));
+            }
             format!("{}{}", $letter, id.random() & 0x3fff_ffff_ffff_ffff)
         }
     };

@@ -14,7 +14,7 @@ use engine::{
 
 use super::archive::Archiver;
 use super::words::Words;
-use super::{edit, names, provider};
+use super::{access, edit, names, provider};
 use crate::fixtures::{one_unit, sale_terms, text, usd};
 
 /// A parsed command and its options.
@@ -96,7 +96,9 @@ fn command(verb: &str, words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Co
         "advance-cursor" => Command::AdvanceProviderCursor(words.parse("an account"), words.time()),
         "confirm" => Command::Confirm(confirm(words)),
         "refund" => Command::Refund(refund(words)),
-        _ => words.fail("a known step"),
+        _ => Command::Access(Box::new(
+            access::command(verb, words).unwrap_or_else(|| words.fail("a known step")),
+        )),
     }
 }
 
@@ -125,6 +127,8 @@ fn put(words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Command {
             "metadata" => details.get_or_insert_default().metadata = metadata(words),
             "editable" => details.get_or_insert_default().buyer_can_edit = true,
             "needs-charges" => details.get_or_insert_default().require_charges = true,
+            "waitlist" => details.get_or_insert_default().waitlist = true,
+            "offer" => details.get_or_insert_default().offer = Some(words.duration()),
             "no-details" => details = Some(Details::default()),
             "paused" => paused = Some(words.parse("true or false")),
             "if-revision" => if_revision = Some(words.parse("a number")),

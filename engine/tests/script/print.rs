@@ -14,7 +14,7 @@ use engine::{
     PaymentTotals, ProductAudit, Refusal, SalesStats, ShardResponse, Stock, limits,
 };
 
-use super::{clock, names};
+use super::{access, clock, names};
 
 pub(crate) fn response(response: &ShardResponse) -> String {
     match response {
@@ -35,6 +35,8 @@ pub(crate) fn response(response: &ShardResponse) -> String {
         ShardResponse::EventSequence(sequence) => format!("event {sequence}"),
         ShardResponse::Return(view) => unit_return(view),
         ShardResponse::ArchiveGeneration(generation) => format!("generation {generation}"),
+        ShardResponse::Access(view) => access::view(view),
+        ShardResponse::Entry(view) => access::entry(view),
     }
 }
 
@@ -50,6 +52,7 @@ pub(crate) fn event(event: &Event) -> String {
         }
         EventPayload::Return(view) => unit_return(view),
         EventPayload::Erasure(buyer) => format!("erasure of {buyer}"),
+        EventPayload::Access(event) => access::event(event),
     };
     format!("event {}: {payload}", event.sequence)
 }
@@ -72,6 +75,7 @@ pub(crate) fn product(view: &ProductView) -> String {
     }
     text += if view.details.buyer_can_edit { ", editable" } else { "" };
     text += if view.details.require_charges { ", needs charges" } else { "" };
+    text += if view.details.waitlist { ", with waitlist" } else { "" };
     text.push_str(&format!(", revision {}", view.revision));
     text + &catalog_data(view.details.sku.as_deref(), &view.details.metadata)
 }
@@ -294,6 +298,8 @@ pub(crate) fn refusal(refusal: &Refusal) -> String {
         }
         Refusal::Conflict(status) => conflict(status),
         Refusal::StockCommitted { held, sold } => format!("stock committed, {held} held and {sold} sold"),
+        Refusal::NotAdmitted(mode) => format!("not admitted by the {}", to_words(mode)),
+        Refusal::ListFull { limit } => format!("list full, the limit is {limit}"),
         other => to_words(other),
     }
 }
@@ -318,12 +324,14 @@ fn conflict(status: &ConflictState) -> String {
         | ConflictState::ArchiveChanged
         | ConflictState::BuyerHasOpenHold
         | ConflictState::BuyerHasOpenPayment
+        | ConflictState::BuyerIsWaiting
         | ConflictState::BuyerCountsAgainstLimit => {
             format!("conflict, {}", to_words(status))
         }
         ConflictState::NoPendingAction(status) => {
             format!("conflict, no pending action, it is {}", to_words(status))
         }
+        ConflictState::Access(conflict) => format!("conflict, {}", access::conflict(*conflict)),
         ConflictState::CapturePending(_) => "conflict, the capture is pending".into(),
         ConflictState::NoProviderPayment(_) => "conflict, the order has no provider payment".into(),
     }
@@ -338,6 +346,7 @@ fn field(field: &Field) -> String {
             format!("the total would be {}{}", signed_amount(*total), optional(", not ", limits))
         }
         Field::ExpiresAt { latest } => format!("the latest deadline is {}", clock::format_time(*latest)),
+        Field::Access(field) => to_words(field),
         Field::ReturnQuantity { returnable } => format!("the buyer has {returnable} to return"),
         other => to_words(other),
     }
@@ -374,7 +383,7 @@ pub(crate) fn stats(stats: &SalesStats) -> Vec<String> {
 }
 
 /// Formats a value after `prefix`, or returns an empty string if there is none.
-fn optional(prefix: &str, value: Option<impl Display>) -> String {
+pub(crate) fn optional(prefix: &str, value: Option<impl Display>) -> String {
     value.map_or(String::new(), |value| format!("{prefix}{value}"))
 }
 
@@ -391,7 +400,7 @@ fn signed_amount(minor: i64) -> String {
 }
 
 /// Converts a variant's name to lower-case words: `SalePaused` becomes `sale paused`.
-fn to_words(variant: impl Debug) -> String {
+pub(crate) fn to_words(variant: impl Debug) -> String {
     let mut text = String::new();
     for letter in format!("{variant:?}").chars() {
         if letter.is_uppercase() && !text.is_empty() {

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use engine::command::Attempt;
 use engine::{
-    Batch, ConsumerName, Event, Fingerprint, INITIAL_RULES_VERSION, LogTime, Outcome, ProductId, Proposal,
-    Query, ReservationId, SalesStats, Shard, Stock,
+    Batch, Command, ConsumerName, Event, Fingerprint, INITIAL_RULES_VERSION, LogTime, Outcome, ProductId,
+    Proposal, Query, Refusal, ReservationId, SalesStats, Shard, ShardResponse, Stock,
 };
 
 use super::archive::{Archiver, or_else};
 use super::names::SHARD;
 use super::parse::{self, Request};
 use super::words::Words;
-use super::{clock, names, print};
+use super::{access, clock, names, print};
 use crate::fixtures::{Applied, INIT, apply_batch, reloaded, snapshot_contains, take_journaled};
 
 /// A shard, its clock, and the stock and tasks last printed, so that only changes are shown.
@@ -31,6 +31,7 @@ pub(crate) struct World {
 impl World {
     /// Creates an initialized shard at 12:00:00.
     pub(crate) fn new() -> World {
+        names::forget_generated();
         let now = clock::parse_time("12:00:00").expect("a time");
         let mut world = World {
             shard: Shard::new(SHARD),
@@ -132,6 +133,13 @@ impl World {
             "lane" => {
                 shard.lane(&words.parse("a product")).as_ref().map_or(vec!["no lane".into()], print::lane)
             }
+            "access" => vec![self.show(&Query::Access(words.parse("a group")))],
+            "entry" => vec![self.show(&access::entry_query(words))],
+            "leader-tasks" => or_else(access::leader_tasks(shard), "none"),
+            "draw" => {
+                let snapshot = shard.draw_snapshot(&words.parse("a group"));
+                snapshot.map_or(vec!["no draw".into()], |snapshot| access::draw_contents(snapshot.read()))
+            }
             "transfers" => shard.unsettled_transfers().iter().map(print::transfer).collect(),
             _ => return None,
         })
@@ -165,7 +173,15 @@ impl World {
 
     fn apply(&mut self, proposals: Vec<Proposal>, rules: u16) -> Vec<String> {
         let batch = Batch { now: self.now, rules_version: rules, proposals };
+        let answer = self.leader_answer(&batch);
         let Applied { outcomes, events } = apply_batch(&mut self.shard, &batch);
+        if let Some(answer) = answer {
+            let applied = match &outcomes[0] {
+                Outcome::Done(done) | Outcome::Replayed(done) => Ok(self.shard.response(done)),
+                Outcome::Refused(refusal) => Err(refusal.clone()),
+            };
+            assert_eq!(answer, applied, "the leader's answer should agree with apply");
+        }
         assert_eq!(
             self.shard.hash(),
             self.shard.recomputed_hash(),
@@ -180,6 +196,15 @@ impl World {
         lines.extend(self.changed_stocks());
         lines.extend(self.changed_tasks());
         lines
+    }
+
+    /// Returns what the leader would answer to a lone access command without proposing it.
+    fn leader_answer(&self, batch: &Batch) -> Option<Result<ShardResponse, Refusal>> {
+        let [Proposal { command: Command::Access(command), key: None, .. }] = &batch.proposals[..] else {
+            return None;
+        };
+        let is_current = batch.now == self.shard.now() && batch.rules_version > INITIAL_RULES_VERSION;
+        self.shard.answer_access(command).filter(|_| is_current)
     }
 
     fn check_payments(&self) {
@@ -264,6 +289,6 @@ impl World {
     }
 }
 
-fn refused(refusal: &engine::Refusal) -> String {
+fn refused(refusal: &Refusal) -> String {
     format!("refused: {}", print::refusal(refusal))
 }
