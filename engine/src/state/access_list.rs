@@ -52,7 +52,7 @@ pub(crate) struct Queue {
     pub(crate) has_opened: bool,
     /// The earliest time of the next admission under the rate limit, in microseconds.
     pub(crate) next_admission_us: u64,
-    /// Since when the group has been sold out or ended.
+    /// When the group sold out or ended, or when the last buyer joined after that.
     pub(crate) finished_at: Option<LogTime>,
     pub(crate) slots: SlotUsage,
     pub(crate) admitted_total: u64,

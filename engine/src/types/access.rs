@@ -193,7 +193,7 @@ pub struct AccessView {
     pub queue: Option<QueueView>,
     /// The latest draw. It outlasts draw mode, so that its proof stays available.
     pub draw: Option<DrawView>,
-    /// The entries that wait on the waitlists of the group's products.
+    /// The entries that wait on the waitlists of the group's running sales.
     pub waitlisted: u64,
 }
 
@@ -204,9 +204,9 @@ pub struct QueueView {
     pub waiting: u32,
     /// The slots in use.
     pub active: u32,
-    /// The buyers admitted from the queue so far.
+    /// The admissions so far, not counting those by an operator.
     pub admitted_total: u64,
-    /// The admissions that ended without a hold or an order.
+    /// Those that ended without a hold or an order although units were free.
     pub no_show_total: u64,
     /// The measured mean time for which a buyer keeps a slot.
     pub slot_time: LogDuration,

@@ -132,7 +132,14 @@ fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> H
         Join::New { list, product, order } => {
             let list = list.unwrap_or_else(|| shard.create_list(product, ListKind::Waitlist));
             let (quantity, ticket) = match *request {
-                JoinRequest::Queue(_) => (1, None),
+                JoinRequest::Queue(_) => {
+                    // The retention of a sold-out queue restarts, so that the new place is not purged early.
+                    let now = shard.now;
+                    shard
+                        .access
+                        .change_queue(list, |queue| queue.finished_at = queue.finished_at.and(Some(now)));
+                    (1, None)
+                }
                 JoinRequest::Waitlist { quantity, .. } => (quantity, None),
                 JoinRequest::Draw { quantity, ticket, .. } => (quantity, Some(ticket)),
             };

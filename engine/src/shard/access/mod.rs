@@ -129,7 +129,7 @@ impl Shard {
             Supply::Ended
         } else if is_on_sale && self.unclaimed_units(slot) > 0 {
             Supply::Free
-        } else if !is_on_sale || product.stock.available > 0 || product.stock.held > 0 {
+        } else if self.now < product.terms.opens_at || product.stock.available > 0 || product.stock.held > 0 {
             Supply::Later
         } else {
             Supply::SoldOut

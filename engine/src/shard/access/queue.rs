@@ -157,7 +157,8 @@ fn next_step(shard: &Shard, list: &List, queue: &Queue) -> Option<(LogTime, Step
 
 pub(super) fn schedule(shard: &Shard, list: &List, queue: &Queue) -> Schedule {
     Schedule {
-        step_at: next_step(shard, list, queue).map(|(time, _)| time),
+        // After all offers, which can take the free units or finish a place.
+        step_at: next_step(shard, list, queue).map(|(time, _)| time.max(LogTime(IMMEDIATELY.0 + 1))),
         purge_at: purge_time(shard, list.id, queue),
         needs_leader: needs_seed(shard, list.id, queue),
     }
@@ -210,18 +211,27 @@ fn admit(shard: &mut Shard, id: ListId, slot: Slot, deadline: LogTime) {
     });
 }
 
-/// A buyer who has a hold has used the admission, and can still pay for it.
+/// A buyer who has a hold has used the admission, and can still pay for it. If there is nothing to reserve, the
+/// buyer is not a no-show and waits again at the same position: one returned unit can admit many buyers.
 fn end_admission(shard: &mut Shard, slot: Slot) {
     let place = shard.access.entry(slot);
     let hash = hashing::of_text(&shard.secret.unwrap_or_default(), &place.buyer);
     let (buyer, group) = (shard.buyers.find(hash, &place.buyer), shard.usage_key(place.product).group);
     if buyer.is_some_and(|buyer| shard.buyers.live_of_group(buyer, group).next().is_some()) {
-        return shard.end_entry(slot, EntryStatus::Done);
+        shard.end_entry(slot, EntryStatus::Done);
+    } else if !place.has_slot() {
+        shard.end_entry(slot, EntryStatus::Expired);
+    } else if matches!(shard.supply_of_group(place.product), Supply::Later | Supply::SoldOut) {
+        shard.release_slot(slot);
+        shard.change_entry(slot, |place| {
+            (place.status, place.deadline) = (EntryStatus::Waiting, LogTime::NEVER)
+        });
+    } else {
+        shard
+            .access
+            .change_queue(place.list, |queue| queue.no_show_total = queue.no_show_total.saturating_add(1));
+        shard.end_entry(slot, EntryStatus::Expired);
     }
-    shard
-        .access
-        .change_queue(place.list, |queue| queue.no_show_total = queue.no_show_total.saturating_add(1));
-    shard.end_entry(slot, EntryStatus::Expired);
 }
 
 /// An order ends the buyer's admission and frees its slot.

@@ -28,10 +28,11 @@ impl Shard {
         self.lists_of(product).into_iter().flat_map(|lists| lists.waitlists.values().copied()).collect()
     }
 
-    /// Counts the waiting entries on all waitlists of the product's group.
+    /// Counts the waiting entries on the waitlists of the product's group, except those of ended sales.
     pub(super) fn waitlisted(&self, product: Slot) -> u64 {
         let lists = self.waitlists_of_group(product).into_iter();
-        lists.map(|id| u64::from(self.access.index(id).waiting.len())).sum()
+        let running = lists.filter(|&id| self.sale_end(self.access.list(id).product).is_none());
+        running.map(|id| u64::from(self.access.index(id).waiting.len())).sum()
     }
 
     /// Validates the units that a buyer asks to wait for, and returns the product.
@@ -87,6 +88,7 @@ pub(super) fn plan_join(
         && shard.now >= shard.products.at(product).terms.opens_at
         && shard.unclaimed_units(product) >= u64::from(quantity);
     if can_reserve {
+        attempt::check_sale_open(shard, product)?;
         return Err(conflict(AccessConflict::UnitsAvailable));
     }
     Ok(Join::New { list, product, order })
@@ -100,7 +102,12 @@ fn order_under_mode(shard: &Shard, product: Slot, buyer: &BuyerId) -> Result<Ord
         return match shard.entry_of(id, buyer).map(|place| (place.status, place.key)) {
             Some((EntryStatus::Admitted, key)) => Ok(Order::Key(key)),
             Some((EntryStatus::Waiting, key)) if is_sold_out => Ok(Order::Key(key)),
-            Some((EntryStatus::Done | EntryStatus::Expired, _)) => last,
+            // These buyers have had their turn, and must not get returned units before those who still wait.
+            Some((EntryStatus::Done | EntryStatus::Expired, _))
+                if is_sold_out || shard.access.index(id).waiting.len() == 0 =>
+            {
+                last
+            }
             _ => Err(Refusal::NotAdmitted(ModeKind::Queue)),
         };
     }
