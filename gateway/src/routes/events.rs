@@ -44,7 +44,7 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
             "types",
             schemas::event_types(),
             "The event types to return, separated by commas. The default is `product`, `adjustment`, \
-             `reservation`, `order` and `refund`; `dispute` and `return` must be requested.",
+             `reservation`, `order` and `refund`; the other types must be requested.",
         )])
         .list_response::<EventJson<'_>>(schemas::event_cursor())
         .errors(&[Code::EventsMissed])

@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 
+use engine::access::{AccessEvent, EntryStatus, ListName};
 use engine::{Event, EventPayload, LogTime, ShardId};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -13,7 +14,8 @@ use crate::json::Timestamp;
 use crate::schemas;
 use crate::ticket::{Audience, UrlSigner};
 
-/// A change to a product, its stock, a reservation, an order, a refund or a dispute, or a return of units.
+/// A change to a product, its stock, a reservation, an order, a refund or a dispute, a return of units, or a
+/// buyer's result in a queue, a waitlist or a draw.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Event)]
 pub(crate) struct EventJson<'a> {
@@ -38,6 +40,50 @@ enum PayloadJson<'a> {
     Refund(RefundJson<'a>),
     Dispute(DisputeJson<'a>),
     Return(ReturnJson<'a>),
+    Admission(AccessEventJson<'a>),
+    Offer(AccessEventJson<'a>),
+    DrawWin(AccessEventJson<'a>),
+    DrawLoss(AccessEventJson<'a>),
+}
+
+/// A buyer's admission, waitlist offer, or win or loss in a draw. Fields that do not apply are null.
+#[derive(Serialize, ToSchema)]
+#[schema(as = AccessResult)]
+struct AccessEventJson<'a> {
+    #[schema(schema_with = schemas::buyer_id)]
+    buyer_id: &'a str,
+    #[schema(schema_with = schemas::group)]
+    group: &'a str,
+    /// The product of a waitlist or draw entry.
+    #[schema(required)]
+    product_id: Option<&'a str>,
+    /// The quantity of a waitlist or draw entry.
+    #[schema(required)]
+    quantity: Option<u32>,
+    #[schema(schema_with = schemas::id_or_null, required)]
+    reservation_id: Option<String>,
+    /// The ticket of a draw entry, in hexadecimal.
+    #[schema(required)]
+    ticket: Option<String>,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    expires_at: Option<Timestamp>,
+}
+
+impl<'a> From<&'a AccessEvent> for AccessEventJson<'a> {
+    fn from(AccessEvent { list, buyer, entry }: &'a AccessEvent) -> AccessEventJson<'a> {
+        AccessEventJson {
+            buyer_id: buyer,
+            group: match list {
+                ListName::Queue(group) | ListName::Draw(group) => group,
+                ListName::Waitlist(product) => product.group(),
+            },
+            product_id: entry.units.as_ref().map(|(product, _)| &**product),
+            quantity: entry.units.as_ref().map(|&(_, quantity)| quantity),
+            reservation_id: entry.reservation.map(|id| id.to_string()),
+            ticket: entry.ticket.map(hex::encode),
+            expires_at: entry.expires_at.map(Timestamp),
+        }
+    }
 }
 
 impl<'a> EventJson<'a> {
@@ -55,6 +101,12 @@ impl<'a> EventJson<'a> {
             EventPayload::Refund(refund) => PayloadJson::Refund((&**refund).into()),
             EventPayload::Dispute(view) => PayloadJson::Dispute(DisputeJson::new(&view.dispute, &view.order)),
             EventPayload::Return(returned) => PayloadJson::Return((&**returned).into()),
+            EventPayload::Access(access) => match EventType::of_access(access) {
+                EventType::Admission => PayloadJson::Admission((&**access).into()),
+                EventType::Offer => PayloadJson::Offer((&**access).into()),
+                EventType::DrawWin => PayloadJson::DrawWin((&**access).into()),
+                _ => PayloadJson::DrawLoss((&**access).into()),
+            },
             EventPayload::Erasure(_) => return None,
         };
         Some(EventJson { id: event.id(shard).to_string(), created_at: Timestamp(event.occurred_at), payload })
@@ -103,10 +155,18 @@ pub enum EventType {
     Dispute,
     /// Units of an order were returned.
     Return,
+    /// A buyer was admitted to a group that has a queue.
+    Admission,
+    /// A buyer on a waitlist got a hold.
+    Offer,
+    /// A draw entry won a hold.
+    DrawWin,
+    /// A draw entry lost, and joined the waitlist.
+    DrawLoss,
 }
 
 impl EventType {
-    pub const ALL: [EventType; 7] = [
+    pub const ALL: [EventType; 11] = [
         EventType::Product,
         EventType::Adjustment,
         EventType::Reservation,
@@ -114,6 +174,10 @@ impl EventType {
         EventType::Refund,
         EventType::Dispute,
         EventType::Return,
+        EventType::Admission,
+        EventType::Offer,
+        EventType::DrawWin,
+        EventType::DrawLoss,
     ];
 
     /// The types that a consumer without a filter receives. Never extend it: existing consumers may fail on a
@@ -136,6 +200,10 @@ impl EventType {
             EventType::Refund => "refund",
             EventType::Dispute => "dispute",
             EventType::Return => "return",
+            EventType::Admission => "admission",
+            EventType::Offer => "offer",
+            EventType::DrawWin => "draw_win",
+            EventType::DrawLoss => "draw_loss",
         }
     }
 }
@@ -151,8 +219,18 @@ impl EventType {
             EventPayload::Refund(_) => EventType::Refund,
             EventPayload::Dispute(_) => EventType::Dispute,
             EventPayload::Return(_) => EventType::Return,
+            EventPayload::Access(access) => EventType::of_access(access),
             EventPayload::Erasure(_) => return None,
         })
+    }
+
+    fn of_access(event: &AccessEvent) -> EventType {
+        match (&event.list, event.entry.status) {
+            (ListName::Queue(_), _) => EventType::Admission,
+            (ListName::Waitlist(_), _) => EventType::Offer,
+            (ListName::Draw(_), EntryStatus::Lost) => EventType::DrawLoss,
+            (ListName::Draw(_), _) => EventType::DrawWin,
+        }
     }
 }
 

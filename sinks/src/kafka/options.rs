@@ -10,8 +10,23 @@ use std::str::FromStr;
 pub const INVENTORY_RESERVED: &str = "inventory-reserved";
 
 /// The keys of [`Options::topics`]: the event types and [`INVENTORY_RESERVED`].
-pub const TYPES: [&str; 8] =
-    ["product", "adjustment", "reservation", "order", "refund", "dispute", "return", INVENTORY_RESERVED];
+pub const TYPES: [&str; 12] = [
+    "product",
+    "adjustment",
+    "reservation",
+    "order",
+    "refund",
+    "dispute",
+    "return",
+    INVENTORY_RESERVED,
+    "admission",
+    "offer",
+    "draw_win",
+    "draw_loss",
+];
+
+/// The types that have no default topic. A missing topic would stop a sink that does not expect them.
+const OPT_IN_TYPES: [&str; 4] = ["admission", "offer", "draw_win", "draw_loss"];
 
 /// Kafka's limit on the length of a topic name.
 const TOPIC_CHARS_MAX: usize = 249;
@@ -20,7 +35,7 @@ const TOPIC_CHARS_MAX: usize = 249;
 pub struct Options {
     /// Bootstrap addresses, each `HOST` or `HOST:PORT`.
     pub brokers: Vec<String>,
-    /// The topic for each of the [`TYPES`] to send. If it is empty, all types go to their default topics.
+    /// The topic for each of the [`TYPES`] to send. If it is empty, each type that has a default topic is sent there.
     pub topics: BTreeMap<String, String>,
     pub tls: Option<Tls>,
     pub sasl: Option<Sasl>,
@@ -132,6 +147,7 @@ impl Options {
     pub fn topic(&self, event_type: &str) -> Option<String> {
         match event_type {
             _ if !self.topics.is_empty() => self.topics.get(event_type).cloned(),
+            _ if OPT_IN_TYPES.contains(&event_type) => None,
             INVENTORY_RESERVED => Some(INVENTORY_RESERVED.to_owned()),
             _ => Some(format!("flashsale.{event_type}")),
         }
@@ -221,6 +237,8 @@ mod tests {
         assert_eq!(options("kafka").topic(INVENTORY_RESERVED).as_deref(), Some("inventory-reserved"));
         assert_eq!(with("order", "shop.orders").topic("order").as_deref(), Some("shop.orders"));
         assert_eq!(with("order", "shop.orders").topic("refund"), None);
+        assert_eq!(options("kafka").topic("draw_loss"), None);
+        assert_eq!(with("offer", "shop.offers").topic("offer").as_deref(), Some("shop.offers"));
         assert_eq!(with("order", &"a".repeat(249)).validate(), Ok(()));
         for (event_type, topic) in
             [("orders", "a"), ("order", ""), ("order", ".."), ("order", "a b"), ("order", &"a".repeat(250))]

@@ -32,6 +32,8 @@ pub(super) fn apply_events(cluster: &str, shard: ShardId, events: &[Event]) -> V
             EventPayload::Return(view) => _ = orders.insert(view.order.id, (sequence, &view.order)),
             EventPayload::Refund(view) => _ = refunds.insert(view.id, (sequence, &**view)),
             EventPayload::Erasure(buyer) => _ = erasures.insert(buyer, sequence),
+            // The tables have no queues or draws. The hold of an offer or a win has its own event.
+            EventPayload::Access(_) => {}
         }
     }
     let writes = [

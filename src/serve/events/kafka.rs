@@ -1,9 +1,10 @@
-//! Turns events into Kafka messages: CloudEvents in binary content mode, keyed by product.
+//! Turns events into Kafka messages: CloudEvents in binary content mode, keyed by product or group.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
+use engine::access::ListName;
 use engine::view::ReservationStatus;
 use engine::{
     CommandResult, Event, EventPayload, OrderId, ProductId, Query, ReservationId, ShardId, ShardResponse,
@@ -133,7 +134,7 @@ impl KafkaDestination {
         refunded: &'a HashMap<OrderId, ProductId>,
     ) -> Option<Message<'a>> {
         let topic = self.topics.get(kind)?;
-        let product = match &event.payload {
+        let key: &str = match &event.payload {
             EventPayload::Product(product) => &product.id,
             EventPayload::Adjustment(adjustment) => &adjustment.product,
             EventPayload::Reservation(reservation) => &reservation.product,
@@ -141,6 +142,11 @@ impl KafkaDestination {
             EventPayload::Refund(refund) => &refunded[&refund.order],
             EventPayload::Dispute(dispute) => &dispute.order.product,
             EventPayload::Return(returned) => &returned.order.product,
+            EventPayload::Access(access) => match (&access.entry.units, &access.list) {
+                (Some((product, _)), _) | (None, ListName::Waitlist(product)) => product,
+                // An admission applies to all products of a group.
+                (None, ListName::Queue(group) | ListName::Draw(group)) => group,
+            },
             EventPayload::Erasure(_) => return None,
         };
         let time = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(event.occurred_at.0));
@@ -152,7 +158,7 @@ impl KafkaDestination {
             ("ce_time", time.to_string()),
             ("content-type", "application/json".to_owned()),
         ];
-        Some(Message { topic, key: product, headers, value: gateway::event_body(shard, event)? })
+        Some(Message { topic, key, headers, value: gateway::event_body(shard, event)? })
     }
 }
 

@@ -42,12 +42,12 @@ fn webhook_settings_are_validated() {
         ),
         (
             with_webhook(&format!("{}\nevents = [\"sale\"]", settings("books", url, KEY))),
-            &["cluster.toml:7", "[\"sale\"]", "\"refund\"", "\"dispute\" and \"return\""],
+            &["cluster.toml:7", "[\"sale\"]", "\"refund\"", "\"draw_win\" and \"draw_loss\""],
         ),
         (replaced("[auth]", &format!("{too_many}[auth]")), &["16 [[webhook]] sections", "at most 15"]),
     ];
     assert_rejected(cases, &["hidden", KEY]);
-    let valid = with_webhook(&format!("{}\nevents = [\"order\"]", settings("books", url, KEY)));
+    let valid = with_webhook(&format!("{}\nevents = [\"order\", \"draw_win\"]", settings("books", url, KEY)));
     let run = check(&valid, &[("FLASHSALE__WEBHOOK__BOOKS__URL", "http://127.0.0.1:3000/")]);
     assert_eq!(run.status, 0, "{}", run.stderr);
     assert!(

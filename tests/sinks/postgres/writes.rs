@@ -1,11 +1,12 @@
 //! Events become rows, exactly once.
 
 use cluster::until;
+use engine::access::{AccessCommand, JoinRequest, Mode, QueueSettings};
 use engine::command::{AdjustStock, Refund, ReturnUnits};
 use engine::view::{Dispute, DisputeView};
 use engine::{
-    AdjustmentId, ChargeKind, ChargeLine, Command, EditReservation, Event, EventPayload, Extension, LogTime,
-    Metadata, RefundId, ReturnId,
+    AdjustmentId, ChargeKind, ChargeLine, Command, EditReservation, Event, EventPayload, Extension,
+    LogDuration, LogTime, Metadata, RefundId, ReturnId,
 };
 use sinks::postgres::Error;
 
@@ -71,6 +72,31 @@ async fn events_of_every_type_update_their_rows() {
     let disputes =
         "SELECT dispute_status, dispute_amount, dispute_evidence_due_by > '9999-01-01' FROM flashsale.orders";
     assert_eq!(query(&admin, disputes).await, "needs_response|700|t");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn cursor_passes_an_admission() {
+    let server = Server::start().await;
+    let (mut shop, sink) = open_shop(&server).await;
+    shop.deliver(&sink).await.expect("earlier events are written");
+    let mode = Mode::Queue(QueueSettings {
+        max_active: 1,
+        admit_per_minute: None,
+        admission: LogDuration::from_secs(60),
+        opens_at: None,
+        max_waiting: 1,
+        paused: false,
+        message: None,
+    });
+    shop.apply(Command::Access(Box::new(AccessCommand::SetMode { group: text("shoe"), mode, force: false })));
+    shop.apply(Command::Access(Box::new(AccessCommand::Join(text("ann"), JoinRequest::Queue(text("shoe"))))));
+    let [Event { sequence, payload: EventPayload::Access(_), .. }] = *shop.pending_events() else {
+        panic!("the admission is the only new event");
+    };
+    shop.deliver(&sink).await.expect("a batch without rows is written");
+    let cursor = query(&server.admin().await, "SELECT max(sequence) FROM flashsale.cursors").await;
+    assert_eq!(cursor, sequence.to_string());
 }
 
 /// A NUL would make PostgreSQL refuse the same batch for ever.
