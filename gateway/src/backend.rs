@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::port::{ClusterAdmin, Inventory, Lists, Payments, Sinks};
+use crate::port::{ClusterAdmin, FairAccess, Inventory, Lists, Payments, Sinks};
 
 /// Access to each backend trait implementation.
 pub(crate) trait Ports: Send + Sync + 'static {
@@ -16,6 +16,7 @@ pub(crate) trait Ports: Send + Sync + 'static {
     fn cluster_admin(&self) -> &Self::ClusterAdmin;
     fn payments(&self) -> &Self::Payments;
     fn sinks(&self) -> &dyn Sinks;
+    fn access(&self) -> &dyn FairAccess;
 }
 
 /// The backend implementations that a gateway calls.
@@ -28,6 +29,7 @@ pub struct Backend<I, L, C, P> {
     /// The payment provider.
     pub payments: Arc<P>,
     pub sinks: Arc<dyn Sinks>,
+    pub access: Arc<dyn FairAccess>,
 }
 
 impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Ports for Backend<I, L, C, P> {
@@ -54,5 +56,9 @@ impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Ports for Backend<I, 
 
     fn sinks(&self) -> &dyn Sinks {
         &*self.sinks
+    }
+
+    fn access(&self) -> &dyn FairAccess {
+        &*self.access
     }
 }

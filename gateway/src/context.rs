@@ -12,6 +12,7 @@ use futures_util::future::try_join_all;
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
+use crate::access_cache::AccessCache;
 use crate::backend::Ports;
 use crate::challenge::Challenger;
 use crate::identity::{Authenticator, Role};
@@ -41,6 +42,7 @@ pub(crate) struct Shared<P> {
     pub(crate) registry: Arc<Mutex<Registry>>,
     pub(crate) drain_flag: DrainFlag,
     pub(crate) streams: StreamHub,
+    pub(crate) access_cache: AccessCache,
     pub(crate) ticket_keys: TicketKeys,
     pub(crate) request_timeout: Duration,
     pub(crate) body_bytes_max: usize,

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
+use crate::access_cache::AccessCache;
 use crate::app::{App, AppState};
 use crate::backend::Backend;
 use crate::challenge::Challenger;
@@ -49,6 +50,7 @@ impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Gateway<I, L, C, P> {
             cluster_name: config.cluster_name,
             ticket_keys: TicketKeys::new(backend.inventory.shard_count()),
             streams: StreamHub::new(config.streams_max, metrics.streams.clone()),
+            access_cache: AccessCache::default(),
             ports: backend,
             limiter,
             challenger: Challenger::new(config.challenges, metrics.clone()),

@@ -4,6 +4,7 @@
 //! [`serve`] runs an app on a listener. The gateway does not allocate stock; the replicated state machine
 //! (the `engine` crate) does, behind [`port::Inventory`].
 
+mod access_cache;
 mod api_enum;
 mod app;
 mod backend;

@@ -3,7 +3,9 @@
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use engine::ShardResponse;
+use engine::access::{AccessView, EntryView};
 use engine::view::{ProductView, ReservationView};
 use serde::Serialize;
 
@@ -13,6 +15,8 @@ use crate::ticket::{Audience, UrlSigner};
 use crate::view::{ProductJson, ReservationJson};
 
 const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
+
+pub(crate) const CACHE_FOR_A_SECOND: HeaderValue = HeaderValue::from_static("public, max-age=1");
 
 /// Returns a JSON response. It is marked `no-store` because its content depends on the caller.
 pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Response {
@@ -29,6 +33,17 @@ pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Response {
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
+}
+
+/// Returns a JSON response that is the same for every caller, so that shared caches may store it.
+pub(crate) fn public_json(body: Bytes, cache_control: HeaderValue) -> Response {
+    let content_type = HeaderValue::from_static("application/json");
+    ([(header::CONTENT_TYPE, content_type), (header::CACHE_CONTROL, cache_control)], Body::from(body))
+        .into_response()
+}
+
+pub(crate) fn no_content() -> Response {
+    (StatusCode::NO_CONTENT, [(header::CACHE_CONTROL, HeaderValue::from_static("no-store"))]).into_response()
 }
 
 /// Sets `Idempotent-Replayed: true` if the response is a replay of a stored result.
@@ -77,6 +92,20 @@ pub(crate) fn expect_product(response: ShardResponse) -> Result<(Box<ProductView
 pub(crate) fn expect_reservation(response: ShardResponse) -> Result<Box<ReservationView>, Problem> {
     match response {
         ShardResponse::Reservation(reservation) => Ok(reservation),
+        other => Err(Problem::unexpected(&other)),
+    }
+}
+
+pub(crate) fn expect_access(response: ShardResponse) -> Result<Box<AccessView>, Problem> {
+    match response {
+        ShardResponse::Access(access) => Ok(access),
+        other => Err(Problem::unexpected(&other)),
+    }
+}
+
+pub(crate) fn expect_entry(response: ShardResponse) -> Result<Box<EntryView>, Problem> {
+    match response {
+        ShardResponse::Entry(entry) => Ok(entry),
         other => Err(Problem::unexpected(&other)),
     }
 }

@@ -1,6 +1,7 @@
 //! The backend traits (ports) that the gateway calls, and their types. The binary supplies the
 //! implementations.
 
+mod access;
 mod audit;
 mod cluster_admin;
 mod inventory;
@@ -11,6 +12,7 @@ mod replacement;
 mod sinks;
 mod verifier;
 
+pub use access::{BeaconError, FairAccess};
 pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
 pub use cluster_admin::{
     ClusterAdmin, ClusterStatus, MemberRole, MemberStatus, NodeStatus, ReplicaStatus, ShardSnapshot,

@@ -67,7 +67,7 @@ pub(super) async fn reservation<P: Ports>(
 }
 
 /// Counts a new stream against the per-client and per-node limits, until the returned slot is dropped.
-fn acquire_slot<P: Ports>(
+pub(super) fn acquire_slot<P: Ports>(
     context: &Context<P>,
     call: &Call,
     kind: StreamKind,

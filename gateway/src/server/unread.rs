@@ -12,6 +12,11 @@ use axum::response::Response;
 use bytes::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
+use super::split_body::SplitBody;
+
+/// A larger response, such as a draw's proof, may take any time, as long as the client keeps reading it.
+const SMALL_RESPONSE_BYTES_MAX: u64 = 1 << 20;
+
 /// Tracker of the unsent responses on one connection. Responses created in the same timeout period share an
 /// `Epoch`, and hold a reference to it until they are fully sent. A reference to an old epoch therefore means
 /// a stalled response.
@@ -23,15 +28,25 @@ type Epoch = Arc<()>;
 /// A response body, or a chunk of one, that holds a reference to its epoch.
 struct Tracked<T>(T, Epoch);
 
+/// A large body, which moves to the current epoch whenever the connection accepts another chunk.
+struct Download {
+    body: Tracked<Body>,
+    responses: Arc<UnreadResponses>,
+}
+
 impl UnreadResponses {
     /// Tracks `response` until it is fully sent. SSE streams, which have no known length, are not tracked,
     /// because they stay open indefinitely.
-    pub(super) fn track(&self, response: Response) -> Response {
-        if response.body().size_hint().exact().is_none_or(|length| length == 0) {
-            return response;
-        }
+    pub(super) fn track(self: &Arc<Self>, response: Response) -> Response {
+        let Some(length @ 1..) = response.body().size_hint().exact() else { return response };
         let epoch = Arc::clone(&self.current_epoch());
-        response.map(|body| Body::new(Tracked(body, epoch)))
+        response.map(|body| {
+            if length <= SMALL_RESPONSE_BYTES_MAX {
+                return Body::new(Tracked(body, epoch));
+            }
+            let body = Tracked(Body::new(SplitBody::new(body)), epoch);
+            Body::new(Download { body, responses: Arc::clone(self) })
+        })
     }
 
     /// Waits until a response has been unread for longer than `timeout`. Detection takes less than twice
@@ -74,6 +89,28 @@ impl HttpBody for Tracked<Body> {
 
     fn size_hint(&self) -> SizeHint {
         self.0.size_hint()
+    }
+}
+
+impl HttpBody for Download {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let Download { body, responses } = &mut *self;
+        body.1 = Arc::clone(&responses.current_epoch());
+        Pin::new(body).poll_frame(context)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
     }
 }
 

@@ -70,6 +70,22 @@ impl<K: Clone + Eq + Hash, V> WatchMap<K, V> {
             .for_each(|sender| drop(sender.send_replace(make_value())));
     }
 
+    /// Publishes `value` to the channel of `key` unless it has that value. Sends after releasing the lock.
+    pub(super) fn publish_if_changed(&self, key: &K, value: V)
+    where
+        V: PartialEq,
+    {
+        let sender = self.lock().as_ref().and_then(|channels| channels.get(key).cloned());
+        if let Some(sender) = sender.filter(|sender| *sender.borrow() != value) {
+            sender.send_replace(value);
+        }
+    }
+
+    /// Returns the keys that have subscribers.
+    pub(super) fn keys(&self) -> Vec<K> {
+        self.lock().iter().flat_map(HashMap::keys).cloned().collect()
+    }
+
     #[cfg(test)]
     fn channel_count(&self) -> usize {
         self.lock().as_ref().map_or(0, HashMap::len)

@@ -1,8 +1,9 @@
 //! State shared by all server-sent event streams: the limit on open streams, and the channels that carry
 //! their updates.
 
-use engine::{ProductId, ReservationId, Stock};
-use tokio::sync::Mutex;
+use bytes::Bytes;
+use engine::{GroupId, ProductId, ReservationId, Stock};
+use tokio::sync::{Mutex, Notify};
 
 use super::channels::{Closed, WatchMap};
 use super::metrics::{StreamKind, StreamMetrics};
@@ -15,6 +16,8 @@ use crate::problem::{Code, Problem};
 pub(crate) struct StreamHub {
     pub(super) stocks: WatchMap<ProductId, EncodedStock>,
     pub(super) reservations: WatchMap<ReservationId, ()>,
+    pub(super) queues: WatchMap<GroupId, Bytes>,
+    pub(super) on_queue_subscriber: Notify,
     pub(super) slots: StreamSlots,
     backoff: AdaptiveBackoff,
     /// Held by the active publisher task. Each listener starts such a task, but only one needs to run.
@@ -27,6 +30,8 @@ impl StreamHub {
         StreamHub {
             stocks: WatchMap::default(),
             reservations: WatchMap::default(),
+            queues: WatchMap::default(),
+            on_queue_subscriber: Notify::new(),
             slots: StreamSlots::new(capacity, metrics),
             backoff: AdaptiveBackoff::new(),
             publisher_lock: Mutex::default(),

@@ -12,6 +12,8 @@ pub(crate) enum StreamKind {
     /// A product's stock.
     Stock,
     Reservation,
+    /// A queue's status.
+    Queue,
 }
 
 impl StreamKind {
@@ -20,6 +22,7 @@ impl StreamKind {
         match self {
             StreamKind::Stock => "stock",
             StreamKind::Reservation => "reservation",
+            StreamKind::Queue => "queue",
         }
     }
 
@@ -44,7 +47,7 @@ pub(crate) struct StreamMetrics {
 impl StreamMetrics {
     pub(crate) fn register(registry: &mut Registry) -> StreamMetrics {
         let metrics = StreamMetrics::default();
-        for label in [StreamKind::Stock, StreamKind::Reservation].map(StreamKind::label) {
+        for label in [StreamKind::Stock, StreamKind::Reservation, StreamKind::Queue].map(StreamKind::label) {
             metrics.open.get_or_create_owned(&label);
             metrics.refused.get_or_create_owned(&label);
             metrics.events.get_or_create_owned(&label);

@@ -1,6 +1,6 @@
 //! Live updates as server-sent events.
 //!
-//! Each watched product or reservation has one channel, and a single task publishes changes to all channels
+//! Each watched product, reservation or queue has one channel, and a single task publishes changes to all channels
 //! ([`StreamHub`]). A channel holds only the latest state. A slow subscriber therefore skips intermediate
 //! states, delays no other subscriber and still receives the final state.
 
@@ -8,6 +8,7 @@ mod channels;
 mod hub;
 mod metrics;
 mod publisher;
+mod queue;
 mod reservation;
 mod slot;
 mod stock;
@@ -16,6 +17,7 @@ mod subscriber;
 pub(crate) use hub::StreamHub;
 pub(crate) use metrics::{StreamKind, StreamMetrics};
 pub(crate) use publisher::StreamPublisher;
+pub(crate) use queue::QueueSource;
 pub(crate) use reservation::ReservationSource;
 pub(crate) use slot::StreamSlot;
 pub(crate) use subscriber::{FINAL_EVENT_ID, Subscriber, is_stream};

@@ -1,5 +1,4 @@
-//! The task that publishes stock and reservation changes to the channels behind the server-sent event
-//! streams.
+//! The task that publishes changes to the channels behind the server-sent event streams.
 
 use std::time::Duration;
 
@@ -8,6 +7,7 @@ use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::hub::StreamHub;
+use super::queue;
 use crate::backend::Ports;
 use crate::context::Context;
 use crate::port::{Inventory, StateChanges};
@@ -29,13 +29,7 @@ impl<P: Ports> StreamPublisher for Context<P> {
         let context = self.clone();
         async move {
             let _guard = context.streams.publisher_lock.lock().await;
-            loop {
-                context.streams.slots.wait_until_in_use().await;
-                let changes = context.ports.inventory().next_changes().await;
-                let next_publish_at = Instant::now() + PUBLISH_INTERVAL;
-                publish(&context, &changes);
-                tokio::time::sleep_until(next_publish_at).await;
-            }
+            tokio::join!(publish_changes(&context), queue::publish_changes(&context));
         }
         .boxed()
     }
@@ -43,6 +37,18 @@ impl<P: Ports> StreamPublisher for Context<P> {
     fn close(&self) {
         self.streams.stocks.close();
         self.streams.reservations.close();
+        self.streams.queues.close();
+    }
+}
+
+/// Publishes changes of stock and reservations, until the future is dropped.
+async fn publish_changes<P: Ports>(context: &Context<P>) {
+    loop {
+        context.streams.slots.wait_until_in_use().await;
+        let changes = context.ports.inventory().next_changes().await;
+        let next_publish_at = Instant::now() + PUBLISH_INTERVAL;
+        publish(context, &changes);
+        tokio::time::sleep_until(next_publish_at).await;
     }
 }
 

@@ -101,6 +101,11 @@ pub(super) fn event(name: &str, object: &impl Serialize) -> Bytes {
     event.into()
 }
 
+/// Like [`event`], for a payload that is already compact JSON.
+pub(super) fn event_from_json(name: &str, json: &[u8]) -> Bytes {
+    [b"event: ", name.as_bytes(), b"\ndata: ", json, b"\n\n"].concat().into()
+}
+
 pub(super) fn final_event(event: &Bytes) -> Bytes {
     [b"id: ", FINAL_EVENT_ID.as_bytes(), b"\n", event].concat().into()
 }

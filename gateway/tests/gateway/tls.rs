@@ -20,6 +20,7 @@ use tokio::task::JoinHandle;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use crate::draw_proof::{PROOF, close_and_commit, open_draw};
 use crate::fixture::Fixture;
 use crate::raw_http::{HEALTHZ, TestServer, raw_attempt, start_server};
 
@@ -170,6 +171,38 @@ async fn http2_client_that_never_reads_is_disconnected() {
     // The server aborts the connection, so any result is acceptable.
     let _result = ended.expect("the server closes the connection").expect("task does not panic");
     assert_eq!(shop.server.stop().await.aborted, 0);
+}
+
+#[tokio::test]
+async fn large_http2_download_may_be_slow_but_must_not_stall() {
+    const PROOF_BYTES: usize = 3 << 20;
+    let timeout = Duration::from_millis(400);
+    let config = ConnectionConfig { response_read_timeout: timeout, ..ConnectionConfig::default() };
+    let shop = HttpsShop::start(config).await;
+    open_draw(&shop.fixture, &[]).await;
+    close_and_commit(&shop.fixture);
+    shop.fixture.backend.set_proof(vec![b' '; PROOF_BYTES].into());
+    let stream = shop.connect(&["h2"]).await.expect("connection succeeds");
+    let mut builder = http2::Builder::new(TokioExecutor::new());
+    let handshake = builder.initial_stream_window_size(64 << 10).handshake(TokioIo::new(stream)).await;
+    let (mut client, connection): (Http2Client, _) = handshake.expect("HTTP/2 handshake succeeds");
+    let connection = tokio::spawn(connection);
+    let request = || Request::get(format!("https://shop{PROOF}")).body(Empty::new()).expect("valid request");
+
+    let mut body = client.send_request(request()).await.expect("response headers arrive").into_body();
+    let (started_at, mut received) = (tokio::time::Instant::now(), 0);
+    while let Some(frame) = body.frame().await {
+        received += frame.expect("the download is not cut off").into_data().expect("data").len();
+        // The download takes three timeouts.
+        tokio::time::sleep_until(started_at + (3 * timeout).mul_f64(received as f64 / PROOF_BYTES as f64))
+            .await;
+    }
+    assert_eq!(received, PROOF_BYTES);
+
+    let _unread = client.send_request(request()).await.expect("response headers arrive");
+    let ended = tokio::time::timeout(Duration::from_secs(20), connection).await;
+    let _result = ended.expect("the server closes the connection").expect("task does not panic");
+    shop.server.stop().await;
 }
 
 #[tokio::test]

@@ -54,6 +54,7 @@ impl Inventory for FakeBackend {
         query: Query,
         _deadline: Instant,
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
+        self.state().access.leader_queries += 1;
         let injected = self.run_next_fault().await?;
         Ok(injected.unwrap_or_else(|| self.state().shards[usize::from(shard.0)].query(&query)))
     }

@@ -1,5 +1,6 @@
 //! In-process backend for the gateway: the real engine, with a manual clock and fault injection.
 
+mod access;
 mod cluster_admin;
 mod fault;
 mod inventory;
@@ -11,6 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+pub(crate) use access::{BEACON_CHAIN, DRAW_COMMITMENT, Replica, beacon_signature};
 pub(crate) use cluster_admin::LARGE_SNAPSHOT;
 use engine::command::{ActivateRules, InitShard};
 use engine::view::{OrderView, ReservationView};
@@ -56,6 +58,7 @@ struct State {
     should_fail_lists: bool,
     queue_delay: Duration,
     provider: FakeProvider,
+    access: access::AccessState,
     /// The last command that the gateway submitted.
     last_command: Option<Command>,
 }
@@ -90,7 +93,8 @@ impl FakeBackend {
             lists: self.clone(),
             cluster_admin: self.clone(),
             payments: self.clone(),
-            sinks: self,
+            sinks: self.clone(),
+            access: self,
         };
         Gateway::new(config, backend, Arc::default())
     }
@@ -164,7 +168,10 @@ impl FakeBackend {
                 EventPayload::Order(view) => drop(state.orders.insert(view.id, *view)),
                 EventPayload::Dispute(view) => drop(state.orders.insert(view.order.id, view.order)),
                 EventPayload::Return(view) => drop(state.orders.insert(view.order.id, view.order)),
-                EventPayload::Product(_) | EventPayload::Adjustment(_) | EventPayload::Refund(_) => {}
+                EventPayload::Product(_)
+                | EventPayload::Adjustment(_)
+                | EventPayload::Refund(_)
+                | EventPayload::Access(_) => {}
             }
         }
         self.change_notify.notify_one();

@@ -1,0 +1,183 @@
+//! A group's draw, its proof, and the submission of the beacon's signature.
+
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use engine::access::{AccessCommand, DrawPhase, DrawView};
+use engine::{Command, GroupId, ProductId};
+use utoipa::openapi::Response as ResponseDescription;
+
+use super::table::{RouteGroup, RouteTable};
+use crate::api_enum::ApiEnum;
+use crate::backend::Ports;
+use crate::body::BeaconForm;
+use crate::call::Call;
+use crate::context::{Context, with_deadline};
+use crate::identity::Role;
+use crate::openapi::{Access, ResponseObject, get, post};
+use crate::path_id::PathId;
+use crate::port::{BeaconError, SubmitError};
+use crate::problem::{Code, Problem, ProblemExtension};
+use crate::responses::{CACHE_FOR_A_SECOND, expect_access, json, public_json};
+use crate::view::{AccessJson, DrawJson};
+
+/// A finished draw's proof never changes, but the group's next draw replaces it.
+const CACHE_FOR_A_MINUTE: HeaderValue = HeaderValue::from_static("public, max-age=60");
+
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    get("/v1/groups/{group}/draw", "get_draw", "Retrieve a draw")
+        .description("The response is the same for every client, and a CDN can cache it for a second.")
+        .json_response::<DrawJson<'_>>(
+            200,
+            "Returns the latest draw, which can be about a second out of date.",
+        )
+        .errors(&[Code::Unavailable])
+        .serve(table, RouteGroup::Read, show);
+    get("/v1/groups/{group}/draw/proof", "get_draw_proof", "Retrieve a draw's proof")
+        .description(
+            "The proof lists every entry's ticket, and no buyer IDs. It is available from the commitment on, \
+             and has the signature and the winners once the draw is `done`. Check it with `flashsale draw \
+             verify`.",
+        )
+        .raw_response("application/json", "Returns the proof.")
+        .response_headers(&[("ETag", "The proof's version. Send it in `If-None-Match` to skip a download.")])
+        .response(304, ResponseDescription::new("The proof has the version in `If-None-Match`."))
+        .errors(&[Code::Conflict, Code::Unavailable])
+        .serve(table, RouteGroup::Read, proof);
+    post("/v1/groups/{group}/draw/beacon", "submit_beacon", "Submit a draw's beacon signature")
+        .access(Access::Role(Role::Admin))
+        .description(
+            "Use this if the nodes cannot reach a beacon relay. The node verifies the signature. Repeating \
+             the request has no further effect.",
+        )
+        .request_body::<BeaconForm>()
+        .json_response::<AccessJson<'_>>(200, "The signature is recorded, and the draw continues.")
+        .errors(&[Code::Conflict])
+        .serve(table, RouteGroup::Operator, submit_beacon);
+}
+
+impl ResponseObject for DrawJson<'_> {}
+
+async fn show<P: Ports>(
+    State(context): State<Context<P>>,
+    PathId(group): PathId<GroupId>,
+    call: Call,
+) -> Result<Response, Problem> {
+    let mut access = context.public_access(&group, call.deadline).await.map_err(explain_not_found)?;
+    if access.draw.is_none() {
+        access = Box::pin(context.confirm_missing(&group, call.deadline)).await.map_err(explain_not_found)?;
+    }
+    let (_, body) = access.draw.as_ref().ok_or_else(no_draw)?;
+    Ok(public_json(body.clone(), CACHE_FOR_A_SECOND))
+}
+
+async fn proof<P: Ports>(
+    State(context): State<Context<P>>,
+    PathId(group): PathId<GroupId>,
+    call: Call,
+) -> Result<Response, Problem> {
+    let access = context.public_access(&group, call.deadline).await.map_err(explain_not_found)?;
+    let draw = match &access.draw {
+        Some((draw, _)) if draw.progress.phase >= DrawPhase::Done => draw.clone(),
+        // A client that saw `done` on another node must not get a proof without the result.
+        _ => context.access_from_leader(&group, call.deadline).await?.draw.ok_or_else(no_draw)?,
+    };
+    let (version, cache_control) = match draw.progress.phase {
+        DrawPhase::Purged => {
+            let detail = "the proof was deleted 30 days after the draw; ask the shop for a saved copy";
+            return Err(Problem::not_found().detail(detail));
+        }
+        DrawPhase::Done => ("done", CACHE_FOR_A_MINUTE),
+        _ => ("committed", CACHE_FOR_A_SECOND),
+    };
+    let etag = format!("\"{}-{version}\"", hex::encode(commitment(&draw)?));
+    let mut response = if has_version(&call.headers, &etag) {
+        (StatusCode::NOT_MODIFIED, [(header::CACHE_CONTROL, cache_control)]).into_response()
+    } else {
+        let document = context.ports.access().draw_proof(context.shard_of(&ProductId::from(&group)), draw);
+        let document = with_deadline(call.deadline, document).await.flatten().ok_or_else(|| {
+            Problem::from(SubmitError::Unavailable).detail("this node is still preparing the proof; retry")
+        })?;
+        public_json(document, cache_control)
+    };
+    response.headers_mut().extend(HeaderValue::try_from(etag).map(|etag| (header::ETAG, etag)).ok());
+    Ok(response)
+}
+
+/// Returns whether `If-None-Match` matches `etag`. The comparison is weak, because a proxy that compresses a
+/// response weakens its ETag.
+fn has_version(headers: &HeaderMap, etag: &str) -> bool {
+    let lists = headers.get_all(header::IF_NONE_MATCH).iter().filter_map(|value| value.to_str().ok());
+    let mut tags = lists.flat_map(|list| list.split(',')).map(str::trim);
+    tags.any(|tag| tag == "*" || tag.strip_prefix("W/").unwrap_or(tag) == etag)
+}
+
+async fn submit_beacon<P: Ports>(
+    State(context): State<Context<P>>,
+    PathId(group): PathId<GroupId>,
+    mut call: Call,
+) -> Result<Response, Problem> {
+    let (signature, round) = call.parse_body::<BeaconForm>().await?.validate()?;
+    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    let mut access = context.access_from_leader(&group, call.deadline).await.map_err(explain_not_found)?;
+    let draw = access.draw.as_ref().ok_or_else(no_draw)?;
+    commitment(draw)?;
+    let beacon = draw.settings.beacon;
+    if round.is_some_and(|round| round != beacon.round) {
+        return Err(Problem::invalid_field("round", &format!("{}, the round of this draw", beacon.round)));
+    }
+    let is_recorded = |draw: &DrawView| draw.progress.signature == Some(signature);
+    if !is_recorded(draw) {
+        let verified = with_deadline(call.deadline, context.ports.access().verify_beacon(beacon, signature));
+        verified.await.ok_or(SubmitError::Unavailable)?.map_err(|error| beacon_problem(error, draw))?;
+        let command = Command::Access(Box::new(AccessCommand::RevealDraw { draw: draw.id, signature }));
+        let shard = context.shard_of(&ProductId::from(&group));
+        access = match context.submit(shard, command, None, call.deadline).await {
+            Ok(output) => *expect_access(output.response)?,
+            // The leader may have fetched the same signature in the meantime.
+            Err(problem) if problem.code() == Code::Conflict => {
+                let access = context.access_from_leader(&group, call.deadline).await?;
+                Some(access).filter(|access| access.draw.as_ref().is_some_and(is_recorded)).ok_or(problem)?
+            }
+            Err(problem) => return Err(problem),
+        };
+    }
+    Ok(json(StatusCode::OK, &AccessJson::from(&access)))
+}
+
+fn beacon_problem(error: BeaconError, draw: &DrawView) -> Problem {
+    let (chain, round) = (hex::encode(draw.settings.beacon.chain), draw.settings.beacon.round);
+    match error {
+        BeaconError::WrongSignature => Problem::invalid(format!(
+            "`signature` is not the beacon's signature of round {round}; send a drand relay's answer to GET \
+             /{chain}/public/{round}"
+        )),
+        BeaconError::OtherChain => Problem::new(
+            Code::Conflict,
+            format!(
+                "the draw uses the beacon {chain}, which this node is not configured for; set \
+                 `draw.chain_file` to that beacon's description and restart the node"
+            ),
+        ),
+    }
+}
+
+/// Returns the draw's commitment, or a conflict if it has none yet.
+fn commitment(draw: &DrawView) -> Result<[u8; 32], Problem> {
+    draw.progress.commitment.ok_or_else(|| {
+        let detail = "the draw has no commitment yet; retry after `closes_at`, when GET \
+                      /v1/groups/{group}/draw shows `committed`";
+        let status = ProblemExtension::CurrentStatus(draw.progress.phase.api_name());
+        Problem::new(Code::Conflict, detail).with_extension(status)
+    })
+}
+
+fn no_draw() -> Problem {
+    Problem::not_found().detail(
+        "this group has no draw; check the group's name, or start a draw with PUT /v1/groups/{group}/access",
+    )
+}
+
+fn explain_not_found(problem: Problem) -> Problem {
+    if problem.code() == Code::NotFound { no_draw() } else { problem }
+}

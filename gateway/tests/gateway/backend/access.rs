@@ -1,0 +1,155 @@
+//! Local reads that can be made to lag or fail, and a beacon whose signatures are trivial to compute.
+
+use bytes::Bytes;
+use engine::access::{AccessCommand, AccessTask, BeaconRound, DrawPhase, DrawView};
+use engine::{Command, LogTime, Proposal, Query, Refusal, ShardId, ShardResponse};
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, ready};
+use gateway::port::{BeaconError, FairAccess};
+
+use super::{FakeBackend, SHARDS};
+
+pub(crate) const BEACON_CHAIN: [u8; 32] = [0xbe; 32];
+pub(crate) const DRAW_COMMITMENT: [u8; 32] = [0xc0; 32];
+
+/// Returns the only signature of `round` that the backend accepts.
+pub(crate) fn beacon_signature(round: u64) -> [u8; 48] {
+    std::array::from_fn(|index| round.to_be_bytes()[index % 8])
+}
+
+/// The behaviour of this node's replica.
+#[derive(Clone, Copy, Default)]
+pub(crate) enum Replica {
+    #[default]
+    Current,
+    /// It has applied nothing yet, so it finds nothing.
+    Behind,
+    Unavailable,
+}
+
+#[derive(Default)]
+pub(super) struct AccessState {
+    replica: Replica,
+    local_queries: usize,
+    pub(super) leader_queries: usize,
+    is_default_beacon: bool,
+    proof: Option<Bytes>,
+}
+
+impl FairAccess for FakeBackend {
+    fn local_query(
+        &self,
+        shard: ShardId,
+        query: Query,
+    ) -> BoxFuture<'_, Option<Result<ShardResponse, Refusal>>> {
+        Box::pin(async move {
+            // Lets concurrent requests overlap, as they do while a real shard answers.
+            tokio::task::yield_now().await;
+            let mut state = self.state();
+            state.access.local_queries += 1;
+            match state.access.replica {
+                Replica::Current => Some(state.shards[usize::from(shard.0)].query(&query)),
+                Replica::Behind => Some(Err(Refusal::NotFound)),
+                Replica::Unavailable => None,
+            }
+        })
+    }
+
+    /// Round `n` is due `n` seconds after the Unix epoch.
+    fn beacon_round(&self, time: LogTime) -> BeaconRound {
+        let round = time.0.div_ceil(1_000);
+        BeaconRound { chain: BEACON_CHAIN, round, due_at: LogTime(round * 1_000) }
+    }
+
+    fn is_default_beacon(&self) -> bool {
+        self.state().access.is_default_beacon
+    }
+
+    fn verify_beacon(
+        &self,
+        round: BeaconRound,
+        signature: [u8; 48],
+    ) -> BoxFuture<'_, Result<(), BeaconError>> {
+        let result = match (round.chain == BEACON_CHAIN, signature == beacon_signature(round.round)) {
+            (false, _) => Err(BeaconError::OtherChain),
+            (true, false) => Err(BeaconError::WrongSignature),
+            (true, true) => Ok(()),
+        };
+        ready(result).boxed()
+    }
+
+    fn draw_proof(&self, _: ShardId, draw: DrawView) -> BoxFuture<'_, Option<Bytes>> {
+        let state = &self.state().access;
+        let is_done = draw.progress.phase == DrawPhase::Done;
+        let summary = || format!(r#"{{"entries":{},"done":{is_done}}}"#, draw.entries).into();
+        let is_current = matches!(state.replica, Replica::Current);
+        ready(is_current.then(|| state.proof.clone().unwrap_or_else(summary))).boxed()
+    }
+}
+
+impl FakeBackend {
+    pub(crate) fn set_replica(&self, replica: Replica) {
+        self.state().access.replica = replica;
+    }
+
+    /// Makes the backend report its beacon as drand quicknet.
+    pub(crate) fn use_default_beacon(&self) {
+        self.state().access.is_default_beacon = true;
+    }
+
+    /// Sets the document that is returned as the proof of every draw.
+    pub(crate) fn set_proof(&self, proof: Bytes) {
+        self.state().access.proof = Some(proof);
+    }
+
+    /// Returns the number of queries that this node's replica and the leader have received.
+    pub(crate) fn local_and_leader_queries(&self) -> (usize, usize) {
+        let state = &self.state().access;
+        (state.local_queries, state.leader_queries)
+    }
+
+    /// Does one step of the leader's work on each list: shuffles a queue that has opened, commits a closed draw,
+    /// or allocates a draw whose signature is known, in the order of entry.
+    pub(crate) fn run_access_tasks(&self) {
+        self.run_tasks(false);
+    }
+
+    /// Like [`FakeBackend::run_access_tasks`], but also fetches the beacon, and repeats until draws are done.
+    pub(crate) fn finish_draws(&self) {
+        (0..3).for_each(|_| self.run_tasks(true));
+    }
+
+    fn run_tasks(&self, fetches_beacon: bool) {
+        for shard in 0..SHARDS {
+            let commands: Vec<AccessCommand> = {
+                let engine = &self.state().shards[usize::from(shard)];
+                let tasks = engine.access_tasks().into_iter();
+                tasks.filter_map(|task| next_command(engine, task, fetches_beacon)).collect()
+            };
+            let proposals =
+                commands.into_iter().map(|command| Proposal::new(Command::Access(Box::new(command))));
+            self.apply(ShardId(shard), proposals.collect());
+        }
+    }
+}
+
+fn next_command(shard: &engine::Shard, task: AccessTask, fetches_beacon: bool) -> Option<AccessCommand> {
+    let view = match task {
+        AccessTask::Shuffle { queue, .. } => return Some(AccessCommand::Shuffle { queue, seed: [5; 16] }),
+        AccessTask::Draw(view) => view,
+    };
+    let draw = view.id;
+    match view.progress.phase {
+        DrawPhase::Closed => Some(AccessCommand::CommitDraw { draw, commitment: DRAW_COMMITMENT }),
+        DrawPhase::Committed if fetches_beacon => {
+            Some(AccessCommand::RevealDraw { draw, signature: beacon_signature(view.settings.beacon.round) })
+        }
+        DrawPhase::Allocating => {
+            let contents = shard.draw_snapshot(&view.group)?.read();
+            let mut entries: Vec<u32> = contents.entries.iter().map(|entry| entry.number).collect();
+            entries.sort_unstable();
+            Some(AccessCommand::AllocateDraw { draw, start: 0, entries })
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,136 @@
+//! A queue's public status and its stream, and what they cost the shard.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use gateway::port::SubmitError;
+use serde_json::{Value, json};
+
+use crate::backend::{Fault, Replica};
+use crate::fixture::{ADMIN, Fixture, SERVICE, open_mode, service_mode};
+use crate::raw_http::TestServer;
+use crate::sse_client::SseClient;
+
+const STATUS: &str = "/v1/groups/phone/queue/status";
+const STREAM: &str = "/v1/groups/phone/queue/status/stream";
+
+/// Starts a queue for one phone, in which `ann` is admitted and `bob` waits.
+async fn queue_for_one_phone(shop: Fixture) -> Fixture {
+    shop.create_product("phone", json!({ "stock": 1 })).await;
+    let settings = json!({ "mode": "queue", "max_active": 1, "admit_per_minute": 1, "message": "One each" });
+    shop.put("/v1/groups/phone/access").token(ADMIN).json(&settings).await.assert_status(200);
+    for buyer in ["ann", "bob"] {
+        shop.post("/v1/groups/phone/queue").token(SERVICE).buyer(buyer).await.assert_status(200);
+    }
+    shop.backend.advance_secs(60);
+    shop
+}
+
+/// Lets the cached status expire. The clock must be paused.
+async fn expire_cache() {
+    tokio::time::advance(Duration::from_millis(300)).await;
+}
+
+/// Returns the results of `count` concurrent requests, and the local and leader queries that they cause.
+async fn poll(shop: &Fixture, count: usize, path: impl Fn(usize) -> String) -> (Vec<u16>, (usize, usize)) {
+    let before = shop.backend.local_and_leader_queries();
+    let responses = join_all((0..count).map(|index| shop.get(&path(index)).send())).await;
+    let after = shop.backend.local_and_leader_queries();
+    (responses.iter().map(|response| response.status).collect(), (after.0 - before.0, after.1 - before.1))
+}
+
+#[tokio::test]
+async fn status_needs_no_credentials_and_is_cacheable() {
+    let shop = queue_for_one_phone(service_mode()).await;
+    let response = shop.get(STATUS).await;
+    let mut status = response.assert_status(200);
+    let wait = status["estimated_wait_seconds"].take();
+    assert!(wait.as_u64() >= Some(120), "two admissions at one a minute: {wait}");
+    let expected = json!({
+        "group": "phone", "mode": "queue", "state": "admitting", "waiting": 1, "admitted_total": 1,
+        "estimated_wait_seconds": null, "opens_at": null, "message": "One each",
+    });
+    assert_eq!(status, expected);
+    assert_eq!(response.header("cache-control"), Some("public, max-age=1"));
+    assert_eq!(shop.get(STATUS).token(SERVICE).buyer("bob").await.text(), response.text());
+}
+
+#[tokio::test]
+async fn status_of_a_group_without_a_queue_has_nulls() {
+    let status = open_mode().with_phone().await.get(STATUS).await.assert_status(200);
+    assert_eq!(
+        [&status["mode"], &status["state"], &status["waiting"]],
+        [&json!("open"), &Value::Null, &Value::Null]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_requests_share_one_read() {
+    let shop = queue_for_one_phone(open_mode()).await;
+    let status = |_| STATUS.to_owned();
+    assert_eq!(poll(&shop, 100, status).await, (vec![200; 100], (1, 0)));
+    assert_eq!(poll(&shop, 100, status).await, (vec![200; 100], (0, 0)));
+    shop.post("/v1/groups/phone/queue").buyer("cyd").await.assert_status(200);
+    expire_cache().await;
+    assert_eq!(poll(&shop, 100, status).await, (vec![200; 100], (1, 0)));
+    assert_eq!(shop.get(STATUS).await.assert_status(200)["waiting"], 2);
+
+    for replica in [Replica::Behind, Replica::Unavailable] {
+        shop.backend.set_replica(replica);
+        expire_cache().await;
+        assert_eq!(poll(&shop, 100, status).await, (vec![200; 100], (1, 1)));
+    }
+    shop.backend.inject(Fault::Error(SubmitError::Unavailable));
+    tokio::time::advance(Duration::from_secs(2)).await;
+    assert_eq!(poll(&shop, 100, status).await, (vec![503; 100], (1, 1)), "a failed read is shared too");
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_or_abandoned_read_holds_up_no_other_request() {
+    let shop = queue_for_one_phone(open_mode()).await;
+    let first = shop.get(STATUS).await.assert_status(200);
+    shop.post("/v1/groups/phone/queue").buyer("cyd").await.assert_status(200);
+    shop.backend.set_replica(Replica::Unavailable);
+    shop.backend.inject(Fault::Hang);
+    expire_cache().await;
+    let mut slow = Box::pin(shop.get(STATUS).send());
+    assert!(tokio::time::timeout(Duration::from_millis(10), &mut slow).await.is_err());
+    assert_eq!(shop.get(STATUS).await.assert_status(200), first);
+    drop(slow);
+    assert_eq!(shop.get(STATUS).await.assert_status(200)["waiting"], 2);
+}
+
+#[tokio::test]
+async fn unknown_groups_rarely_reach_the_leader() {
+    let shop = open_mode().with_phone().await;
+    for route in ["queue/status", "queue/status/stream", "draw", "draw/proof"] {
+        let (statuses, (local, leader)) =
+            poll(&shop, 300, |index| format!("/v1/groups/g{index}/{route}")).await;
+        assert_eq!((statuses, local), (vec![404; 300], 0));
+        assert!(leader < 150, "{route}: {leader} queries");
+    }
+    let (statuses, (_, leader)) = poll(&shop, 300, |_| "/v1/groups/phone/draw".to_owned()).await;
+    assert!(statuses == [404; 300] && leader < 150, "{leader} queries");
+    shop.get(STATUS).await.assert_status(200);
+}
+
+#[tokio::test]
+async fn stream_announces_a_sell_out_to_every_subscriber() {
+    let shop = queue_for_one_phone(service_mode()).await;
+    let server = TestServer::start(&shop).await;
+    let mut streams = join_all([(); 3].map(|()| SseClient::open(server.address, STREAM, ""))).await;
+    for stream in &mut streams {
+        let first = stream.next().await.expect("the first event");
+        assert_eq!((first.name.as_str(), first.data), ("queue", shop.get(STATUS).await.assert_status(200)));
+    }
+    shop.assert_metric("flashsale_streams_open{stream=\"queue\"} 3").await;
+    shop.buy("phone", "ann").await;
+    for stream in &mut streams {
+        let events = stream.read_until(|status| status["state"] == "sold_out").await;
+        assert!(events.windows(2).all(|pair| pair[0] != pair[1]), "an event is a change: {events:?}");
+    }
+    assert_eq!(server.stop().await.aborted, 0);
+    for stream in &mut streams {
+        assert_eq!(stream.next().await, None, "a stopping node ends the stream");
+    }
+}
