@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use crate::number::{self, Separator};
-use crate::record::Record;
+use crate::record::{self, Record};
 use crate::report::FieldError;
 use crate::row::CellKind;
 use crate::{Layout, html, money, text, time};
@@ -94,17 +94,19 @@ impl Item {
                 api_time(time.map_err(|error| error.to_string())?)
             })
         };
-        let hold_seconds = record.parse("hold_seconds", |text| {
-            let seconds = number::parse(text, 0, record.separator("hold_seconds")).or_else(|error| {
-                if text.contains(char::is_alphabetic) {
-                    time::parse_seconds(text).map_err(|error| error.to_string())
-                } else {
-                    Err(error)
-                }
-            });
-            // `plan` applies the lower limit of the other payment modes.
-            check_range(seconds?, 1..=limits::EXTERNAL_HOLD_MAX.0 / 1_000)
-        })?;
+        let read_seconds = |field| {
+            record.parse(field, |text| {
+                let seconds = number::parse(text, 0, record.separator(field)).or_else(|error| {
+                    if text.contains(char::is_alphabetic) {
+                        time::parse_seconds(text).map_err(|error| error.to_string())
+                    } else {
+                        Err(error)
+                    }
+                });
+                // `plan` applies the lower limit of the other payment modes.
+                check_range(seconds?, 1..=limits::EXTERNAL_HOLD_MAX.0 / 1_000)
+            })
+        };
         let name = record.parse("name", |name| {
             let variant = option_values.join(" / ");
             let name = if variant.is_empty() || variant == name {
@@ -131,11 +133,13 @@ impl Item {
             ("payment", json!(record.parse("payment", parse_payment_mode)?)),
             ("opens_at", json!(read_time("opens_at")?)),
             ("closes_at", json!(read_time("closes_at")?)),
-            ("hold_seconds", json!(hold_seconds)),
+            ("hold_seconds", json!(read_seconds("hold_seconds")?)),
             ("max_per_buyer", json!(read_limit("max_per_buyer")?)),
             ("max_per_buyer_in_group", json!(read_limit("max_per_buyer_in_group")?)),
             ("buyer_can_edit", json!(record.parse("buyer_can_edit", parse_bool)?)),
             ("require_charges", json!(record.parse("require_charges", parse_bool)?)),
+            ("waitlist", json!(record.parse("waitlist", parse_bool)?)),
+            ("offer_seconds", json!(read_seconds("offer_seconds")?)),
         ];
         let is_cleared =
             |field: &str| CLEARABLE_FIELDS.contains(&field) && record.kind(field) == Some(CellKind::Null);
@@ -160,8 +164,8 @@ impl Item {
 }
 
 /// The fields that a JSON `null` clears.
-const CLEARABLE_FIELDS: [&str; 5] =
-    ["description", "image_url", "opens_at", "closes_at", "max_per_buyer_in_group"];
+const CLEARABLE_FIELDS: [&str; 6] =
+    ["description", "image_url", "opens_at", "closes_at", "max_per_buyer_in_group", "offer_seconds"];
 
 /// Validates text with the type that the server uses for it.
 pub(crate) fn validate_as<T: FromStr<Err: Display>>(text: &str) -> Result<String, String> {
@@ -202,7 +206,7 @@ pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
 }
 
 fn parse_sku(text: &str) -> Result<String, String> {
-    if text.contains("E+") && text.replace(',', ".").parse::<f64>().is_ok() {
+    if record::is_rounded_number(text) {
         return Err(format!(
             "{text:?} is a number that a spreadsheet has rounded; format the column as text and enter the SKU again"
         ));

@@ -71,6 +71,8 @@ const SHARED: Aliases = &[
     ("max_per_buyer_in_group", &["maxperbuyeringroup"]),
     ("buyer_can_edit", &["buyercanedit"]),
     ("require_charges", &["requirecharges"]),
+    ("waitlist", &["waitlist"]),
+    ("offer_seconds", &["offerseconds"]),
     ("expected_sold", &["expectedsold"]),
     ("metadata", &["metadata"]),
 ];

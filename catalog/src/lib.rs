@@ -5,7 +5,10 @@
 //!
 //! An *article* is a shop's parent product. Each of its *variants*, such as a size, is imported as one
 //! product.
+//!
+//! [`buyers`] reads lists of buyer ids with the same decoding.
 
+pub mod buyers;
 mod html;
 mod id;
 mod item;

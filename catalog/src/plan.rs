@@ -379,11 +379,10 @@ impl<'a> Planner<'a> {
             return Err(("closes_at", format!("must be after the opening time, {opens}")));
         }
         let hold_max = limits::HOLD_MAX.0 / 1_000;
-        if product["payment"] != "external" && product["hold_seconds"].as_u64() > Some(hold_max) {
-            return Err((
-                "hold_seconds",
-                format!("must be at most {hold_max} unless the payment is external"),
-            ));
+        for field in ["hold_seconds", "offer_seconds"] {
+            if product["payment"] != "external" && product[field].as_u64() > Some(hold_max) {
+                return Err((field, format!("must be at most {hold_max} unless the payment is external")));
+            }
         }
         if product["payment"] != "provider" {
             return Ok(());

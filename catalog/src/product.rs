@@ -27,6 +27,9 @@ pub struct Product {
     pub buyer_can_edit: bool,
     #[serde(default)]
     pub require_charges: bool,
+    #[serde(default)]
+    pub waitlist: bool,
+    pub offer_seconds: Option<u64>,
     pub opens_at: Option<String>,
     pub closes_at: Option<String>,
     pub current_stock: Stock,

@@ -71,21 +71,33 @@ impl<'a> Columns<'a> {
         row.cell(self.headers.get(field)?.column)
     }
 
-    /// Returns a field's text, without the leading `'` or the `="..."` that stops spreadsheets from
-    /// reformatting it.
+    /// Returns a field's text, [without a text marker](without_text_marker).
     pub(crate) fn text(&self, row: &'a Row, field: &str) -> Option<&'a str> {
         let text = &*self.cell(row, field)?.text;
         // In prose, a leading apostrophe may be part of the text: '90s Tee.
         let is_prose = matches!(field, "name" | "description" | "option1" | "option2" | "option3");
-        let unquoted =
-            text.strip_prefix('\'').filter(|rest| !is_prose || rest.starts_with(['=', '+', '-', '@']));
-        let text = unquoted.or_else(|| text.strip_prefix("=\"")?.strip_suffix('"')).unwrap_or(text);
+        let has_apostrophe =
+            is_prose && text.strip_prefix('\'').is_some_and(|rest| !rest.starts_with(['=', '+', '-', '@']));
+        let text = if has_apostrophe { text } else { without_text_marker(text) };
         (!text.is_empty()).then_some(text)
     }
 }
 
+/// CSV has no cell types, so there a failed formula is recognized by its text.
+pub(crate) const FORMULA_ERRORS: [&str; 5] = ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!"];
+
+/// Removes the leading `'` or the `="..."` that stops spreadsheets from reformatting a cell.
+pub(crate) fn without_text_marker(text: &str) -> &str {
+    text.strip_prefix('\'').or_else(|| text.strip_prefix("=\"")?.strip_suffix('"')).unwrap_or(text)
+}
+
+/// Returns whether a spreadsheet has written a long number in scientific notation, losing digits.
+pub(crate) fn is_rounded_number(text: &str) -> bool {
+    text.contains("E+") && text.replace(',', ".").parse::<f64>().is_ok()
+}
+
 /// Fields that a variant inherits from the row of its article (parent product) if its own cell is empty.
-const INHERITED_FIELDS: [&str; 13] = [
+const INHERITED_FIELDS: [&str; 15] = [
     "name",
     "description",
     "summary",
@@ -99,6 +111,8 @@ const INHERITED_FIELDS: [&str; 13] = [
     "max_per_buyer_in_group",
     "buyer_can_edit",
     "require_charges",
+    "waitlist",
+    "offer_seconds",
 ];
 
 /// A row, accessed by field name.
@@ -158,8 +172,6 @@ impl<'a> Record<'a> {
     }
 
     pub(crate) fn check_formulas(&self) -> Result<(), FieldError> {
-        // CSV has no cell types, so there a failed formula is recognized by its text.
-        const FORMULA_ERRORS: [&str; 5] = ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!"];
         for &field in self.columns.headers.keys() {
             if let Some(cell) = self.columns.cell(self.source_row(field), field)
                 && (cell.kind == CellKind::Error || FORMULA_ERRORS.contains(&&*cell.text))

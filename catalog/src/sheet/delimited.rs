@@ -6,7 +6,7 @@ use crate::row::{CellKind, Sheet};
 
 /// Tries each separator, and uses the first with which a header row is recognized.
 pub(super) fn read(text: &str) -> Result<Sheet, Error> {
-    let text = text.replace("\r\r\n", "\n").replace("\r\n", "\n").replace('\r', "\n");
+    let text = unify_line_breaks(text);
     for separator in *b",;\t|" {
         let (bytes, unclosed_row) = normalize(&text, separator);
         let Some(sheet) = parse(&bytes, separator)? else { continue };
@@ -20,12 +20,19 @@ pub(super) fn read(text: &str) -> Result<Sheet, Error> {
     Err(Error::NoHeader)
 }
 
+pub(crate) fn unify_line_breaks(text: &str) -> String {
+    text.replace("\r\r\n", "\n").replace("\r\n", "\n").replace('\r', "\n")
+}
+
+/// Reads the output of [`normalize`].
+pub(crate) fn reader(bytes: &[u8], separator: u8) -> csv::Reader<&[u8]> {
+    csv::ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(bytes)
+}
+
 fn parse(bytes: &[u8], separator: u8) -> Result<Option<Sheet>, Error> {
-    let mut reader =
-        csv::ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(bytes);
     let mut builder = Builder::default();
     let mut widths = std::collections::HashMap::new();
-    for (number, record) in (1..).zip(reader.records()) {
+    for (number, record) in (1..).zip(reader(bytes, separator).into_records()) {
         let record = record.map_err(|error| Error::Unreadable(error.to_string()))?;
         for (column, text) in record.iter().enumerate() {
             builder.push(number, column, CellKind::Text, text)?;
@@ -71,7 +78,7 @@ fn parse(bytes: &[u8], separator: u8) -> Result<Option<Sheet>, Error> {
 /// - It lets an unclosed quote consume the following rows.
 ///
 /// Returns the fixed input and the number of the first row with an unclosed quote.
-fn normalize(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
+pub(crate) fn normalize(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
     #[derive(Clone, Copy, PartialEq)]
     enum State {
         FieldStart,

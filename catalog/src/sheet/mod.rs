@@ -1,6 +1,6 @@
 //! Decodes each supported file format into a header and rows of cells.
 
-mod delimited;
+pub(crate) mod delimited;
 mod json;
 mod xlsx;
 
@@ -15,7 +15,7 @@ use crate::{CELLS_MAX, EXPANDED_BYTES_MAX, Error, FILE_BYTES_MAX, Options, ROWS_
 /// Excel's column limit.
 const COLUMNS_MAX: usize = 16_384;
 /// How many non-blank rows are searched for the header.
-const HEADER_SEARCH_ROWS: usize = 100;
+pub(crate) const HEADER_SEARCH_ROWS: usize = 100;
 
 /// Decodes a file. The format is detected from the content, because uploads and pipes have no reliable file
 /// name.
@@ -45,7 +45,7 @@ pub(crate) fn read(bytes: &[u8], options: &Options, report: &mut Report) -> Resu
 }
 
 /// Returns whether `c` is whitespace or an invisible character left behind by pasting or concatenating files.
-fn is_padding(c: char) -> bool {
+pub(crate) fn is_padding(c: char) -> bool {
     c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}' | '\u{1a}')
 }
 
@@ -94,7 +94,10 @@ impl Builder {
 }
 
 /// Decodes a catalog file. A byte order mark takes precedence over `label`, and `label` over detection.
-fn decode<'a>(bytes: &'a [u8], label: Option<&str>) -> Result<(Cow<'a, str>, &'static str), Error> {
+pub(crate) fn decode<'a>(
+    bytes: &'a [u8],
+    label: Option<&str>,
+) -> Result<(Cow<'a, str>, &'static str), Error> {
     let encoding = match label {
         Some(label) => Encoding::for_label(label.as_bytes()).ok_or_else(|| {
             Error::InvalidOption(format!("unknown encoding {label:?}; use a name such as windows-1252"))

@@ -44,6 +44,8 @@ fn rows_that_the_server_would_reject_are_invalid() {
         ("max_per_buyer", "0", "from 1"),
         ("hold_seconds", "2d", "86400 unless the payment is external"),
         ("hold_seconds", "15d", "1209600"),
+        ("offer_seconds", "2d", "86400 unless the payment is external"),
+        ("waitlist", "maybe", "true or false"),
         ("buyer_can_edit", "maybe", "true or false"),
         ("closes_at", "2030-01-01", "after the opening"),
         ("closes_at", "01/02/2032", "ambiguous"),

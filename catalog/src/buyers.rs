@@ -1,0 +1,241 @@
+//! Reads buyer ids from a list with one id per line, or from one column of a CSV file.
+
+use std::collections::HashSet;
+
+use engine::BuyerId;
+use engine::limits::LIST_ENTRIES_MAX;
+
+use crate::sheet::{self, HEADER_SEARCH_ROWS, delimited};
+use crate::{FILE_BYTES_MAX, layout, record, text};
+
+/// Normalized headers that identify the column of buyer ids among others.
+const HEADERS: [&str; 4] = ["buyerid", "buyerids", "buyer", "buyers"];
+/// Normalized headers that are accepted only for a single column. A file with several could have two of them.
+const SINGLE_COLUMN_HEADERS: [&str; 12] = [
+    "id",
+    "ids",
+    "sub",
+    "user",
+    "userid",
+    "username",
+    "customer",
+    "customerid",
+    "customernumber",
+    "memberid",
+    "email",
+    "emailaddress",
+];
+
+/// Why a list was rejected.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error("the file has more than {} MiB or {LIST_ENTRIES_MAX} ids; split it", FILE_BYTES_MAX >> 20)]
+    TooLarge,
+    #[error("the file is not a list or a CSV file in a known encoding; save it as CSV (UTF-8)")]
+    Format,
+    #[error("the file has no buyer ids")]
+    Empty,
+    #[error("no header row has the column {0:?}; check --column")]
+    NoColumn(String),
+    /// The row as a spreadsheet numbers it, and the cause and remedy.
+    #[error("row {0}: {1}")]
+    Row(usize, String),
+}
+
+/// Returns the ids of a file in order, without duplicates. `column` is the header of their column.
+pub fn parse_file(bytes: &[u8], column: Option<&str>) -> Result<Vec<String>, Error> {
+    if bytes.len() > FILE_BYTES_MAX {
+        return Err(Error::TooLarge);
+    }
+    let (text, _) = sheet::decode(bytes, None).map_err(|_| Error::Format)?;
+    // Read as a list, the brackets of a JSON document would be valid ids.
+    if text.trim_start().starts_with(['[', '{']) {
+        return Err(Error::Format);
+    }
+    let text = delimited::unify_line_breaks(&text);
+    let (separator, header) = detect_layout(&text, column);
+    let (bytes, unclosed_row) = delimited::normalize(&text, separator);
+    if let Some(row) = unclosed_row {
+        return Err(Error::Row(row, "a quote is not closed; close it".to_owned()));
+    }
+    if let (Some(column), None) = (column, &header) {
+        return Err(Error::NoColumn(column.to_owned()));
+    }
+    let mut ids = Vec::new();
+    for row in rows(&bytes, separator) {
+        let id = match &header {
+            Some(header) => header.read(&row),
+            None => row.only_cell().map(Some).ok_or(SEVERAL_VALUES),
+        };
+        let id = id.map_err(str::to_owned).and_then(|id| id.map(parse_cell).transpose());
+        ids.extend(id.map_err(|message| Error::Row(row.number, message))?);
+        if ids.len() > LIST_ENTRIES_MAX as usize {
+            return Err(Error::TooLarge);
+        }
+    }
+    if ids.is_empty() { Err(Error::Empty) } else { Ok(without_duplicates(ids)) }
+}
+
+/// Validates a buyer id as the server does.
+pub fn parse_id(text: &str) -> Result<String, String> {
+    match BuyerId::new(text) {
+        Ok(id) if id.is_erased() => Err(format!("{text} stands for erased buyers; remove it")),
+        Ok(_) => Ok(text.to_owned()),
+        Err(expected) => Err(format!("{:?} is not a buyer id, which has {expected}", text::abbreviate(text))),
+    }
+}
+
+/// Keeps the first occurrence of each id.
+pub fn without_duplicates(mut ids: Vec<String>) -> Vec<String> {
+    let mut seen = HashSet::new();
+    ids.retain(|id| seen.insert(id.clone()));
+    ids
+}
+
+fn parse_cell(text: &str) -> Result<String, String> {
+    if record::FORMULA_ERRORS.contains(&text) || record::is_rounded_number(text) {
+        return Err(format!(
+            "a spreadsheet has replaced the id with {text}; format the column as text and enter the id again"
+        ));
+    }
+    parse_id(record::without_text_marker(text))
+}
+
+const SEVERAL_VALUES: &str = "expected one id, found several values; name the column of ids buyer_id or pass \
+    --column, or put quotes around an id that contains the separator";
+
+/// A row that is not blank.
+struct Row {
+    number: usize,
+    cells: Vec<String>,
+}
+
+impl Row {
+    fn filled_cells(&self) -> impl Iterator<Item = &str> {
+        self.cells.iter().map(String::as_str).filter(|cell| !cell.is_empty())
+    }
+
+    fn only_cell(&self) -> Option<&str> {
+        let mut cells = self.filled_cells();
+        cells.next().filter(|_| cells.next().is_none())
+    }
+}
+
+fn rows(bytes: &[u8], separator: u8) -> impl Iterator<Item = Row> {
+    // Reading cannot fail: the input is in memory and valid UTF-8, and rows may differ in length.
+    let records = delimited::reader(bytes, separator).into_records().map_while(Result::ok);
+    let rows = (1..).zip(records).map(|(number, record)| Row {
+        number,
+        cells: record.iter().map(|cell| cell.trim_matches(sheet::is_padding).to_owned()).collect(),
+    });
+    // Excel reads the separator from a first line such as `sep=;`.
+    rows.filter(|row| {
+        row.filled_cells().next().is_some_and(|cell| row.number > 1 || !cell.starts_with("sep="))
+    })
+}
+
+struct Header {
+    row: Row,
+    /// The index of the column of ids.
+    column: usize,
+}
+
+impl Header {
+    fn find(row: Row, wanted: Option<&str>) -> Option<Header> {
+        let is_wanted = |cell: &String| {
+            let name = layout::normalize(cell);
+            match wanted {
+                Some(wanted) => !name.is_empty() && name == layout::normalize(wanted),
+                None => {
+                    HEADERS.contains(&&*name)
+                        || (row.only_cell().is_some() && SINGLE_COLUMN_HEADERS.contains(&&*name))
+                }
+            }
+        };
+        Some(Header { column: row.cells.iter().position(is_wanted)?, row })
+    }
+
+    /// Returns the id in `row`, or `None` for a title or a header.
+    fn read<'r>(&self, row: &'r Row) -> Result<Option<&'r str>, &'static str> {
+        if row.number < self.row.number {
+            // In a plain list, the supposed header could be a buyer, and so could the rows above it.
+            let could_be_id = row.only_cell().is_some_and(|cell| parse_id(cell).is_ok());
+            let is_ambiguous = could_be_id && self.row.only_cell().is_some();
+            let message =
+                "it could be an id, but is above the header; remove it, or start the file with buyer_id";
+            return if is_ambiguous { Err(message) } else { Ok(None) };
+        }
+        if row.cells == self.row.cells {
+            return Ok(None);
+        }
+        if row.cells.iter().skip(self.row.cells.len()).any(|cell| !cell.is_empty()) {
+            return Err(
+                "it has more cells than the header; put quotes around values that contain the separator",
+            );
+        }
+        let id = row.cells.get(self.column).filter(|id| !id.is_empty());
+        id.map(|id| Some(id.as_str())).ok_or("the buyer id is empty; fill it in or remove the row")
+    }
+}
+
+/// Returns the separator that reveals a header, or else the most cells, and that header.
+fn detect_layout(text: &str, column: Option<&str>) -> (u8, Option<Header>) {
+    let candidates = b"|\t;,".iter().filter_map(|&separator| {
+        let (bytes, _) = delimited::normalize(text, separator);
+        let first_rows = || rows(&bytes, separator).take(HEADER_SEARCH_ROWS);
+        let header = first_rows().find_map(|row| Header::find(row, column));
+        let header_width = header.as_ref().map_or(0, |header| header.row.cells.len());
+        let width = first_rows().map(|row| row.cells.len()).max();
+        // Ids such as `auth0|123` contain a pipe, so only a header can show that it is the separator.
+        (separator != b'|' || header_width > 1).then_some(((header_width, width), (separator, header)))
+    });
+    candidates.max_by_key(|(rank, _)| *rank).map_or((b',', None), |(_, layout)| layout)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> Result<Vec<String>, Error> {
+        parse_file(text.as_bytes(), None)
+    }
+
+    #[test]
+    fn common_forms_give_the_same_ids() {
+        for text in [
+            "auth0|1\n007\n",
+            "\u{feff}\r\n auth0|1 \r\n\r\n\"007\"\r\nauth0|1",
+            "Buyer ID\rauth0|1\r=\"007\"\r",
+            "E-mail\nauth0|1,\n'007,\n,\n",
+            "auth0|1;\n007;\n",
+            "sep=;\nPresale list\n\nname;buyer_id\nDoe, Jo;auth0|1\nname;buyer_id\n\"A\nB\";007\n",
+            "buyer\tid\nauth0|1\t1\n007\t2\n",
+        ] {
+            assert_eq!(parse(text), Ok(vec!["auth0|1".to_owned(), "007".to_owned()]), "{text:?}");
+        }
+        assert_eq!(parse_file(b"id|Email\n1|a@b.c", Some("email")), Ok(vec!["a@b.c".to_owned()]));
+        assert_eq!(parse("\"a,b\""), Ok(vec!["a,b".to_owned()]));
+    }
+
+    #[test]
+    fn doubtful_files_are_rejected() {
+        for (text, expected) in [
+            ("id,email\n1,a@b.c", "row 1: expected one id"),
+            ("a\nb;Jo", "row 2: expected one id"),
+            ("a\n\nJo Doe", "row 3: \"Jo Doe\" is not a buyer id"),
+            ("a\nuser\nb", "row 1: it could be an id"),
+            ("buyer_id,name\n,Jo", "row 2: the buyer id is empty"),
+            ("name,buyer_id\nDoe,Jo,a", "row 2: it has more cells"),
+            ("a\n\"b\nc", "a quote is not closed"),
+            ("1.23457E+11", "a spreadsheet has replaced"),
+            ("a\n#N/A", "a spreadsheet has replaced"),
+            ("a\n[erased]", "erased buyers"),
+            ("[\n\"a\"\n]", "save it as CSV"),
+            ("buyer_id\n\n", "no buyer ids"),
+        ] {
+            let result = parse(text).map_err(|error| error.to_string());
+            assert!(result.as_ref().is_err_and(|error| error.contains(expected)), "{text:?}: {result:?}");
+        }
+        assert_eq!(parse_file(b"a\nb", Some("email")), Err(Error::NoColumn("email".to_owned())));
+    }
+}
