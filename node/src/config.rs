@@ -5,11 +5,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::limits::ALLOCATE_ENTRIES_MAX;
 use raft::disk::{Disk, RealDisk};
 use raft::log::{OnFatal, WriteMode};
 use raft::peer::{Tcp, Tls, Transport};
 use raft::types::NodeId;
 
+use crate::access::Beacon;
 use crate::archive::IndexStorage;
 use crate::journal::Retention;
 
@@ -110,10 +112,14 @@ pub struct Env {
     /// Mutual TLS for peer connections, if enabled.
     pub tls: Option<Tls>,
     pub archive_index: IndexStorage,
+    pub beacon: Beacon,
+    /// Entries that one command of a draw decides, from 1 to [`ALLOCATE_ENTRIES_MAX`]. Tests lower it to
+    /// interrupt small draws.
+    pub allocation_entries: usize,
 }
 
 impl Env {
-    /// Returns the production environment: real disk, writer threads and TCP without TLS.
+    /// Returns the production environment: real disk, writer threads, TCP without TLS, and no beacon relays.
     pub fn real() -> Env {
         Env {
             disk: Arc::new(RealDisk),
@@ -122,6 +128,8 @@ impl Env {
             transport: Arc::new(Tcp),
             tls: None,
             archive_index: IndexStorage::Disk,
+            beacon: Beacon::default(),
+            allocation_entries: ALLOCATE_ENTRIES_MAX,
         }
     }
 }

@@ -4,10 +4,12 @@
 //! - [`shard`]: the logic that admits requests and applies committed entries.
 //! - [`route`]: routing of requests to the shard's leader.
 //! - [`payments`], [`provider_events`], [`delivery`]: calls that a leader makes to external services.
+//! - [`access`]: the leader's part of shuffles and draws.
 //! - [`product_cache`], [`changes`]: local reads and change notifications.
 //! - `membership`, `failover`, `audit`: cluster management.
 //! - [`Node`] assembles these parts on top of the `raft` crate.
 
+pub mod access;
 pub mod actors;
 pub mod archive;
 mod audit;

@@ -1,5 +1,5 @@
-//! Stops new holds while any node is short of memory. Every node stores every hold, so the leader's own
-//! memory is not enough to decide.
+//! Stops new holds and joins while any node is short of memory. Every node stores all of them, so the
+//! leader's own memory is not enough to decide.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -14,6 +14,8 @@ use raft::types::NodeId;
 use tokio::sync::{oneshot, watch};
 use tokio::task::spawn_local;
 
+use crate::access::local_reads::LocalReads;
+use crate::access::published::{AccessPublisher, PublishedAccess};
 use crate::actors::expiry::ExpiryActor;
 use crate::actors::inventory::{InventoryActor, InventoryDeps};
 use crate::audit::pages::AuditPageCache;
@@ -45,6 +47,8 @@ pub(crate) struct Replica {
     pub(crate) audit_pages: AuditPageCache,
     pub(crate) membership: SharedMembership,
     pub(crate) leadership_check: Arc<LeadershipCheck>,
+    pub(crate) access: PublishedAccess,
+    pub(crate) local_reads: LocalReads,
 }
 
 /// Dependencies shared by all replicas of a node.
@@ -102,6 +106,7 @@ impl Replica {
             payment_tasks: Arc::clone(deps.payment_tasks),
             leader_info: leader_info_tx,
             deadlines,
+            access: AccessPublisher::default(),
             stats: Arc::clone(&stats),
             snapshot_trigger: SnapshotTrigger::new(
                 deps.config.snapshot_log_bytes,
@@ -110,6 +115,7 @@ impl Replica {
                 shard,
             ),
         };
+        let access = inventory_deps.access.subscribe();
         spawn_local(actors::run(InventoryActor::new(core, inventory_deps)));
         spawn_local(actors::run(expiry));
         let machine = ShardStateMachine::new(
@@ -143,6 +149,8 @@ impl Replica {
             audit_pages,
             membership,
             leadership_check,
+            access,
+            local_reads: LocalReads::default(),
         })
     }
 

@@ -20,6 +20,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::access::driver::Driver;
+use crate::access::{Beacon, FetchStats};
 use crate::archive::Archive;
 use crate::audit::report::{self, ReplicaReport, ReportRequest};
 use crate::audit::{consistency_check, log_loss_check};
@@ -61,6 +63,8 @@ pub struct Node {
     pub(crate) archive: Archive,
     pub(crate) delivery_status: DeliveryStatus,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
+    pub(crate) beacon: Beacon,
+    pub(crate) beacon_fetch_stats: Arc<FetchStats>,
     tasks: TaskTracker,
     stop: CancellationToken,
     /// Cancelled at the start of shutdown. Disables leader balancing and incoming leadership transfers.
@@ -117,7 +121,8 @@ impl Node {
     ) -> Result<Node, Error> {
         #[cfg(feature = "injected-bugs")]
         inject_bug_from_env();
-        let Env { disk, write_mode, on_fatal, transport, tls, archive_index } = env;
+        let Env { disk, write_mode, on_fatal, transport, tls, archive_index, beacon, allocation_entries } =
+            env;
         let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
         let data_dir = DataDir::open(&disk, &config.data_dir, &owner)?;
         let options = log::Options {
@@ -205,16 +210,18 @@ impl Node {
             archive,
             delivery_status,
             is_short_of_memory,
+            beacon,
+            beacon_fetch_stats: Arc::default(),
             tasks,
             stop,
             draining,
             data_dir,
         };
-        node.spawn_tasks(disk, disk_monitor);
+        node.spawn_tasks(disk, disk_monitor, allocation_entries);
         Ok(node)
     }
 
-    fn spawn_tasks(&self, disk: Arc<dyn Disk>, disk_monitor: DiskSpaceMonitor) {
+    fn spawn_tasks(&self, disk: Arc<dyn Disk>, disk_monitor: DiskSpaceMonitor, allocation_entries: usize) {
         let disk_monitor =
             disk_monitor.run(Arc::clone(&self.replicas), self.peers.clone(), self.stop.clone());
         self.tasks.spawn(abort_on_panic(disk_monitor));
@@ -257,6 +264,7 @@ impl Node {
             self.peers.clone(),
             self.stop.clone(),
         )));
+        self.tasks.spawn(abort_on_panic(Driver::new(self, allocation_entries).run(self.stop.clone())));
         let configured = Arc::new(self.config.members.clone());
         for shard in 0..self.replicas.len() {
             let (replicas, stop) = (Arc::clone(&self.replicas), self.stop.clone());

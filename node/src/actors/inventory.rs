@@ -13,6 +13,7 @@ use tokio::sync::{oneshot, watch};
 use tracing::{debug, error, warn};
 
 use super::expiry::DeadlineSender;
+use crate::access::published::AccessPublisher;
 use crate::journal::Journal;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
@@ -54,6 +55,7 @@ pub(crate) struct InventoryDeps {
     /// Channel for the term, clock and hashing secret, which are `Some` while this node is ready to lead.
     pub(crate) leader_info: watch::Sender<Option<LeaderInfo>>,
     pub(crate) deadlines: DeadlineSender,
+    pub(crate) access: AccessPublisher,
     pub(crate) stats: Arc<ShardStats>,
     pub(crate) snapshot_trigger: SnapshotTrigger,
 }
@@ -186,7 +188,7 @@ impl InventoryActor {
         self.core.flush(reading, &mut self.actions);
         // Publish state before replying. Otherwise a caller could get `NotLeader` and still see this node as
         // leader, or fail to read its own write.
-        self.publish_state();
+        self.publish_state(reading);
         let mut actions = std::mem::take(&mut self.actions);
         actions.drain(..).for_each(|action| self.perform(ctx, action));
         // Reuse the buffer, but release the excess from a burst.
@@ -236,8 +238,8 @@ impl InventoryActor {
         }
     }
 
-    /// Publishes changed products, sales statistics, payment tasks, leader info and deadlines.
-    fn publish_state(&mut self) {
+    /// Publishes changed products, sales statistics, payment and access tasks, leader info and deadlines.
+    fn publish_state(&mut self, reading: ClockReading) {
         let products = self.core.engine_mut().take_changed_products();
         self.deps.product_cache.update(self.deps.shard, products).iter().for_each(log_frozen);
         self.deps.product_cache.update_sales_stats(self.core.engine_mut().take_changed_stats());
@@ -248,6 +250,7 @@ impl InventoryActor {
             changed_tasks,
         );
         self.deps.deadlines.publish(leader_info.as_ref().and_then(|_| self.core.deadlines()));
+        let applied_as_leader = leader_info.as_ref().and(self.core.applied());
         self.deps.leader_info.send_if_modified(|published| {
             let is_changed = *published != leader_info;
             if is_changed {
@@ -255,6 +258,7 @@ impl InventoryActor {
             }
             is_changed
         });
+        self.deps.access.publish(self.core.engine(), applied_as_leader, reading);
     }
 
     /// Updates the payment task queue. `leader_term` is `None` unless this node leads and is ready to serve.

@@ -6,7 +6,8 @@
 //! rejects delayed duplicates of refused requests ([`super::key_fence`]). A payment slot is capacity reserved
 //! at the payment provider for one payment.
 
-use engine::{Command, Fingerprint, LogTime, PREFETCH_WINDOW, Proposal, Refusal, Shard};
+use engine::access::AccessCommand;
+use engine::{Command, Fingerprint, LogTime, PREFETCH_WINDOW, Proposal, Refusal, Shard, ShardResponse};
 use smallvec::{SmallVec, smallvec};
 
 use super::clock::ClockReading;
@@ -70,13 +71,7 @@ impl<R> LeaderState<R> {
     fn admit(&mut self, engine: &Shard, ctx: &mut Context<'_, R>, request: Request, now: LogTime, reply: R) {
         let waiter = Waiter { reply_to: reply, not_after: request.not_after };
         match request.op {
-            ShardOp::Query(query) => {
-                let reply = match engine.query(&query) {
-                    Ok(response) => Reply::Done { response, replayed: false },
-                    Err(refusal) => Reply::Refused(refusal),
-                };
-                self.reply_when_confirmed(ctx, waiter, reply);
-            }
+            ShardOp::Query(query) => self.reply_when_confirmed(ctx, waiter, read_reply(engine.query(&query))),
             ShardOp::Command(..) if engine.secret().is_none() => {
                 ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::NotLeader));
             }
@@ -84,6 +79,12 @@ impl<R> LeaderState<R> {
                 self.refuse(ctx, key.as_ref(), smallvec![waiter], &Refusal::NotReady);
             }
             ShardOp::Command(command, key) => {
+                // A repeated or refused join changes nothing, so it is answered like a query.
+                if let (Command::Access(access), None) = (&command, &key)
+                    && let Some(result) = engine.answer_access(access)
+                {
+                    return self.reply_when_confirmed(ctx, waiter, read_reply(result));
+                }
                 if let Some((waiter, has_payment_slot)) =
                     self.screen(engine, ctx, &command, key.as_ref(), (now, request.sent_at), waiter)
                 {
@@ -120,7 +121,7 @@ impl<R> LeaderState<R> {
         let adds_hold = |attempt| engine.check_attempt(attempt, key.is_some()).is_ok();
         let is_full = self.queued.len() >= QUEUED_MAX
             || self.parked.is_full()
-            || (self.is_short_of_memory && command.attempt().is_some_and(adds_hold));
+            || (self.is_short_of_memory && (command.attempt().is_some_and(adds_hold) || is_join(command)));
         let payment_window = engine.payment_time_left(command, key.is_some(), now);
         if is_full
             || payment_window
@@ -248,6 +249,14 @@ impl<R> LeaderState<R> {
         }
         PendingProposal { proposal, meta }
     }
+}
+
+fn read_reply(result: Result<ShardResponse, Refusal>) -> Reply {
+    result.map_or_else(Reply::Refused, |response| Reply::Done { response, replayed: false })
+}
+
+fn is_join(command: &Command) -> bool {
+    matches!(command, Command::Access(access) if matches!(**access, AccessCommand::Join(..)))
 }
 
 /// Prefetches the state that the valid commands in `requests` will access.

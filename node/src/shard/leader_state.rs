@@ -50,7 +50,7 @@ pub(super) struct LeaderState<R> {
     pub(super) is_confirmed: bool,
     /// Whether the next flush proposes a batch even if it has no commands.
     pub(super) should_advance_time: bool,
-    /// Whether a node is short of memory, so that new holds are refused.
+    /// Whether a node is short of memory, so that new holds and joins are refused.
     pub(super) is_short_of_memory: bool,
     /// Set when Raft fails to commit a batch, which suggests that this node is no longer the leader. Suspends
     /// proposing until the next timer tick, to avoid a tight loop of failures.

@@ -52,7 +52,7 @@ pub enum Message<R> {
     },
     /// Requests a batch, even an empty one, so that due timers fire. Ignored while a batch is in flight.
     AdvanceTime,
-    /// Whether a node is short of memory. While one is, the leader refuses new holds.
+    /// Whether a node is short of memory. While one is, the leader refuses new holds and joins.
     MemoryShortage(bool),
     Tick,
 }

@@ -1,6 +1,7 @@
 //! Tests of complete nodes in one process, with loopback networking and real disks.
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
+mod access;
 mod cluster;
 mod fast_failover;
 #[path = "../../../payment/tests/provider/fixtures.rs"]

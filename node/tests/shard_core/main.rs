@@ -1,5 +1,6 @@
 //! Deterministic scenario tests of a shard's core.
 
+mod access;
 mod harness;
 mod high_volume;
 mod log_time;

@@ -1,0 +1,266 @@
+//! Performs the access tasks of the shards that this node leads.
+//!
+//! Each shuffle, and each phase of a draw, is a job that runs concurrently with the others. A job starts from the
+//! replicated state and keeps no progress of its own, so a new leader can resume it. The engine refuses a
+//! command that is out of turn, so two nodes can safely run the same job.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use draw::Signature;
+use engine::access::{AccessCommand, AccessTask, DrawContents, DrawPhase, DrawView, ListId};
+use engine::{Command, CommandResult, GroupId, LogTime, ShardResponse};
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use raft::blocking;
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, info, warn};
+
+use super::{Beacon, FetchStats, proof};
+use crate::Node;
+use crate::replica::Replica;
+use crate::route::Router;
+use crate::shard::clock::ClockReading;
+use crate::shard::request::ShardOp;
+
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+/// Pause before a command is sent again, and before a job restarts.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+const FETCH_BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// Maximum sleep while a round is not due, so that corrections of the leader's clock take effect.
+const SLEEP_MAX: Duration = Duration::from_secs(60);
+/// Time after a round is due at which its absence is first logged, and the interval between repetitions.
+const WARN_AFTER_MS: u64 = 10_000;
+const WARN_INTERVAL_MS: u64 = 300_000;
+/// Maximum threads that compute commitments, and likewise rankings. Each holds a copy of a draw's entries.
+const THREADS_MAX: usize = 2;
+
+pub(crate) struct Driver {
+    replicas: Arc<[Replica]>,
+    router: Router,
+    beacon: Beacon,
+    fetch_stats: Arc<FetchStats>,
+    allocation_entries: usize,
+    /// Separate from `ranking_threads`, because a commitment has a deadline and must not wait for rankings.
+    commitment_threads: Semaphore,
+    ranking_threads: Semaphore,
+}
+
+impl Node {
+    pub fn beacon(&self) -> &Beacon {
+        &self.beacon
+    }
+
+    pub fn beacon_fetch_stats(&self) -> &FetchStats {
+        &self.beacon_fetch_stats
+    }
+}
+
+impl Driver {
+    pub(crate) fn new(node: &Node, allocation_entries: usize) -> Driver {
+        Driver {
+            replicas: Arc::clone(&node.replicas),
+            router: node.router().clone(),
+            beacon: node.beacon.clone(),
+            fetch_stats: Arc::clone(&node.beacon_fetch_stats),
+            allocation_entries,
+            commitment_threads: Semaphore::new(THREADS_MAX),
+            ranking_threads: Semaphore::new(THREADS_MAX),
+        }
+    }
+
+    /// Runs until `stop` is cancelled.
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        stop.run_until_cancelled(join_all(self.replicas.iter().map(|replica| self.drive(replica)))).await;
+    }
+
+    /// Keeps one job running for each published task of `replica`.
+    async fn drive(&self, replica: &Replica) {
+        let (mut published, allocating) = (replica.access.tasks.clone(), Mutex::new(()));
+        let mut running = BTreeMap::<JobKey, CancellationToken>::new();
+        let mut jobs = FuturesUnordered::new();
+        loop {
+            let mut tasks: BTreeMap<JobKey, AccessTask> =
+                published.borrow_and_update().iter().map(|task| (job_key(task), task.clone())).collect();
+            for (key, obsolete) in &running {
+                if tasks.remove(key).is_none() {
+                    obsolete.cancel();
+                }
+            }
+            for (key, task) in tasks {
+                let obsolete = running.entry(key).or_default().clone();
+                let job = Job { driver: self, replica, allocating: &allocating, obsolete };
+                jobs.push(async move {
+                    job.run(task).await;
+                    key
+                });
+            }
+            tokio::select! {
+                biased;
+                changed = published.changed() => if changed.is_err() { return },
+                Some(key) = jobs.next() => drop(running.remove(&key)),
+            }
+        }
+    }
+}
+
+type JobKey = (ListId, Option<DrawPhase>);
+
+fn job_key(task: &AccessTask) -> JobKey {
+    match task {
+        AccessTask::Shuffle { queue, .. } => (*queue, None),
+        AccessTask::Draw(draw) => (draw.id, Some(draw.progress.phase)),
+    }
+}
+
+/// One attempt at a task. Its steps return `None` to end the attempt.
+struct Job<'a> {
+    driver: &'a Driver,
+    replica: &'a Replica,
+    /// Held during each allocation command, so that a batch has at most one however many draws end together.
+    allocating: &'a Mutex<()>,
+    /// Cancelled once the task is gone or this node no longer leads. It does not interrupt a command, because a
+    /// successful command removes the task before its reply arrives, and the reply is logged.
+    obsolete: CancellationToken,
+}
+
+impl Job<'_> {
+    async fn run(&self, task: AccessTask) {
+        match task {
+            AccessTask::Shuffle { queue, group } => self.shuffle(queue, &group).await,
+            AccessTask::Draw(draw) => match draw.progress.phase {
+                DrawPhase::Closed => self.commit(&draw).await,
+                DrawPhase::Committed => self.reveal(&draw).await,
+                _ => self.allocate(&draw).await,
+            },
+        };
+        self.pause(RETRY_INTERVAL).await;
+    }
+
+    async fn shuffle(&self, queue: ListId, group: &GroupId) -> Option<()> {
+        // The random bits of a version 4 UUID come from the operating system's generator.
+        let seed = uuid::Uuid::new_v4().into_bytes();
+        self.submit(AccessCommand::Shuffle { queue, seed }).await?;
+        info!(%group, seed = hex::encode(seed), "shuffling the buyers who joined before the opening");
+        Some(())
+    }
+
+    async fn commit(&self, draw: &DrawView) -> Option<()> {
+        let commitment = self.compute(draw, &self.driver.commitment_threads, proof::commitment).await?;
+        let response = self.submit(AccessCommand::CommitDraw { draw: draw.id, commitment }).await?;
+        let (group, round) = (&draw.group, draw.settings.beacon.round);
+        info!(%group, round, entries = draw.entries, commitment = hex::encode(commitment), "committed to a draw");
+        if matches!(response, ShardResponse::Access(view) if view.draw.as_ref().is_some_and(DrawView::is_late))
+        {
+            warn!(
+                %group,
+                round,
+                "the draw was committed after its beacon round was due: it continues, but its proof is marked \
+                 late and does not show that the result was unpredictable"
+            );
+        }
+        Some(())
+    }
+
+    async fn reveal(&self, draw: &DrawView) -> Option<()> {
+        let signature = self.obsolete.run_until_cancelled(self.wait_for_signature(draw)).await?;
+        self.submit(AccessCommand::RevealDraw { draw: draw.id, signature }).await.map(drop)
+    }
+
+    /// Retries without a limit: the round never changes, so the draw has no other way to continue.
+    async fn wait_for_signature(&self, draw: &DrawView) -> Signature {
+        let (Driver { beacon, fetch_stats, .. }, round) = (self.driver, draw.settings.beacon);
+        while let wait_ms @ 1.. = round.due_at.since(self.now()).0 {
+            sleep(Duration::from_millis(wait_ms).min(SLEEP_MAX)).await;
+        }
+        let (mut backoff, mut warn_after_ms) = (RETRY_INTERVAL, WARN_AFTER_MS);
+        loop {
+            let cause = if round.chain == beacon.chain.hash {
+                match beacon.fetch(round.round, fetch_stats).await {
+                    Ok(signature) => return signature,
+                    Err(cause) => cause,
+                }
+            } else {
+                format!("the draw uses the chain {}; set `draw.chain_file` to it", hex::encode(round.chain))
+            };
+            let overdue_ms = self.now().since(round.due_at).0;
+            if overdue_ms >= warn_after_ms {
+                warn_after_ms = overdue_ms + WARN_INTERVAL_MS;
+                warn!(
+                    group = %draw.group,
+                    round = round.round,
+                    overdue_seconds = overdue_ms / 1_000,
+                    cause,
+                    "a draw is waiting for its beacon round: restore access to a relay, or submit the signature \
+                     to POST /v1/groups/{{group}}/draw/beacon"
+                );
+            }
+            sleep(backoff).await;
+            backoff = (backoff * 2).min(FETCH_BACKOFF_MAX);
+        }
+    }
+
+    async fn allocate(&self, draw: &DrawView) -> Option<()> {
+        let (commitment, signature) = draw.progress.commitment.zip(draw.progress.signature)?;
+        let rank = move |contents: DrawContents| {
+            (contents.view.progress.decided, proof::ranking(&contents.entries, &commitment, &signature))
+        };
+        let (decided, ranking) = self.compute(draw, &self.driver.ranking_threads, rank).await?;
+        let chunks = ranking.get(decided as usize..)?.chunks(self.driver.allocation_entries);
+        for (start, entries) in (decided..).step_by(self.driver.allocation_entries).zip(chunks) {
+            let _allocating = self.allocating.lock().await;
+            self.submit(AccessCommand::AllocateDraw { draw: draw.id, start, entries: entries.to_vec() })
+                .await?;
+        }
+        info!(group = %draw.group, entries = draw.entries, "finished a draw");
+        Some(())
+    }
+
+    /// Runs `work` on one of `threads` with the draw's contents, if the draw is still in the same phase.
+    async fn compute<T: Send + 'static>(
+        &self,
+        draw: &DrawView,
+        threads: &Semaphore,
+        work: impl FnOnce(DrawContents) -> T + Send + 'static,
+    ) -> Option<T> {
+        let permit = self.obsolete.run_until_cancelled(threads.acquire()).await?.ok()?;
+        let group = draw.group.clone();
+        let snapshot = self.replica.inbox.inspect(move |core| core.engine().draw_snapshot(&group)).await??;
+        if (snapshot.view.id, snapshot.view.progress.phase) != (draw.id, draw.progress.phase) {
+            return None;
+        }
+        let result = blocking::run(move || work(snapshot.read())).await;
+        drop(permit);
+        result.ok()
+    }
+
+    /// Sends `command` until it is applied or refused, or the job is obsolete.
+    async fn submit(&self, command: AccessCommand) -> Option<ShardResponse> {
+        let (shard, op) = (self.replica.shard, ShardOp::Command(Command::Access(Box::new(command)), None));
+        while !self.obsolete.is_cancelled() {
+            match self.driver.router.request(shard, op.clone(), Instant::now() + COMMAND_TIMEOUT).await {
+                Ok(CommandResult::Done { response, .. }) => return Some(response),
+                Ok(CommandResult::Refused(refusal)) => {
+                    debug!(%shard, ?refusal, "an access task has already advanced");
+                    break;
+                }
+                Err(_) => self.pause(RETRY_INTERVAL).await,
+            }
+        }
+        None
+    }
+
+    async fn pause(&self, duration: Duration) {
+        self.obsolete.run_until_cancelled(sleep(duration)).await;
+    }
+
+    fn now(&self) -> LogTime {
+        let reading = ClockReading::now();
+        let leader_info = self.replica.leader_info.borrow();
+        leader_info.as_ref().map_or(LogTime(reading.wall_ms), |leader| leader.clock.now(reading))
+    }
+}

@@ -1,0 +1,56 @@
+//! Converts a draw's state to the terms of the `draw` crate. Each function takes time in proportion to the
+//! entries, so it must run on a blocking thread.
+
+use draw::{Entry, Manifest, Proof, Signature};
+use engine::access::{DrawContents, DrawEntry, DrawPhase};
+
+/// Returns the terms of a draw that has closed.
+pub fn manifest(contents: &DrawContents) -> Manifest {
+    let settings = &contents.view.settings;
+    Manifest {
+        group: contents.view.group.to_string(),
+        chain: settings.beacon.chain,
+        round: settings.beacon.round,
+        closes_at_ms: settings.closes_at.0,
+        stock: contents.stock.iter().map(|(product, &units)| (product.to_string(), units)).collect(),
+    }
+}
+
+/// Returns the proof of a committed draw, with the signature and the winners if the draw is done. Returns `None`
+/// before the commitment and after the purge.
+///
+/// The commitment and the winners are the recorded ones. Computing them again would hide an allocation that
+/// differs from the formulas.
+pub fn proof(contents: DrawContents) -> Option<Proof> {
+    let progress = contents.view.progress;
+    let commitment = progress.commitment.filter(|_| progress.phase != DrawPhase::Purged)?;
+    let signature = progress.signature.filter(|_| progress.phase == DrawPhase::Done);
+    let winners = signature.map(|signature| {
+        let won: Vec<_> =
+            contents.entries.iter().filter(|entry| entry.has_won).map(|entry| entry.ticket).collect();
+        let ranking = draw::ranking(&draw::seed(&commitment, &signature), &won);
+        ranking.into_iter().map(|index| won[index as usize]).collect()
+    });
+    let (manifest, late) = (manifest(&contents).to_json(), contents.view.is_late());
+    Some(Proof { manifest, entries: public_entries(contents.entries), commitment, signature, winners, late })
+}
+
+pub(super) fn commitment(contents: DrawContents) -> [u8; 32] {
+    draw::commitment(&manifest(&contents).to_json(), &public_entries(contents.entries))
+}
+
+/// Returns the numbers of `entries` in ranking order.
+pub(super) fn ranking(entries: &[DrawEntry], commitment: &[u8; 32], signature: &Signature) -> Vec<u32> {
+    let ranking =
+        draw::ranking(&draw::seed(commitment, signature), entries.iter().map(|entry| &entry.ticket));
+    ranking.into_iter().map(|index| entries[index as usize].number).collect()
+}
+
+fn public_entries(entries: Vec<DrawEntry>) -> Vec<Entry> {
+    let public = |DrawEntry { ticket, product, quantity, .. }| Entry {
+        ticket,
+        product_id: (*product).into(),
+        quantity,
+    };
+    entries.into_iter().map(public).collect()
+}
