@@ -16,7 +16,8 @@ use super::{sources, warnings};
 use crate::tls::inspect::{self, CertificateSummary};
 
 /// Key prefixes of the settings that must be the same on all nodes.
-const CLUSTER_SCOPE: [&str; 6] = ["cluster.", "history.", "auth.", "payment.", "webhook.", "sink."];
+const CLUSTER_SCOPE: [&str; 7] =
+    ["cluster.", "history.", "auth.", "draw.chain_file", "payment.", "webhook.", "sink."];
 
 /// Output of `flashsale config check`.
 #[derive(Debug, Serialize)]
@@ -103,6 +104,7 @@ fn derived_value(setting: &Setting, item: &str, config: &Config) -> Option<Json>
             let BuyerAuthConfig::Jwt(jwt) = &config.auth.buyers else { return None };
             jwt.policy.issuers.clone().into()
         }
+        "draw.beacon_urls" => config.draw.beacon_urls.iter().map(ToString::to_string).collect(),
         "events.retention" if !config.cluster.keep_events => "0s".into(),
         "sink.*.tls" => {
             let sink = config.sinks.iter().find(|sink| sink.name == item)?;

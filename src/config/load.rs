@@ -5,7 +5,9 @@ use std::path::Path;
 use super::error::Error;
 use super::model::{ClusterSection, Config, StorageConfig, Topology};
 use super::settings::Settings;
-use super::{auth, limits, nodes, outbound, provider, retention, sink, sources, tls, validate, webhook};
+use super::{
+    auth, draw, limits, nodes, outbound, provider, retention, sink, sources, tls, validate, webhook,
+};
 
 impl Config {
     /// Loads the file at `path` and applies environment overrides.
@@ -25,6 +27,7 @@ impl Config {
             limits: limits::read(settings)?,
             traces: outbound::read_traces(settings)?,
             outbound: outbound::read(settings)?,
+            draw: draw::read(settings)?,
             payment: provider::read(settings, cluster.insecure)?,
             webhooks: webhook::read(settings)?,
             sinks: sink::read(settings)?,

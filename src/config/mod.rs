@@ -8,6 +8,7 @@
 
 mod auth;
 pub(crate) mod check;
+mod draw;
 mod error;
 mod jwt;
 mod limits;

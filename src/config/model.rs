@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer};
 
 use super::auth::AuthConfig;
+use super::draw::DrawConfig;
 use super::error::Error;
 use super::limits::LimitsConfig;
 use super::nodes::NodeSection;
@@ -30,6 +31,7 @@ pub(crate) struct Config {
     /// Trace export, if enabled.
     pub(crate) traces: Option<TracesConfig>,
     pub(crate) outbound: OutboundConfig,
+    pub(crate) draw: DrawConfig,
     /// Payment provider, if configured.
     pub(crate) payment: Option<payment::config::Config>,
     /// Outbound webhook endpoints.

@@ -13,7 +13,8 @@ use super::values::{is_host_name, number, parse_network};
 /// Hosts that always bypass the proxy, because secrets may be sent to them over plain HTTP.
 const LOOPBACK: &str = "localhost,127.0.0.0/8,::1";
 
-/// Settings for calls to the payment provider, webhook endpoints, the identity provider and the CAPTCHA verifier.
+/// Settings for calls to the payment provider, webhook endpoints, the identity provider, the CAPTCHA verifier and
+/// beacon relays.
 #[derive(Clone)]
 pub(crate) struct OutboundConfig {
     /// Do not log it: its `Debug` output includes the password.

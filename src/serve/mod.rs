@@ -1,6 +1,8 @@
 //! `flashsale serve`: wires up one node, runs it and shuts it down.
 
+mod access;
 mod audit;
+mod beacon_relay;
 mod cluster_admin;
 mod error;
 mod events;
@@ -96,7 +98,11 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let admission = provider
         .as_ref()
         .map_or_else(|| Arc::new(AdmitAll) as SharedPaymentAdmission, ProviderHandle::admission);
-    let env = Env { tls: certificates.as_ref().and_then(NodeCertificates::peer), ..Env::real() };
+    let env = Env {
+        tls: certificates.as_ref().and_then(NodeCertificates::peer),
+        beacon: beacon_relay::beacon(config),
+        ..Env::real()
+    };
     let node = Node::start_with_env(env, node_config::build(config, settings), listeners.peer, admission)
         .await
         .map_err(|cause| Error::Node { node: id, cause })?;
@@ -216,6 +222,7 @@ fn build_backend(
             provider_handle: payment_worker.map(|worker| worker.provider_handle.clone()),
         }),
         sinks: feed.sinks(),
+        access: Arc::new(access::NodeFairAccess::new(node)),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use draw::LocalRelay;
 use futures_util::future::select_all;
 use rustix::process::Signal;
 use simulator::RunningSimulator;
@@ -10,7 +11,7 @@ use tokio::time::timeout;
 
 use super::node::NodeProcess;
 use super::{
-    ClusterDir, Error, LocalClusterOptions, Ports, SimulatorOptions, provider, scheduling, settings,
+    ClusterDir, Error, LocalClusterOptions, Ports, SimulatorOptions, beacon, provider, scheduling, settings,
 };
 use crate::client::{Api, Call, ClusterStatus};
 use crate::config::{Config, Secret, env_var};
@@ -28,19 +29,21 @@ pub(crate) struct LocalCluster {
     pub(crate) nodes: Vec<NodeProcess>,
     pub(crate) admin_token: Secret,
     pub(crate) provider: RunningSimulator,
+    _beacon_relay: LocalRelay,
     /// The path of the CA certificate, if TLS is enabled.
     pub(crate) ca: Option<PathBuf>,
 }
 
 impl LocalCluster {
-    /// Writes the configuration and secrets, then starts the provider simulator and the nodes.
+    /// Writes the configuration and secrets, then starts the beacon, the provider simulator and the nodes.
     pub(crate) async fn start(
         directory: ClusterDir,
         ports: Ports,
         provider_options: SimulatorOptions,
         options: &LocalClusterOptions,
     ) -> Result<LocalCluster, Error> {
-        directory.write("cluster.toml", &settings::render(ports, &provider_options, options))?;
+        let relay = beacon::start(&directory)?;
+        directory.write("cluster.toml", &settings::render(ports, &provider_options, &relay, options))?;
         if options.webhook.is_some() {
             settings::ensure_webhook_key(&directory)?;
         }
@@ -55,7 +58,7 @@ impl LocalCluster {
         let nodes =
             (1..=ports.node_count).map(|id| NodeProcess::start(&directory, id, ports.http(id), uses_tls));
         let nodes = nodes.collect::<Result<_, _>>()?;
-        Ok(LocalCluster { directory, ports, nodes, admin_token, provider, ca })
+        Ok(LocalCluster { directory, ports, nodes, admin_token, provider, _beacon_relay: relay, ca })
     }
 
     /// Restarts a node that has exited.

@@ -17,7 +17,7 @@ const DIRS: [&str; 9] =
     ["node-1", "node-2", "node-3", "node-4", "node-5", "node-6", "node-7", "provider", CERTIFICATES_DIR];
 const LOGS: [&str; 7] =
     ["node-1.log", "node-2.log", "node-3.log", "node-4.log", "node-5.log", "node-6.log", "node-7.log"];
-const FILES: [&str; 9] = [
+const FILES: [&str; 11] = [
     "cluster.toml",
     "admin.token",
     "service.token",
@@ -26,10 +26,14 @@ const FILES: [&str; 9] = [
     "webhook-3.secret",
     "webhook-4.secret",
     WEBHOOK_KEY_FILE,
+    BEACON_KEY_FILE,
+    BEACON_CHAIN_FILE,
     LOCK_FILE,
 ];
 const LOCK_FILE: &str = "up.lock";
 pub(super) const WEBHOOK_KEY_FILE: &str = "webhook.key";
+pub(super) const BEACON_KEY_FILE: &str = "beacon.key";
+pub(super) const BEACON_CHAIN_FILE: &str = "beacon.json";
 pub(super) const CERTIFICATES_DIR: &str = "tls";
 
 /// A local cluster's directory, locked until this value is dropped.
@@ -78,6 +82,11 @@ impl ClusterDir {
 
     pub(crate) fn config_path(&self) -> PathBuf {
         self.file_path("cluster.toml")
+    }
+
+    /// Returns the path of the local beacon's chain description, which verifying a draw needs.
+    pub(crate) fn beacon_chain_path(&self) -> PathBuf {
+        self.file_path(BEACON_CHAIN_FILE)
     }
 
     /// Writes a file that only its owner can read.

@@ -37,6 +37,10 @@ pub(crate) enum Error {
     NoPorts,
     #[error("cannot start the payment provider simulator: {source}")]
     Provider { source: simulator::Error },
+    #[error("cannot start the local beacon: {source}")]
+    Beacon { source: std::io::Error },
+    #[error("{path}: expected 64 hex digits; delete the file to generate a new beacon key")]
+    BeaconKey { path: PathBuf },
     #[error("cannot start node {node}: {source}")]
     Spawn { node: u64, source: std::io::Error },
     #[error("node {node} exited ({status}) before it was ready: {last_error}")]

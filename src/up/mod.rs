@@ -1,5 +1,6 @@
 //! `flashsale up`: runs a local cluster of child processes. `flashsale demo` uses the same code.
 
+mod beacon;
 mod cluster;
 mod directory;
 mod error;

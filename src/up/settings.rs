@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use draw::LocalRelay;
 use http::Uri;
 use uuid::Uuid;
 
 use super::directory::{CERTIFICATES_DIR, WEBHOOK_KEY_FILE};
-use super::{ClusterDir, Error, Ports, SimulatorOptions, provider};
+use super::{ClusterDir, Error, Ports, SimulatorOptions, beacon, provider};
 use crate::certs::{self, IssueMode, IssueRequest};
 use crate::config::Topology;
 
@@ -39,6 +40,7 @@ pub(crate) struct LocalClusterOptions {
 pub(super) fn render(
     ports: Ports,
     provider_options: &SimulatorOptions,
+    relay: &LocalRelay,
     options: &LocalClusterOptions,
 ) -> String {
     let limits = if options.applies_limits { "" } else { RELAXED_LIMITS };
@@ -57,7 +59,8 @@ pub(super) fn render(
          [storage]\ndata = \".\"\n\n\
          [auth]\nbuyers = \"open\"\n\n\
          [auth.tokens]\nservice = [\"file:service.token\"]\nadmin = [\"file:admin.token\"]\n\n\
-         [limits]\n# The nodes share one machine.\nthreads = {threads}\n{limits}{tls}{}{webhook}{nodes}",
+         [limits]\n# The nodes share one machine.\nthreads = {threads}\n{limits}{tls}{}{}{webhook}{nodes}",
+        beacon::config_section(relay),
         provider::config_section(ports, provider_options)
     )
 }

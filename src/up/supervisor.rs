@@ -23,6 +23,8 @@ const SAMPLE_ID: &str = "sample";
 /// Payments go to a provider simulator, which stores its ledger in DIR/provider and accepts the provider's
 /// test cards, such as `pm_card_visa`.
 ///
+/// Draws use a local beacon. To verify one, pass `--chain DIR/beacon.json` to `flashsale draw verify`.
+///
 /// Buyers are not authenticated (`auth.buyers = "open"`), so the nodes listen on loopback only. The admin
 /// token is read from FLASHSALE_ADMIN_TOKEN or generated, and stored in DIR/admin.token. Each node logs to
 /// DIR/node-i.log.
@@ -121,11 +123,13 @@ fn sample_curl(cluster: &LocalCluster) -> String {
 /// Prints the nodes, token and sample product, followed by the `ready` line.
 fn print_ready(cluster: &LocalCluster, as_json: bool) {
     let (token_path, curl) = (cluster.directory.file_path("admin.token"), sample_curl(cluster));
+    let chain_path = cluster.directory.beacon_chain_path();
     if as_json {
         let node = |node: &NodeProcess| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log_path});
         let nodes: Vec<_> = cluster.nodes.iter().map(node).collect();
         return output::json(&json!({
-            "nodes": nodes, "product": SAMPLE_ID, "curl": curl, "admin_token": token_path, "ca": cluster.ca, "ready": true,
+            "nodes": nodes, "product": SAMPLE_ID, "curl": curl, "admin_token": token_path, "ca": cluster.ca,
+            "beacon_chain": chain_path, "ready": true,
         }));
     }
     for node in &cluster.nodes {
@@ -141,6 +145,7 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
     if let Some(ca) = &cluster.ca {
         output::line(format_args!("CA certificate in {}", ca.display()));
     }
+    output::line(format_args!("draws use a local beacon; verify them with --chain {}", chain_path.display()));
     output::line(format_args!("product `{SAMPLE_ID}`, 100 units; reserve one:\n  {curl}"));
     output::line("ready");
 }

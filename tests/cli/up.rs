@@ -167,6 +167,21 @@ fn tls_nodes_are_verified_with_generated_ca() {
 }
 
 #[test]
+fn beacon_changes_only_with_fresh() {
+    let directory = tempfile::tempdir().expect("create temp dir");
+    let data = directory.path().join("data");
+    let chains = [&["--nodes", "1"][..], &[], &["--nodes", "1", "--fresh"]].map(|options| {
+        let mut up = UpProcess::start(&data, options);
+        up.signal(Signal::INT);
+        assert!(up.wait_for_exit(2 * EXIT_TIMEOUT).is_some());
+        let info = std::fs::read(data.join("beacon.json")).expect("read the chain file");
+        draw::Chain::from_info_json(&info).expect("a valid chain")
+    });
+    assert_eq!(chains[0], chains[1]);
+    assert_ne!(chains[1], chains[2]);
+}
+
+#[test]
 fn cluster_size_changes_only_with_fresh() {
     let directory = tempfile::tempdir().expect("create temp dir");
     let data = directory.path().join("data");

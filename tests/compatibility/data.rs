@@ -16,6 +16,7 @@ fn settings(name: &'static str, receiver: &WebhookReceiver) -> Settings {
         name,
         webhook_url: Some(receiver.url.clone()),
         segment_bytes: 1 << 20,
+        suits_release: true,
         ..Settings::with_provider()
     }
 }

@@ -33,8 +33,12 @@ async fn a_rolling_upgrade_loses_nothing() {
     let receiver = WebhookReceiver::start().await;
     let webhook = Some(receiver.url.clone());
     let extra_log_filter = Settings::small().extra_log_filter;
-    let mut cluster =
-        Cluster::prepare(Settings { webhook_url: webhook, extra_log_filter, ..Settings::with_provider() });
+    let mut cluster = Cluster::prepare(Settings {
+        webhook_url: webhook,
+        extra_log_filter,
+        suits_release: true,
+        ..Settings::with_provider()
+    });
     let _provider = ProviderSimulator::start(&cluster, "").await;
     NODES.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
     cluster.start_all().await;

@@ -1,5 +1,6 @@
 //! Tests configuration parsing, validation errors and warnings.
 
+mod draw;
 mod edge;
 mod encodings;
 mod environment;

@@ -2,6 +2,7 @@
 //! invariant checks.
 
 mod api;
+mod beacon;
 mod checkout;
 mod cli;
 mod client;
@@ -34,6 +35,7 @@ pub use api::{
     Api, ReplicaState, ReserveAttempt, ShardState, abandon_payment, cancel, confirm, edit, pay, refund,
     return_units,
 };
+pub use beacon::TestBeacon;
 pub use checkout::{Card, CardSale, Checkout, Customer, PRODUCT};
 pub use cli::{CliOutput, RunningCommand};
 pub use client::{ApiRequest, ApiResponse, ClusterClient, RequestFailure, RetryResult, http_client_builder};

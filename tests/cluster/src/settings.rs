@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use simulator::Account;
 
+use crate::beacon::TestBeacon;
 use crate::slot::{MachineShare, SLOTS};
 
 /// Node ids of a cluster of the default size.
@@ -42,6 +43,11 @@ pub struct Settings {
     /// URL of the outbound proxy. If set, the provider's host is `provider.invalid`, because loopback calls
     /// bypass the proxy.
     pub proxy_url: Option<String>,
+    /// The beacon for draws. Without one, the nodes use quicknet and have no relays.
+    pub beacon: Option<TestBeacon>,
+    /// Whether the configuration must also suit the released binary, which rejects a `[draw]` section. The nodes
+    /// then have the public relays, so the test must not run a draw.
+    pub suits_release: bool,
     /// Ids of nodes that may join later.
     pub spare_nodes: &'static [u64],
     /// Whether client and peer connections use TLS.
@@ -69,6 +75,8 @@ impl Default for Settings {
             webhook_url: None,
             opt_in_webhook_url: None,
             proxy_url: None,
+            beacon: None,
+            suits_release: false,
             spare_nodes: &[],
             has_tls: false,
             share: MachineShare::Half,
@@ -123,6 +131,11 @@ impl Settings {
             .as_ref()
             .map(|url| format!("\n[outbound]\nproxy = \"{url}\"\n"))
             .unwrap_or_default();
+        let draw = match &self.beacon {
+            Some(beacon) => beacon.config_section(),
+            None if self.suits_release => String::new(),
+            None => "\n[draw]\nbeacon_urls = []\n".to_owned(),
+        };
         let insecure = self.proxy_url.is_some();
         let nodes: String = nodes.iter().map(|&node| node_section(ports, node)).collect();
         format!(
@@ -130,7 +143,7 @@ impl Settings {
              [storage]\ndata = \"nodes\"\nsegment_bytes = {segment_bytes}\nsnapshot_log_bytes = {snapshot_log_bytes}\n\n\
              [auth]\nbuyers = \"open\"\n\n\
              [auth.tokens]\nservice = [\"{SERVICE_TOKEN}\"]\nadmin = [\"{ADMIN_TOKEN}\"]\n\n\
-             [limits]\nunlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n{limits}{tls}{payment}{webhook}{proxy}{nodes}"
+             [limits]\nunlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n{limits}{tls}{payment}{webhook}{proxy}{draw}{nodes}"
         )
     }
 }

@@ -1,0 +1,51 @@
+//! A randomness beacon for the draws of a test cluster.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use draw::{Chain, LocalBeacon, LocalRelay, Signature};
+use tempfile::TempDir;
+
+use crate::environment;
+
+/// A beacon with a round every second, and its relay on loopback. The relay stops when the last clone is dropped.
+#[derive(Clone, Debug)]
+pub struct TestBeacon {
+    beacon: LocalBeacon,
+    relay: Arc<LocalRelay>,
+    directory: Arc<TempDir>,
+}
+
+impl TestBeacon {
+    pub fn start() -> TestBeacon {
+        let beacon = LocalBeacon::new([7; 32], 1_700_000_000, 1);
+        let relay = Arc::new(beacon.serve(0).expect("a free port"));
+        let directory = Arc::new(tempfile::tempdir_in(environment::scratch_dir()).expect("a directory"));
+        let started = TestBeacon { beacon, relay, directory };
+        std::fs::write(started.chain_file(), started.beacon.to_info_json()).expect("file is written");
+        started
+    }
+
+    pub fn chain(&self) -> Chain {
+        self.beacon.chain()
+    }
+
+    /// Returns the file for `flashsale draw verify --chain`.
+    pub fn chain_file(&self) -> PathBuf {
+        self.directory.path().join("beacon.json")
+    }
+
+    /// Signs `round`, whether or not it is due.
+    pub fn sign(&self, round: u64) -> Signature {
+        self.beacon.sign(round)
+    }
+
+    /// Switches the relay on or off.
+    pub fn set_available(&self, available: bool) {
+        self.relay.set_available(available);
+    }
+
+    pub(crate) fn config_section(&self) -> String {
+        format!("\n[draw]\nchain_file = {:?}\nbeacon_urls = [\"{}\"]\n", self.chain_file(), self.relay.url())
+    }
+}
