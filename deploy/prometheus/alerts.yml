@@ -252,6 +252,31 @@ groups:
           summary: "{{ $labels.job }}: node clocks differ by {{ $value | humanizeDuration }}"
           runbook: docs/operations.md#clock-skew
 
+      - alert: FlashsaleBeaconOverdue
+        expr: max by (job, group) (flashsale_draw_wait_seconds{step="beacon"}) > 60
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the beacon round of the draw of {{ $labels.group }} is {{ $value | humanizeDuration }} overdue"
+          runbook: docs/operations.md#beacon-overdue
+
+      - alert: FlashsaleDrawLate
+        # A draw stays late for as long as its proof is kept, so alert only during the first hour.
+        expr: >
+          max by (job, group) (flashsale_draw_late) > 0
+            unless max by (job, group) (flashsale_draw_late offset 1h) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the draw of {{ $labels.group }} was committed late and is unproven"
+          runbook: docs/operations.md#late-commitment
+
+      - alert: FlashsaleQueueNearlyFull
+        expr: max by (job, group) (flashsale_queue_fill_ratio) > 0.9
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the queue of {{ $labels.group }} is {{ $value | humanizePercentage }} full"
+          runbook: docs/operations.md#queue-nearly-full
+
   - name: flashsale-p2
     rules:
       - alert: FlashsaleDisputeOpen

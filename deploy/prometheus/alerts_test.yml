@@ -362,3 +362,24 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsaleElections", alertstate="firing", job="flashsale", shard="0", severity="info"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleEventsRefused", alertstate="firing", job="flashsale", severity="info"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleCertificateExpires", alertstate="firing", job="flashsale", instance="a", to="clients", severity="info"}', value: 1 }
+
+  - name: an overdue beacon, a late commitment and a nearly full queue, beside healthy groups
+    interval: 15s
+    input_series:
+      - { series: 'flashsale_draw_wait_seconds{job="flashsale", instance="a", group="shoe", step="beacon"}', values: '0+15x40 0x240' }
+      - { series: 'flashsale_draw_wait_seconds{job="flashsale", instance="a", group="hat", step="beacon"}', values: '0x19 3 0x260' }
+      - { series: 'flashsale_draw_late{job="flashsale", instance="a", group="shoe"}', values: '0x280' }
+      - { series: 'flashsale_draw_late{job="flashsale", instance="a", group="hat"}', values: '0x4 1x100 stale' }
+      - { series: 'flashsale_draw_late{job="flashsale", instance="b", group="hat"}', values: '_x105 1x175' }
+      - { series: 'flashsale_queue_fill_ratio{job="flashsale", instance="a", group="ticket"}', values: '0.95x40 0.5x240' }
+      - { series: 'flashsale_queue_fill_ratio{job="flashsale", instance="a", group="bag"}', values: '0.8x280' }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 5m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleBeaconOverdue", alertstate="firing", job="flashsale", group="shoe", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleDrawLate", alertstate="firing", job="flashsale", group="hat", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleQueueNearlyFull", alertstate="firing", job="flashsale", group="ticket", severity="warning"}', value: 1 }
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 65m
+        exp_samples: []

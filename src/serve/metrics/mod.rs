@@ -1,6 +1,7 @@
 //! Node metrics, read from the node's state and counters on each scrape. A test keeps them in sync with
 //! `docs/metrics.md`.
 
+mod access;
 pub(super) mod delivery;
 mod history;
 pub(super) mod payments;
@@ -36,6 +37,7 @@ impl Collector for NodeMetrics {
         let Some(node) = self.0.upgrade() else { return Ok(()) };
         let writer = &mut MetricWriter(&mut encoder);
         sale::write(writer, &node)?;
+        access::write(writer, &node)?;
         shards::write_requests(writer, &node)?;
         shards::write_replication(writer, &node)?;
         shards::write_storage(writer, &node)?;

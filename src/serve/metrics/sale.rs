@@ -11,8 +11,8 @@ use node::product_cache::ProductCache;
 
 use super::writer::{MetricWriter, WriteResult};
 
-/// Maximum number of products per node that get their own `product` label. The rest are summed into one row.
-const LABELED_MAX: usize = 100;
+/// Maximum number of products, or of groups, per node that get their own label. The rest share one row.
+pub(super) const LABELED_MAX: usize = 100;
 /// Products read from the cache at a time. Each read holds a lock that blocks writers.
 const PAGE_SIZE: usize = 1_000;
 
@@ -42,9 +42,7 @@ struct Row {
 pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     let led_shards =
         node.group_statuses().filter(|(_, group)| group.is_leader).map(|(shard, _)| shard).collect();
-    // This label is not a valid product id and is unique per node, so sums over products stay correct.
-    let other_label = format!("other (node {})", node.config().node);
-    let rows = build_rows(node.product_cache(), &led_shards, node.config().shards, other_label);
+    let rows = build_rows(node.product_cache(), &led_shards, node.config().shards, other_label(node));
     let label = |row: &Row, name, value: &str| [("product", row.product.clone()), (name, value.to_owned())];
     let units = rows.iter().flat_map(|row| {
         let Stock { available, held, sold, .. } = row.stock;
@@ -73,6 +71,11 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
     writer.gauges("flashsale_revenue_minor_units", help, revenue_series(|revenue| revenue.ordered))?;
     let help = "Refunded part of the revenue, in minor currency units";
     writer.gauges("flashsale_refunds_minor_units", help, revenue_series(|revenue| revenue.refunded))
+}
+
+/// Returns the label of the shared row. It is not a valid id and is unique per node, so sums stay correct.
+pub(super) fn other_label(node: &Node) -> String {
+    format!("other (node {})", node.config().node)
 }
 
 fn build_rows(

@@ -58,6 +58,28 @@ async fn sell(cluster: &Cluster) {
     assert_eq!(refunded.status, 202, "{refunded:?}");
 }
 
+/// Creates a paused queue with one waiting buyer, and an open draw.
+async fn restrict_access(cluster: &Cluster) {
+    let queue = json!({ "mode": "queue", "max_active": 1, "max_waiting": 4, "paused": true });
+    for (group, access) in
+        [("hat", queue), ("bag", json!({ "mode": "draw", "closes_at": "2100-01-01T00:00:00Z" }))]
+    {
+        cluster.api.put_product(&Product::new(group, STOCK)).await;
+        let request =
+            ApiRequest::new(http::Method::PUT, format!("/v1/groups/{group}/access")).admin().body(access);
+        let response = cluster.api.call(1, &request).await;
+        assert!(response.is_success(), "{response:?}");
+    }
+    let joined = cluster.api.call(1, &ApiRequest::post("/v1/groups/hat/queue").buyer("ann")).await;
+    assert!(joined.is_success(), "{joined:?}");
+    until("the queue and the draw are reported", TIMEOUT, async || {
+        let metrics = metrics(cluster).await;
+        metrics["flashsale_queue_fill_ratio"].sum(&[("group", "hat")]) == 0.25
+            && metrics["flashsale_draw_phase"].sum(&[("group", "bag"), ("phase", "open")]) == 1.0
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn metrics_are_documented_and_correct() {
     // The socket never listens, so webhook deliveries fail.
@@ -71,6 +93,7 @@ async fn metrics_are_documented_and_correct() {
     let _provider = ProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     sell(&cluster).await;
+    restrict_access(&cluster).await;
     let refunds = async || metrics(&cluster).await["flashsale_refunds_minor_units"].sum(&[]);
     until("the refund is counted", TIMEOUT, async || refunds().await == 1.0).await;
 
@@ -112,6 +135,7 @@ fn assert_values(metrics: &Metrics) {
     assert_eq!(sum("flashsale_orders", &[("status", "partially_refunded")]), 1.0);
     assert_eq!(sum("flashsale_orders", &[product]), paid);
     assert_eq!(sum("flashsale_revenue_minor_units", &[product, ("currency", "usd")]), paid * PRICE as f64);
+    assert_eq!(sum("flashsale_queue_waiting_buyers", &[("group", "hat")]), 1.0);
     let shards = metrics["flashsale_raft_is_leader"].labels["shard"].len();
     assert_eq!(sum("flashsale_raft_is_leader", &[]), shards as f64, "one leader for each shard");
     let confirmed =
