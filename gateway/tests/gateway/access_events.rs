@@ -34,6 +34,7 @@ async fn admission_is_sent_only_on_request_and_is_erased() {
     });
     assert_eq!(admissions[0]["data"], expected);
 
+    assert_eq!(shop.delete("/v1/groups/phone/queue").buyer("ann").await.status, 204);
     shop.post("/v1/buyers/ann/erase").token(ADMIN).await.assert_status(200);
     assert_eq!(events(&shop, ACCESS_TYPES).await[0]["data"]["buyer_id"], "[erased]");
 }
