@@ -3,12 +3,13 @@
 use std::fmt::Debug;
 use std::str::FromStr;
 
-use engine::command::{ActivateRules, Cancel, InitShard, PutProduct, Reserve};
+use engine::access::{AccessCommand, BeaconRound, DrawSettings, Mode, QueueSettings};
+use engine::command::{ActivateRules, Cancel, InitShard, PutProduct, Reserve, SaveProduct};
 use engine::saga::PaymentParams;
 use engine::{
-    AdjustmentId, Batch, Command, Event, EventBlock, Fingerprint, IdempotencyScope, Loader, LogDuration,
-    LogTime, Money, OrderId, Outcome, PaymentMode, Proposal, RefundId, ReservationId, ReturnId, SaleTerms,
-    Shard, ShardId, ShardResponse, snapshot,
+    AdjustmentId, Batch, Command, Details, Event, EventBlock, Fingerprint, IdempotencyScope, Loader,
+    LogDuration, LogTime, Money, OrderId, Outcome, PaymentMode, Proposal, RefundId, ReservationId, ReturnId,
+    SaleTerms, Shard, ShardId, ShardResponse, limits, snapshot,
 };
 
 /// Friday, 27 November 2026, midnight.
@@ -64,6 +65,40 @@ pub(crate) fn sale_terms(stock: u64, max_per_buyer: u32) -> SaleTerms {
 
 pub(crate) fn put_product(product: &str, terms: SaleTerms) -> Command {
     Command::PutProduct(Box::new(PutProduct { product: text(product), terms, if_revision: None }))
+}
+
+pub(crate) fn put_with_waitlist(product: &str, terms: SaleTerms) -> Command {
+    let put = PutProduct { product: text(product), terms, if_revision: None };
+    let details = Details { waitlist: true, offer: Some(LogDuration::from_secs(120)), ..Details::default() };
+    Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))
+}
+
+pub(crate) fn access(command: AccessCommand) -> Command {
+    Command::Access(Box::new(command))
+}
+
+pub(crate) fn set_mode(group: &str, mode: Mode) -> Command {
+    access(AccessCommand::SetMode { group: text(group), mode, force: false })
+}
+
+/// The settings of a queue that is open from the start. The stored samples depend on these values.
+pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
+    QueueSettings {
+        max_active,
+        admit_per_minute: None,
+        admission: LogDuration::from_secs(300),
+        opens_at: None,
+        max_waiting: limits::LIST_ENTRIES_MAX,
+        paused: false,
+        message: None,
+    }
+}
+
+/// A draw that is open from the start. The stored samples depend on these values.
+pub(crate) fn draw_mode(closes_at: LogTime) -> Mode {
+    let beacon =
+        BeaconRound { chain: [4; 32], round: 123, due_at: closes_at.after(LogDuration::from_secs(300)) };
+    Mode::Draw(DrawSettings { opens_at: None, closes_at, beacon, offer: None, message: None })
 }
 
 /// A request to reserve one unit. Its reservation and order ids derive from `number`.

@@ -15,11 +15,12 @@ use engine::command::{
     ReturnUnits, SaveProduct, StatusChange, StockChange,
 };
 use engine::{
-    Batch, Command, Details, Extension, LogTime, MAX_RULES_VERSION, Metadata, Outcome, Proposal, Shard, codec,
+    Batch, Command, Details, Extension, LogDuration, LogTime, MAX_RULES_VERSION, Metadata, Outcome, Proposal,
+    Shard, codec,
 };
 
-use crate::fixtures::{START, apply, env_number, load, refund_id, return_id, text};
-use crate::sample;
+use crate::fixtures::{ACTIVATE_RULES_2, INIT, START, apply, env_number, load, refund_id, return_id, text};
+use crate::{sample, sample_access};
 
 /// A decoder's peak memory allowance per input byte. See `codec::decode`.
 const BYTES_PER_INPUT_BYTE: usize = 128;
@@ -46,6 +47,23 @@ fn checkout_commands_with_arbitrary_values_never_panic() {
     run(&[codec::encode(&batch)], |bytes| entry::decode_batch(bytes).inspect(entry::apply).is_some());
 }
 
+/// Applies a mutated batch before, at and long after the opening, so that unusual values reach every step.
+#[test]
+fn access_commands_with_arbitrary_values_never_panic() {
+    let proposals = sample_access::commands().into_iter().flatten().map(Proposal::new).collect();
+    let batch = Batch { now: START, rules_version: MAX_RULES_VERSION, proposals };
+    run(&[codec::encode(&batch)], |bytes| {
+        let Some(Batch { now, proposals, .. }) = entry::decode_batch(bytes) else { return false };
+        let mut shard = Shard::new(sample::SHARD);
+        apply(&mut shard, START, [INIT, ACTIVATE_RULES_2].map(Proposal::new));
+        for now in [now, sample_access::OPENING, LogTime::NEVER] {
+            apply(&mut shard, now, proposals.clone());
+            entry::check_hash(&shard);
+        }
+        true
+    });
+}
+
 #[test]
 fn snapshot_loader_never_panics() {
     let samples = [
@@ -55,6 +73,7 @@ fn snapshot_loader_never_panics() {
         catalog_shard(),
         sample::shard_with_outbox(),
         sample::history().shard,
+        sample_access::shard(),
     ]
     .map(|shard| entry::framed(&sample::chunks(&shard)));
     run(&samples, |bytes| {
@@ -66,9 +85,12 @@ fn snapshot_loader_never_panics() {
 
 #[test]
 fn event_block_decoder_never_panics() {
-    let blocks = sample::history().shard.take_event_blocks();
-    let starts = (blocks[0].first_sequence..blocks[0].last_sequence()).step_by(2);
-    let samples = starts.filter_map(|first| blocks[0].slice(&(first..=first + 2)));
+    let blocks = [sample::history().shard, sample_access::shard()]
+        .map(|mut shard| shard.take_event_blocks().remove(0));
+    let samples = blocks.iter().flat_map(|block| {
+        let starts = (block.first_sequence..block.last_sequence()).step_by(2);
+        starts.filter_map(|first| block.slice(&(first..=first + 2)))
+    });
     run(&samples.map(|block| codec::encode(&block)).collect::<Vec<_>>(), |bytes| {
         decode_bounded(bytes, 0, entry::decode_event_block).is_some()
     });
@@ -154,6 +176,7 @@ fn batches() -> Vec<Vec<u8>> {
         .chain(catalog_commands())
         .chain(sample::checkout_commands())
         .chain(sample::history().commands)
+        .chain(sample_access::commands().concat())
         .map(Proposal::new)
         .collect::<Vec<_>>();
     let singles =
@@ -173,6 +196,8 @@ fn catalog_commands() -> Vec<Command> {
         metadata: metadata.clone(),
         buyer_can_edit: true,
         require_charges: false,
+        waitlist: true,
+        offer: Some(LogDuration::from_secs(60)),
     };
     let upgrade = |command| match command {
         Command::PutProduct(put) => {

@@ -1,5 +1,6 @@
 //! Tests of the engine's public interface.
 
+mod access;
 mod archive;
 mod archive_files;
 mod bounds;
@@ -11,5 +12,6 @@ mod model;
 mod outbox;
 mod property;
 mod sample;
+mod sample_access;
 mod samples;
 mod snapshots;

@@ -13,6 +13,7 @@ use crate::fixtures::{self, START};
 use crate::sample::{
     SHARD, chunks, commands, history, payment_commands, shard, shard_with_outbox, shard_with_payments,
 };
+use crate::sample_access;
 
 #[test]
 fn reads_format_1_batches() {
@@ -75,6 +76,36 @@ fn reads_format_1_event_blocks() {
     let stored = read_sample("event-blocks-1.hex", || blocks.iter().map(codec::encode).collect());
     let stored: Result<Vec<EventBlock>, _> = stored.iter().map(|bytes| codec::decode(bytes)).collect();
     assert_eq!(stored, Ok(blocks));
+}
+
+#[test]
+fn reads_format_1_batch_with_access_commands() {
+    let proposals = sample_access::commands().into_iter().flatten().map(Proposal::new).collect();
+    let batch = Batch { now: START, rules_version: 2, proposals };
+    let stored = read_sample("batch-1-access.hex", || vec![codec::encode(&batch)]);
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
+}
+
+/// The hash also pins the order that a seed gives, and the ids of offers.
+#[test]
+fn reads_format_1_snapshot_with_access_lists() {
+    let shard = sample_access::shard();
+    let loaded = load(&read_sample("snapshot-1-access.hex", || chunks(&shard)));
+    assert_eq!((loaded.hash(), loaded.access_tasks()), (shard.hash(), shard.access_tasks()));
+}
+
+#[test]
+fn reads_format_1_access_events() {
+    let blocks = sample_access::shard().take_event_blocks();
+    let stored = read_sample("event-blocks-1-access.hex", || blocks.iter().map(codec::encode).collect());
+    assert_eq!(stored.iter().map(|bytes| codec::decode(bytes)).collect::<Result<Vec<_>, _>>(), Ok(blocks));
+}
+
+#[test]
+fn reads_format_1_access_views() {
+    let reads = sample_access::reads();
+    let stored = read_sample("views-1-access.hex", || reads.iter().map(codec::encode).collect());
+    assert_eq!(stored.iter().map(|bytes| codec::decode(bytes)).collect::<Result<Vec<_>, _>>(), Ok(reads));
 }
 
 fn load(chunks: &[Vec<u8>]) -> Shard {

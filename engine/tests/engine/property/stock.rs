@@ -53,7 +53,10 @@ impl StockOracle {
                         .entry(view.order.id)
                         .and_modify(|(_, units)| *units -= u64::from(view.quantity));
                 }
-                EventPayload::Refund(_) | EventPayload::Dispute(_) | EventPayload::Erasure(_) => {}
+                EventPayload::Refund(_)
+                | EventPayload::Dispute(_)
+                | EventPayload::Erasure(_)
+                | EventPayload::Access(_) => {}
             }
         }
     }
