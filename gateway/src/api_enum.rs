@@ -1,5 +1,6 @@
 //! The API names of engine enums.
 
+use engine::access::{DrawPhase, ModeKind, QueueState};
 use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{ChargeKind, PaymentMode, ProductStatus};
 
@@ -98,4 +99,30 @@ api_enum!(ChargeKind {
     Tax => "tax",
     Fee => "fee",
     Discount => "discount",
+});
+
+api_enum!(ModeKind {
+    Open => "open",
+    Queue => "queue",
+    Draw => "draw",
+});
+
+api_enum!(QueueState {
+    Scheduled => "scheduled",
+    Shuffling => "shuffling",
+    Admitting => "admitting",
+    WaitingForStock => "waiting_for_stock",
+    Paused => "paused",
+    SoldOut => "sold_out",
+    Ended => "ended",
+});
+
+api_enum!(DrawPhase {
+    Scheduled => "scheduled",
+    Open => "open",
+    Closed => "closed",
+    Committed => "committed",
+    Allocating => "allocating",
+    Done => "done",
+    Purged => "purged",
 });

@@ -40,7 +40,7 @@ pub struct App(Arc<AppState>);
 /// The state of one listener's [`App`].
 pub(crate) struct AppState {
     pub(crate) router: Router,
-    /// Handler that serves reservation requests without the router, if this listener accepts them.
+    /// Handler that serves the most frequent requests without the router, if this listener accepts them.
     pub(crate) fast_path: Option<FastPath>,
     /// `None` on a listener without rate limits.
     pub(crate) limiter: Option<Arc<Limiter>>,
@@ -164,6 +164,11 @@ impl App {
                 Some(limiter) if is_provider_webhook(path) => {
                     Ok(limiter.admit_webhook(peer, request.headers()))
                 }
+                Some(limiter) if routes::is_poll(&request) => Ok(limiter.admit_poll(peer, request.headers())),
+                // A shared cache stores the proof, so the response must not have one client's quota.
+                Some(limiter) if routes::is_proof(&request) => limiter
+                    .admit(peer, request.headers())
+                    .map(|admitted| Admitted { quota: None, ..admitted }),
                 Some(limiter) => limiter.admit(peer, request.headers()),
             };
             let Admitted { client, quota, may_request_trace } = match admitted {
@@ -205,9 +210,9 @@ impl App {
 
     fn route(&self, client: Option<IpAddr>, mut request: Request) -> BoxResponseFuture {
         if let Some(fast_path) = &self.0.fast_path
-            && let Some(product) = routes::match_fast_path(&request)
+            && let Some(route) = routes::match_fast_path(&request)
         {
-            return fast_path(product, client, request);
+            return fast_path(route, client, request);
         }
         if let Some(client) = client {
             request.extensions_mut().insert(ClientAddr(client));
@@ -261,6 +266,9 @@ fn trim_trailing_slash(uri: &mut http::Uri) {
 fn loggable_path(path: &str) -> &str {
     match path.trim_start_matches('/').trim_start_matches("v1/").split_once('/') {
         Some(("buyer" | "buyers", rest)) if rest != "erase" => "/v1/buyers/{id}/erase",
+        Some(("group" | "groups", rest)) if rest.contains("/buyer") => {
+            "/v1/groups/{group}/queue/buyers/{buyer_id}"
+        }
         _ => path,
     }
 }
@@ -332,6 +340,8 @@ mod tests {
         {
             assert_eq!(loggable_path(path), "/v1/buyers/{id}/erase");
         }
+        let queue_path = loggable_path("/v1/groups/shoe/queue/buyers/ann");
+        assert_eq!(queue_path, "/v1/groups/{group}/queue/buyers/{buyer_id}");
         for path in ["/", "/v1/buyers/erase", "/v1/products/buyers/stock"] {
             assert_eq!(loggable_path(path), path);
         }

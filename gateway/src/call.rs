@@ -51,6 +51,16 @@ impl Call {
         body::parse(&body::read(std::mem::take(&mut self.body), self.body_limits()).await?)
     }
 
+    /// Like [`Call::parse_body`], but returns the default if there is no body.
+    pub(crate) async fn parse_optional_body<T: Form + Default>(&mut self) -> Result<T, Problem> {
+        let bytes = body::read(std::mem::take(&mut self.body), self.body_limits()).await?;
+        if bytes.is_empty() {
+            return Ok(T::default());
+        }
+        body::expect_json(&self.headers)?;
+        body::parse(&bytes)
+    }
+
     /// Reads the body without parsing it, for signature verification. Fails if it exceeds `bytes_max`.
     pub(crate) async fn raw_body(&mut self, bytes_max: usize) -> Result<Bytes, Problem> {
         body::read(std::mem::take(&mut self.body), BodyLimits { bytes_max, deadline: self.deadline }).await
@@ -58,12 +68,7 @@ impl Call {
 
     /// Checks that the body is absent or an empty JSON object.
     pub(crate) async fn expect_empty_body(&mut self) -> Result<(), Problem> {
-        let bytes = body::read(std::mem::take(&mut self.body), self.body_limits()).await?;
-        if bytes.is_empty() {
-            return Ok(());
-        }
-        body::expect_json(&self.headers)?;
-        body::parse::<Empty>(&bytes).map(|Empty {}| ())
+        self.parse_optional_body().await.map(|Empty {}| ())
     }
 
     /// Parses the query string, rejecting any parameter not in `allowed_names`.

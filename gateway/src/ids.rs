@@ -1,6 +1,7 @@
 //! Id generation. It happens in the gateway because the state machine must be deterministic. Ids are
 //! unpredictable: rand's thread-local generator is cryptographically secure.
 
+use engine::access::Ticket;
 use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
 use rand::random;
 
@@ -26,4 +27,8 @@ pub(crate) fn new_return(shard: ShardId) -> ReturnId {
 
 pub(crate) fn new_adjustment(shard: ShardId) -> AdjustmentId {
     AdjustmentId::new(shard, time::now().0, random())
+}
+
+pub(crate) fn new_draw_ticket() -> Ticket {
+    random()
 }

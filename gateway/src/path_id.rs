@@ -1,4 +1,4 @@
-//! Extractor for the id in a request path.
+//! Extractor for the ids in a request path.
 
 use std::num::NonZeroU32;
 use std::str::FromStr;
@@ -74,9 +74,27 @@ impl<T: PathParam, S: Send + Sync> FromRequestParts<S> for PathId<T> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<PathId<T>, Problem> {
-        let malformed = || Problem::invalid_field(T::NAME, T::EXPECTED);
-        let params = RawPathParams::from_request_parts(parts, state).await.map_err(|_| malformed())?;
-        let (_, text) = params.iter().next().ok_or_else(malformed)?;
-        text.parse().map(PathId).map_err(|_| malformed())
+        let params = RawPathParams::from_request_parts(parts, state).await.ok();
+        parse_param(params.as_ref(), 0).map(PathId)
     }
+}
+
+/// Extracts both parameters of a route that has two.
+pub(crate) struct PathIds<A, B>(pub(crate) A, pub(crate) B);
+
+impl<A: PathParam, B: PathParam, S: Send + Sync> FromRequestParts<S> for PathIds<A, B> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<PathIds<A, B>, Problem> {
+        let params = RawPathParams::from_request_parts(parts, state).await.map_err(|_| {
+            Problem::invalid(format!("`{}` and `{}` must be percent-encoded ASCII", A::NAME, B::NAME))
+        })?;
+        Ok(PathIds(parse_param(Some(&params), 0)?, parse_param(Some(&params), 1)?))
+    }
+}
+
+/// `params` is `None` if the path is not valid UTF-8.
+fn parse_param<T: PathParam>(params: Option<&RawPathParams>, index: usize) -> Result<T, Problem> {
+    let value = params.and_then(|params| params.iter().nth(index)).and_then(|(_, text)| text.parse().ok());
+    value.ok_or_else(|| Problem::invalid_field(T::NAME, T::EXPECTED))
 }

@@ -1,7 +1,9 @@
 //! OpenAPI schemas of scalar fields, mirroring the validation of the engine's types.
 
 use engine::limits;
-use utoipa::openapi::schema::{ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, SchemaType, Type};
+use utoipa::openapi::schema::{
+    Array, ArrayBuilder, ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, SchemaType, Type,
+};
 use utoipa::openapi::{KnownFormat, Object};
 
 use crate::api_enum::ApiEnum;
@@ -10,6 +12,8 @@ use crate::view::EventType;
 
 /// Text without control characters, as defined by [`char::is_control`].
 const NO_CONTROL_CHARACTERS: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
+/// Like [`NO_CONTROL_CHARACTERS`], but allows line breaks and tabs.
+const MULTILINE_TEXT: &str = r"^[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]*$";
 /// Visible ASCII characters.
 const VISIBLE_ASCII: &str = r"^[!-~]*$";
 
@@ -67,6 +71,10 @@ pub(crate) fn buyer_id() -> Object {
     bounded_string(VISIBLE_ASCII, 255).examples(["alice"]).build()
 }
 
+pub(crate) fn buyer_ids() -> Array {
+    ArrayBuilder::new().items(buyer_id()).min_items(Some(1)).max_items(Some(limits::ADMIT_BUYERS_MAX)).build()
+}
+
 /// Excludes `.` and `..`, as [`product_id`] does.
 pub(crate) fn buyer_id_in_path() -> Object {
     bounded_string(r"^(?!\.{1,2}$)[!-~]*$", 255).examples(["alice"]).build()
@@ -104,7 +112,12 @@ pub(crate) fn sku_or_null() -> Object {
 }
 
 pub(crate) fn long_text_or_null() -> Object {
-    clearable(r"^[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]*$", 20_000)
+    clearable(MULTILINE_TEXT, 20_000)
+}
+
+/// An operator's message to waiting buyers.
+pub(crate) fn message_or_null() -> Object {
+    clearable(MULTILINE_TEXT, 1_000)
 }
 
 pub(crate) fn image_url_or_null() -> Object {
@@ -235,6 +248,19 @@ pub(crate) fn star() -> Object {
 pub(crate) fn refund_source() -> Object {
     let description = "`provider` if the refund was made at the payment provider, such as in its dashboard.";
     string().enum_values(Some(["api", "provider"])).description(Some(description)).build()
+}
+
+pub(crate) fn place_status() -> Object {
+    string().enum_values(Some(["waiting", "admitted", "expired", "done"])).build()
+}
+
+pub(crate) fn waitlist_status() -> Object {
+    let names = ["waiting", "offered", "purchased", "declined", "expired", "limit_reached", "sale_ended"];
+    string().enum_values(Some(names)).build()
+}
+
+pub(crate) fn draw_entry_status() -> Object {
+    string().enum_values(Some(["entered", "won", "lost"])).build()
 }
 
 pub(crate) fn stripe_signature() -> Object {

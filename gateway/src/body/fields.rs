@@ -55,6 +55,15 @@ pub(super) fn integer_or_null<'de, D: Deserializer<'de>, T: TryFrom<i128>>(
     Ok(number.map(|Integer(number)| number))
 }
 
+/// Like [`integer_or_null`], but distinguishes null from an omitted field, as [`present`] does.
+pub(super) fn present_integer<'de, D, T>(deserializer: D) -> Result<Option<Option<T>>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: TryFrom<i128>,
+{
+    integer_or_null(deserializer).map(Some)
+}
+
 struct Integer<T>(T);
 
 impl<'de, T: TryFrom<i128>> Deserialize<'de> for Integer<T> {

@@ -55,7 +55,7 @@ pub(crate) trait Form: DeserializeOwned {
 }
 
 /// An empty JSON object.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Empty {}
 

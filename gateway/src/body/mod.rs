@@ -1,8 +1,11 @@
 //! Request bodies: size and time limits, strict JSON parsing and validation.
 
+mod access;
 mod adjustment;
+mod beacon;
 mod bytes;
 mod card;
+mod entry;
 mod fields;
 mod form;
 mod operation;
@@ -14,8 +17,11 @@ mod reservation;
 mod reservation_patch;
 mod unread;
 
+pub(crate) use access::{AccessForm, AdmissionForm, DRAW_DELAY_SECONDS_MAX, QueuePatchForm};
 pub(crate) use adjustment::AdjustmentForm;
+pub(crate) use beacon::BeaconForm;
 pub(crate) use card::{Card, CardForm};
+pub(crate) use entry::{DrawEntryForm, WaitlistForm};
 pub(crate) use form::{Empty, Form, parse};
 pub(crate) use operation::{ErasureForm, ReplayForm};
 pub(crate) use payment::{ConfirmationForm, RefundForm, ReturnForm};

@@ -16,7 +16,7 @@ use utoipa::ToSchema;
 use super::card::is_http_url;
 use super::fields::{
     EXPECTED_CURRENCY, EXPECTED_SINGLE_LINE, METADATA, MetadataForm, integer, integer_or_null, present,
-    validate_metadata,
+    present_integer, validate_metadata,
 };
 use super::form::{Field, Form, Object};
 use crate::api_enum::ApiEnum;
@@ -78,6 +78,11 @@ pub(crate) struct ProductForm {
     buyer_can_edit: Option<Option<bool>>,
     #[serde(default, deserialize_with = "present")]
     require_charges: Option<Option<bool>>,
+    #[serde(default, deserialize_with = "present")]
+    waitlist: Option<Option<bool>>,
+    #[schema(minimum = 1, maximum = 1_209_600)]
+    #[serde(default, deserialize_with = "present_integer")]
+    offer_seconds: Option<Option<u64>>,
     // Read-only fields, accepted so that a client can send back a product that it retrieved.
     #[schema(ignore, value_type = Option<String>)]
     id: Option<String>,
@@ -104,6 +109,8 @@ pub(crate) struct ProductInput {
     metadata: Option<Metadata>,
     buyer_can_edit: Option<bool>,
     require_charges: Option<bool>,
+    waitlist: Option<bool>,
+    offer: Option<Option<LogDuration>>,
 }
 
 impl ProductInput {
@@ -121,6 +128,8 @@ impl ProductInput {
                 metadata: None,
                 buyer_can_edit: None,
                 require_charges: None,
+                waitlist: None,
+                offer: None,
             }
         )
     }
@@ -134,6 +143,8 @@ impl ProductInput {
             metadata: self.metadata.clone().unwrap_or(stored.metadata),
             buyer_can_edit: self.buyer_can_edit.unwrap_or(stored.buyer_can_edit),
             require_charges: self.require_charges.unwrap_or(stored.require_charges),
+            waitlist: self.waitlist.unwrap_or(stored.waitlist),
+            offer: self.offer.unwrap_or(stored.offer),
         }
     }
 }
@@ -173,6 +184,11 @@ impl Form for ProductForm {
         ("paused", "true to pause the sale or false to resume it"),
         ("buyer_can_edit", "true to let buyers change their own reservations, or false"),
         ("require_charges", "true to refuse payment until a reservation's `charges` are set, or false"),
+        ("waitlist", "true to let buyers join a waitlist, or false"),
+        (
+            "offer_seconds",
+            "an integer from 1 to 86400 (1209600 if `payment` is \"external\"), or null to use `hold_seconds`",
+        ),
     ];
 }
 
@@ -193,8 +209,14 @@ impl ProductForm {
         self.check_read_only()?;
         let image_url = parse_clearable::<ImageUrl>("image_url", &self.image_url)?;
         Self::check("image_url", image_url.iter().flatten().all(is_image_url))?;
+        let terms = self.terms()?;
+        let offer_range = 1..=terms.payment.hold_max().0 / 1_000;
+        Self::check(
+            "offer_seconds",
+            self.offer_seconds.flatten().is_none_or(|secs| offer_range.contains(&secs)),
+        )?;
         Ok(ProductInput {
-            terms: self.terms()?,
+            terms,
             paused: self.paused,
             sku: parse_clearable("sku", &self.sku)?,
             description: parse_clearable("description", &self.description)?,
@@ -202,6 +224,8 @@ impl ProductForm {
             metadata: self.metadata.map(validate_metadata).transpose()?,
             buyer_can_edit: self.buyer_can_edit.map(Option::unwrap_or_default),
             require_charges: self.require_charges.map(Option::unwrap_or_default),
+            waitlist: self.waitlist.map(Option::unwrap_or_default),
+            offer: self.offer_seconds.map(|seconds| seconds.map(LogDuration::from_secs)),
         })
     }
 

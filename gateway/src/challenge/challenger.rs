@@ -1,4 +1,4 @@
-//! Enforces anti-bot challenges (a proof of work or a CAPTCHA) on the reservation requests that require one.
+//! Enforces anti-bot challenges (a proof of work or a CAPTCHA) on the reservation requests and joins that need one.
 
 use std::sync::Arc;
 
@@ -46,17 +46,43 @@ impl Challenger {
     ///
     /// `suspicion_level` is 0 while the caller stays within `suspicious_rate`, and rises as the caller
     /// exceeds it. The proof of work doubles in cost each time the level doubles.
-    pub(crate) async fn enforce<S: Inventory>(
+    pub(crate) fn enforce<S: Inventory>(
         &self,
         inventory: &S,
         headers: &HeaderMap,
         scope: ChallengeScope<'_>,
         suspicion_level: u32,
-    ) -> Result<(), Problem> {
+    ) -> impl Future<Output = Result<(), Problem>> {
         // An unknown product needs no challenge: the request fails with `not_found`.
-        if (suspicion_level == 0 && !self.config.is_always_required(scope.product))
-            || inventory.product(scope.product).is_none()
-        {
+        self.enforce_if(inventory, headers, scope, suspicion_level, |inventory, id| {
+            inventory.product(id).is_some()
+        })
+    }
+
+    /// Like [`Challenger::enforce`], for a request to join a list. Its scope can name a group.
+    pub(crate) fn enforce_on_join<S: Inventory>(
+        &self,
+        inventory: &S,
+        headers: &HeaderMap,
+        scope: ChallengeScope<'_>,
+        suspicion_level: u32,
+    ) -> impl Future<Output = Result<(), Problem>> {
+        self.enforce_if(inventory, headers, scope, suspicion_level, |_, _| true)
+    }
+
+    pub(crate) fn is_required(&self, product: &ProductId, suspicion_level: u32) -> bool {
+        suspicion_level > 0 || self.config.is_always_required(product)
+    }
+
+    async fn enforce_if<S: Inventory>(
+        &self,
+        inventory: &S,
+        headers: &HeaderMap,
+        scope: ChallengeScope<'_>,
+        suspicion_level: u32,
+        applies_to: impl FnOnce(&S, &ProductId) -> bool,
+    ) -> Result<(), Problem> {
+        if !self.is_required(scope.product, suspicion_level) || !applies_to(inventory, scope.product) {
             return Ok(());
         }
         let solution = single(headers, &CHALLENGE_SOLUTION, SOLUTION_FORMAT)?.map(HeaderValue::as_bytes);
@@ -129,13 +155,13 @@ impl Challenger {
     }
 }
 
-/// Conditions under which a reservation request requires a solved challenge.
+/// Conditions under which a reservation request or a join requires a solved challenge.
 #[derive(Clone, Debug, Default)]
 pub struct ChallengeConfig {
     /// Rate of reservation requests above which a buyer or client address is challenged.
     pub suspicious_rate: Option<Rate>,
     /// Ids of the products that always require a challenge. A group (the part of an id before the first dot)
-    /// matches all of its products.
+    /// matches all of its products, and its queue.
     pub always_required: Vec<String>,
     /// External CAPTCHA service to use instead of the proof of work.
     pub captcha_verifier: Option<Arc<dyn CaptchaVerifier>>,

@@ -1,4 +1,4 @@
-//! The reservation request that an anti-bot challenge is bound to.
+//! The reservation request or join that an anti-bot challenge is bound to.
 
 use engine::{BuyerId, ProductId};
 use sha2::{Digest, Sha256};
@@ -12,6 +12,7 @@ pub(crate) struct ChallengeScope<'a> {
     /// Included because idempotency keys are scoped by route.
     pub(crate) route: &'static str,
     pub(crate) buyer: &'a BuyerId,
+    /// The product, or the group of a queue.
     pub(crate) product: &'a ProductId,
     pub(crate) key: &'a IdempotencyKey,
 }

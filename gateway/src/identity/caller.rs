@@ -136,6 +136,12 @@ impl Authenticator {
         role.map(|_| ()).ok_or_else(|| unauthenticated("a token with the viewer role is required"))
     }
 
+    /// Returns whether authenticating the request could cost a signature check.
+    pub(crate) fn needs_signature_check(&self, headers: &HeaderMap) -> bool {
+        let BuyerAuth::Jwt(jwt) = &self.buyer_auth else { return false };
+        presented_token(headers).is_some_and(|token| !jwt.is_cached(token))
+    }
+
     /// Returns whether `role` may act on behalf of a buyer. With [`BuyerAuth::Open`], every role may.
     fn can_act_as_buyer(&self, role: Role) -> bool {
         matches!(self.buyer_auth, BuyerAuth::Open) || role >= Role::Service

@@ -13,6 +13,7 @@ use super::buckets::{RemainingQuota, TokenBuckets};
 use super::headers::ceil_secs;
 use super::load_shedder::{LoadShedder, ShardPermit};
 use super::per_client::{ClientPermit, PerClientLimit, network};
+use super::polls::PollLimits;
 use super::proxies::{TrustedProxies, any_contains};
 use super::rate::Rate;
 use super::suspicion::SuspicionTracker;
@@ -79,6 +80,7 @@ pub(crate) struct Limiter {
     shedder: LoadShedder,
     shed_count: Counter,
     suspicion: Option<SuspicionTracker>,
+    pub(crate) polls: PollLimits,
 }
 
 /// Client address used for limits, passed to handlers as a request extension.
@@ -124,6 +126,7 @@ impl Limiter {
             shedder: LoadShedder::new(shard_count, limits.queue_delay_target),
             shed_count: metrics.refused_by("queue"),
             suspicion: suspicious_rate.map(SuspicionTracker::new),
+            polls: PollLimits::new(&limits, metrics),
             api_tokens,
             limits,
         }
@@ -167,8 +170,7 @@ impl Limiter {
     /// Applies the per-address and global rate limits, before the request body is read.
     pub(crate) fn admit(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> Result<Admitted<'_>, Problem> {
         let role = self.api_tokens.role_from_headers(headers);
-        let client =
-            peer.filter(|_| role < Some(Role::Service)).and_then(|peer| self.client_address(peer, headers));
+        let client = self.limited_client(peer, role, headers);
         let quota = match (&self.per_ip, client) {
             (Some(buckets), Some(client)) => Some(buckets.take(&client)?),
             _ => None,
@@ -182,6 +184,26 @@ impl Limiter {
             self.global_backoff.record_served();
         }
         Ok(Admitted { client, quota, may_request_trace: role.is_some() })
+    }
+
+    /// Admits a poll. Its handler applies [`PollLimits`] instead of the per-address and global rate limits.
+    pub(crate) fn admit_poll(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> Admitted<'_> {
+        let role = self.api_tokens.role_from_headers(headers);
+        Admitted {
+            client: self.limited_client(peer, role, headers),
+            quota: None,
+            may_request_trace: role.is_some(),
+        }
+    }
+
+    /// Returns the client address, unless the address or the caller's role is exempt from limits.
+    fn limited_client(
+        &self,
+        peer: Option<IpAddr>,
+        role: Option<Role>,
+        headers: &HeaderMap,
+    ) -> Option<IpAddr> {
+        peer.filter(|_| role < Some(Role::Service)).and_then(|peer| self.client_address(peer, headers))
     }
 
     /// Resolves the client address without applying rate limits. Used for the payment provider's webhooks.

@@ -7,6 +7,8 @@
 //! 3. Global request rate.
 //! 4. Rate of reservation requests per buyer.
 //! 5. Queue delay at the target shard ([`load_shedder`]).
+//!
+//! Reads that waiting buyers repeat skip steps 2 to 4, and have their own limits ([`polls`]).
 
 mod backoff;
 mod buckets;
@@ -17,6 +19,7 @@ mod headers;
 mod limiter;
 mod load_shedder;
 mod per_client;
+mod polls;
 mod proxies;
 mod rate;
 mod suspicion;
@@ -29,6 +32,7 @@ pub(crate) use headers::RateLimitPolicy;
 pub use limiter::Limits;
 pub(crate) use limiter::{Admitted, ClientAddr, Limiter};
 pub(crate) use per_client::ClientPermit;
+pub(crate) use polls::PollFailure;
 pub use proxies::TrustedProxies;
 pub use rate::{ParseRateError, Rate};
 pub(crate) use table::{KeyHasher, RateTable};

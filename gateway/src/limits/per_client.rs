@@ -27,7 +27,11 @@ type Counts = Arc<Mutex<HashMap<IpAddr, usize>>>;
 
 /// Permit that is released on drop. The default permit is for exempt clients and is not counted.
 #[derive(Debug, Default)]
-pub(crate) struct ClientPermit(Option<(Counts, IpAddr)>);
+pub(crate) struct ClientPermit {
+    counted_in: Option<(Counts, IpAddr)>,
+    /// Whether the client already held more than half of its limit.
+    pub(crate) is_near_limit: bool,
+}
 
 impl PerClientLimit {
     pub(super) fn new(max: usize) -> PerClientLimit {
@@ -43,13 +47,16 @@ impl PerClientLimit {
             return None;
         }
         counts.insert(client, count + 1);
-        Some(ClientPermit(Some((Arc::clone(&self.counts), client))))
+        Some(ClientPermit {
+            counted_in: Some((Arc::clone(&self.counts), client)),
+            is_near_limit: count > self.max / 2,
+        })
     }
 }
 
 impl Drop for ClientPermit {
     fn drop(&mut self) {
-        let Some((counts, client)) = &self.0 else { return };
+        let Some((counts, client)) = &self.counted_in else { return };
         let mut counts = lock(counts);
         match counts.get_mut(client) {
             Some(count) if *count > 1 => *count -= 1,

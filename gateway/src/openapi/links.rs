@@ -4,8 +4,8 @@ use utoipa::ToSchema;
 
 use crate::port::{AuditReport, ClusterStatus, ReplacementStatus};
 use crate::view::{
-    AdjustmentJson, EventJson, GroupJson, OrderJson, ProductJson, RefundJson, ReservationJson, ReturnJson,
-    StockJson,
+    AccessJson, AdjustmentJson, DrawEntryJson, EventJson, GroupJson, OrderJson, PlaceJson, ProductJson,
+    RefundJson, ReservationJson, ReturnJson, StockJson, WaitlistEntryJson,
 };
 
 /// An operation id and its parameters, each paired with the response field that supplies its value.
@@ -17,6 +17,7 @@ pub(crate) trait ResponseObject: ToSchema {
 }
 
 const PRODUCT_PARAMS: &[(&str, &str)] = &[("id", "id")];
+const GROUP_PARAMS: &[(&str, &str)] = &[("group", "group")];
 const RESERVATION_PARAMS: &[(&str, &str)] = &[("id", "id"), ("Buyer-Id", "buyer_id")];
 
 impl ResponseObject for ProductJson<'_> {
@@ -30,6 +31,7 @@ impl ResponseObject for ProductJson<'_> {
         ("archive_product", PRODUCT_PARAMS),
         ("reserve", PRODUCT_PARAMS),
         ("purchase", PRODUCT_PARAMS),
+        ("join_waitlist", PRODUCT_PARAMS),
         ("list_reservations_of_product", PRODUCT_PARAMS),
         ("list_orders_of_product", PRODUCT_PARAMS),
     ];
@@ -68,6 +70,19 @@ impl ResponseObject for ReturnJson<'_> {
     const LINKS: &'static [LinkTarget] = &[("get_order", &[("id", "order_id")])];
 }
 
+impl ResponseObject for AccessJson<'_> {
+    const LINKS: &'static [LinkTarget] = &[
+        ("get_access", GROUP_PARAMS),
+        ("update_queue", GROUP_PARAMS),
+        ("admit_buyers", GROUP_PARAMS),
+        ("join_queue", GROUP_PARAMS),
+        ("enter_draw", GROUP_PARAMS),
+    ];
+}
+
+impl ResponseObject for PlaceJson<'_> {}
+impl ResponseObject for WaitlistEntryJson<'_> {}
+impl ResponseObject for DrawEntryJson<'_> {}
 impl ResponseObject for GroupJson<'_> {}
 impl ResponseObject for StockJson {}
 impl ResponseObject for AdjustmentJson<'_> {}

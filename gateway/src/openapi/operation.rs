@@ -69,9 +69,9 @@ pub(crate) fn delete(path: &'static str, id: &'static str, summary: &'static str
 
 impl Operation {
     fn new(method: HttpMethod, path: &'static str, id: &'static str, summary: &'static str) -> Operation {
-        let path_parameter = parameters::in_path(path);
+        let path_parameters = parameters::in_path(path);
         let mut error_codes = vec![Code::RateLimited, Code::Overloaded, Code::InternalError];
-        if path_parameter.is_some() {
+        if !path_parameters.is_empty() {
             error_codes.extend([Code::InvalidRequest, Code::NotFound]);
         }
         Operation {
@@ -83,7 +83,7 @@ impl Operation {
             description: "",
             access: Access::Public,
             accepts_ticket: false,
-            parameters: path_parameter.into_iter().collect(),
+            parameters: path_parameters,
             body: None,
             requires_empty_body: false,
             responses: Vec::new(),
@@ -137,6 +137,12 @@ impl Operation {
         self.schemas.push((T::name().into(), describe_fields(T::schema(), T::expected)));
         T::schemas(&mut self.schemas);
         self.body(Ref::from_schema_name(T::name()).into())
+    }
+
+    pub(crate) fn optional_request_body<T: Form + ToSchema>(self) -> Operation {
+        let mut operation = self.request_body::<T>();
+        operation.body.iter_mut().for_each(|body| body.required = Some(Required::False));
+        operation
     }
 
     pub(crate) fn body(self, schema: RefOr<Schema>) -> Operation {

@@ -75,11 +75,16 @@ pub(crate) fn consistent() -> Parameter {
     query("consistent", Object::with_type(Type::Boolean), description)
 }
 
-/// Returns the path parameter of `path`, chosen by the segment that precedes it.
-pub(super) fn in_path(path: &str) -> Option<Parameter> {
-    let (prefix, rest) = path.split_once("/{")?;
-    let name = rest.split('}').next()?;
-    let (schema, description) = match prefix.rsplit('/').next()? {
+/// Returns the path parameters of `path`.
+pub(super) fn in_path(path: &str) -> Vec<Parameter> {
+    let pairs = path.split('/').zip(path.split('/').skip(1));
+    pairs.filter_map(|(collection, segment)| path_parameter(collection, segment)).collect()
+}
+
+/// If `segment` is a parameter, returns its description, chosen by the segment that precedes it.
+fn path_parameter(collection: &str, segment: &str) -> Option<Parameter> {
+    let name = segment.strip_prefix('{')?.strip_suffix('}')?;
+    let (schema, description) = match collection {
         "products" => (schemas::product_id(), "The ID of the product."),
         "groups" => (schemas::group(), "The product group: the part of a product ID before the first dot."),
         "reservations" => (schemas::id(), "The ID of the reservation."),

@@ -24,6 +24,8 @@ pub enum Code {
     PreconditionFailed,
     /// The reservation request requires a solved anti-bot challenge.
     ChallengeRequired,
+    /// The group's queue or draw has not given the buyer a turn.
+    NotAdmitted,
     /// `opens_at` is in the future.
     SaleNotStarted,
     /// The product was paused by an operator, or frozen because its stock counts are inconsistent.
@@ -38,6 +40,10 @@ pub enum Code {
     Conflict,
     /// The stock adjustment would remove held or sold units.
     StockCommitted,
+    /// A queue, waitlist or draw has reached its size limit.
+    QueueFull,
+    /// The change of mode would discard waiting buyers.
+    BuyersWaiting,
     ReservationExpired,
     /// Events after the cursor are no longer retained.
     EventsMissed,
@@ -59,7 +65,7 @@ pub enum Code {
 }
 
 impl Code {
-    pub const ALL: [Code; 27] = [
+    pub const ALL: [Code; 30] = [
         Code::RateLimited,
         Code::Overloaded,
         Code::InvalidRequest,
@@ -70,6 +76,7 @@ impl Code {
         Code::IdempotencyKeyReused,
         Code::PreconditionFailed,
         Code::ChallengeRequired,
+        Code::NotAdmitted,
         Code::SaleNotStarted,
         Code::SalePaused,
         Code::SaleEnded,
@@ -77,6 +84,8 @@ impl Code {
         Code::SoldOut,
         Code::Conflict,
         Code::StockCommitted,
+        Code::QueueFull,
+        Code::BuyersWaiting,
         Code::ReservationExpired,
         Code::EventsMissed,
         Code::Unavailable,
@@ -114,6 +123,7 @@ impl Code {
             Code::IdempotencyKeyReused => "/problems/idempotency_key_reused",
             Code::PreconditionFailed => "/problems/precondition_failed",
             Code::ChallengeRequired => "/problems/challenge_required",
+            Code::NotAdmitted => "/problems/not_admitted",
             Code::SaleNotStarted => "/problems/sale_not_started",
             Code::SalePaused => "/problems/sale_paused",
             Code::SaleEnded => "/problems/sale_ended",
@@ -121,6 +131,8 @@ impl Code {
             Code::SoldOut => "/problems/sold_out",
             Code::Conflict => "/problems/conflict",
             Code::StockCommitted => "/problems/stock_committed",
+            Code::QueueFull => "/problems/queue_full",
+            Code::BuyersWaiting => "/problems/buyers_waiting",
             Code::ReservationExpired => "/problems/reservation_expired",
             Code::EventsMissed => "/problems/events_missed",
             Code::Unavailable => "/problems/unavailable",
@@ -155,6 +167,7 @@ impl Code {
             Code::Unauthenticated => StatusCode::UNAUTHORIZED,
             Code::Forbidden
             | Code::ChallengeRequired
+            | Code::NotAdmitted
             | Code::SaleNotStarted
             | Code::SalePaused
             | Code::LimitReached => StatusCode::FORBIDDEN,
@@ -162,7 +175,9 @@ impl Code {
             Code::IdempotencyKeyReused => StatusCode::UNPROCESSABLE_ENTITY,
             Code::PreconditionFailed => StatusCode::PRECONDITION_FAILED,
             Code::SaleEnded | Code::ReservationExpired | Code::EventsMissed => StatusCode::GONE,
-            Code::SoldOut | Code::Conflict | Code::StockCommitted => StatusCode::CONFLICT,
+            Code::SoldOut | Code::Conflict | Code::StockCommitted | Code::QueueFull | Code::BuyersWaiting => {
+                StatusCode::CONFLICT
+            }
             Code::Overloaded | Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
             Code::OutcomeUnknown => StatusCode::GATEWAY_TIMEOUT,
             Code::InternalError => StatusCode::INTERNAL_SERVER_ERROR,

@@ -90,9 +90,16 @@ impl Code {
                  solution is valid on any node for ten minutes, for this attempt only. If the challenge \
                  contains a site_key, send a token from that CAPTCHA service instead.",
             ),
+            Code::NotAdmitted => explain(
+                "Not admitted",
+                "The product's group is sold through a queue or a draw, as the mode field says. The buyer has \
+                 not been admitted, or the admission has ended.",
+                "For a queue, join it and retry when the place's status is admitted. For a draw, enter it: a \
+                 winner gets a reservation without requesting one.",
+            ),
             Code::SaleNotStarted => explain(
                 "Sale not started",
-                "The product's opens_at time is in the future.",
+                "The opens_at time of the product or the draw is in the future.",
                 "Retry at the time in opens_at. The Retry-After header contains the number of seconds until \
                  then.",
             ),
@@ -130,6 +137,20 @@ impl Code {
                 "Stock already held or sold",
                 "The adjustment would reduce the stock below the number of units that are held or sold.",
                 "Remove fewer units, or wait for reservations to expire or be cancelled.",
+            ),
+            Code::QueueFull => explain(
+                "Queue full",
+                "The queue, waitlist or draw has reached its size limit, or all those of its shard have. The \
+                 limit field contains the limit.",
+                "Tell the buyer, and retry after other buyers have left. An operator can raise a queue's \
+                 max_waiting up to 2,000,000.",
+            ),
+            Code::BuyersWaiting => explain(
+                "Buyers are waiting",
+                "The change would discard queue places, waitlist entries or draw entries. The waiting field \
+                 contains their number. Nothing was changed.",
+                "Wait until the buyers are served, or repeat the request with force set to true to discard \
+                 them.",
             ),
             Code::ReservationExpired => explain(
                 "Reservation expired",

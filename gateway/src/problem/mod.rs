@@ -1,5 +1,6 @@
 //! Error responses in the problem details format (RFC 9457).
 
+mod access;
 mod code;
 mod explanation;
 pub(crate) mod page;

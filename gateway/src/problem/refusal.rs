@@ -9,6 +9,7 @@ use engine::{
     ShardResponse, limits,
 };
 
+use super::access;
 use super::code::Code;
 use super::response::{Problem, ProblemExtension};
 use crate::api_enum::ApiEnum;
@@ -69,6 +70,8 @@ impl From<Refusal> for Problem {
             Refusal::ReservationExpired => {
                 Problem::new(Code::ReservationExpired, "the reservation has expired")
             }
+            Refusal::NotAdmitted(mode) => access::not_admitted(mode),
+            Refusal::ListFull { limit } => access::list_full(limit),
         }
     }
 }
@@ -191,6 +194,14 @@ fn conflict(state: ConflictState) -> Problem {
                  find the product, and retry after its `closes_at`",
             );
         }
+        ConflictState::BuyerIsWaiting => {
+            return Problem::new(
+                Code::Conflict,
+                "the buyer is in a queue, on a waitlist or in an undecided draw; remove the place or entry \
+                 with DELETE, or wait until it ends",
+            );
+        }
+        ConflictState::Access(conflict) => return access::conflict(conflict),
         // Only the node's own commands cause this, so clients should never see it.
         ConflictState::ArchiveChanged => {
             return Problem::new(Code::Conflict, "the archive changed during the request; retry it");
@@ -311,6 +322,7 @@ fn invalid(field: Field) -> Problem {
         Field::ProviderCursors => Problem::invalid_field("account", "one of at most 10000 provider accounts"),
         Field::Buyer => Problem::invalid_field("buyer", "the id of a buyer, not the placeholder `[erased]`"),
         Field::Erasures => Problem::invalid_field("buyer", "one of at most 10000000 erased buyers"),
+        Field::Access(field) => access::invalid(field),
     }
 }
 

@@ -71,6 +71,12 @@ pub(crate) enum ProblemExtension {
     Sold(u64),
     /// The actual total of a payment.
     Amount(u64),
+    /// The group's access mode.
+    Mode(&'static str),
+    /// The size limit of a queue, waitlist or draw.
+    Limit(u32),
+    /// The number of buyers that a change would discard.
+    Waiting(u64),
     /// The rate limit policy that was exceeded.
     RateLimit(Arc<RateLimitPolicy>),
     /// The name of an exceeded limit that has no `RateLimit` headers, such as the connection limit.
@@ -206,6 +212,9 @@ impl Serialize for Problem {
             ProblemExtension::Revision(revision) => map.serialize_entry("revision", revision)?,
             ProblemExtension::Sold(sold) => map.serialize_entry("sold", sold)?,
             ProblemExtension::Amount(amount) => map.serialize_entry("amount", amount)?,
+            ProblemExtension::Mode(mode) => map.serialize_entry("mode", mode)?,
+            ProblemExtension::Limit(limit) => map.serialize_entry("limit", limit)?,
+            ProblemExtension::Waiting(waiting) => map.serialize_entry("waiting", waiting)?,
             ProblemExtension::RateLimit(policy) => map.serialize_entry("policy", policy.name())?,
             ProblemExtension::NamedLimit(policy) => map.serialize_entry("policy", policy)?,
             ProblemExtension::Challenge(challenge) => map.serialize_entry("challenge", challenge)?,

@@ -29,6 +29,7 @@ use crate::{ids, responses, schemas};
 pub(super) const SUCCESS_HEADERS: &[(&str, &str)] = &[("Location", "The path of the reservation."), REPLAYED];
 pub(super) const ATTEMPT_ERRORS: &[Code] = &[
     Code::ChallengeRequired,
+    Code::NotAdmitted,
     Code::SaleNotStarted,
     Code::SalePaused,
     Code::SaleEnded,

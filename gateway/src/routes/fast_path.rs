@@ -1,5 +1,5 @@
-//! Serves reservation requests without the axum router. Matching one of about fifty routes and storing its
-//! path parameters would cost about 5% of such a request's time.
+//! Serves reservation requests, queue joins and queue polls without the axum router. Matching one of about seventy
+//! routes and storing its path parameters would cost about 5% of such a request's time.
 
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -8,45 +8,82 @@ use std::time::Instant;
 
 use axum::extract::{Request, State};
 use axum::http::Method;
-use axum::response::Response;
-use engine::ProductId;
+use axum::response::{IntoResponse, Response};
+use engine::{GroupId, ProductId};
 use futures_util::FutureExt;
 
-use super::reservations;
+use super::{queue, reservations};
 use crate::backend::Ports;
 use crate::call::Call;
 use crate::context::Context;
+use crate::metrics::RouteMetrics;
 use crate::path_id::PathId;
 
 pub(crate) type BoxResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 
-/// A handler for reservation requests. Its arguments are the product, the address that the request is rate
-/// limited by, and the request.
-pub(crate) type FastPath = Arc<dyn Fn(ProductId, Option<IpAddr>, Request) -> BoxResponseFuture + Send + Sync>;
+/// A route that bypasses the router, with its path parameter.
+#[derive(Debug)]
+pub(crate) enum FastRoute {
+    Reserve(ProductId),
+    JoinQueue(GroupId),
+    PollQueue(GroupId),
+}
 
-/// The parts of the reservation route's path before and after the product id.
-const ROUTE_PARTS: (&str, &str) = split_at_parameter(reservations::CREATE_PATH);
+/// A handler for those routes. Its arguments are the route, the address that the request is rate limited by,
+/// and the request.
+pub(crate) type FastPath = Arc<dyn Fn(FastRoute, Option<IpAddr>, Request) -> BoxResponseFuture + Send + Sync>;
 
-/// Returns a handler equivalent to the routed [`reservations::create`], with the same latency metrics.
+/// The parts of each route's path before and after its parameter.
+const RESERVE_PARTS: (&str, &str) = split_at_parameter(reservations::CREATE_PATH);
+const QUEUE_PARTS: (&str, &str) = split_at_parameter(queue::PATH);
+
+/// Returns a handler equivalent to the routed ones, with the same latency metrics.
 pub(crate) fn fast_path<P: Ports>(context: Context<P>) -> FastPath {
-    let route_metrics = context.metrics.route("POST", reservations::CREATE_PATH);
-    Arc::new(move |product, client, request| {
-        let (started_at, route_metrics) = (Instant::now(), Arc::clone(&route_metrics));
-        let call = Call::new(&context, client, request);
-        let future = reservations::create(State(context.clone()), PathId(product), call);
-        Box::pin(future.map(move |response| {
-            route_metrics.observe(response.status(), started_at.elapsed());
-            response
-        }))
+    let reserve_metrics = context.metrics.route("POST", reservations::CREATE_PATH);
+    let [join_metrics, poll_metrics] =
+        ["POST", "GET"].map(|method| context.metrics.route(method, queue::PATH));
+    Arc::new(move |route, client, request| {
+        let started_at = Instant::now();
+        let (call, state) = (Call::new(&context, client, request), State(context.clone()));
+        match route {
+            FastRoute::Reserve(product) => {
+                timed(&reserve_metrics, started_at, reservations::create(state, PathId(product), call))
+            }
+            FastRoute::JoinQueue(group) => {
+                timed(&join_metrics, started_at, queue::join(state, PathId(group), call))
+            }
+            FastRoute::PollQueue(group) => {
+                timed(&poll_metrics, started_at, queue::show(state, PathId(group), call))
+            }
+        }
     })
 }
 
-/// Returns the product id if `request` creates a reservation. Requests with a malformed id fall through to
-/// the router, which reports the error.
-pub(crate) fn match_fast_path(request: &Request) -> Option<ProductId> {
-    let (prefix, suffix) = ROUTE_PARTS;
-    let id = request.uri().path().strip_prefix(prefix)?.strip_suffix(suffix)?;
-    if request.method() == Method::POST { id.parse().ok() } else { None }
+#[inline]
+fn timed(
+    route_metrics: &Arc<RouteMetrics>,
+    started_at: Instant,
+    future: impl Future<Output: IntoResponse> + Send + 'static,
+) -> BoxResponseFuture {
+    let route_metrics = Arc::clone(route_metrics);
+    Box::pin(future.map(move |output| {
+        let response = output.into_response();
+        route_metrics.observe(response.status(), started_at.elapsed());
+        response
+    }))
+}
+
+/// Returns the request's route if it bypasses the router. Requests with a malformed id fall through to the
+/// router, which reports the error.
+pub(crate) fn match_fast_path(request: &Request) -> Option<FastRoute> {
+    let parameter =
+        |(prefix, suffix): (&str, &str)| request.uri().path().strip_prefix(prefix)?.strip_suffix(suffix);
+    match (request.method(), parameter(RESERVE_PARTS)) {
+        (&Method::POST, Some(product)) => product.parse().ok().map(FastRoute::Reserve),
+        (&Method::POST, None) => parameter(QUEUE_PARTS)?.parse().ok().map(FastRoute::JoinQueue),
+        (&Method::GET, None) => parameter(QUEUE_PARTS)?.parse().ok().map(FastRoute::PollQueue),
+        _ => None,
+    }
 }
 
 /// Splits a route around its only parameter.
@@ -71,7 +108,10 @@ mod tests {
     fn matches_only_reservations_with_valid_product_id() {
         let product = |method: Method, path: &str| {
             let request = Request::builder().method(method).uri(path).body(Body::empty());
-            match_fast_path(&request.expect("valid request")).map(|id| id.to_string())
+            match match_fast_path(&request.expect("valid request"))? {
+                FastRoute::Reserve(product) => Some(product.to_string()),
+                other => panic!("{path} matched {other:?}"),
+            }
         };
         let path = "/v1/products/phone.red/reservations";
         assert_eq!(product(Method::POST, path).as_deref(), Some("phone.red"));

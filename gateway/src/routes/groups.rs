@@ -1,7 +1,7 @@
 //! Changes to all products of a group at once. A product's group is the part of its id before the first dot.
 
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use engine::command::{ChangeGroup, GroupChange};
 use engine::view::GroupSummary;
@@ -73,11 +73,7 @@ async fn submit<P: Ports>(
     change: GroupChange,
 ) -> Result<Response, Problem> {
     let key = IdempotencyKey::required(&call.headers)?;
-    if Precondition::from_headers(&call.headers)? != Precondition::None {
-        return Err(Problem::invalid(
-            "a group has no revision; remove If-Match and If-None-Match, or change each product separately",
-        ));
-    }
+    reject_preconditions(&call.headers)?;
     let operator = context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let scope = key.scope(operator.role.principal(), format!("POST /v1/groups/{group}/{action}"));
     let shard = context.shard_of(&ProductId::from(&group));
@@ -91,14 +87,30 @@ async fn submit<P: Ports>(
     Ok(responses::replayed(response, output.replayed))
 }
 
-fn add_group_detail(problem: Problem) -> Problem {
+pub(super) fn reject_preconditions(headers: &HeaderMap) -> Result<(), Problem> {
+    if Precondition::from_headers(headers)? == Precondition::None {
+        return Ok(());
+    }
+    Err(Problem::invalid(
+        "a group has no revision; remove If-Match and If-None-Match, or change each product separately",
+    ))
+}
+
+/// Explains a `not_found` that is about a group. Returns any other problem unchanged.
+pub(super) fn group_not_found(problem: Problem) -> Problem {
     match problem.code() {
         Code::NotFound => problem
             .detail("this group has no products; a group is the part of a product ID before the first dot"),
+        _ => problem,
+    }
+}
+
+fn add_group_detail(problem: Problem) -> Problem {
+    match problem.code() {
         Code::InvalidRequest => problem.detail(
             "a product of this group would close before it opens; send a `closes_at` after `opens_at`, or \
              null",
         ),
-        _ => problem,
+        _ => group_not_found(problem),
     }
 }

@@ -1,10 +1,14 @@
 //! The API's routes. Each module's `declare` function states a route's method, path, description and handler
 //! together, so the router and the OpenAPI document cannot disagree.
 
+mod access;
 mod attempts;
 mod buyers;
 mod cluster;
 mod docs;
+mod draw;
+mod draw_entries;
+mod entries;
 mod events;
 mod external_payments;
 mod fast_path;
@@ -13,9 +17,12 @@ mod lists;
 mod orders;
 mod pages;
 mod payments;
+mod polls;
 mod product_edits;
 mod products;
 mod purchases;
+mod queue;
+mod queue_status;
 mod requester;
 mod reservation_edits;
 mod reservations;
@@ -23,10 +30,12 @@ mod sinks;
 mod stock;
 mod streams;
 mod table;
+mod waitlist;
 mod webhooks;
 
 use axum::Router;
 pub(crate) use fast_path::{BoxResponseFuture, FastPath, fast_path, match_fast_path};
+pub(crate) use polls::{is_poll, is_polled_path, is_proof};
 pub(crate) use table::RouteSet;
 use table::RouteTable;
 pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};
@@ -56,6 +65,18 @@ pub(crate) fn router<P: Ports>(context: &Context<P>, route_set: RouteSet) -> Rou
     reservations::declare(&mut table);
     reservation_edits::declare(&mut table);
     purchases::declare(&mut table);
+
+    table.section(
+        "Fair access",
+        "A group can sell its units through a queue or a draw, and a product can have a waitlist. A buyer has \
+         at most one entry in each.",
+    );
+    access::declare(&mut table);
+    queue::declare(&mut table);
+    queue_status::declare(&mut table);
+    waitlist::declare(&mut table);
+    draw_entries::declare(&mut table);
+    draw::declare(&mut table);
 
     table.section(
         "Payments",

@@ -37,6 +37,7 @@ use super::{http1, socket};
 use crate::app::App;
 use crate::identity::presented_token;
 use crate::limits::ClientPermit;
+use crate::routes::is_polled_path;
 use crate::streams::is_stream;
 use crate::wake_filter;
 
@@ -51,7 +52,7 @@ const CLOSE: HeaderValue = HeaderValue::from_static("close");
 pub(super) async fn run(
     stream: TcpStream,
     peer: IpAddr,
-    _permit: ClientPermit,
+    permit: ClientPermit,
     app: App,
     stop: CancellationToken,
 ) {
@@ -60,7 +61,7 @@ pub(super) async fn run(
         tracing::debug!(%error, "failed to configure an accepted socket");
         return;
     }
-    let connection = Connection { peer, app, stop, has_request: AtomicBool::new(false) };
+    let connection = Connection { peer, permit, app, stop, has_request: AtomicBool::new(false) };
     match connection.app.connection_config().tls.clone() {
         None => {
             let streaming = StreamingFlag::default();
@@ -77,6 +78,7 @@ pub(super) async fn run(
 
 struct Connection {
     peer: IpAddr,
+    permit: ClientPermit,
     app: App,
     stop: CancellationToken,
     has_request: AtomicBool,
@@ -110,7 +112,7 @@ impl Connection {
             self.has_request.store(true, Ordering::Relaxed);
             streaming.set(false);
             let head_check = http1::check_head(&request);
-            let is_head_valid = head_check.is_ok();
+            let is_last_request = head_check.is_err() || self.must_yield(&request);
             let (app, peer) = (self.app.clone(), Some(self.peer));
             let response_future = match fetch_missing_key(&app, request.headers()) {
                 None => Either::Left(app.respond_checked(head_check, peer, request)),
@@ -123,7 +125,7 @@ impl Connection {
             // most connections are idle or streaming.
             Box::pin(response_future.map(move |mut response| {
                 streaming.set(is_stream(&response));
-                if !is_head_valid || self.app.is_near_connection_limit() {
+                if is_last_request || self.app.is_near_connection_limit() {
                     response.headers_mut().insert(CONNECTION, CLOSE);
                 }
                 Ok::<_, Infallible>(response.map(SplitBody::new))
@@ -147,6 +149,9 @@ impl Connection {
         let service = service_fn(|request: Request<Incoming>| {
             self.has_request.store(true, Ordering::Relaxed);
             has_recent_request.store(true, Ordering::Relaxed);
+            if self.must_yield(&request) {
+                near_limit.notify_one();
+            }
             let (app, peer) = (self.app.clone(), self.peer);
             let (near_limit, unread) = (Arc::clone(&near_limit), Arc::clone(&unread));
             async move {
@@ -183,6 +188,12 @@ impl Connection {
                 tracing::debug!("client did not read its responses in time");
             }
         }
+    }
+
+    /// Returns whether to close the connection after `request`. Waiting buyers who share an address would
+    /// otherwise reach its connection limit with connections that are idle between polls.
+    fn must_yield(&self, request: &Request<Incoming>) -> bool {
+        self.permit.is_near_limit && is_polled_path(request.uri().path())
     }
 
     /// Counts a timeout while waiting for a request. A connection's first request is counted separately,

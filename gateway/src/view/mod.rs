@@ -1,11 +1,15 @@
 //! JSON representations of API objects. They are separate from the engine's types, so that storage and API
 //! formats can change independently.
 
+mod access;
+mod access_public;
 mod event;
 mod order;
 mod product;
 mod reservation;
 
+pub(crate) use access::{AccessJson, DrawEntryJson, PlaceJson, WaitlistEntryJson};
+pub(crate) use access_public::{DrawJson, QueueStatusJson};
 pub(crate) use event::EventJson;
 pub use event::{EventType, UnknownEventType, event_body, webhook_body};
 pub(crate) use order::{OrderJson, RefundJson, ReturnJson};

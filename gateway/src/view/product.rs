@@ -49,6 +49,10 @@ pub(crate) struct ProductJson<'a> {
     buyer_can_edit: bool,
     /// Whether you must set a reservation's `charges` before it can be paid.
     require_charges: bool,
+    /// Whether buyers can join the product's waitlist.
+    waitlist: bool,
+    /// The duration of a hold that the waitlist offers. Null means `hold_seconds`.
+    offer_seconds: Option<u64>,
 }
 
 /// The result of a change to a group.
@@ -101,6 +105,8 @@ impl<'a> ProductJson<'a> {
             metadata: MetadataJson(&product.details.metadata),
             buyer_can_edit: product.details.buyer_can_edit,
             require_charges: product.details.require_charges,
+            waitlist: product.details.waitlist,
+            offer_seconds: product.details.offer.map(|offer| offer.0 / 1_000),
         }
     }
 }

@@ -11,7 +11,8 @@ use gateway::{BuyerAuth, ChallengeConfig, Config};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::fixture::{Fixture, SERVICE, config};
+use crate::access::{QUEUE, one_slot, with_mode};
+use crate::fixture::{ADMIN, Fixture, SERVICE, config};
 
 async fn shop(challenges: ChallengeConfig) -> Fixture {
     Fixture::new(Config { challenges, ..config(BuyerAuth::Open) }).with_phone().await
@@ -149,4 +150,35 @@ async fn buyers_change_of_quantity_is_challenged() {
     shop.patch_reservation(&id, &json!({ "quantity": 4 })).token(SERVICE).await.assert_status(200);
     shop.patch_reservation(&id, &json!({ "metadata": { "a": "b" } })).buyer("b-1").await.assert_status(200);
     assert_eq!(shop.stock("pad").await, [10, 6, 4, 0]);
+}
+
+#[tokio::test]
+async fn group_can_require_challenge_on_joining() {
+    let always_required = ["shoe", "hat", "cap"].map(str::to_owned).to_vec();
+    let shop = shop(ChallengeConfig { always_required, ..ChallengeConfig::default() }).await;
+    let shop = with_mode(shop, one_slot()).await;
+    shop.create_product("hat.red", json!({ "stock": 0, "waitlist": true })).await;
+    shop.create_product("cap.red", json!({})).await;
+    let draw = json!({ "mode": "draw", "closes_at": "2099-01-01T00:00:00Z" });
+    shop.put("/v1/groups/cap/access").token(ADMIN).json(&draw).await.assert_status(200);
+    for (path, body) in [
+        (QUEUE, json!({})),
+        ("/v1/products/hat.red/waitlist", json!({})),
+        ("/v1/groups/cap/draw/entries", json!({ "product_id": "cap.red" })),
+    ] {
+        let join = |buyer| shop.post(path).buyer(buyer).json(&body);
+        let solution = solve(&join("ann").await.assert_problem(403, "challenge_required"));
+        join("bob").header("Challenge-Solution", &solution).await.assert_problem(403, "challenge_required");
+        join("ann").header("Challenge-Solution", &solution).await.assert_status(200);
+        shop.get(path).buyer("ann").await.assert_status(200);
+    }
+}
+
+#[tokio::test]
+async fn frequent_joins_are_challenged() {
+    let shop =
+        shop(ChallengeConfig { suspicious_rate: "1/h".parse().ok(), ..ChallengeConfig::default() }).await;
+    let shop = with_mode(shop, one_slot()).await;
+    shop.post(QUEUE).buyer("ann").await.assert_status(200);
+    shop.post(QUEUE).buyer("ann").await.assert_problem(403, "challenge_required");
 }

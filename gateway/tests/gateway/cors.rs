@@ -3,8 +3,9 @@
 use axum::http::Method;
 use gateway::{BuyerAuth, Config, Cors};
 
+use crate::access::{QUEUE, one_slot, with_mode};
 use crate::client::{TestRequest, TestResponse};
-use crate::fixture::{Fixture, config, open_mode};
+use crate::fixture::{Fixture, SERVICE, config, open_mode};
 
 const SHOP_ORIGIN: &str = "https://shop.example";
 
@@ -105,6 +106,18 @@ async fn cors_is_off_by_default_and_on_admin_listener() {
                 .headers
                 .keys()
                 .any(|name| name.as_str().starts_with("access-control") || name == "vary")
+        );
+    }
+}
+
+#[tokio::test]
+async fn page_can_join_poll_and_leave_a_queue() {
+    let shop = with_mode(shop_with(cors(&[SHOP_ORIGIN]), 100), one_slot()).await;
+    for (request, status) in [(shop.post(QUEUE), 200), (shop.get(QUEUE), 200), (shop.delete(QUEUE), 204)] {
+        let response = request.token(SERVICE).buyer("ann").header("Origin", SHOP_ORIGIN).await;
+        assert_eq!(
+            (response.status, response.header("access-control-allow-origin")),
+            (status, Some(SHOP_ORIGIN))
         );
     }
 }

@@ -1,5 +1,7 @@
 //! Black-box tests of every gateway route and error code, against an in-process backend with the real engine.
 
+mod access;
+mod access_events;
 mod api_reference;
 mod attempts;
 mod audit_and_cluster;
@@ -12,6 +14,8 @@ mod client;
 mod connections;
 mod cors;
 mod drain;
+mod draw_entries;
+mod draw_proof;
 mod edits;
 mod erasure;
 mod events;
@@ -28,8 +32,11 @@ mod openapi;
 mod order_sync;
 mod payment_options;
 mod payments;
+mod polls;
 mod precedence;
 mod products;
+mod queue;
+mod queue_status;
 mod raw_http;
 mod refunds;
 mod request_ids;
@@ -42,4 +49,5 @@ mod stock;
 mod streams;
 mod tls;
 mod unread_bodies;
+mod waitlist;
 mod webhooks;

@@ -76,6 +76,12 @@ impl JwtVerifier {
         schedule.request_fetch()
     }
 
+    /// Returns whether [`JwtVerifier::verify`] would find `token` in its cache.
+    pub(crate) fn is_cached(&self, token: &[u8]) -> bool {
+        let state = self.0.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.cache.get(state.cache.digest(token)).is_some()
+    }
+
     /// Replaces all keys and clears the cache.
     pub fn replace_keys(&self, keys: KeySet) {
         *self.0.state.write().unwrap_or_else(PoisonError::into_inner) = KeyState::new(keys);

@@ -1,0 +1,113 @@
+//! Polls: reads of a queue, waitlist or draw that clients repeat while they wait. They are answered from this
+//! node's replica, and have their own limits instead of the per-address and global
+//! rate limits.
+
+use std::net::IpAddr;
+use std::time::Instant;
+
+use axum::http::{Method, Request};
+use engine::access::{EntryView, ListName};
+use engine::{BuyerId, GroupId, ProductId, Query, Refusal, ShardId, ShardResponse};
+
+use super::entries::{entry_not_found, shard_of_list};
+use crate::backend::Ports;
+use crate::call::Call;
+use crate::context::{Context, with_deadline};
+use crate::limits::PollFailure;
+use crate::port::Inventory;
+use crate::problem::{Code, Problem};
+use crate::responses;
+
+/// Returns whether `request` is a poll.
+pub(crate) fn is_poll<B>(request: &Request<B>) -> bool {
+    request.method() == Method::GET && is_polled_path(request.uri().path())
+}
+
+/// Returns whether `request` reads a draw's proof.
+pub(crate) fn is_proof<B>(request: &Request<B>) -> bool {
+    request.method() == Method::GET && request.uri().path().ends_with("/draw/proof")
+}
+
+/// Returns whether waiting buyers poll `path`. Malformed ids do not match, so they stay under the ordinary
+/// limits.
+pub(crate) fn is_polled_path(path: &str) -> bool {
+    let split = |prefix| path.strip_prefix(prefix).and_then(|rest| rest.split_once('/'));
+    match (split("/v1/groups/"), split("/v1/products/")) {
+        (Some((group, "queue" | "queue/status" | "draw" | "draw/entries")), _) => {
+            group.parse::<GroupId>().is_ok()
+        }
+        (_, Some((product, "waitlist"))) => product.parse::<ProductId>().is_ok(),
+        _ => false,
+    }
+}
+
+/// Returns the calling buyer's entry in `list`.
+pub(super) async fn read_entry<P: Ports>(
+    context: &Context<P>,
+    list: ListName,
+    call: Call,
+) -> Result<Box<EntryView>, Problem> {
+    let buyer = authorize(context, &call)?;
+    context.limiter.polls.admit(&buyer, &list)?;
+    let shard = shard_of_list(context, &list);
+    let response = read(context, shard, Query::Entry(list, buyer), call.client, call.deadline).await;
+    responses::expect_entry(response.map_err(entry_not_found)?)
+}
+
+/// An address with too many failures gets no more signature checks. Its buyers whose credentials need none are
+/// still served.
+fn authorize<P>(context: &Context<P>, call: &Call) -> Result<BuyerId, Problem> {
+    let polls = &context.limiter.polls;
+    let wait_secs = polls.wait_secs(call.client, PollFailure::Credentials);
+    if let Some(secs) = wait_secs.filter(|_| context.authenticator.needs_signature_check(&call.headers)) {
+        return Err(polls.refuse(secs));
+    }
+    context.authenticator.authorize_buyer(&call.headers).map_err(|problem| match wait_secs {
+        Some(secs) => polls.refuse(secs),
+        None => {
+            polls.record_failure(call.client, PollFailure::Credentials);
+            problem
+        }
+    })
+}
+
+/// Answers `query` from this node's replica. The leader confirms a refusal, because the replica may not have
+/// applied the buyer's join or the operator's change yet.
+async fn read<P: Ports>(
+    context: &Context<P>,
+    shard: ShardId,
+    query: Query,
+    client: Option<IpAddr>,
+    deadline: Instant,
+) -> Result<ShardResponse, Problem> {
+    let local = with_deadline(deadline, context.ports.access().local_query(shard, query.clone())).await;
+    match local.flatten() {
+        Some(Ok(response)) => Ok(response),
+        // Boxed, so that this rare case does not enlarge the future of other polls.
+        other => {
+            Box::pin(ask_leader(context, shard, query, client, deadline, other.and_then(Result::err))).await
+        }
+    }
+}
+
+async fn ask_leader<P: Ports>(
+    context: &Context<P>,
+    shard: ShardId,
+    query: Query,
+    client: Option<IpAddr>,
+    deadline: Instant,
+    local_refusal: Option<Refusal>,
+) -> Result<ShardResponse, Problem> {
+    let polls = &context.limiter.polls;
+    if let Some(secs) = polls.wait_secs(client, PollFailure::Unknown) {
+        // After a change of mode, every buyer behind the address must still learn of it.
+        let conflict = local_refusal.filter(|refusal| matches!(refusal, Refusal::Conflict(_)));
+        return Err(conflict.map_or_else(|| polls.refuse(secs), Problem::from));
+    }
+    context.limiter.check_shard_capacity(shard, || context.ports.inventory().queue_delay(shard))?;
+    context.query(shard, query, deadline).await.inspect_err(|problem| {
+        if matches!(problem.code(), Code::NotFound | Code::Conflict) {
+            polls.record_failure(client, PollFailure::Unknown);
+        }
+    })
+}

@@ -1,0 +1,86 @@
+//! A buyer's entry in a draw.
+
+use serde_json::{Value, json};
+
+use crate::access::{set_mode, time_in};
+use crate::client::TestRequest;
+use crate::fixture::{ADMIN, Fixture, open_mode};
+
+const ENTRIES: &str = "/v1/groups/shoe/draw/entries";
+
+/// Returns a draw for one unit that opens in 10 seconds and closes in 60. Its round is due 300 seconds later.
+async fn scheduled_draw() -> Fixture {
+    let shop = open_mode().with_phone().await;
+    shop.create_product("shoe.42", json!({ "stock": 1, "max_per_buyer": 2 })).await;
+    let (opens_at, closes_at) = (time_in(&shop, 10), time_in(&shop, 60));
+    let settings =
+        json!({ "mode": "draw", "opens_at": opens_at, "closes_at": closes_at, "offer_seconds": 90 });
+    set_mode(&shop, &settings).await.assert_status(200);
+    shop
+}
+
+fn enter(shop: &Fixture, buyer: &str, product: &str, quantity: Option<u32>) -> TestRequest {
+    shop.post(ENTRIES).buyer(buyer).json(&json!({ "product_id": product, "quantity": quantity }))
+}
+
+#[tokio::test]
+async fn winner_gets_a_hold_and_loser_joins_the_waitlist() {
+    let shop = scheduled_draw().await;
+    shop.backend.advance_secs(10);
+    let response = enter(&shop, "ann", "shoe.42", None).await;
+    let ticket = response.string_field("ticket");
+    assert!(ticket.len() == 64 && ticket.bytes().all(|digit| digit.is_ascii_hexdigit()), "{ticket}");
+    let entered = json!({
+        "group": "shoe", "ticket": ticket, "product_id": "shoe.42", "quantity": 1, "status": "entered",
+        "reservation_id": null, "expires_at": null,
+    });
+    assert_eq!(response.assert_status(200), entered);
+    assert_eq!(enter(&shop, "ann", "shoe.42", Some(1)).await.assert_status(200), entered);
+    assert_eq!(shop.get(ENTRIES).buyer("ann").await.assert_status(200), entered);
+    for buyer in ["bob", "cy"] {
+        assert_ne!(enter(&shop, buyer, "shoe.42", None).await.assert_status(200)["ticket"], ticket);
+    }
+    assert_eq!(shop.delete(ENTRIES).buyer("cy").await.status, 204);
+    shop.get(ENTRIES).buyer("cy").await.assert_problem(404, "not_found");
+
+    shop.backend.advance_secs(360);
+    shop.backend.finish_draws();
+    let won = shop.get(ENTRIES).buyer("ann").await.assert_status(200);
+    assert_eq!((&won["status"], &won["expires_at"]), (&json!("won"), &json!(time_in(&shop, 90))));
+    let hold = format!("/v1/reservations/{}", won["reservation_id"].as_str().expect("an id"));
+    assert_eq!(shop.get(&hold).buyer("ann").await.assert_status(200)["status"], "held");
+    let lost = shop.get(ENTRIES).buyer("bob").await.assert_status(200);
+    assert_eq!((&lost["status"], &lost["reservation_id"]), (&json!("lost"), &Value::Null));
+    assert_eq!(
+        shop.get("/v1/products/shoe.42/waitlist").buyer("bob").await.assert_status(200)["position"],
+        1
+    );
+    enter(&shop, "cy", "shoe.42", None).await.assert_detail(409, "conflict", &["`done`", "waitlist"]);
+}
+
+#[tokio::test]
+async fn entry_is_refused_with_its_cause() {
+    let shop = scheduled_draw().await;
+    enter(&shop, "ann", "shoe.42", None).await.assert_problem(403, "sale_not_started");
+    shop.backend.advance_secs(10);
+    enter(&shop, "ann", "phone", None).await.assert_invalid(&["`product_id`", "group"]);
+    enter(&shop, "ann", "shoe.42", Some(0)).await.assert_invalid(&["`quantity`"]);
+    enter(&shop, "ann", "shoe.43", None).await.assert_problem(404, "not_found");
+    enter(&shop, "ann", "shoe.42", Some(3)).await.assert_problem(403, "limit_reached");
+    enter(&shop, "ann", "shoe.42", Some(2)).await.assert_status(200);
+    enter(&shop, "ann", "shoe.42", Some(1)).await.assert_detail(409, "conflict", &["already has an entry"]);
+    let open_group = shop.post("/v1/groups/phone/draw/entries").json(&json!({ "product_id": "phone" }));
+    assert_eq!(open_group.buyer("ann").await.assert_problem(409, "conflict")["mode"], "open");
+    shop.attempt("shoe.42", "ann", "k", 1).await.assert_detail(403, "not_admitted", &["draw/entries"]);
+
+    shop.backend.advance_secs(360);
+    let restock = json!({ "delta": 1, "reason": "delivery" });
+    for request in [
+        enter(&shop, "bob", "shoe.42", None),
+        shop.delete(ENTRIES).buyer("ann"),
+        shop.post("/v1/products/shoe.42/stock-adjustments").token(ADMIN).key("k").json(&restock),
+        set_mode(&shop, &json!({ "mode": "open", "force": true })),
+    ] {
+        assert_eq!(request.await.assert_problem(409, "conflict")["current_status"], "closed");
+    }
+}
