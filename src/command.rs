@@ -8,7 +8,9 @@ use clap::{Parser, Subcommand};
 
 use crate::config::{self, Config};
 use crate::error::{CliError, EXIT_USAGE};
-use crate::{backup, certs, client, demo, logging, output, rehearse, serve, signals, simulate, up};
+use crate::{
+    backup, certs, client, demo, draw_verify, logging, output, rehearse, serve, signals, simulate, up,
+};
 
 /// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
 ///
@@ -39,6 +41,16 @@ enum Command {
     Rehearse(rehearse::Args),
     #[command(flatten)]
     Client(Box<client::Command>),
+    /// Shows a draw, downloads and verifies its proof, and submits its beacon signature.
+    #[command(subcommand)]
+    Draw(DrawCommand),
+}
+
+#[derive(Debug, Subcommand)]
+enum DrawCommand {
+    #[command(flatten)]
+    Client(client::DrawCommand),
+    Verify(draw_verify::VerifyArgs),
 }
 
 /// Runs one node of a cluster in the foreground until SIGTERM or Ctrl-C.
@@ -125,6 +137,8 @@ impl CommandLine {
             Command::Simulator(args) => Ok(simulate::run(&args)?),
             Command::Rehearse(args) => block_on(rehearse::run(&args)),
             Command::Client(command) => Ok(client::run(*command)?),
+            Command::Draw(DrawCommand::Client(command)) => Ok(client::run_draw(command)?),
+            Command::Draw(DrawCommand::Verify(args)) => Ok(draw_verify::run(&args)?),
         }
     }
 }

@@ -26,6 +26,8 @@ pub(crate) enum CliError {
     Demo(#[from] crate::demo::Error),
     #[error(transparent)]
     Rehearse(#[from] crate::rehearse::Error),
+    #[error(transparent)]
+    DrawVerify(#[from] crate::draw_verify::Error),
 }
 
 /// Exit code for a runtime failure.
@@ -46,6 +48,7 @@ impl CliError {
             CliError::Simulate(error) => error.is_usage_error(),
             CliError::Demo(error) => error.is_usage_error(),
             CliError::Rehearse(error) => error.is_usage_error(),
+            CliError::DrawVerify(error) => error.is_usage_error(),
         };
         ExitCode::from(if is_usage_error { EXIT_USAGE } else { EXIT_FAILURE })
     }

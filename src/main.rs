@@ -8,6 +8,7 @@ mod client;
 mod command;
 mod config;
 mod demo;
+mod draw_verify;
 mod error;
 mod loadgen;
 mod logging;

@@ -33,6 +33,8 @@ const DOWNLOAD_START_TIMEOUT: Duration = Duration::from_secs(130);
 const DOWNLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay after every node has failed, roughly the duration of an election.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// The delays before each retry of a rate-limited request.
+const BACKOFF_MS: [u64; 8] = [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000];
 
 #[derive(Debug)]
 pub(crate) struct Api {
@@ -66,6 +68,10 @@ impl Call {
 
     pub(crate) fn patch(path: impl Into<String>, body: Value) -> Call {
         Call { method: Method::PATCH, ..Call::put(path, body) }
+    }
+
+    pub(crate) fn delete(path: impl Into<String>) -> Call {
+        Call { method: Method::DELETE, ..Call::get(path) }
     }
 
     /// Creates a POST request with a fresh idempotency key, so that retries take effect at most once.
@@ -161,6 +167,19 @@ impl Api {
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
+    }
+
+    /// Adds retries after 429 to [`Api::call`], for commands that send many requests.
+    pub(super) async fn call_with_backoff(&self, call: Call) -> Result<Reply, Error> {
+        for delay in BACKOFF_MS {
+            match self.call(call.clone()).await {
+                Err(Error::Refused { status: 429, .. }) => {
+                    tokio::time::sleep(Duration::from_millis(delay)).await
+                }
+                result => return result,
+            }
+        }
+        self.call(call).await
     }
 
     /// Downloads the response body to `path`, trying each node until one sends all of it.

@@ -33,6 +33,10 @@ pub(crate) enum Error {
         "the import is incomplete: {remaining} of {total} rows are not confirmed; run the same command again to finish it"
     )]
     ImportIncomplete { remaining: usize, total: usize },
+    #[error("{source}; {admitted} of {total} buyers are admitted; run the same command again to finish")]
+    AdmissionIncomplete { admitted: usize, total: usize, source: Box<Error> },
+    #[error("cannot write to {path}: {source}", path = .path.display())]
+    Write { path: PathBuf, source: std::io::Error },
     #[error("cannot write to stdout: {source}")]
     Output { source: std::io::Error },
     #[error("no quorum for {shards}; restart the stopped nodes or restore the network between them")]

@@ -1,5 +1,6 @@
 //! Admin commands: a command-line client for the cluster's HTTP API.
 
+mod access;
 mod api;
 mod audit;
 mod backup;
@@ -8,6 +9,7 @@ mod cluster;
 mod connect;
 mod endpoint;
 mod error;
+mod input;
 mod order;
 mod path;
 mod product;
@@ -19,6 +21,7 @@ mod sink;
 mod table;
 mod target;
 
+pub(crate) use access::draw::Command as DrawCommand;
 pub(crate) use api::{Api, Call};
 use clap::Subcommand;
 pub(crate) use endpoint::{Endpoint, Stream};
@@ -33,6 +36,15 @@ pub(crate) enum Command {
     /// Imports, creates, updates, shows and pauses products.
     #[command(subcommand)]
     Product(Box<product::Command>),
+    /// Shows or sets how buyers get a group's units: directly, through a queue or by a draw.
+    #[command(subcommand)]
+    Access(access::Command),
+    /// Shows, adjusts and pauses a group's queue, and admits or removes buyers.
+    #[command(subcommand)]
+    Queue(access::queue::Command),
+    /// Clears a product's waitlist.
+    #[command(subcommand)]
+    Waitlist(access::waitlist::Command),
     /// Lists, shows, exports and refunds orders, and records returns.
     #[command(subcommand)]
     Order(order::Command),
@@ -52,10 +64,12 @@ pub(crate) enum Command {
 }
 
 pub(crate) fn run(command: Command) -> Result<(), Error> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|source| Error::Runtime { source })?.block_on(async {
+    block_on(async {
         match command {
             Command::Product(command) => product::run(*command).await,
+            Command::Access(command) => access::run(command).await,
+            Command::Queue(command) => access::queue::run(command).await,
+            Command::Waitlist(command) => access::waitlist::run(command).await,
             Command::Order(command) => order::run(command).await,
             Command::Buyer(command) => buyer::run(command).await,
             Command::Sink(command) => sink::run(command).await,
@@ -65,4 +79,14 @@ pub(crate) fn run(command: Command) -> Result<(), Error> {
             Command::Cluster(command) => cluster::run(command).await,
         }
     })
+}
+
+/// Separate from [`run`], because `flashsale draw` also has a subcommand that needs no cluster.
+pub(crate) fn run_draw(command: DrawCommand) -> Result<(), Error> {
+    block_on(access::draw::run(command))
+}
+
+fn block_on(command: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|source| Error::Runtime { source })?.block_on(command)
 }

@@ -27,9 +27,9 @@ pub(crate) enum Command {
     Import(import::Args),
     /// Creates or replaces a product, and prints what changed.
     ///
-    /// Omitted fields are reset, except the SKU, description, image, metadata, --buyer-can-edit and --require-charges:
-    /// without --opens-at, a scheduled sale opens immediately. Use `update` to change single fields, and `adjust` to
-    /// change the stock.
+    /// Omitted fields are reset, except the SKU, description, image, metadata, --buyer-can-edit, --require-charges,
+    /// --waitlist and --offer-seconds: without --opens-at, a scheduled sale opens immediately. Use `update` to change
+    /// single fields, and `adjust` to change the stock.
     Put(PutArgs),
     /// Changes only the given fields of a product, atomically. Use `adjust` to change the stock.
     Update(UpdateArgs),

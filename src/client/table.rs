@@ -38,6 +38,14 @@ impl<const COLUMNS: usize> Table<COLUMNS> {
     }
 }
 
+/// Renders one line per label and value, with the values aligned.
+pub(super) fn labeled(rows: impl Iterator<Item = (&'static str, String)>) -> String {
+    let rows: Vec<_> = rows.collect();
+    let width = rows.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
+    let lines = rows.iter().map(|(label, value)| format!("{label:<width$}  {}", escape(value)));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
 /// Appends the `--after` hint for the next page, if there is one.
 pub(super) fn with_cursor(table: String, cursor: Option<String>) -> String {
     match cursor {

@@ -2,7 +2,6 @@
 
 use crate::client::table::{self, Table};
 use crate::client::{List, Product, Stock};
-use crate::output::escape;
 
 pub(super) fn format_list(products: List<Product>) -> String {
     let mut table =
@@ -33,15 +32,13 @@ pub(super) fn format_product(product: Product) -> String {
         ("per group", product.max_per_buyer_in_group.map(|units| units.to_string())),
         ("hold edits", product.buyer_can_edit.then(|| "allowed for buyers".to_owned())),
         ("charges", product.require_charges.then(|| "required before payment".to_owned())),
+        ("waitlist", product.waitlist.then(|| "on".to_owned())),
+        ("offer", product.offer_seconds.map(|seconds| format!("{seconds} s"))),
         ("sku", product.sku),
         ("image", product.image_url),
         ("description", product.description.as_deref().map(catalog::text::abbreviate)),
     ];
     let optional = optional.into_iter().filter_map(|(name, value)| Some((name, value?)));
     let metadata = product.metadata.iter().map(|(key, value)| ("metadata", format!("{key}={value}")));
-    let rows: Vec<_> = rows.into_iter().chain(optional).chain(metadata).collect();
-    let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-    let lines: Vec<_> =
-        rows.iter().map(|(name, value)| format!("{name:<width$}  {}", escape(value))).collect();
-    lines.join("\n")
+    table::labeled(rows.into_iter().chain(optional).chain(metadata))
 }

@@ -50,6 +50,12 @@ pub(super) struct Fields {
     /// Refuse payment until the shop has set a hold's charges, such as shipping; `false` turns it off.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = BoolishValueParser::new())]
     require_charges: Option<bool>,
+    /// Let buyers join a waitlist before the sale opens and while it is sold out; `false` turns it off.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    waitlist: Option<bool>,
+    /// How long a hold that the waitlist offers lasts, such as 3600 or 1h; --hold-seconds if unset.
+    #[arg(long, value_name = "DURATION", value_parser = catalog::time::parse_seconds)]
+    offer_seconds: Option<u64>,
     #[command(flatten)]
     pub(super) schedule: Schedule,
     /// Unset a field; repeat for more.
@@ -70,6 +76,8 @@ enum Clearable {
     OpensAt,
     #[value(alias = "closes_at")]
     ClosesAt,
+    #[value(alias = "offer_seconds")]
+    OfferSeconds,
 }
 
 /// The opening and closing times of a sale.
@@ -107,6 +115,8 @@ impl Fields {
             ("payment", json!(self.payment.as_deref().map(str::to_lowercase))),
             ("buyer_can_edit", json!(self.buyer_can_edit)),
             ("require_charges", json!(self.require_charges)),
+            ("waitlist", json!(self.waitlist)),
+            ("offer_seconds", json!(self.offer_seconds)),
         ]);
         self.schedule.apply(&mut body)?;
         for field in self.clear.iter().filter_map(Clearable::to_possible_value) {
@@ -143,16 +153,19 @@ impl Schedule {
 }
 
 /// Parses a time on the command line.
-pub(super) fn parse_time(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, catalog::time::Error> {
+pub(in crate::client) fn parse_time(
+    text: &str,
+    zone: Option<&TimeZone>,
+) -> Result<Timestamp, catalog::time::Error> {
     if text.eq_ignore_ascii_case("now") { Ok(now()) } else { catalog::time::parse(text, zone) }
 }
 
-pub(super) fn now() -> Timestamp {
+pub(in crate::client) fn now() -> Timestamp {
     Timestamp::UNIX_EPOCH + telemetry::wall_clock::now()
 }
 
 /// Builds an object from the members that are neither null nor an empty object.
-pub(super) fn sparse_object<const N: usize>(members: [(&str, Value); N]) -> Value {
+pub(in crate::client) fn sparse_object<const N: usize>(members: [(&str, Value); N]) -> Value {
     members.into_iter().filter(|(_, value)| !value.is_null() && *value != json!({})).collect()
 }
 

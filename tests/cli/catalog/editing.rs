@@ -180,3 +180,24 @@ async fn only_external_payment_allows_holds_of_two_weeks() {
     shop.expect(&import("sku,hold_seconds\nB,10d"), 0, "1 updated");
     shop.expect(&import("sku,payment\nB,none"), 2, "at most 86400 unless the payment is external");
 }
+
+#[tokio::test]
+async fn waitlist_settings_change_only_when_given() {
+    let shop = Shop::start(1).await;
+    let settings = || {
+        let product = shop.json("product show bell");
+        json!([product["waitlist"], product["offer_seconds"]])
+    };
+    shop.expect(&format!("product put bell {FIELDS} --sku B --waitlist --offer-seconds 1h"), 0, "3600 s");
+    shop.json(&format!("product put bell {FIELDS}"));
+    let import = |file: &str| format!("product import {}", shop.write_file(file));
+    shop.expect(&import("sku,description,waitlist\nB,Loud,"), 0, "1 updated");
+    shop.expect(&import("sku,waitlist,offer_seconds\nB,yes,60m"), 0, "1 unchanged");
+    let exported = shop.json("product show bell").to_string();
+    assert_eq!(settings(), json!([true, 3_600]));
+
+    shop.json("product update bell --waitlist false --clear offer-seconds");
+    assert_eq!(settings(), json!([false, null]));
+    shop.expect(&import(&exported), 0, "1 updated");
+    assert_eq!(settings(), json!([true, 3_600]));
+}

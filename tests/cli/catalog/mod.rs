@@ -14,20 +14,24 @@ use crate::runner::{CliOutput, flashsale};
 const IMPORT: &str = "product import examples/shopify-products.csv --currency EUR";
 
 /// A cluster without a payment provider, and the CLI pointed at it.
-struct Shop {
-    cluster: Cluster,
+pub(crate) struct Shop {
+    pub(crate) cluster: Cluster,
     urls: String,
 }
 
 impl Shop {
     async fn start(nodes: u64) -> Shop {
-        let cluster = Cluster::start(Settings { nodes, ..Settings::light() }).await;
+        Shop::start_with(Settings { nodes, ..Settings::light() }).await
+    }
+
+    pub(crate) async fn start_with(settings: Settings) -> Shop {
+        let cluster = Cluster::start(settings).await;
         let urls = cluster.nodes.iter().map(|node| format!("http://{} ", node.http)).collect();
         Shop { cluster, urls }
     }
 
     /// Runs a command line. Single quotes group words.
-    fn run(&self, line: &str) -> CliOutput {
+    pub(crate) fn run(&self, line: &str) -> CliOutput {
         let parts = line.split('\'').enumerate();
         let args: Vec<_> = parts
             .flat_map(|(n, part)| if n % 2 == 1 { vec![part] } else { part.split_whitespace().collect() })
@@ -37,7 +41,7 @@ impl Shop {
 
     /// Runs a command, and asserts its exit status and that stdout or stderr contains `expected`.
     #[track_caller]
-    fn expect(&self, line: &str, status: i32, expected: &str) -> CliOutput {
+    pub(crate) fn expect(&self, line: &str, status: i32, expected: &str) -> CliOutput {
         let run = self.run(line);
         let output = format!("{}{}", run.stdout, run.stderr);
         assert!(
@@ -49,12 +53,12 @@ impl Shop {
     }
 
     #[track_caller]
-    fn json(&self, line: &str) -> Value {
+    pub(crate) fn json(&self, line: &str) -> Value {
         self.expect(&format!("{line} --json"), 0, "").json()
     }
 
     /// Writes a file and returns its quoted path.
-    fn write_file(&self, content: impl AsRef<[u8]>) -> String {
+    pub(crate) fn write_file(&self, content: impl AsRef<[u8]>) -> String {
         let path = self.cluster.file("input");
         std::fs::write(&path, content).expect("written");
         format!("'{}'", path.display())

@@ -10,15 +10,12 @@ use indicatif::{ProgressBar, ProgressFinish};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::client::reply::Reply;
 use crate::client::{Api, Call, Error, product_path};
 use crate::output;
 
 /// Maximum requests in flight: enough for writes to share disk syncs, and well below the server's default
 /// limit on connections per address.
 const CONCURRENCY: usize = 32;
-/// The delays before each retry of a rate-limited request.
-const BACKOFF_MS: [u64; 8] = [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000];
 
 /// What an import did.
 #[derive(Default, Serialize)]
@@ -87,7 +84,8 @@ async fn apply_step(api: &Api, step: &Step) -> Result<(), Error> {
                 write_conditionally(api, call, &path, patch).await?;
             }
             if adjustment.is_some() {
-                send(api, Call::post(format!("{path}/stock-adjustments"), adjustment.clone())).await?;
+                api.call_with_backoff(Call::post(format!("{path}/stock-adjustments"), adjustment.clone()))
+                    .await?;
             }
         }
     }
@@ -97,24 +95,13 @@ async fn apply_step(api: &Api, step: &Step) -> Result<(), Error> {
 /// Sends a conditional write. A 412 counts as success if the product already matches `wanted`, because the
 /// retry of a successful write whose response was lost also gets 412.
 async fn write_conditionally(api: &Api, call: Call, path: &str, wanted: &Value) -> Result<(), Error> {
-    match send(api, call).await {
+    match api.call_with_backoff(call).await {
         Err(conflict @ Error::Refused { status: 412, .. }) => {
-            let current = send(api, Call::get(path)).await?.body;
+            let current = api.call_with_backoff(Call::get(path)).await?.body;
             if catalog::product::diff(&current, wanted).is_empty() { Ok(()) } else { Err(conflict) }
         }
         result => result.map(drop),
     }
-}
-
-/// Adds retries after 429 to [`Api::call`], which handles failover and unknown outcomes.
-pub(super) async fn send(api: &Api, call: Call) -> Result<Reply, Error> {
-    for delay in BACKOFF_MS {
-        match api.call(call.clone()).await {
-            Err(Error::Refused { status: 429, .. }) => tokio::time::sleep(Duration::from_millis(delay)).await,
-            result => return result,
-        }
-    }
-    api.call(call).await
 }
 
 /// Progress on stderr: a bar on a terminal, otherwise a line every two seconds.

@@ -3,16 +3,14 @@
 mod execute;
 mod summary;
 
-use std::fs::File;
-use std::io::{self, Read};
 use std::num::NonZeroU16;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use catalog::{Catalog, ChargeLimits, Cluster, Options, StockMeaning};
 use jiff::tz::TimeZone;
 
 use super::fields;
-use crate::client::{Api, Call, ClusterStatus, Error, List, Product, Target};
+use crate::client::{Api, Call, ClusterStatus, Error, List, Product, Target, input};
 use crate::output;
 
 /// Arguments of `product import`.
@@ -90,13 +88,14 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let file = args.file;
     let import_error =
         |reason: &dyn std::fmt::Display| Error::Usage(format!("cannot import {}: {reason}", file.display()));
-    let catalog =
-        Catalog::parse(&read_input(&file).map_err(|error| import_error(&error))?, options, fields::now())
-            .map_err(|error| import_error(&error))?;
+    let catalog = {
+        let bytes = input::read(&file, catalog::FILE_BYTES_MAX).map_err(|error| import_error(&error))?;
+        Catalog::parse(&bytes, options, fields::now()).map_err(|error| import_error(&error))?
+    };
 
     let api = args.target.api()?;
     let provider_limits = has_provider(&api).await?.then_some(charge_limits as fn(&str) -> _);
-    let status: ClusterStatus = execute::send(&api, Call::get("/v1/cluster")).await?.json()?;
+    let status: ClusterStatus = api.call_with_backoff(Call::get("/v1/cluster")).await?.json()?;
     let shards = u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
     let plan = catalog.plan(Cluster {
         shards,
@@ -129,18 +128,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     result
 }
 
-/// Reads at most one byte more than `FILE_BYTES_MAX`, which is enough for the parser to reject an oversized
-/// file.
-fn read_input(path: &Path) -> io::Result<Vec<u8>> {
-    let source: Box<dyn Read> =
-        if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
-    let mut bytes = Vec::new();
-    source.take(catalog::FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
-    Ok(bytes)
-}
-
 async fn has_provider(api: &Api) -> Result<bool, Error> {
-    match execute::send(api, Call::get("/v1/payment-config").header("Buyer-Id", "import")).await {
+    match api.call_with_backoff(Call::get("/v1/payment-config").header("Buyer-Id", "import")).await {
         Err(Error::Refused { status: 404, .. }) => Ok(false),
         other => other.map(|_| true),
     }
@@ -159,7 +148,7 @@ async fn list_products(api: &Api) -> Result<Vec<Product>, Error> {
     let mut progress = execute::Progress::new("existing products read", None);
     loop {
         let page: List<Product> =
-            execute::send(api, list_call.clone().query("after", after)).await?.json()?;
+            api.call_with_backoff(list_call.clone().query("after", after)).await?.json()?;
         progress.advance(page.data.len());
         products.extend(page.data);
         after = page.next_cursor.filter(|_| page.has_more);

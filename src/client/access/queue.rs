@@ -1,0 +1,119 @@
+//! `flashsale queue`: operates the waiting room of a group in queue mode.
+
+use std::num::NonZeroU32;
+
+use clap::Subcommand;
+use serde_json::{Value, json};
+
+use super::{Group, admit, display};
+use crate::client::path::encode_segment;
+use crate::client::product::fields::sparse_object;
+use crate::client::{Call, Error};
+use crate::output;
+
+/// Subcommands of `flashsale queue`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Shows the public status of a queue, as buyers see it. `access show` also has its settings.
+    Status(Group),
+    /// Changes only the given settings of a queue. Buyers keep their places.
+    Set {
+        #[command(flatten)]
+        limits: Limits,
+        #[command(flatten)]
+        group: Group,
+    },
+    /// Stops admitting buyers. Buyers can still join, and admitted buyers can still reserve.
+    Pause(Group),
+    /// Admits buyers again.
+    Resume(Group),
+    /// Sets or removes the public message of a queue.
+    Message {
+        #[command(flatten)]
+        group: Group,
+        /// The message, up to 1000 characters.
+        #[arg(required_unless_present = "clear")]
+        text: Option<String>,
+        /// Remove the message.
+        #[arg(long, conflicts_with = "text")]
+        clear: bool,
+    },
+    /// Removes a buyer's place or admission. The buyer keeps any hold, and can join again at the back.
+    Remove {
+        #[command(flatten)]
+        group: Group,
+        /// The buyer's id. Put `--` before an id that starts with a hyphen.
+        buyer: String,
+    },
+    Admit(admit::Args),
+}
+
+/// The settings that control admission, shared by `access queue` and `queue set`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Limits {
+    /// How many buyers are admitted at the same time.
+    #[arg(long, value_name = "N")]
+    max_active: Option<u32>,
+    /// The most buyers admitted per minute, or `off`; a new queue has no limit.
+    #[arg(long, value_name = "N", value_parser = parse_rate)]
+    admit_per_minute: Option<Value>,
+    /// How long an admitted buyer has to reserve, such as 300 or 5m, up to 24h; 5m in a new queue.
+    #[arg(long, value_name = "DURATION", value_parser = catalog::time::parse_seconds)]
+    admission_seconds: Option<u64>,
+    /// How many buyers can wait; 2000000, which is the maximum, in a new queue.
+    #[arg(long, value_name = "N")]
+    max_waiting: Option<u32>,
+}
+
+impl Limits {
+    /// Builds a request body with only the settings that were given.
+    pub(super) fn body(self) -> Value {
+        let mut body = sparse_object([
+            ("max_active", json!(self.max_active)),
+            ("admission_seconds", json!(self.admission_seconds)),
+            ("max_waiting", json!(self.max_waiting)),
+        ]);
+        if let Some(rate) = self.admit_per_minute {
+            body["admit_per_minute"] = rate;
+        }
+        body
+    }
+}
+
+fn parse_rate(text: &str) -> Result<Value, &'static str> {
+    if text.eq_ignore_ascii_case("off") {
+        return Ok(Value::Null);
+    }
+    let message = "expected a whole number of at least 1, or off; use `queue pause` to admit no buyers";
+    text.parse::<NonZeroU32>().map(|rate| json!(rate)).map_err(|_| message)
+}
+
+pub(in crate::client) async fn run(command: Command) -> Result<(), Error> {
+    let patch =
+        async |group: Group, body| group.call_and_print(Call::patch(group.path("/access"), body)).await;
+    match command {
+        Command::Status(group) => {
+            group.target.call_and_print(Call::get(group.path("/queue/status")), display::format_status).await
+        }
+        Command::Set { limits, group } => match limits.body() {
+            body if body == json!({}) => {
+                Err(Error::Usage("nothing to change; pass a setting, such as --max-active".to_owned()))
+            }
+            body => patch(group, body).await,
+        },
+        Command::Pause(group) => patch(group, json!({ "paused": true })).await,
+        Command::Resume(group) => patch(group, json!({ "paused": false })).await,
+        Command::Message { group, text, clear: _ } => patch(group, json!({ "message": text })).await,
+        Command::Remove { group, buyer } => {
+            let path = group.path(&format!("/queue/buyers/{}", encode_segment(&buyer)));
+            group.target.api()?.call(Call::delete(path)).await?;
+            if group.target.json {
+                output::json(&json!({ "group": group.name, "buyer_id": buyer, "removed": true }));
+            } else {
+                output::line(format_args!("buyer {buyer} is removed from the queue of {}", group.name));
+            }
+            Ok(())
+        }
+        Command::Admit(args) => admit::run(args).await,
+    }
+}
