@@ -1,5 +1,5 @@
-//! The demo's arrival schedule: a slow warm-up, a ramp to the peak rate, and finally the waitlist, which
-//! holds buyers who got no unit and will try again.
+//! The demo's arrival schedule: a slow warm-up, a ramp to the peak rate, and finally the buyers who got
+//! no unit and try again.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ const PEAK_RATE: f64 = 60_000.0;
 const WARM_UP: Duration = Duration::from_millis(500);
 /// Maximum duration of the warm-up while waiting for the leader to be killed.
 const WARM_UP_MAX: Duration = Duration::from_secs(10);
-/// Interval between checks for available units, once only the waitlist is left.
+/// Interval between checks for available units, once only returning buyers are left.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Maximum reservation requests waiting for a connection. Arrivals slow down while the queue is full.
@@ -69,21 +69,21 @@ fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant
     has_enough_stock && !generator.outage.has_started() && started_at.elapsed() < timeout
 }
 
-/// Sends buyers from the waitlist, two for each available unit.
+/// Sends returning buyers, two for each available unit.
 async fn send_returning_buyers(generator: &Rc<LoadGenerator>, started_at: Instant) {
     while started_at.elapsed() < DemoPlan::SALE_TIMEOUT {
         tokio::time::sleep(POLL_INTERVAL).await;
         let is_sold_out = generator.progress.sold.get().unsigned_abs() >= generator.workload.stock;
-        let is_waitlist_empty = generator.waitlist.borrow().is_empty();
-        if generator.is_idle() && (is_sold_out || is_waitlist_empty) {
+        let has_no_buyers = generator.returning.borrow().is_empty();
+        if generator.is_idle() && (is_sold_out || has_no_buyers) {
             return;
         }
         let available = generator.progress.available(generator.workload.stock);
         let limit = usize::try_from(available.max(0) * 2).unwrap_or(0).min(free_capacity(generator));
         let returning: Vec<Visit> = {
-            let mut waitlist = generator.waitlist.borrow_mut();
-            let count = limit.min(waitlist.len());
-            waitlist.drain(..count).collect()
+            let mut queued = generator.returning.borrow_mut();
+            let count = limit.min(queued.len());
+            queued.drain(..count).collect()
         };
         returning.into_iter().for_each(|visit| spawn_reservation(generator, visit));
     }

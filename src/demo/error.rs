@@ -11,6 +11,10 @@ pub(crate) enum Error {
          {min}"
     )]
     TooFewBuyers { buyers: u32, stock: u32, min: u32 },
+    #[error("--access allows at most --stock {stock} and --buyers {buyers}, so that the demo ends in time")]
+    TooLargeForAccess { stock: u32, buyers: u32 },
+    #[error("cannot read the draw's proof or the beacon's chain: {source}")]
+    Proof { source: std::io::Error },
     #[error("invalid provider fault script: {source}")]
     Faults { source: simulator::ScriptError },
     #[error("cannot create a temporary directory: {source}")]
@@ -34,7 +38,7 @@ pub(crate) enum Error {
 impl Error {
     pub(crate) fn is_usage_error(&self) -> bool {
         match self {
-            Error::TooFewBuyers { .. } => true,
+            Error::TooFewBuyers { .. } | Error::TooLargeForAccess { .. } => true,
             Error::Up(error) => error.is_usage_error(),
             _ => false,
         }

@@ -13,7 +13,7 @@ use crate::up::LocalCluster;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Timeout of each `wait_until` call.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Kills the leader while units are available, holds are active and payments are in progress, and restarts it
 /// once the new leader has responded.
@@ -47,6 +47,10 @@ pub(super) async fn kill_and_restart(
 /// Returns whether at least a third of the stock has been granted, more than a fifth is available, and some
 /// but not all holds are being paid for.
 fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
+    // A queue or a draw grants many holds at once, so only a payment in progress is certain to be observed.
+    if plan.access.is_some() {
+        return progress.paying.get() > 0;
+    }
     let stock = i64::from(plan.stock);
     let (granted, paying) = (progress.granted.get(), progress.paying.get());
     granted * 3 >= stock

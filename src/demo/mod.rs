@@ -2,10 +2,13 @@
 //!
 //! [`run`](mod@run) sequences the steps. [`arrivals`] schedules the buyers of the [load
 //! generator](crate::loadgen), [`leader_kill`] kills the leader during the sale, and [`ledger`] compares the
-//! orders with the provider's charges.
+//! orders with the provider's charges. With `--access`, [`access`] schedules the buyers instead, and
+//! [`fairness`] checks who got the units.
 
+mod access;
 mod arrivals;
 mod error;
+mod fairness;
 mod leader_kill;
 mod ledger;
 mod plan;

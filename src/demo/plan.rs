@@ -11,6 +11,9 @@ use crate::up::SimulatorOptions;
 
 /// Minimum buyers per unit, because not every granted hold is paid for.
 const BUYERS_PER_UNIT: u32 = 5;
+/// The largest sale through a queue or a draw. Every buyer needs a write, and holds are granted together.
+const ACCESS_STOCK_MAX: u32 = 500;
+const ACCESS_BUYERS_MAX: u32 = 10_000;
 
 /// The faults injected at the provider simulator.
 const FAULTS: &str = r#"
@@ -52,14 +55,21 @@ probability = 0.05
 ///
 /// Exits with status 0 only if the audit passes on all nodes, no acknowledged write is lost, exactly the
 /// stock was sold, and holds were granted both before and after the kill. Otherwise the nodes' logs are kept.
+///
+/// With --access, the buyers join a queue and poll as instructed, or enter a draw that a local beacon decides.
+/// Returned units go to the waitlist. The demo then also requires that no buyer bypassed the queue or draw, and
+/// that the draw's proof is valid and matches what the buyers were told.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The number of units, from 10 to 1000000.
     #[arg(long, value_name = "UNITS", default_value_t = 100, value_parser = clap::value_parser!(u32).range(10..=1_000_000))]
     stock: u32,
-    /// The number of buyers, from 50 to 10000000; at least five per unit.
-    #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(50..=10_000_000))]
-    buyers: u32,
+    /// The number of buyers, from 50 to 10000000; at least five per unit [default: 100000, or 2500 with --access].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(50..=10_000_000))]
+    buyers: Option<u32>,
+    /// Sell through a queue or a draw, with up to 500 units and 10000 buyers.
+    #[arg(long, value_name = "MODE", value_enum, ignore_case = true)]
+    access: Option<AccessMode>,
     /// Do not kill the leader.
     #[arg(long)]
     no_kill_leader: bool,
@@ -71,8 +81,17 @@ pub(crate) struct Args {
     pub(super) json: bool,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum AccessMode {
+    Queue,
+    Draw,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DemoPlan {
+    /// `None` for a sale in open mode.
+    pub(super) access: Option<AccessMode>,
     pub(super) stock: u32,
     pub(super) buyers: u32,
     pub(super) kills_leader: bool,
@@ -85,7 +104,7 @@ impl DemoPlan {
     pub(super) const PRICE: u64 = 12_900;
     pub(super) const CURRENCY: &'static str = "usd";
     /// The hold duration, short enough that abandoned units return during the sale.
-    pub(super) const HOLD_DURATION: Duration = Duration::from_secs(3);
+    const HOLD_DURATION: Duration = Duration::from_secs(3);
     /// The time in which one provider account must be able to process all payments. The simulator's rate
     /// limits are raised to match.
     const PAYMENT_WINDOW_SECS: u32 = 60;
@@ -95,20 +114,31 @@ impl DemoPlan {
     pub(super) const SALE_TIMEOUT: Duration = Duration::from_secs(120);
 
     pub(super) fn from_args(args: &Args) -> Result<DemoPlan, Error> {
-        let min = args.stock.saturating_mul(BUYERS_PER_UNIT);
-        if args.buyers < min {
-            return Err(Error::TooFewBuyers { buyers: args.buyers, stock: args.stock, min });
+        let Args { stock, access, .. } = *args;
+        let buyers = args.buyers.unwrap_or(if access.is_some() { 2_500 } else { 100_000 });
+        if access.is_some() && (stock > ACCESS_STOCK_MAX || buyers > ACCESS_BUYERS_MAX) {
+            return Err(Error::TooLargeForAccess { stock: ACCESS_STOCK_MAX, buyers: ACCESS_BUYERS_MAX });
+        }
+        let min = stock.saturating_mul(BUYERS_PER_UNIT);
+        if buyers < min {
+            return Err(Error::TooFewBuyers { buyers, stock, min });
         }
         // Six digits, so that the seed is easy to retype.
-        let seed = args.seed.unwrap_or_else(|| RandomState::new().hash_one(args.buyers) % 1_000_000);
-        Ok(DemoPlan { stock: args.stock, buyers: args.buyers, kills_leader: !args.no_kill_leader, seed })
+        let seed = args.seed.unwrap_or_else(|| RandomState::new().hash_one(buyers) % 1_000_000);
+        Ok(DemoPlan { access, stock, buyers, kills_leader: !args.no_kill_leader, seed })
+    }
+
+    /// A winner's hold starts at the draw, so it must also last while all buyers read their results.
+    pub(super) fn hold_duration(&self) -> Duration {
+        let extra_seconds = if self.access == Some(AccessMode::Draw) { self.buyers / 1_000 } else { 0 };
+        DemoPlan::HOLD_DURATION + Duration::from_secs(extra_seconds.into())
     }
 
     pub(super) fn workload(&self) -> Workload {
         Workload {
             product: DemoPlan::PRODUCT.to_owned(),
             stock: self.stock.into(),
-            hold_duration: DemoPlan::HOLD_DURATION,
+            hold_duration: self.hold_duration(),
             max_per_buyer: 1,
             behavior: BuyerBehavior::Realistic,
             buyer_prefix: "buyer".to_owned(),

@@ -1,11 +1,14 @@
 //! The steps of a demo run.
 
+use std::fmt;
 use std::sync::Arc;
 
+use serde::Serialize;
 use serde_json::json;
 
+use super::fairness::{self, FairnessReport};
 use super::plan::DemoPlan;
-use super::{Args, Error, arrivals, leader_kill, ledger};
+use super::{Args, Error, access, arrivals, leader_kill, ledger};
 use crate::client::Call;
 use crate::loadgen::{
     self, ClientStats, LoadConfig, LoadProgress, LoadReport, NodeToVerify, Outage, RunConditions, SalesTotals,
@@ -13,6 +16,21 @@ use crate::loadgen::{
 use crate::output;
 use crate::signals::Signals;
 use crate::up::{ClusterDir, DEFAULT_NODES, LocalCluster, LocalClusterOptions, Ports};
+
+#[derive(Serialize)]
+struct DemoReport<'a> {
+    #[serde(flatten)]
+    load: &'a LoadReport,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    access: Option<&'a FairnessReport>,
+}
+
+impl fmt::Display for DemoReport<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.load)?;
+        self.access.map_or(Ok(()), |access| write!(f, "\n{access}"))
+    }
+}
 
 /// Runs the demo in a temporary directory, which is kept on failure.
 pub(crate) async fn run(args: &Args) -> Result<(), Error> {
@@ -68,8 +86,13 @@ async fn sell_and_verify(
     let conditions =
         RunConditions { buyers: plan.buyers.into(), provider_faults: Some(ledger.faults), killed_node };
     let report = LoadReport::new(&workload, conditions, &stats, &outage, totals, verification);
-    output::report(&report, as_json);
+    let fairness = match plan.access {
+        Some(mode) => Some(fairness::verify(mode, cluster, &stats).await?),
+        None => None,
+    };
+    output::report(&DemoReport { load: &report, access: fairness.as_ref() }, as_json);
     let mut violations = report.violations();
+    violations.extend(fairness.into_iter().flat_map(|fairness| fairness.violations));
     if sold != workload.stock {
         violations.push(format!("{sold} of {} units were sold", workload.stock));
     }
@@ -95,10 +118,15 @@ async fn open_sale(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), Error>
         "name": "A sneaker that everyone wants",
         "price": {"amount": DemoPlan::PRICE, "currency": DemoPlan::CURRENCY},
         "stock": plan.stock,
-        "hold_seconds": DemoPlan::HOLD_DURATION.as_secs(),
+        "hold_seconds": plan.hold_duration().as_secs(),
         "payment": "provider",
+        "waitlist": plan.access.is_some(),
     });
-    cluster.api()?.call(Call::put(format!("/v1/products/{}", DemoPlan::PRODUCT), product)).await?;
+    let api = cluster.api()?;
+    api.call(Call::put(format!("/v1/products/{}", DemoPlan::PRODUCT), product)).await?;
+    if let Some(mode) = plan.access {
+        access::set_mode(plan, mode, &api).await?;
+    }
     Ok(())
 }
 
@@ -117,8 +145,11 @@ async fn sell(
         progress: Arc::clone(&progress),
         outage: Arc::clone(outage),
     };
-    let owned_plan = *plan;
-    let stats = loadgen::spawn(config, async move |generator| arrivals::drive(owned_plan, generator).await)?;
+    let (owned_plan, api) = (*plan, cluster.api()?);
+    let stats = loadgen::spawn(config, async move |generator| match owned_plan.access {
+        Some(mode) => access::drive(owned_plan, mode, &api, generator).await,
+        None => arrivals::drive(owned_plan, generator).await,
+    })?;
     let sale = async {
         let (stats, killed_node) =
             tokio::join!(stats, leader_kill::kill_and_restart(plan, cluster, &progress, outage));

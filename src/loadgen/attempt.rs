@@ -15,12 +15,18 @@ pub(crate) fn spawn_reservation(generator: &Rc<LoadGenerator>, visit: Visit) {
     generator.task_started();
     let generator = Rc::clone(generator);
     tokio::task::spawn_local(async move {
-        let build_request = || generator.requests.reserve(visit, &visit.buyer_id(&generator.workload));
-        let retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;
-        let result = generator.reservation_pool.send(build_request, retry_rejected).await;
-        record_result(&generator, visit, &result);
+        reserve(&generator, visit).await;
         generator.task_finished();
     });
+}
+
+/// Sends a reservation request, and starts the checkout of a granted hold. Returns the definite response.
+pub(crate) async fn reserve(generator: &Rc<LoadGenerator>, visit: Visit) -> Option<RawResponse> {
+    let build_request = || generator.requests.reserve(visit, &visit.buyer_id(&generator.workload));
+    let retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;
+    let result = generator.reservation_pool.send(build_request, retry_rejected).await;
+    record_result(generator, visit, &result);
+    result.response.ok()
 }
 
 /// Records a reservation request that the load generator dropped because its own queue was full.
@@ -41,13 +47,13 @@ fn record_result(generator: &Rc<LoadGenerator>, visit: Visit, result: &RetryOutc
         Ok(response) => {
             generator.outage.record_response(result.last_sent_at, done_at);
             match response.status {
-                201 => on_granted(generator, visit, response, done_at),
+                201 => start_checkout(generator, visit, response.str_field("id").unwrap_or_default()),
                 status => {
                     let code =
                         response.str_field("code").map_or_else(|| format!("http_{status}"), str::to_owned);
                     on_refused(generator, &code);
                     if code == "sold_out" && response.is_true("may_return") {
-                        join_waitlist(generator, visit);
+                        return_later(generator, visit);
                     }
                 }
             }
@@ -55,13 +61,13 @@ fn record_result(generator: &Rc<LoadGenerator>, visit: Visit, result: &RetryOutc
     }
 }
 
-fn on_granted(generator: &Rc<LoadGenerator>, visit: Visit, response: &RawResponse, done_at: Instant) {
-    generator.stats.borrow_mut().record_grant(done_at, &generator.outage);
+/// Records a granted hold, and spawns the task that follows it to its end.
+pub(super) fn start_checkout(generator: &Rc<LoadGenerator>, visit: Visit, reservation: &str) {
+    generator.stats.borrow_mut().record_grant(Instant::now(), &generator.outage);
     generator.progress.granted.add(1);
     generator.progress.held.add(1);
     generator.task_started();
-    let reservation = response.str_field("id").unwrap_or_default().to_owned();
-    tokio::task::spawn_local(checkout::run(Rc::clone(generator), visit, reservation));
+    tokio::task::spawn_local(checkout::run(Rc::clone(generator), visit, reservation.to_owned()));
 }
 
 fn on_refused(generator: &LoadGenerator, code: &str) {
@@ -69,15 +75,15 @@ fn on_refused(generator: &LoadGenerator, code: &str) {
     generator.stats.borrow_mut().record_refusal(code);
 }
 
-/// Queues the buyer to try again when units become available, unless the waitlist is full or the buyer has no
+/// Queues the buyer to try again when units become available, unless too many are queued or the buyer has no
 /// repeat visits left.
-fn join_waitlist(generator: &LoadGenerator, visit: Visit) {
+fn return_later(generator: &LoadGenerator, visit: Visit) {
     let capacity = usize::try_from(generator.workload.stock).unwrap_or(usize::MAX).saturating_mul(4);
-    let mut waitlist = generator.waitlist.borrow_mut();
+    let mut returning = generator.returning.borrow_mut();
     if generator.workload.behavior == BuyerBehavior::Realistic
-        && waitlist.len() < capacity.max(1_000)
+        && returning.len() < capacity.max(1_000)
         && let Some(next) = visit.next_visit()
     {
-        waitlist.push_back(next);
+        returning.push_back(next);
     }
 }

@@ -12,6 +12,8 @@ pub(crate) struct Visit {
     pub(super) earlier_visits: u64,
     /// The scheduled send time. If set, latency is measured from here instead of from the first send.
     pub(super) scheduled_at: Option<Instant>,
+    /// If false, the buyer tries to pay and every card is declined.
+    pub(super) has_valid_card: bool,
 }
 
 /// The maximum number of visits after a buyer's first.
@@ -34,11 +36,11 @@ pub(super) enum HoldAction {
 
 impl Visit {
     pub(crate) fn first(buyer: u64) -> Visit {
-        Visit { buyer, earlier_visits: 0, scheduled_at: None }
+        Visit { buyer, earlier_visits: 0, scheduled_at: None, has_valid_card: true }
     }
 
     pub(crate) fn scheduled_at(buyer: u64, earlier_visits: u64, scheduled_at: Instant) -> Visit {
-        Visit { buyer, earlier_visits, scheduled_at: Some(scheduled_at) }
+        Visit { earlier_visits, scheduled_at: Some(scheduled_at), ..Visit::first(buyer) }
     }
 
     /// Returns the buyer's next visit, or `None` after `REVISITS_MAX` repeat visits.
@@ -54,6 +56,9 @@ impl Visit {
         let auth_time = Duration::from_millis(40 + random.below(260));
         let roll = random.below(100);
         match behavior {
+            _ if !self.has_valid_card => {
+                HoldAction::Pay { think_time, auth_time, wallet: [Card::Declined; 3] }
+            }
             BuyerBehavior::HoldOnly => HoldAction::CancelAtEnd,
             BuyerBehavior::Pay => {
                 let first_card = if roll < DECLINED_PERCENT { Card::Declined } else { Card::Good };
@@ -90,9 +95,10 @@ pub(super) enum Card {
     AuthFails,
 }
 
-/// Cards in the order in which a buyer tries them, as many as a reservation allows. The last always succeeds.
+/// Cards in the order in which a buyer tries them, as many as a reservation allows.
 pub(super) type Wallet = [Card; 3];
 
+/// The last card always succeeds.
 fn random_wallet(random: &mut Random) -> Wallet {
     use Card::{AuthFails, AuthSucceeds, Declined, Good};
     match random.below(100) {

@@ -48,7 +48,7 @@ pub(super) async fn run(generator: Rc<LoadGenerator>, visit: Visit, reservation:
         HoldOutcome::Paid { .. } => generator.progress.sold.add(1),
         // A buyer whose hold expired during checkout tries again.
         HoldOutcome::TooLate if generator.workload.behavior == BuyerBehavior::Realistic => {
-            generator.waitlist.borrow_mut().extend(visit.next_visit());
+            generator.returning.borrow_mut().extend(visit.next_visit());
         }
         HoldOutcome::TooLate | HoldOutcome::Expired | HoldOutcome::Cancelled | HoldOutcome::Unknown => {}
     }

@@ -28,7 +28,7 @@ pub(super) struct Connection {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct RawResponse {
+pub(crate) struct RawResponse {
     pub(super) status: u16,
     pub(super) body: Bytes,
 }

@@ -38,11 +38,13 @@ pub(crate) struct LoadGenerator {
     pub(crate) progress: Arc<LoadProgress>,
     pub(crate) outage: Arc<Outage>,
     /// Buyers who will try again if units become available.
-    pub(crate) waitlist: RefCell<VecDeque<Visit>>,
+    pub(crate) returning: RefCell<VecDeque<Visit>>,
     /// The number of unfinished reservation requests and holds.
     in_flight: Cell<usize>,
     /// Cancelled by the arrival schedule to signal that all buyers have arrived.
     pub(crate) arrivals_done: CancellationToken,
+    /// Cancelled by the arrival schedule to make the buyers in a queue or on a waitlist stop polling.
+    pub(crate) sale_ended: CancellationToken,
     pub(crate) stats: RefCell<ClientStats>,
 }
 
@@ -92,9 +94,10 @@ async fn run(config: LoadConfig, drive: impl AsyncFnOnce(&Rc<LoadGenerator>)) ->
         auth_client,
         progress,
         outage,
-        waitlist: RefCell::default(),
+        returning: RefCell::default(),
         in_flight: Cell::new(0),
         arrivals_done: CancellationToken::new(),
+        sale_ended: CancellationToken::new(),
         stats: RefCell::new(ClientStats::new()),
     });
     generator.stats.borrow_mut().started_at = Instant::now();

@@ -4,8 +4,10 @@
 //!
 //! The [`generator`] runs on its own thread, and the caller supplies the arrival schedule. [`attempt`]
 //! requests a reservation, and [`checkout`] follows a granted hold to its end. Afterwards, [`verification`]
-//! compares the acknowledged results with the cluster's state, and [`report`] formats the outcome.
+//! compares the acknowledged results with the cluster's state, and [`report`] formats the outcome. In a
+//! sale through a queue or a draw, [`access`] runs each buyer up to their hold.
 
+mod access;
 mod attempt;
 mod buyer;
 mod checkout;
@@ -22,7 +24,8 @@ mod stats;
 mod verification;
 mod workload;
 
-pub(crate) use attempt::{record_not_sent, spawn_reservation};
+pub(crate) use access::{AccessBuyer, AccessStats, BuyerRecord};
+pub(crate) use attempt::{record_not_sent, reserve, spawn_reservation};
 pub(crate) use buyer::Visit;
 pub(crate) use error::Error;
 pub(crate) use generator::{LoadConfig, LoadGenerator, spawn};

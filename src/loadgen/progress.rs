@@ -22,7 +22,7 @@ pub(crate) struct LoadProgress {
     /// Units with a payment in progress.
     pub(crate) paying: SharedCounter,
     pub(crate) sold: SharedCounter,
-    /// Arrivals so far, excluding buyers who return from the waitlist to try again.
+    /// Arrivals so far, excluding buyers who return to try again.
     pub(crate) arrived: SharedCounter,
     /// The longest delay of an arrival past its scheduled time, in milliseconds.
     pub(crate) lag_ms_max: SharedCounter,

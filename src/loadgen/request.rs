@@ -54,6 +54,11 @@ impl RequestFactory {
         self.build("POST", &self.reservations_path, buyer, &headers, "{\"quantity\":1}")
     }
 
+    /// Builds a request that needs no idempotency key. `body` is JSON or empty.
+    pub(super) fn json(&self, method: &str, path: &str, buyer: &str, body: &str) -> RawRequest {
+        self.build(method, path, buyer, if body.is_empty() { "" } else { JSON_CONTENT_TYPE }, body)
+    }
+
     pub(super) fn cancel(&self, buyer: &str, reservation: &str) -> RawRequest {
         self.build("DELETE", &format!("/v1/reservations/{reservation}"), buyer, "", "")
     }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 
+use super::access::AccessStats;
 use super::outage::Outage;
 
 /// Upper bound of the latency histogram. Longer latencies are clamped to it.
@@ -29,6 +30,7 @@ pub(crate) struct ClientStats {
     pub(super) excluded_latencies: u64,
     pub(super) holds: Vec<HoldRecord>,
     pub(super) declined_cards: u64,
+    pub(crate) access: AccessStats,
     pub(crate) started_at: Instant,
     /// The number of reservation requests and the time at the end of the arrival phase.
     pub(super) arrivals_end: Option<(u64, Instant)>,
@@ -49,6 +51,7 @@ impl ClientStats {
             excluded_latencies: 0,
             holds: Vec::new(),
             declined_cards: 0,
+            access: AccessStats::default(),
             started_at: Instant::now(),
             arrivals_end: None,
             finished_at: Instant::now(),
@@ -90,6 +93,11 @@ impl ClientStats {
             Some(count) => *count += 1,
             None => drop(self.refused.insert(code.to_owned(), 1)),
         }
+    }
+
+    /// Returns the buyer of each acknowledged hold.
+    pub(crate) fn holders(&self) -> impl Iterator<Item = &str> {
+        self.holds.iter().map(|hold| hold.buyer.as_str())
     }
 
     /// Marks the end of the arrival phase, in which new buyers arrive.

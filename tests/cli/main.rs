@@ -1,8 +1,10 @@
 //! Tests of the command line, which run the real binary.
 
+mod access;
 mod catalog;
 mod certs;
 mod config;
+mod demo;
 mod draw_verify;
 mod orders;
 mod rehearse;

@@ -1,0 +1,97 @@
+//! The demo's sale through a queue or a draw.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde_json::json;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::Error;
+use super::plan::{AccessMode, DemoPlan};
+use crate::client::{Api, Call};
+use crate::loadgen::{self, AccessBuyer, LoadGenerator, Visit};
+
+/// Interval between the reservation requests of buyers who ignore the queue or draw.
+const BYPASS_INTERVAL: Duration = Duration::from_millis(20);
+/// The time from closing to the beacon's round. A commitment that takes longer fails the demo.
+const DRAW_DELAY_SECONDS: u64 = 4;
+
+/// Returns the path of the product's group, followed by `suffix`.
+pub(super) fn group_path(suffix: &str) -> String {
+    format!("/v1/groups/{}{suffix}", DemoPlan::PRODUCT)
+}
+
+/// Sets the group's mode. The queue opens, or entries close, once the buyers have had time to join.
+pub(super) async fn set_mode(plan: &DemoPlan, mode: AccessMode, api: &Api) -> Result<(), Error> {
+    let buyers = u64::from(plan.buyers);
+    let joined_at = format!("{:.3}", Timestamp::now() + Duration::from_millis(3_000 + buyers));
+    let access = match mode {
+        // Buyers poll three times per admission period, so a longer one bounds the total rate.
+        AccessMode::Queue => json!({
+            "mode": mode, "opens_at": joined_at, "max_active": plan.stock / 2, "admission_seconds": 3 + buyers / 500,
+        }),
+        AccessMode::Draw => {
+            json!({ "mode": mode, "closes_at": joined_at, "draw_delay_seconds": DRAW_DELAY_SECONDS })
+        }
+    };
+    api.call(Call::put(group_path("/access"), access)).await?;
+    Ok(())
+}
+
+/// Runs the buyers until the stock is sold, no buyers are left or the sale times out.
+pub(super) async fn drive(plan: DemoPlan, mode: AccessMode, api: &Api, generator: &Rc<LoadGenerator>) {
+    let drawn = CancellationToken::new();
+    let mut buyers = JoinSet::new();
+    for number in 0..plan.buyers {
+        let buyer = AccessBuyer::new(generator, Visit::first(number.into()));
+        match mode {
+            AccessMode::Queue => buyers.spawn_local(buyer.use_queue()),
+            AccessMode::Draw => buyers.spawn_local(buyer.use_draw(drawn.clone().cancelled_owned())),
+        };
+    }
+    let started_at = generator.stats.borrow().started_at;
+    let has_time = || started_at.elapsed() < DemoPlan::SALE_TIMEOUT;
+    // These buyers must all be refused. Their requests also measure the failover.
+    for outsider in u64::from(plan.buyers).. {
+        loadgen::reserve(generator, Visit::first(outsider)).await;
+        if mode == AccessMode::Draw && !drawn.is_cancelled() && is_drawn(api, generator).await {
+            drawn.cancel();
+        }
+        while buyers.try_join_next().is_some() {}
+        let is_sold_out = generator.progress.sold.get() >= plan.stock.into();
+        if is_sold_out || (buyers.is_empty() && generator.is_idle()) || !has_time() {
+            break;
+        }
+        sleep(BYPASS_INTERVAL).await;
+    }
+    generator.sale_ended.cancel();
+    drawn.cancel();
+    buyers.join_all().await;
+    while !generator.is_idle() && has_time() {
+        sleep(BYPASS_INTERVAL).await;
+    }
+}
+
+/// Polls the public status of the draw, and saves its commitment if the round is not due yet.
+async fn is_drawn(api: &Api, generator: &LoadGenerator) -> bool {
+    let Ok(draw) = api.call(Call::get(group_path("/draw"))).await.and_then(|reply| reply.json::<Draw>())
+    else {
+        return false;
+    };
+    if draw.commitment.is_some()
+        && draw.round_due_at.parse().is_ok_and(|due_at: Timestamp| Timestamp::now() < due_at)
+    {
+        generator.stats.borrow_mut().access.commitment = draw.commitment;
+    }
+    draw.status == "done"
+}
+
+#[derive(serde::Deserialize)]
+struct Draw {
+    status: String,
+    commitment: Option<String>,
+    round_due_at: String,
+}

@@ -1,0 +1,147 @@
+//! Checks that a sale through a queue or a draw was fair, using only what its buyers could see.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use draw::{Chain, Proof, VerifyOptions};
+use serde::Serialize;
+
+use super::Error;
+use super::access::group_path;
+use super::plan::{AccessMode, DemoPlan};
+use crate::client::Call;
+use crate::loadgen::{self, AccessStats, BuyerRecord, ClientStats};
+use crate::up::LocalCluster;
+
+/// One fault can affect every buyer.
+const VIOLATIONS_MAX: usize = 10;
+
+/// Its JSON field names are a stable interface.
+#[derive(Debug, Serialize)]
+pub(super) struct FairnessReport {
+    mode: AccessMode,
+    ok: bool,
+    pub(super) violations: Vec<String>,
+    /// The buyers who got a place or an entry.
+    joined: usize,
+    polls: u64,
+    /// The buyers who were admitted, or won.
+    selected: usize,
+    /// The buyers who got a hold from the waitlist.
+    offers: usize,
+    /// The buyers who got a hold or an order in any other way.
+    bypassed: usize,
+    /// Whether the draw's commitment was saved before its round was due. Null for a queue.
+    timing_checked: Option<bool>,
+}
+
+pub(super) async fn verify(
+    mode: AccessMode,
+    cluster: &LocalCluster,
+    stats: &ClientStats,
+) -> Result<FairnessReport, Error> {
+    let (api, access) = (cluster.api()?, &stats.access);
+    let orders = loadgen::fetch_orders(&api, DemoPlan::PRODUCT).await?;
+    let mut bypassed: BTreeSet<_> =
+        orders.iter().map(|order| &*order.buyer_id).chain(stats.holders()).collect();
+    bypassed.retain(|&id| !access.buyers.get(id).is_some_and(|buyer| buyer.is_selected || buyer.has_offer));
+    let mut violations: Vec<_> =
+        bypassed.iter().map(|id| format!("{id} got a unit without admission")).collect();
+    if mode == AccessMode::Draw {
+        let path = cluster.directory.file_path("proof.json");
+        api.download(&Call::get(group_path("/draw/proof")), &path).await?;
+        let read = |path| std::fs::read(path).map_err(|source| Error::Proof { source });
+        let (proof, chain) = (read(path)?, read(cluster.directory.beacon_chain_path())?);
+        violations.extend(check_proof(&proof, &chain, access).err().map(|error| format!("draw: {error}")));
+    }
+    violations.extend(access.violations.iter().cloned());
+    violations.truncate(VIOLATIONS_MAX);
+    Ok(FairnessReport {
+        mode,
+        ok: violations.is_empty(),
+        violations,
+        joined: access.buyers.len(),
+        polls: access.polls,
+        selected: access.buyers.values().filter(|buyer| buyer.is_selected).count(),
+        offers: access.buyers.values().filter(|buyer| buyer.has_offer).count(),
+        bypassed: bypassed.len(),
+        timing_checked: (mode == AccessMode::Draw).then_some(access.commitment.is_some()),
+    })
+}
+
+/// Verifies the proof, and compares its ranking with the tickets, wins and offers that the buyers got.
+fn check_proof(proof: &[u8], chain: &[u8], access: &AccessStats) -> Result<(), Box<dyn std::error::Error>> {
+    let mut proof = Proof::from_json(proof)?;
+    let commitment = access.commitment.as_deref().map(draw::parse_hex).transpose()?;
+    let report = proof.verify(&Chain::from_info_json(chain)?, &VerifyOptions { ticket: None, commitment })?;
+    let ranking = proof.draw(proof.signature.ok_or("the proof has no signature")?)?;
+    let ranked: Vec<_> =
+        ranking.iter().map(|&index| hex::encode(proof.entries[index as usize].ticket)).collect();
+    // Every entry is for one unit, so the winners are the first tickets.
+    let (winners, losers) = ranked.split_at(report.winners);
+    let tickets = |filter: fn(&BuyerRecord) -> bool| -> BTreeSet<&String> {
+        access.buyers.values().filter(|buyer| filter(buyer)).flat_map(|buyer| &buyer.ticket).collect()
+    };
+    let offered = tickets(|buyer| buyer.has_offer);
+    if tickets(|_| true) != ranked.iter().collect() {
+        Err("the proof's tickets differ from those that the buyers got".into())
+    } else if tickets(|buyer| buyer.is_selected) != winners.iter().collect() {
+        Err("the proof's winners differ from the buyers who were told that they won".into())
+    } else if offered != losers.iter().take(offered.len()).collect() {
+        Err("the offers did not go to the losers in ranking order".into())
+    } else {
+        Ok(())
+    }
+}
+
+impl fmt::Display for FairnessReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let FairnessReport { joined, polls, selected, offers, bypassed, .. } = self;
+        match self.mode {
+            AccessMode::Queue => write!(f, "queue      {joined} joined, {selected} admitted")?,
+            AccessMode::Draw => write!(f, "draw       {joined} entered, {selected} won")?,
+        }
+        writeln!(f, ", {offers} offers from the waitlist, {polls} polls")?;
+        let result = if self.ok { "passed" } else { "FAILED" };
+        write!(
+            f,
+            "fairness   {result}: {bypassed} buyers got a unit without an admission, a win or an offer"
+        )?;
+        if let Some(timing_checked) = self.timing_checked.filter(|_| self.ok) {
+            let timing = if timing_checked { "checked" } else { "not checked" };
+            write!(f, "\nproof      valid, and matches the tickets, winners and offers; timing {timing}")?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use draw::{Entry, LocalBeacon, Manifest};
+
+    use super::*;
+
+    #[test]
+    fn results_that_differ_from_the_proof_are_violations() {
+        let beacon = LocalBeacon::new([1; 32], 1_000, 1);
+        let (chain, stock) = (beacon.chain().hash, [("a".into(), 1)].into());
+        let manifest = Manifest { group: "a".to_owned(), chain, round: 5, closes_at_ms: 0, stock };
+        let entries = (0..3).map(|byte| Entry { ticket: [byte; 32], product_id: "a".into(), quantity: 1 });
+        let mut proof = Proof::commit(&manifest, entries.collect());
+        let ranking = proof.draw(beacon.sign(5)).expect("a valid manifest");
+        let check = |buyer_count: usize, winner: usize, offered: usize| {
+            let mut access = AccessStats::default();
+            for (rank, &index) in ranking.iter().enumerate().take(buyer_count) {
+                let ticket = Some(hex::encode(proof.entries[index as usize].ticket));
+                let buyer = BuyerRecord { ticket, is_selected: rank == winner, has_offer: rank == offered };
+                access.buyers.insert(rank.to_string(), buyer);
+            }
+            let result = check_proof(&proof.to_json(), beacon.to_info_json().as_bytes(), &access);
+            result.err().map(|error| error.to_string()).unwrap_or_default()
+        };
+        assert_eq!(check(3, 0, 1), "");
+        assert!(check(2, 0, 1).contains("tickets differ"));
+        assert!(check(3, 2, 1).contains("winners differ"));
+        assert!(check(3, 0, 2).contains("ranking order"));
+    }
+}

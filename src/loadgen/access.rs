@@ -1,0 +1,168 @@
+//! Buyers of a group in queue or draw mode, and what the cluster tells them.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use serde::Deserialize;
+use tokio::time::timeout;
+
+use super::attempt;
+use super::buyer::Visit;
+use super::generator::LoadGenerator;
+
+/// The interval at which the front of a waitlist polls for offers.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// One in this many winners of a draw has no valid card.
+const WINNERS_PER_FAILURE: u64 = 10;
+
+/// What the buyers of a queue or draw were told.
+#[derive(Debug, Default)]
+pub(crate) struct AccessStats {
+    /// The buyers who got a place or an entry, by id.
+    pub(crate) buyers: BTreeMap<String, BuyerRecord>,
+    pub(crate) polls: u64,
+    /// The draw's commitment, if it was seen before the round was due.
+    pub(crate) commitment: Option<String>,
+    /// Responses that a correct cluster does not give, such as a lost place.
+    pub(crate) violations: Vec<String>,
+    winners: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct BuyerRecord {
+    pub(crate) ticket: Option<String>,
+    /// Whether the queue admitted the buyer, or the buyer won the draw.
+    pub(crate) is_selected: bool,
+    /// Whether the waitlist offered the buyer a hold.
+    pub(crate) has_offer: bool,
+}
+
+/// The fields that a buyer reads from a place in a queue, or from an entry in a waitlist or draw.
+#[derive(Deserialize)]
+struct Entry {
+    status: String,
+    ahead: Option<u64>,
+    poll_after_seconds: Option<f64>,
+    ticket: Option<String>,
+    reservation_id: Option<String>,
+}
+
+/// A buyer of a product whose id is also its group. The methods return `None` if the buyer stops without a hold
+/// from a draw or a waitlist.
+pub(crate) struct AccessBuyer {
+    generator: Rc<LoadGenerator>,
+    visit: Visit,
+    id: String,
+}
+
+impl AccessBuyer {
+    pub(crate) fn new(generator: &Rc<LoadGenerator>, visit: Visit) -> AccessBuyer {
+        AccessBuyer { generator: Rc::clone(generator), visit, id: visit.buyer_id(&generator.workload) }
+    }
+
+    /// Joins the queue, polls as instructed, and reserves when admitted. If the units are gone by then, joins
+    /// the waitlist.
+    pub(crate) async fn use_queue(mut self) -> Option<()> {
+        let path = format!("/v1/groups/{}/queue", self.generator.workload.product);
+        let mut place = self.join(&path, "{}").await?;
+        self.record_join(None);
+        while place.status == "waiting" {
+            let is_sale_on = self.wait(Duration::try_from_secs_f64(place.poll_after_seconds?).ok()?).await;
+            place = self.poll(&path).await?;
+            is_sale_on.then_some(())?;
+        }
+        (place.status == "admitted").then(|| self.record(|buyer| buyer.is_selected = true))?;
+        loop {
+            let response = attempt::reserve(&self.generator, self.visit).await?;
+            (response.str_field("code") == Some("sold_out")).then_some(())?;
+            self.visit = self.visit.next_visit()?;
+            // The waitlist refuses a buyer if a unit has just become available.
+            if self.join(&self.waitlist_path(), "{}").await.is_some() {
+                return self.await_offer().await;
+            }
+        }
+    }
+
+    /// Enters the draw, and reads the result once `drawn` completes. A loser waits for an offer.
+    pub(crate) async fn use_draw(mut self, drawn: impl Future<Output = ()>) -> Option<()> {
+        let product = &self.generator.workload.product;
+        let path = format!("/v1/groups/{product}/draw/entries");
+        let mut entry = self.join(&path, &format!("{{\"product_id\":\"{product}\"}}")).await?;
+        self.record_join(entry.ticket);
+        drawn.await;
+        entry = self.poll(&path).await?;
+        // This node's replica can be behind the one that reported the end of the draw.
+        while entry.status == "entered" {
+            self.wait(POLL_INTERVAL).await.then_some(())?;
+            entry = self.poll(&path).await?;
+        }
+        if entry.status != "won" {
+            self.visit = self.visit.next_visit()?;
+            return self.await_offer().await;
+        }
+        self.record(|buyer| buyer.is_selected = true);
+        {
+            let winners = &mut self.generator.stats.borrow_mut().access.winners;
+            self.visit.has_valid_card = !winners.is_multiple_of(WINNERS_PER_FAILURE);
+            *winners += 1;
+        }
+        attempt::start_checkout(&self.generator, self.visit, &entry.reservation_id?);
+        Some(())
+    }
+
+    /// Polls the waitlist until there is an offer, and a last time after the sale.
+    async fn await_offer(&self) -> Option<()> {
+        let mut is_sale_on = true;
+        loop {
+            let entry = self.poll(&self.waitlist_path()).await?;
+            if let Some(reservation) = entry.reservation_id {
+                self.record(|buyer| buyer.has_offer = true);
+                attempt::start_checkout(&self.generator, self.visit, &reservation);
+                return Some(());
+            }
+            is_sale_on.then_some(())?;
+            // Buyers further back poll less often, which bounds the total rate.
+            let quarters_ahead = entry.ahead? * 4 / self.generator.workload.stock;
+            is_sale_on = self.wait(POLL_INTERVAL * u32::try_from(1 + quarters_ahead).ok()?).await;
+        }
+    }
+
+    fn waitlist_path(&self) -> String {
+        format!("/v1/products/{}/waitlist", self.generator.workload.product)
+    }
+
+    /// Returns false if the sale ends first.
+    async fn wait(&self, duration: Duration) -> bool {
+        timeout(duration, self.generator.sale_ended.cancelled()).await.is_err()
+    }
+
+    async fn join(&self, path: &str, body: &str) -> Option<Entry> {
+        self.send("POST", path, body).await.ok()
+    }
+
+    /// Reads a place or an entry that the cluster has acknowledged, so a failure is a violation.
+    async fn poll(&self, path: &str) -> Option<Entry> {
+        let result = self.send("GET", path, "").await;
+        let stats = &mut self.generator.stats.borrow_mut().access;
+        stats.polls += 1;
+        result.map_err(|reason| stats.violations.push(format!("GET {path} for {}: {reason}", self.id))).ok()
+    }
+
+    async fn send(&self, method: &str, path: &str, body: &str) -> Result<Entry, String> {
+        let LoadGenerator { reservation_pool, requests, .. } = &*self.generator;
+        let result = reservation_pool.send(|| requests.json(method, path, &self.id, body), true).await;
+        let response = result.response.map_err(|_| "no response".to_owned())?;
+        serde_json::from_slice(&response.body)
+            .map_err(|_| String::from_utf8_lossy(&response.body).into_owned())
+    }
+
+    fn record_join(&self, ticket: Option<String>) {
+        self.generator.progress.arrived.add(1);
+        self.record(|buyer| buyer.ticket = ticket);
+    }
+
+    fn record(&self, change: impl FnOnce(&mut BuyerRecord)) {
+        change(self.generator.stats.borrow_mut().access.buyers.entry(self.id.clone()).or_default());
+    }
+}
