@@ -8,7 +8,7 @@
 mod harness;
 
 use allocation_counter::measure;
-use harness::{BATCH, Buyers, DAY, Options, Report, Shop};
+use harness::{BATCH, Buyers, DAY, Options, Report, Shop, resident_bytes};
 
 /// The number of shard sizes sampled between `base` and twice `base`.
 const STEPS: u64 = 8;
@@ -65,11 +65,4 @@ fn print(report: &Report, case: &str, bytes: &[f64]) {
     let (min, max) =
         bytes.iter().fold((f64::MAX, 0.0), |(min, max), &bytes| (bytes.min(min), bytes.max(max)));
     report.figures(case, &[("least", min), ("most", max)]);
-}
-
-/// Returns the resident set size of this process in bytes.
-fn resident_bytes() -> f64 {
-    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages = statm.split(' ').nth(1).and_then(|pages| pages.parse::<f64>().ok());
-    pages.unwrap_or(0.0) * 4_096.0
 }

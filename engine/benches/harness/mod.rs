@@ -6,6 +6,7 @@
 
 #![allow(dead_code, unused_imports, reason = "each benchmark uses only part of the harness")]
 
+pub(crate) mod queue;
 mod report;
 pub(crate) mod shop;
 mod timing;
@@ -18,3 +19,10 @@ pub(crate) use timing::Timing;
 pub(crate) const ROUNDS: usize = 5;
 /// The default number of commands per batch.
 pub(crate) const BATCH: u64 = 1_000;
+
+/// Returns the resident set size of this process in bytes.
+pub(crate) fn resident_bytes() -> f64 {
+    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
+    let pages = statm.split(' ').nth(1).and_then(|pages| pages.parse::<f64>().ok());
+    pages.unwrap_or(0.0) * 4_096.0
+}

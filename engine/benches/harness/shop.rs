@@ -1,8 +1,8 @@
 //! A shard fixture with a few products, and generators for batches of reservation requests ("attempts").
 
-use engine::command::{InitShard, PutProduct, Reserve};
+use engine::command::{ActivateRules, InitShard, PutProduct, Reserve};
 use engine::{
-    Batch, Command, Event, Fingerprint, INITIAL_RULES_VERSION, LogDuration, LogTime, Money, OrderId, Outcome,
+    Batch, Command, Event, Fingerprint, LogDuration, LogTime, MAX_RULES_VERSION, Money, OrderId, Outcome,
     PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId, limits,
 };
 
@@ -56,6 +56,11 @@ impl Shop {
         shop
     }
 
+    pub(crate) fn with_latest_rules(mut self) -> Shop {
+        self.execute([Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION })]);
+        self
+    }
+
     /// Subscribes an outbox consumer that never acknowledges, so that events are retained.
     pub(crate) fn subscribe(&mut self) {
         let batch = self.batch(vec![Proposal::new(Command::Subscribe(text("outside")))]);
@@ -72,7 +77,7 @@ impl Shop {
 
     /// Builds a batch at the current time.
     pub(crate) fn batch(&self, proposals: Vec<Proposal>) -> Batch {
-        Batch { now: self.now, rules_version: INITIAL_RULES_VERSION, proposals }
+        Batch { now: self.now, rules_version: self.shard.rules_version(), proposals }
     }
 
     /// Builds a batch of the next `count` reservation requests, optionally with idempotency keys.
@@ -121,6 +126,12 @@ impl Shop {
         let refused = self.outcomes.iter().find(|outcome| !matches!(outcome, Outcome::Done(_)));
         assert!(refused.is_none(), "{refused:?}");
         timing
+    }
+
+    /// Applies the commands as one batch and asserts that each was executed.
+    pub(crate) fn execute(&mut self, commands: impl IntoIterator<Item = Command>) -> Timing {
+        let batch = self.batch(commands.into_iter().map(Proposal::new).collect());
+        self.apply_all(&batch)
     }
 
     /// Advances time by one millisecond and applies `count` reservation requests. The batch is built just
