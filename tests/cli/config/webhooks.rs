@@ -51,7 +51,7 @@ fn webhook_settings_are_validated() {
     let run = check(&valid, &[("FLASHSALE__WEBHOOK__BOOKS__URL", "http://127.0.0.1:3000/")]);
     assert_eq!(run.status, 0, "{}", run.stderr);
     assert!(
-        run.stdout.contains("http://127.0.0.1:3000/") && run.stdout.contains("[order]"),
+        run.stdout.contains("http://127.0.0.1:3000/") && run.stdout.contains("[order, draw_win]"),
         "{}",
         run.stdout
     );
