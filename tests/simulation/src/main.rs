@@ -1,6 +1,7 @@
 //! Deterministic simulation of a whole cluster in one thread, with virtual time and faults derived from one
 //! seed.
 
+mod beacon;
 mod campaign;
 mod check;
 mod cli;

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
+use draw::LocalBeacon;
 use engine::{Done, Outcome, ReservationId, ShardId};
 use node::shard::message::CommittedEntry;
 use node::shard::request::Request;
 use raft::types::LogId;
 
+use super::access::AccessCheck;
 use super::delivery::DeliveryCheck;
 use super::expiry::ExpiryCheck;
 use super::fairness::FairnessCheck;
@@ -104,6 +106,18 @@ impl InvariantChecker {
         self.references.values_mut().for_each(ReferenceShard::start_order_history);
     }
 
+    /// Enables the checks of queues, waitlists and draws. No entry may be applied yet.
+    pub(crate) fn check_access(&mut self, beacon: &LocalBeacon) {
+        for (shard, reference) in &mut self.references {
+            reference.access = Some(AccessCheck::new(*shard, beacon.clone()));
+        }
+    }
+
+    /// Returns whether every draw is over, and no queue or waitlist has anything more to do.
+    pub(crate) fn are_lists_idle(&self) -> bool {
+        self.references.values().flat_map(|reference| &reference.access).all(AccessCheck::is_idle)
+    }
+
     /// Allows the journals to drop the events that the receiver has acknowledged.
     pub(crate) fn allow_event_expiry(&mut self) {
         self.delivery.values_mut().for_each(|check| check.may_drop_acknowledged = true);
@@ -175,6 +189,15 @@ impl InvariantChecker {
                 violations.extend(effects.limit_violations);
                 let delivery = self.delivery.get_mut(&shard).expect("every shard has a delivery check");
                 violations.extend(delivery.on_entry(reference));
+                let access = reference.access.as_mut().zip(batch);
+                match access.map(|(access, batch)| access.on_batch(log_id.index, batch)).transpose() {
+                    Ok(counters) => {
+                        counters.into_iter().flatten().for_each(|name| self.timeline.increment(name))
+                    }
+                    Err(reason) => {
+                        violations.push(format!("fair access (I16 to I18): shard {shard}: {reason}"))
+                    }
+                }
             }
         }
         let expected = self.reference(shard).entry(log_id.index).map(|entry| entry.hash);
@@ -229,6 +252,7 @@ impl fmt::Display for OutcomeSummary<'_> {
                 Outcome::Done(Done::Returned(view)) => {
                     write!(f, "returned {} of {} ", view.quantity, view.order.id)?
                 }
+                Outcome::Done(Done::Entry(view)) => write!(f, "joined as {:?} ", view.status)?,
                 Outcome::Done(_) => f.write_str("done ")?,
                 Outcome::Replayed(_) => f.write_str("replayed ")?,
                 Outcome::Refused(refusal) => write!(f, "refused {refusal:?} ")?,

@@ -1,5 +1,6 @@
 //! Counts the rarer things that a run did, so that tests can require a campaign to reach each of them.
 
+use engine::access::AccessCommand;
 use engine::saga::ProviderResult;
 use engine::view::RefundStatus;
 use engine::{Command, Event, EventPayload, Outcome};
@@ -27,6 +28,18 @@ fn command_counter(command: &Command) -> Option<&'static str> {
         Command::RestoreOrder(_) => "archived orders restored",
         Command::RewriteArchiveFile(_) => "archive files rewritten",
         Command::EraseBuyer(_) => "erasures",
+        Command::Access(command) => match **command {
+            AccessCommand::SetMode { .. } => "modes set",
+            AccessCommand::ChangeQueue(..) => "queues changed",
+            AccessCommand::Admit { .. } => "presales",
+            AccessCommand::ClearWaitlist(_) => "waitlists cleared",
+            AccessCommand::Join(..) => "lists joined",
+            AccessCommand::Leave(..) => "lists left",
+            AccessCommand::Shuffle { .. } => "queues shuffled",
+            AccessCommand::CommitDraw { .. } => "draws committed",
+            AccessCommand::RevealDraw { .. } => "draws revealed",
+            AccessCommand::AllocateDraw { .. } => "draw allocations",
+        },
         Command::Report(report) => match report.result {
             ProviderResult::PartiallyCaptured(_) => "payments captured in part",
             ProviderResult::RequestFailed(_) => "payment requests failed",

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::view::{PaymentError, ReservationStatus, ReservationView};
-use engine::{Event, EventPayload, LogTime, ReservationId};
+use engine::{Event, EventPayload, LogTime, ReservationId, ShardId};
 
 /// Maximum lateness in a healthy cluster, in addition to 0.1% of the hold's duration.
 const LATENESS_MAX_MS: u64 = 1_000;
@@ -28,6 +28,9 @@ const PAYMENT_GRACE_MS: u64 = 30_000;
 pub(crate) struct ExpiryCheck {
     /// When the client first requested each hold.
     requested_at: BTreeMap<ReservationId, u64>,
+    /// For each shard, the latest request time among the holds in its log. Later entries were proposed after it,
+    /// so it stands in for the request time of a hold that the shard creates for an offer or a win.
+    latest_request: BTreeMap<ShardId, u64>,
     /// When a replica first applied each hold.
     applied_at: BTreeMap<ReservationId, u64>,
     /// Reservations with a payment in progress.
@@ -62,6 +65,8 @@ impl ExpiryCheck {
         let mut violations = Vec::new();
         for event in events {
             let EventPayload::Reservation(view) = &event.payload else { continue };
+            let latest = self.latest_request.entry(view.id.shard()).or_default();
+            *latest = (*latest).max(*self.requested_at.entry(view.id).or_insert(*latest));
             violations.extend(self.check_payment_timeout(now, event.occurred_at, view));
             match view.status {
                 ReservationStatus::Held => {
@@ -172,6 +177,16 @@ mod tests {
             !is_valid(9_000, 5_000) && !is_valid(3_000, 5_000),
             "the original deadline no longer applies"
         );
+    }
+
+    #[test]
+    fn hold_that_the_shard_created_must_expire_on_time() {
+        let is_valid = |now| {
+            let mut check = check_with(&reservation(1, ReservationStatus::Held));
+            check.violations(100, &[event(0, reservation(2, ReservationStatus::Held))]);
+            check.violations(now, &[event(now, reservation(2, ReservationStatus::Expired))]).is_empty()
+        };
+        assert!(is_valid(5_100) && !is_valid(4_000) && !is_valid(7_000));
     }
 
     #[test]

@@ -104,6 +104,7 @@ fn counter_name(result: &ClientResult) -> &'static str {
             "responses: limit reached"
         }
         ClientResult::Definite(CommandResult::Refused(Refusal::NotFound)) => "responses: not found",
+        ClientResult::Definite(CommandResult::Refused(Refusal::NotAdmitted(_))) => "responses: not admitted",
         ClientResult::Definite(CommandResult::Refused(_)) => "responses: other refusal",
         ClientResult::Failed(SubmitError::OutcomeUnknown) | ClientResult::NoResponse => {
             "responses: outcome unknown"

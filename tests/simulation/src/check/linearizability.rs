@@ -39,6 +39,8 @@ enum Observation<'a> {
     /// The order had this state, in memory or in the archive.
     Order(&'a Versions<OrderView>, &'a OrderView),
     Refund(&'a Versions<RefundView>, &'a RefundView),
+    /// The result depends on a queue, waitlist or draw. This is the first index that explains it, if any.
+    Access(Option<u64>),
     /// The result places no constraint that is checked here.
     Unchecked,
 }
@@ -85,7 +87,9 @@ fn linearization_index(
     from: u64,
     to: u64,
 ) -> Result<Option<u64>, String> {
-    let matching_index = match observation(reference, record) {
+    let access = reference.access.as_ref().and_then(|access| access.history.first_match(record, from, to));
+    let matching_index = match access.map_or_else(|| observation(reference, record), Observation::Access) {
+        Observation::Access(index) => index,
         Observation::Unchecked => return Ok(None),
         // No lower bound: a replayed response refers to the write of an earlier request with the same key.
         Observation::Write(index) => (index <= to).then_some(index),

@@ -2,6 +2,7 @@
 //!
 //! Each violation names its invariant, with the id under which `docs/reliability.md` lists it.
 
+mod access;
 mod buyer_limit;
 mod checker;
 mod coverage;

@@ -72,14 +72,16 @@ pub(super) fn without_buyer(mut order: OrderView) -> OrderView {
     order
 }
 
-/// Returns the buyer id and metadata in `event`, which an erasure removes.
-pub(super) fn personal_data(event: &mut Event) -> Option<(&mut BuyerId, &mut Metadata)> {
-    let order = match &mut event.payload {
-        EventPayload::Reservation(view) => return Some((&mut view.buyer, &mut view.metadata.0)),
-        EventPayload::Order(order) => &mut **order,
-        EventPayload::Dispute(dispute) => &mut dispute.order,
-        EventPayload::Return(units) => &mut units.order,
+/// Removes the buyer id and metadata from `event`, as an erasure does. Returns the id.
+pub(super) fn redact(event: &mut Event) -> Option<BuyerId> {
+    let (buyer, metadata) = match &mut event.payload {
+        EventPayload::Reservation(view) => (&mut view.buyer, &mut view.metadata.0),
+        EventPayload::Order(order) => (&mut order.buyer, &mut order.metadata.0),
+        EventPayload::Dispute(dispute) => (&mut dispute.order.buyer, &mut dispute.order.metadata.0),
+        EventPayload::Return(units) => (&mut units.order.buyer, &mut units.order.metadata.0),
+        EventPayload::Access(access) => (&mut access.buyer, &mut Metadata::default()),
         _ => return None,
     };
-    Some((&mut order.buyer, &mut order.metadata.0))
+    *metadata = Metadata::default();
+    Some(std::mem::replace(buyer, BuyerId::erased()))
 }

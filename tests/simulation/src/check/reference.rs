@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use engine::view::{ProductView, ReservationStatus};
 use engine::{
-    Batch, BuyerId, Event, EventPayload, Metadata, OrderId, Outcome, ProductId, ReservationId, Shard,
-    ShardId, Stock,
+    Batch, BuyerId, Event, EventPayload, OrderId, Outcome, ProductId, ReservationId, Shard, ShardId, Stock,
 };
 use raft::types::{LeaderId, LogId};
 
+use super::access::AccessCheck;
 use super::buyer_limit::BuyerLimitCheck;
-use super::orders::{OrderHistory, personal_data};
+use super::orders::{OrderHistory, redact};
 use super::versions::Versions;
 use super::write_id::{WriteId, reserve_of_command};
 
@@ -51,6 +51,8 @@ pub(crate) struct ReferenceShard {
     /// The log index of each buyer's first erasure. No buyer orders again after it.
     pub(crate) erasures: BTreeMap<BuyerId, u64>,
     order_history: Option<OrderHistory>,
+    /// Set in the runs that have queues, waitlists and draws.
+    pub(super) access: Option<AccessCheck>,
 }
 
 /// The effects of a newly applied entry.
@@ -77,6 +79,7 @@ impl ReferenceShard {
             events: Vec::new(),
             erasures: BTreeMap::new(),
             order_history: None,
+            access: None,
         }
     }
 
@@ -106,10 +109,7 @@ impl ReferenceShard {
             .first()
             .ok_or_else(|| format!("{event:?} was never committed"))?;
         let mut redacted = committed.clone();
-        let erased_at = personal_data(&mut redacted).and_then(|(buyer, metadata)| {
-            *metadata = Metadata::default();
-            self.erasures.get(&std::mem::replace(buyer, BuyerId::erased())).copied()
-        });
+        let erased_at = redact(&mut redacted).and_then(|buyer| self.erasures.get(&buyer).copied());
         match erased_at {
             Some(_) if *event == redacted => Ok(true),
             Some(index) if index <= read_index => {

@@ -27,9 +27,9 @@ pub(super) async fn run(client: SimClient, number: u64) {
     }
 }
 
-struct Buyer {
-    id: BuyerId,
-    client: SimClient,
+pub(super) struct Buyer {
+    pub(super) id: BuyerId,
+    pub(super) client: SimClient,
 }
 
 impl Buyer {
@@ -48,19 +48,30 @@ impl Buyer {
             self.client.send(product.shard, &query).await;
             return;
         }
-        let Some(view) = self.reserve(product, number).await else { return };
+        self.buy(product, number).await;
+    }
+
+    /// Reserves units and settles the hold. `number` is the idempotency key.
+    pub(super) async fn buy(&self, product: &SimProduct, number: u64) {
+        if let Some(view) = self.reserve(product, number).await {
+            self.settle(product, &view).await;
+        }
+    }
+
+    /// Pays for, cancels, polls or abandons a reservation.
+    pub(super) async fn settle(&self, product: &SimProduct, view: &ReservationView) {
         let reservation = view.id;
         if let Some(payer) = self.payer(product) {
             let can_pay = view.status == ReservationStatus::Held || payer.await_decline(reservation).await;
             if can_pay && self.client.rng.percent(80) {
-                return payer.pay(&view).await;
+                return payer.pay(view).await;
             }
         }
         if view.status != ReservationStatus::Held {
             return;
         }
         match self.client.rng.below(10) {
-            0..=3 => self.confirm(product, &view).await,
+            0..=3 => self.confirm(product, view).await,
             4..=5 => self.cancel(product, reservation).await,
             6..=7 => self.poll_reservation(product, reservation).await,
             _ => {}

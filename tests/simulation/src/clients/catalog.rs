@@ -36,13 +36,14 @@ impl SimCatalog {
     /// there is one.
     pub(crate) fn random(rng: &SimRng, shards: u16, has_provider: bool) -> SimCatalog {
         let count = rng.in_range(2..=5);
-        let products = (0..count).map(|number| random_product(number, rng, shards, has_provider)).collect();
+        let product = |number| random_product(&format!("thing{number}.a"), rng, shards, has_provider);
+        let products = (0..count).map(product).collect();
         SimCatalog { products, is_created: Cell::new(false) }
     }
 }
 
-fn random_product(number: u64, rng: &SimRng, shards: u16, has_provider: bool) -> SimProduct {
-    let id: ProductId = format!("thing{number}.a").parse().expect("valid product id");
+pub(super) fn random_product(id: &str, rng: &SimRng, shards: u16, has_provider: bool) -> SimProduct {
+    let id: ProductId = id.parse().expect("valid product id");
     let stock = if rng.percent(60) { rng.in_range(1..=12) } else { rng.in_range(50..=400) };
     let terms = SaleTerms {
         name: "A thing".parse().expect("valid name"),

@@ -14,6 +14,7 @@ use node::shard::request::ShardOp;
 use payment::webhook::VerifiedEvent;
 use tokio::time::sleep;
 
+use super::access::AccessSale;
 use super::catalog::SimCatalog;
 use crate::check::History;
 use crate::clock::SimClock;
@@ -33,6 +34,8 @@ pub(crate) struct ClientEnv {
     pub(crate) link: ClientLink,
     pub(crate) history: Rc<History>,
     pub(crate) catalog: SimCatalog,
+    /// Empty in the runs without queues, waitlists and draws.
+    pub(crate) access_sales: Vec<Rc<AccessSale>>,
     pub(crate) nodes: Vec<u64>,
     pub(crate) shards: u16,
     /// The name of the event receiver's cursor.

@@ -1,6 +1,7 @@
 //! Simulated clients: buyers, an operator, support staff, a user of the provider's dashboard, and the sender
 //! of the provider's webhooks.
 
+mod access;
 mod after_sale;
 mod buyer;
 mod catalog;
@@ -15,6 +16,7 @@ mod webhook_sender;
 use std::cell::Cell;
 use std::rc::Rc;
 
+pub(crate) use access::AccessSale;
 pub(crate) use after_sale::FinishedSale;
 pub(crate) use catalog::{SimCatalog, price};
 pub(crate) use client::ClientEnv;
@@ -55,6 +57,12 @@ impl ClientDriver {
             driver.runtime.spawn(Rc::clone(&webhooks).run());
             driver.webhooks = Some(webhooks);
             driver.spawn("dashboard", |client| dashboard::run(client, provider));
+        }
+        for sale in &driver.env.access_sales {
+            driver.spawn("access operator", |client| access::operator::run(client, Rc::clone(sale)));
+            for number in 0..access::BUYERS_PER_SALE {
+                driver.spawn("access buyer", |client| access::buyer::run(client, Rc::clone(sale), number));
+            }
         }
         driver
     }

@@ -9,6 +9,7 @@ use engine::{
 use node::delivery::ReplayStart;
 use node::shard::request::ShardOp;
 
+use super::catalog::SimProduct;
 use super::client::SimClient;
 
 /// Runs the operator until the clients are stopped.
@@ -27,7 +28,7 @@ pub(super) async fn run(client: SimClient) {
         client.pause(500, 4_000).await;
         if client.may_start_work() {
             round += 1;
-            adjust_stock(&client, round).await;
+            adjust_stock(&client, client.rng.choose(&env.catalog.products), round).await;
             edit_catalog(&client, round).await;
         }
     }
@@ -102,8 +103,7 @@ async fn edit_catalog(client: &SimClient, number: u64) {
     }
 }
 
-async fn adjust_stock(client: &SimClient, number: u64) {
-    let product = client.rng.choose(&client.env.catalog.products);
+pub(super) async fn adjust_stock(client: &SimClient, product: &SimProduct, number: u64) {
     let units = i64::try_from(client.rng.in_range(1..=4)).expect("the unit count fits in i64");
     let delta = if client.rng.percent(60) { units } else { -units };
     let make_op = || {

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use node::access::Beacon;
 use node::{Config, Env};
 use raft::disk::SimDisk;
 use raft::log::WriteMode;
@@ -18,6 +19,9 @@ use crate::fault_stats::FaultHandle;
 use crate::network::{Dialer, SimNetwork};
 use crate::provider::SimProvider;
 use crate::receiver::SimReceiver;
+
+/// Makes a small draw take several log entries, so that a fault can interrupt it.
+const ALLOCATION_ENTRIES: usize = 2;
 
 /// How a process crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +55,7 @@ pub(crate) struct MachineEnv {
     pub(crate) checker: Rc<RefCell<InvariantChecker>>,
     pub(crate) provider: Option<Rc<SimProvider>>,
     pub(crate) receiver: SimReceiver,
+    pub(crate) beacon: Beacon,
 }
 
 impl SimMachine {
@@ -80,7 +85,7 @@ impl SimMachine {
         self.env.network.reset_connections(self.node);
         self.liveness = Liveness::new(self.disk.clone());
         self.env.processes.register(self.node, Arc::clone(&self.liveness));
-        let MachineEnv { clock, network, processes, checker, provider, receiver } = self.env.clone();
+        let MachineEnv { clock, network, processes, checker, provider, receiver, beacon } = self.env.clone();
         let dialer = Dialer::new(self.node, Arc::clone(&self.liveness), processes, network);
         let host = Rc::new(SimHost {
             node: self.node,
@@ -98,6 +103,8 @@ impl SimMachine {
             on_fatal: SimProcess::on_fatal(&self.liveness),
             transport: Arc::new(dialer.clone()),
             tls: None,
+            beacon,
+            allocation_entries: ALLOCATION_ENTRIES,
         };
         self.env.checker.borrow_mut().on_process_start(self.node);
         self.process =

@@ -18,6 +18,8 @@ const RECOVERY_TIMEOUT_MS: u64 = 5_000;
 const CLIENTS_TIMEOUT_MS: u64 = 60_000;
 /// Time for all holds to end. Exceeds the longest hold plus its allowed lateness.
 const HOLDS_TIMEOUT_MS: u64 = 15_000;
+/// Time for a draw to finish, and for every waiting buyer to get a turn and miss it.
+const LISTS_TIMEOUT_MS: u64 = 60_000;
 /// Time for all payments to settle. An abandoned payment expires after two minutes, and the retry backoff of
 /// its cancellation may have grown to a minute.
 const PAYMENTS_TIMEOUT_MS: u64 = 300_000;
@@ -53,6 +55,9 @@ pub(super) fn run(world: &mut World) {
         );
         check_payments(world);
     }
+    run_until(world, LISTS_TIMEOUT_MS, "fair access (I16 to I18): a queue or draw did not finish", |world| {
+        world.checker.borrow().are_lists_idle()
+    });
     run_until(world, HOLDS_TIMEOUT_MS, "final status (I6): holds did not end", |world| {
         world.checker.borrow().live_reservations().next().is_none()
     });

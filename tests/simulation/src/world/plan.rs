@@ -128,6 +128,8 @@ pub(crate) struct RunPlan {
     pub(crate) nodes: Vec<u64>,
     pub(crate) shards: u16,
     pub(crate) buyers: u64,
+    /// Whether the run also has a queue, a waitlist and a draw, with buyers of their own.
+    pub(crate) has_access_sales: bool,
     /// Duration of the fault injection phase.
     pub(crate) fault_phase_ms: u64,
     pub(crate) faults: Vec<FaultKind>,
@@ -162,6 +164,8 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const ARCHIVE_PERCENT: u64 = 25;
 /// Percentage of runs in which acknowledged events expire within seconds.
 const SHORT_RETENTION_PERCENT: u64 = 20;
+/// Percentage of runs with a queue, a waitlist and a draw.
+const ACCESS_PERCENT: u64 = 30;
 /// Percentage of runs that start as a rolling upgrade.
 const UPGRADE_PERCENT: u64 = 15;
 /// The node that is upgraded last in those runs.
@@ -194,7 +198,7 @@ impl RunPlan {
         if nodes > 1 && rng.percent(if archive_phase.is_some() { 50 } else { 15 }) {
             faults.insert(FaultKind::FileDamage);
         }
-        RunPlan {
+        let mut plan = RunPlan {
             nodes: (1..=nodes).collect(),
             shards: u16::try_from(rng.in_range(1..=3)).expect("the shard count fits in u16"),
             buyers: rng.in_range(10..=40),
@@ -215,7 +219,13 @@ impl RunPlan {
                 Retention::default().max_age
             },
             archive_phase,
+            has_access_sales: rng.percent(ACCESS_PERCENT),
+        };
+        if plan.has_access_sales {
+            // Keeps the total number of buyers, and so the cost of the run, about the same.
+            plan.buyers /= 2;
         }
+        plan
     }
 
     pub(crate) fn node_config(&self, node: u64) -> Config {

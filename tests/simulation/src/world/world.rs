@@ -2,12 +2,14 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use node::journal::Retention;
 
 use super::plan::RunPlan;
+use crate::beacon::SimBeacon;
 use crate::check::{History, InvariantChecker, duplicate_charges};
-use crate::clients::{ClientDriver, ClientEnv, SimCatalog};
+use crate::clients::{AccessSale, ClientDriver, ClientEnv, SimCatalog};
 use crate::clock::SimClock;
 use crate::fault_stats::{FaultHandle, FaultStats};
 use crate::machine::{
@@ -82,6 +84,7 @@ pub(crate) struct World {
     pub(crate) clients: ClientDriver,
     pub(crate) provider: Option<Rc<SimProvider>>,
     pub(crate) receiver: SimReceiver,
+    beacon: Arc<SimBeacon>,
     client_network: Rc<ClientNetwork>,
     watchdog: Watchdog,
     step_order_rng: SimRng,
@@ -99,6 +102,14 @@ impl World {
         if plan.event_retention < Retention::default().max_age {
             checker.allow_event_expiry();
         }
+        // A separate generator, so that these choices do not change the rest of the run.
+        let access_rng = SimRng::new(seed).fork("access");
+        let (beacon, mut access_sales) = (SimBeacon::random(access_rng.fork("beacon")), Vec::new());
+        if plan.has_access_sales {
+            checker.check_access(&beacon.signer);
+            let sales = AccessSale::random(&access_rng, plan.shards, plan.provider.is_some(), &beacon);
+            access_sales.extend(sales.map(Rc::new));
+        }
         let checker = Rc::new(RefCell::new(checker));
         let history = History::new(clock.clone(), Rc::clone(&timeline), Rc::clone(&checker));
         let network = SimNetwork::new(rng.fork("network"));
@@ -113,6 +124,7 @@ impl World {
             checker: Rc::clone(&checker),
             provider: provider.clone(),
             receiver: receiver.clone(),
+            beacon: beacon.for_node(),
         };
         let new_slot = |node| NodeSlot {
             machine: SimMachine::new(
@@ -135,6 +147,7 @@ impl World {
             link: ClientLink(Rc::clone(&client_network)),
             history: Rc::clone(&history),
             catalog: SimCatalog::random(&rng.fork("shelf"), plan.shards, provider.is_some()),
+            access_sales,
             nodes: plan.nodes.clone(),
             shards: plan.shards,
             consumer: plan.receiver.cursor_name(),
@@ -158,6 +171,7 @@ impl World {
             clients,
             provider,
             receiver,
+            beacon,
             client_network,
             watchdog,
             step_order_rng,
@@ -198,6 +212,7 @@ impl World {
             self.supervise(index);
         }
         self.receiver.step().iter().for_each(|delivery| self.checker.borrow_mut().on_delivery(delivery));
+        self.beacon.step(self.clock.wall_ms(), &self.timeline);
         self.clients.step();
         if let Some(provider) = &self.provider {
             provider.step();

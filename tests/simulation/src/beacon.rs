@@ -1,0 +1,94 @@
+//! The randomness beacon and its relay, which can be late or absent, and can stall or forge responses.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use draw::{LocalBeacon, Signature};
+use engine::LogTime;
+use engine::access::BeaconRound;
+use futures_util::future::BoxFuture;
+use node::access::{Beacon, Relay};
+use tokio::time::sleep;
+
+use crate::clock::EPOCH_MS;
+use crate::rng::SimRng;
+use crate::timeline::RunTimeline;
+
+/// Exceeds the time for which a node waits for a relay.
+const STALL_MS: u64 = 5_000;
+
+pub(crate) struct SimBeacon {
+    pub(crate) signer: LocalBeacon,
+    /// The time from a round being due until the relay has it. `None` means that an operator must submit it.
+    pub(crate) relay_delay_ms: Option<u64>,
+    state: Mutex<State>,
+}
+
+struct State {
+    rng: SimRng,
+    wall_ms: u64,
+    /// Limits the stalled and forged responses, so that every draw can finish.
+    faults_left: u64,
+    /// The forged responses since the last step.
+    forged_count: u64,
+}
+
+impl SimBeacon {
+    pub(crate) fn random(rng: SimRng) -> Arc<SimBeacon> {
+        let relay_delay_ms = *rng.choose(&[Some(0), Some(rng.in_range(500..=4_000)), None]);
+        let state = State { faults_left: rng.below(4), rng, wall_ms: EPOCH_MS, forged_count: 0 };
+        let signer = LocalBeacon::new([1; 32], EPOCH_MS / 1_000, 1);
+        Arc::new(SimBeacon { signer, relay_delay_ms, state: Mutex::new(state) })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn for_node(self: &Arc<SimBeacon>) -> Beacon {
+        Beacon { chain: self.signer.chain(), relays: vec![self.clone()] }
+    }
+
+    pub(crate) fn round_at_or_after(&self, time: LogTime) -> BeaconRound {
+        let chain = self.signer.chain();
+        let round = chain.round_at_or_after(time.0);
+        BeaconRound { chain: chain.hash, round, due_at: LogTime(chain.due_at_ms(round)) }
+    }
+
+    /// Advances time to `wall_ms`.
+    pub(crate) fn step(&self, wall_ms: u64, timeline: &RunTimeline) {
+        let mut state = self.state();
+        state.wall_ms = wall_ms;
+        if state.forged_count > 0 {
+            timeline.increment_by("forged beacons", std::mem::take(&mut state.forged_count));
+        }
+    }
+
+    /// Returns the response to a request for `round`, and its delay.
+    fn respond(&self, round: u64) -> (Result<Signature, String>, u64) {
+        let mut state = self.state();
+        let (due_at, latency_ms) = (self.signer.chain().due_at_ms(round), state.rng.in_range(5..=300));
+        if self.relay_delay_ms.is_none_or(|delay| state.wall_ms < due_at + delay) {
+            return (Err("round not found".to_owned()), latency_ms);
+        }
+        if state.faults_left == 0 {
+            return (Ok(self.signer.sign(round)), latency_ms);
+        }
+        state.faults_left -= 1;
+        if state.rng.percent(20) {
+            return (Err("no response".to_owned()), STALL_MS);
+        }
+        state.forged_count += 1;
+        (Ok(self.signer.sign(round + 1)), latency_ms)
+    }
+}
+
+impl Relay for SimBeacon {
+    fn fetch(&self, round: u64) -> BoxFuture<'_, Result<Signature, String>> {
+        Box::pin(async move {
+            let (response, delay_ms) = self.respond(round);
+            sleep(Duration::from_millis(delay_ms)).await;
+            response
+        })
+    }
+}

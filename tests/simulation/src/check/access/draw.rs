@@ -1,0 +1,85 @@
+//! The expected state of a draw. Its result is recomputed from the logged entries and the beacon's key.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use draw::{LocalBeacon, Manifest, Proof, Signature};
+use engine::access::{DrawSettings, EntryStatus};
+use engine::{BuyerId, GroupId, LogTime};
+
+use super::list::{Entry, List};
+
+#[derive(Debug)]
+pub(super) struct Draw {
+    pub(super) settings: DrawSettings,
+    pub(super) entries: List,
+    /// Each product's available units when entries closed.
+    pub(super) stock: Option<BTreeMap<String, u64>>,
+    /// Set from the commitment on.
+    proof: Option<Proof>,
+    /// The results that are still to come, in ranking order. Set once the signature is known.
+    results: Option<VecDeque<(BuyerId, EntryStatus)>>,
+}
+
+impl Draw {
+    pub(super) fn new(settings: DrawSettings) -> Draw {
+        Draw { settings, entries: List::default(), stock: None, proof: None, results: None }
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.results.as_ref().is_some_and(VecDeque::is_empty)
+    }
+
+    /// Checks that entries can be added and withdrawn.
+    pub(super) fn check_open(&self, now: LogTime) -> Result<(), String> {
+        let is_open = self.settings.opens_at <= Some(now) && now < self.settings.closes_at;
+        if is_open { Ok(()) } else { Err(format!("an entry changed at {now:?}: {:?}", self.settings)) }
+    }
+
+    pub(super) fn commit(&mut self, group: &GroupId, commitment: [u8; 32]) -> Result<(), String> {
+        let stock = self.stock.clone().filter(|_| self.proof.is_none());
+        let manifest = Manifest {
+            group: group.to_string(),
+            chain: self.settings.beacon.chain,
+            round: self.settings.beacon.round,
+            closes_at_ms: self.settings.closes_at.0,
+            stock: stock.ok_or("the draw was committed again or before it closed")?,
+        };
+        let public_part = |entry: &Entry| {
+            let (product, quantity) = entry.units.as_ref()?;
+            Some(draw::Entry { ticket: entry.ticket?, product_id: (**product).into(), quantity: *quantity })
+        };
+        let entries = self.entries.entries.values().filter_map(public_part).collect();
+        let proof = self.proof.insert(Proof::commit(&manifest, entries));
+        if proof.commitment == commitment {
+            Ok(())
+        } else {
+            Err(format!("the commitment is not for {proof:?}"))
+        }
+    }
+
+    pub(super) fn reveal(&mut self, beacon: &LocalBeacon, signature: Signature) -> Result<(), String> {
+        let proof = self.proof.as_mut().filter(|proof| proof.signature.is_none());
+        let proof = proof.ok_or("the draw was revealed again or before its commitment")?;
+        if signature != beacon.sign(self.settings.beacon.round) {
+            return Err("the signature is not that of the draw's round".to_owned());
+        }
+        let ranking = proof.draw(signature).map_err(|error| error.to_string())?;
+        let result = |index: u32| {
+            let ticket = proof.entries[index as usize].ticket;
+            let (buyer, _) = self.entries.entries.iter().find(|(_, entry)| entry.ticket == Some(ticket))?;
+            let has_won = proof.winners.as_ref()?.contains(&ticket);
+            Some((buyer.clone(), if has_won { EntryStatus::Won } else { EntryStatus::Lost }))
+        };
+        self.results = Some(ranking.into_iter().filter_map(result).collect());
+        Ok(())
+    }
+
+    /// Checks that a win or a loss is the next result of the ranking.
+    pub(super) fn on_result(&mut self, buyer: &BuyerId, status: EntryStatus) -> Result<&mut Entry, String> {
+        let expected = self.results.as_mut().and_then(VecDeque::pop_front);
+        if expected != Some((buyer.clone(), status)) {
+            return Err(format!("{buyer} became {status:?}, but the next result is {expected:?}"));
+        }
+        self.entries.serve(buyer, status, 0)
+    }
+}

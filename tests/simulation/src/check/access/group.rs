@@ -1,0 +1,306 @@
+//! The expected lists of one group, derived from the successful commands and the events.
+
+use std::collections::BTreeMap;
+
+use draw::LocalBeacon;
+use engine::access::{AccessCommand, AccessEvent, EntryStatus, JoinRequest, ListName, Mode, QueueState};
+use engine::view::{ProductView, ReservationStatus, ReservationView};
+use engine::{BuyerId, GroupId, LogTime, ProductId, ProductStatus, Shard};
+
+use super::draw::Draw;
+use super::list::{Entry, List, Rank};
+use super::queue::Queue;
+use super::status_in;
+
+const BYPASSED: &str = "the waitlist let a buyer bypass the queue or the draw";
+
+#[derive(Debug)]
+pub(super) struct Group {
+    id: GroupId,
+    pub(super) queue: Option<Queue>,
+    /// The latest draw. A finished one outlasts draw mode.
+    draw: Option<Draw>,
+    is_in_draw_mode: bool,
+    /// Has a list for every product of the group.
+    pub(super) waitlists: BTreeMap<ProductId, List>,
+    last_number: u64,
+}
+
+impl Group {
+    pub(super) fn new(id: GroupId) -> Group {
+        let waitlists = BTreeMap::new();
+        Group { id, queue: None, draw: None, is_in_draw_mode: false, waitlists, last_number: 0 }
+    }
+
+    pub(super) fn lists(&mut self) -> impl Iterator<Item = (ListName, &mut List)> {
+        let queue = self.queue.as_mut().map(|queue| (ListName::Queue(self.id.clone()), &mut queue.places));
+        let draw = self.draw.as_mut().map(|draw| (ListName::Draw(self.id.clone()), &mut draw.entries));
+        let waitlists = self.waitlists.iter_mut().map(|(id, list)| (ListName::Waitlist(id.clone()), list));
+        queue.into_iter().chain(draw).chain(waitlists)
+    }
+
+    fn queue(&mut self) -> Result<&mut Queue, &'static str> {
+        self.queue.as_mut().ok_or("the group has no queue")
+    }
+
+    fn draw(&mut self) -> Result<&mut Draw, &'static str> {
+        self.draw.as_mut().ok_or("the group has no draw")
+    }
+
+    fn waitlist(&mut self, product: &ProductId) -> &mut List {
+        self.waitlists.entry(product.clone()).or_default()
+    }
+
+    fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    fn has_undecided_draw(&self) -> bool {
+        self.draw.as_ref().is_some_and(|draw| !draw.is_done())
+    }
+
+    fn products(&self, state: &Shard) -> impl Iterator<Item = ProductView> {
+        self.waitlists.keys().filter_map(|id| state.product(id))
+    }
+
+    /// Applies a command that succeeded. `state` is the state after it.
+    pub(super) fn on_command(
+        &mut self,
+        command: &AccessCommand,
+        state: &Shard,
+        beacon: &LocalBeacon,
+    ) -> Result<(), String> {
+        let now = state.now();
+        match command {
+            AccessCommand::SetMode { mode, force, .. } => self.set_mode(mode, *force, now)?,
+            AccessCommand::ChangeQueue(_, patch) => self.queue()?.change(patch),
+            AccessCommand::Admit { buyers, expires_at, .. } => {
+                for buyer in buyers {
+                    let number = self.next_number();
+                    self.queue()?.admit_early(buyer, *expires_at, now, number);
+                }
+            }
+            AccessCommand::ClearWaitlist(product) => self.waitlist(product).entries.clear(),
+            AccessCommand::Join(buyer, request) => self.join(buyer, request, state)?,
+            AccessCommand::Leave(buyer, name) => {
+                if let ListName::Draw(_) = name {
+                    self.draw()?.check_open(now)?;
+                }
+                let list = self.lists().find(|(other, _)| other == name);
+                list.and_then(|(_, list)| list.entries.remove(buyer)).ok_or("the buyer had no entry")?;
+            }
+            AccessCommand::Shuffle { .. } => self.queue()?.shuffle(now)?,
+            AccessCommand::CommitDraw { commitment, .. } => {
+                let id = self.id.clone();
+                self.draw()?.commit(&id, *commitment)?;
+            }
+            AccessCommand::RevealDraw { signature, .. } => self.draw()?.reveal(beacon, *signature)?,
+            AccessCommand::AllocateDraw { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn set_mode(&mut self, mode: &Mode, force: bool, now: LogTime) -> Result<(), String> {
+        match (mode, &mut self.queue, &mut self.draw) {
+            (Mode::Queue(new), Some(queue), _)
+                if queue.is_before_opening(now) || new.opens_at <= Some(now) =>
+            {
+                queue.settings = new.clone();
+                return Ok(());
+            }
+            (Mode::Draw(new), _, Some(draw)) if self.is_in_draw_mode && draw.settings == *new => {
+                return Ok(());
+            }
+            (_, _, Some(draw))
+                if draw.settings.beacon.due_at <= now && draw.entries.waiting().count() > 0 =>
+            {
+                return Err("the draw was cancelled after its round was due".to_owned());
+            }
+            _ => {}
+        }
+        let count_waiting = |group: &mut Group| group.lists().map(|(_, list)| list.waiting().count()).sum();
+        let waiting_before: usize = count_waiting(self);
+        (self.queue, self.is_in_draw_mode) = (None, matches!(mode, Mode::Draw(_)));
+        self.draw.take_if(|draw| !draw.is_done());
+        match mode {
+            Mode::Open => {}
+            Mode::Queue(settings) => self.queue = Some(Queue::new(settings.clone())),
+            Mode::Draw(settings) => self.draw = Some(Draw::new(settings.clone())),
+        }
+        if *mode != Mode::Open {
+            self.waitlists.values_mut().for_each(|list| list.entries.clear());
+        }
+        if force || count_waiting(self) == waiting_before {
+            Ok(())
+        } else {
+            Err("waiting buyers were discarded without force".to_owned())
+        }
+    }
+
+    fn join(&mut self, buyer: &BuyerId, request: &JoinRequest, state: &Shard) -> Result<(), String> {
+        let (now, number) = (state.now(), self.next_number());
+        match request {
+            JoinRequest::Queue(_) => self.queue()?.join(buyer, now, number),
+            JoinRequest::Waitlist { product, quantity } => {
+                let status = self.waitlist(product).status_of(buyer);
+                if !matches!(status, Some(EntryStatus::Waiting | EntryStatus::Offered)) {
+                    let rank = self.waitlist_rank(buyer, state)?.unwrap_or(Rank::Last(number));
+                    let entry = Entry::waiting(rank, now, Some((product.clone(), *quantity)));
+                    self.waitlist(product).entries.insert(buyer.clone(), entry);
+                }
+            }
+            JoinRequest::Draw { product, quantity, ticket } => {
+                let draw = self.draw()?;
+                if draw.entries.status_of(buyer).is_none() {
+                    draw.check_open(now)?;
+                    let entry = Entry::waiting(Rank::Random, now, Some((product.clone(), *quantity)));
+                    draw.entries.entries.insert(buyer.clone(), Entry { ticket: Some(*ticket), ..entry });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the rank that a buyer keeps from the queue, if any. Fails if joining bypasses the mode.
+    fn waitlist_rank(&self, buyer: &BuyerId, state: &Shard) -> Result<Option<Rank>, &'static str> {
+        let is_sold_out = || {
+            let queue = state.access(&self.id).ok().and_then(|view| view.queue);
+            queue.is_some_and(|queue| queue.state == QueueState::SoldOut)
+        };
+        let Some(Queue { places, .. }) = &self.queue else {
+            return if self.has_undecided_draw() { Err(BYPASSED) } else { Ok(None) };
+        };
+        match places.entries.get(buyer).map(|place| (place.status, place.rank)).ok_or(BYPASSED)? {
+            (EntryStatus::Admitted, rank) => Ok(Some(rank)),
+            (EntryStatus::Waiting, rank) if is_sold_out() => Ok(Some(rank)),
+            _ if is_sold_out() || places.waiting().count() == 0 => Ok(None),
+            _ => Err(BYPASSED),
+        }
+    }
+
+    /// Checks an admission, offer, win or loss, and returns its counter. `available` is the stock before it.
+    pub(super) fn on_access_event(
+        &mut self,
+        AccessEvent { list, buyer, entry: view }: &AccessEvent,
+        available: u64,
+        now: LogTime,
+    ) -> Result<&'static str, String> {
+        let (entry, counter) = match list {
+            ListName::Queue(_) => {
+                return Ok(match self.queue()?.on_admission(buyer, now)? {
+                    Rank::Presale(_) => "admissions by an operator",
+                    Rank::Random => "admissions in shuffled order",
+                    Rank::InOrder(_) | Rank::Last(_) => "admissions in order of joining",
+                });
+            }
+            ListName::Waitlist(_) if self.has_undecided_draw() => {
+                return Err(format!("{buyer} got an offer before the draw was over"));
+            }
+            ListName::Waitlist(product) => {
+                self.queue.iter_mut().for_each(|queue| queue.finish(buyer, EntryStatus::Waiting));
+                let list = self.waitlist(product);
+                let rank = list.entries.get(buyer).map(|entry| entry.rank);
+                let has_skipped = list.waiting().any(|(_, other)| Some(other.rank) < rank);
+                let counter = if has_skipped { "offers past a larger entry" } else { "offers in order" };
+                (list.serve(buyer, EntryStatus::Offered, available)?, counter)
+            }
+            ListName::Draw(_) => {
+                let counter = if view.status == EntryStatus::Won { "draw wins" } else { "draw losses" };
+                (self.draw()?.on_result(buyer, view.status)?, counter)
+            }
+        };
+        entry.reservation = view.reservation;
+        if let (EntryStatus::Lost, Some((product, quantity))) = (entry.status, entry.units.clone()) {
+            let entry =
+                Entry::waiting(Rank::Last(self.next_number()), now, Some((product.clone(), quantity)));
+            self.waitlist(&product).entries.insert(buyer.clone(), entry);
+        }
+        Ok(counter)
+    }
+
+    /// Checks that the mode allows a buyer to take units with their own request.
+    pub(super) fn check_admitted(&self, buyer: &BuyerId) -> Result<(), String> {
+        if self.is_in_draw_mode || self.queue.as_ref().is_some_and(|queue| !queue.is_admitted(buyer)) {
+            return Err(format!("{buyer} got units without an admission"));
+        }
+        Ok(())
+    }
+
+    /// Ends the offer or the admission that a reservation in a final status belongs to.
+    pub(super) fn on_reservation_ended(&mut self, view: &ReservationView) {
+        let status = match view.status {
+            ReservationStatus::Held | ReservationStatus::Paying => return,
+            ReservationStatus::Paid => EntryStatus::Done,
+            ReservationStatus::Expired => EntryStatus::Expired,
+            ReservationStatus::Cancelled => EntryStatus::Declined,
+        };
+        let entry = self.waitlist(&view.product).entries.get_mut(&view.buyer);
+        if let Some(entry) = entry.filter(|entry| entry.reservation == Some(view.id)) {
+            entry.status = status;
+        }
+    }
+
+    /// Closes the draw and ends admissions when they are due. Returns the counters to increment.
+    pub(super) fn on_time(&mut self, state: &Shard) -> Vec<&'static str> {
+        let (now, products) = (state.now(), || self.waitlists.keys().filter_map(|id| state.product(id)));
+        if let Some(draw) = self.draw.as_mut().filter(|draw| draw.settings.closes_at <= now) {
+            let units = |view: ProductView| (view.id.to_string(), view.stock.available);
+            draw.stock.get_or_insert_with(|| products().map(units).collect());
+        }
+        // The engine's model test checks that such a buyer has a hold.
+        let is_done = |buyer: &BuyerId| {
+            status_in(state, &ListName::Queue(self.id.clone()), buyer) == Some(EntryStatus::Done)
+        };
+        let awaits_stock = || {
+            products().all(|view| view.status != ProductStatus::Open)
+                && products().any(|view| view.status != ProductStatus::Archived)
+        };
+        self.queue.as_mut().map_or_else(Vec::new, |queue| queue.expire(now, is_done, awaits_stock))
+    }
+
+    /// Checks that the shard has exactly the expected entries, and no units that a waitlist entry should have.
+    pub(super) fn compare(&mut self, state: &Shard) -> Result<(), String> {
+        for (name, list) in self.lists() {
+            list.compare(state.now(), |buyer| state.entry(&name, buyer).ok())?;
+        }
+        let view = state.access(&self.id).map_err(|refusal| format!("{refusal:?}"))?;
+        let queued = self.queue.as_ref().map(|queue| queue.places.waiting().count());
+        let is_running = |id| state.product(id).is_some_and(|view| view.status != ProductStatus::Archived);
+        let waiting = self.waitlists.iter().flat_map(|(id, list)| list.waiting().map(move |_| id));
+        let waitlisted = waiting.filter(|id| is_running(id)).count() as u64;
+        if (view.queue.as_ref().map(|queue| queue.waiting as usize), view.waitlisted) != (queued, waitlisted)
+        {
+            return Err(format!("expected {queued:?} queued and {waitlisted} waitlisted, found {view:?}"));
+        }
+        if let Some(buyer) = self.queue.as_ref().and_then(|queue| queue.unannounced.first()) {
+            return Err(format!("the admission of {buyer} had no event"));
+        }
+        if waitlisted == 0 || self.has_undecided_draw() {
+            return Ok(());
+        }
+        for product in self.products(state).filter(|product| product.status == ProductStatus::Open) {
+            let mut waiting = self.waitlists[&product.id].waiting();
+            if let Some((buyer, _)) = waiting.find(|(_, entry)| entry.quantity() <= product.stock.available) {
+                return Err(format!("{buyer} still waits, although {} has {:?}", product.id, product.stock));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether the draw is over and the queue has nothing more to do.
+    pub(super) fn is_idle(&self, state: &Shard) -> bool {
+        let has_free_units = || self.products(state).any(|product| product.status == ProductStatus::Open);
+        let is_busy = |queue: &Queue| {
+            queue.places.with_status(EntryStatus::Admitted).count() > 0
+                || (queue.places.waiting().count() > 0 && !queue.settings.paused && has_free_units())
+        };
+        // A hold that ends can cause an offer or an admission.
+        let may_free_units = || {
+            let has_lists =
+                self.queue.is_some() || self.waitlists.values().flat_map(List::waiting).count() > 0;
+            has_lists && self.products(state).any(|product| product.stock.held > 0)
+        };
+        !self.has_undecided_draw() && !self.queue.as_ref().is_some_and(is_busy) && !may_free_units()
+    }
+}

@@ -1,0 +1,116 @@
+//! The expected entries of a queue, a waitlist or a draw.
+
+use std::collections::BTreeMap;
+
+use engine::access::{EntryStatus, EntryView, Ticket};
+use engine::limits::{ACCESS_RETENTION, RETENTION};
+use engine::{BuyerId, LogTime, ProductId, ReservationId};
+
+/// An entry is served before all entries with a higher rank. The numbers increase along the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
+    /// Admitted by an operator.
+    Presale(u64),
+    /// Joined a queue before its opening, or entered a draw. Any order among these is valid.
+    Random,
+    /// Joined a queue after its opening.
+    InOrder(u64),
+    /// Joined a waitlist without a current place in a queue.
+    Last(u64),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    pub(super) rank: Rank,
+    pub(super) status: EntryStatus,
+    pub(super) joined_at: LogTime,
+    pub(super) units: Option<(ProductId, u32)>,
+    pub(super) ticket: Option<Ticket>,
+    pub(super) reservation: Option<ReservationId>,
+    /// The end of an admission.
+    pub(super) expires_at: Option<LogTime>,
+}
+
+impl Entry {
+    pub(super) fn waiting(rank: Rank, joined_at: LogTime, units: Option<(ProductId, u32)>) -> Entry {
+        let status = EntryStatus::Waiting;
+        Entry { rank, status, joined_at, units, ticket: None, reservation: None, expires_at: None }
+    }
+
+    pub(super) fn quantity(&self) -> u64 {
+        self.units.as_ref().map_or(1, |(_, quantity)| u64::from(*quantity))
+    }
+
+    fn may_be_purged(&self, now: LogTime) -> bool {
+        let is_kept_long = self.status == EntryStatus::Waiting || self.ticket.is_some();
+        now >= self.joined_at.after(if is_kept_long { ACCESS_RETENTION } else { RETENTION })
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct List {
+    pub(super) entries: BTreeMap<BuyerId, Entry>,
+}
+
+impl List {
+    pub(super) fn status_of(&self, buyer: &BuyerId) -> Option<EntryStatus> {
+        self.entries.get(buyer).map(|entry| entry.status)
+    }
+
+    pub(super) fn with_status(&self, status: EntryStatus) -> impl Iterator<Item = (&BuyerId, &Entry)> {
+        self.entries.iter().filter(move |(_, entry)| entry.status == status)
+    }
+
+    pub(super) fn waiting(&self) -> impl Iterator<Item = (&BuyerId, &Entry)> {
+        self.with_status(EntryStatus::Waiting)
+    }
+
+    /// Gives the buyer's entry `status`. It must be the first waiting entry that fits in `available` units.
+    pub(super) fn serve(
+        &mut self,
+        buyer: &BuyerId,
+        status: EntryStatus,
+        available: u64,
+    ) -> Result<&mut Entry, String> {
+        let entry = self.entries.get(buyer);
+        let Some(&Entry { rank, status: EntryStatus::Waiting, .. }) = entry else {
+            return Err(format!("{buyer} became {status:?} without waiting: {entry:?}"));
+        };
+        let is_overtaken = |(_, other): &(_, &Entry)| other.rank < rank && other.quantity() <= available;
+        if let Some((other, entry)) = self.waiting().find(is_overtaken) {
+            return Err(format!("{buyer} ({rank:?}) overtook {other}: {entry:?}"));
+        }
+        let entry = self.entries.get_mut(buyer).expect("the entry was just found");
+        entry.status = status;
+        Ok(entry)
+    }
+
+    /// Checks that the shard has each entry, and forgets those that it purged after their retention.
+    pub(super) fn compare(
+        &mut self,
+        now: LogTime,
+        find: impl Fn(&BuyerId) -> Option<EntryView>,
+    ) -> Result<(), String> {
+        self.entries.retain(|buyer, entry| !entry.may_be_purged(now) || find(buyer).is_some());
+        for (buyer, entry) in &self.entries {
+            let found = find(buyer);
+            if !found.as_ref().is_some_and(|view| self.matches(entry, view)) {
+                return Err(format!("expected {entry:?} for {buyer}, found {found:?}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn matches(&self, entry: &Entry, view: &EntryView) -> bool {
+        let status = if view.status == EntryStatus::SaleEnded { EntryStatus::Waiting } else { view.status };
+        let ranks = || self.waiting().map(|(_, other)| other.rank);
+        let is_position_valid = |ahead: u32| {
+            let before = ranks().filter(|rank| *rank < entry.rank).count();
+            (before..ranks().filter(|rank| *rank <= entry.rank).count()).contains(&(ahead as usize))
+        };
+        (status, &view.units, view.ticket) == (entry.status, &entry.units, entry.ticket)
+            && view.reservation == entry.reservation
+            && (status != EntryStatus::Admitted || view.expires_at == entry.expires_at)
+            && view.ahead.is_none_or(is_position_valid)
+    }
+}

@@ -1,0 +1,84 @@
+//! Checks queues, waitlists and draws (I16 to I18).
+//!
+//! A model derives the expected lists from the logged commands and the events, and is compared with the shard
+//! after each command. [`AccessHistory`] ties the clients' results to the same log. Together they show that a
+//! join that was acknowledged before another began is served first.
+
+mod draw;
+mod group;
+mod history;
+mod list;
+mod model;
+mod queue;
+#[cfg(test)]
+mod tests;
+
+use ::draw::LocalBeacon;
+use engine::access::{EntryStatus, ListName};
+use engine::{
+    Batch, BuyerId, Command, Event, GroupId, INITIAL_RULES_VERSION, Outcome, ProductId, Proposal, Shard,
+    ShardId,
+};
+
+use self::group::Group;
+use self::history::AccessHistory;
+use self::model::Model;
+
+pub(crate) struct AccessCheck {
+    /// A copy of the shard that applies one command at a time, which shows the command that caused each event.
+    state: Shard,
+    model: Model,
+    pub(super) history: AccessHistory,
+}
+
+impl AccessCheck {
+    pub(super) fn new(shard: ShardId, beacon: LocalBeacon) -> AccessCheck {
+        AccessCheck { state: Shard::new(shard), model: Model::new(beacon), history: AccessHistory::default() }
+    }
+
+    /// Checks the log entry at `index`, and returns the counters to increment.
+    pub(super) fn on_batch(&mut self, index: u64, batch: &Batch) -> Result<Vec<&'static str>, String> {
+        // The first step only advances the clock.
+        for proposal in [None].into_iter().chain(batch.proposals.iter().map(Some)) {
+            let (outcome, events) = apply(&mut self.state, batch, proposal);
+            let command = match (proposal.map(|proposal| &proposal.command), &outcome) {
+                (Some(Command::Access(command)), Some(Outcome::Done(done))) => Some((&**command, done)),
+                (Some(_), _) if events.is_empty() => continue,
+                _ => None,
+            };
+            if command.is_some() && batch.rules_version == INITIAL_RULES_VERSION {
+                return Err(format!("{command:?} was applied under the initial rules version"));
+            }
+            let checked = self.model.on_step(index, command, &events, &self.state);
+            checked.map_err(|reason| format!("{reason}, after {command:?}"))?;
+            self.history.commands.extend(command.map(|(command, _)| (index, command.clone())));
+            for (name, list) in self.model.groups.values_mut().flat_map(Group::lists) {
+                list.entries.keys().for_each(|buyer| self.history.track(&name, buyer));
+            }
+            self.history.record(index, &self.state, self.model.groups.keys());
+        }
+        Ok(std::mem::take(&mut self.model.counters))
+    }
+
+    /// Returns whether every draw is over, and no queue or waitlist has anything more to do.
+    pub(super) fn is_idle(&self) -> bool {
+        self.model.groups.values().all(|group| group.is_idle(&self.state))
+    }
+}
+
+/// Applies one proposal of `batch`, or only its time.
+fn apply(state: &mut Shard, batch: &Batch, proposal: Option<&Proposal>) -> (Option<Outcome>, Vec<Event>) {
+    let (mut outcomes, mut events) = (Vec::new(), Vec::new());
+    let step = Batch { proposals: proposal.into_iter().cloned().collect(), ..*batch };
+    state.apply(&step, &mut outcomes, &mut events);
+    drop((state.take_changed_tasks(), state.take_event_blocks()));
+    (outcomes.pop(), events)
+}
+
+fn group_of(product: &ProductId) -> GroupId {
+    product.group().parse().expect("valid group")
+}
+
+fn status_in(state: &Shard, list: &ListName, buyer: &BuyerId) -> Option<EntryStatus> {
+    state.entry(list, buyer).ok().map(|entry| entry.status)
+}

@@ -1,0 +1,120 @@
+//! The expected state of a queue.
+
+use engine::access::{EntryStatus, QueuePatch, QueueSettings};
+use engine::{BuyerId, LogTime};
+
+use super::list::{Entry, List, Rank};
+
+#[derive(Debug)]
+pub(super) struct Queue {
+    pub(super) settings: QueueSettings,
+    pub(super) places: List,
+    is_shuffled: bool,
+    /// The buyers whom an operator has just admitted, and whose events must follow.
+    pub(super) unannounced: Vec<BuyerId>,
+}
+
+impl Queue {
+    pub(super) fn new(settings: QueueSettings) -> Queue {
+        Queue { settings, places: List::default(), is_shuffled: false, unannounced: Vec::new() }
+    }
+
+    pub(super) fn is_before_opening(&self, now: LogTime) -> bool {
+        self.settings.opens_at.is_some_and(|opens_at| now < opens_at)
+    }
+
+    pub(super) fn is_admitted(&self, buyer: &BuyerId) -> bool {
+        self.places.status_of(buyer) == Some(EntryStatus::Admitted)
+    }
+
+    pub(super) fn change(&mut self, patch: &QueuePatch) {
+        let settings = &mut self.settings;
+        settings.max_active = patch.max_active.unwrap_or(settings.max_active);
+        settings.admission = patch.admission.unwrap_or(settings.admission);
+        settings.paused = patch.paused.unwrap_or(settings.paused);
+    }
+
+    /// Gives the buyer a place, unless they already have one.
+    pub(super) fn join(&mut self, buyer: &BuyerId, now: LogTime, number: u64) {
+        if matches!(self.places.status_of(buyer), None | Some(EntryStatus::Expired)) {
+            let rank = if self.is_before_opening(now) { Rank::Random } else { Rank::InOrder(number) };
+            self.places.entries.insert(buyer.clone(), Entry::waiting(rank, now, None));
+        }
+    }
+
+    pub(super) fn shuffle(&mut self, now: LogTime) -> Result<(), String> {
+        if std::mem::replace(&mut self.is_shuffled, true) || self.is_before_opening(now) {
+            return Err("the queue was shuffled again or before its opening".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Records an operator's admission, which takes no slot.
+    pub(super) fn admit_early(&mut self, buyer: &BuyerId, until: Option<LogTime>, now: LogTime, number: u64) {
+        let starts_at = self.settings.opens_at.unwrap_or(now).max(now);
+        let mut expires_at = until.or(Some(starts_at.after(self.settings.admission)));
+        if self.is_admitted(buyer) {
+            expires_at = expires_at.max(self.places.entries[buyer].expires_at);
+        } else {
+            self.unannounced.push(buyer.clone());
+        }
+        let place = Entry::waiting(Rank::Presale(number), now, None);
+        self.places
+            .entries
+            .insert(buyer.clone(), Entry { status: EntryStatus::Admitted, expires_at, ..place });
+    }
+
+    /// Checks an admission event. Returns the place's rank.
+    pub(super) fn on_admission(&mut self, buyer: &BuyerId, now: LogTime) -> Result<Rank, String> {
+        if self.unannounced.extract_if(.., |other| other == buyer).count() > 0 {
+            return Ok(self.places.entries[buyer].rank);
+        }
+        let admitted = self.places.with_status(EntryStatus::Admitted);
+        let active = admitted.filter(|(_, place)| !matches!(place.rank, Rank::Presale(_))).count();
+        let is_closed = self.settings.paused || self.is_before_opening(now);
+        if is_closed || active >= self.settings.max_active as usize {
+            return Err(format!(
+                "{buyer} was admitted at {now:?} with {active} slots in use: {:?}",
+                self.settings
+            ));
+        }
+        let place = self.places.serve(buyer, EntryStatus::Admitted, u64::MAX)?;
+        place.expires_at = Some(now.after(self.settings.admission));
+        if place.rank == Rank::Random && !self.is_shuffled {
+            return Err(format!("{buyer} was admitted before the shuffle"));
+        }
+        Ok(place.rank)
+    }
+
+    /// Ends the admissions that are over, and returns a counter for each. Unless `is_done`, a buyer with a slot
+    /// waits again if `awaits_stock`.
+    pub(super) fn expire(
+        &mut self,
+        now: LogTime,
+        is_done: impl Fn(&BuyerId) -> bool,
+        awaits_stock: impl Fn() -> bool,
+    ) -> Vec<&'static str> {
+        let places = self.places.entries.iter_mut();
+        let due = places
+            .filter(|(_, place)| place.status == EntryStatus::Admitted && place.expires_at <= Some(now));
+        let end = |(buyer, place): (&BuyerId, &mut Entry)| {
+            let counter;
+            (place.status, counter) = if is_done(buyer) {
+                (EntryStatus::Done, "admissions ended with a hold")
+            } else if !matches!(place.rank, Rank::Presale(_)) && awaits_stock() {
+                (EntryStatus::Waiting, "admissions ended without stock")
+            } else {
+                (EntryStatus::Expired, "no-shows")
+            };
+            counter
+        };
+        due.map(end).collect()
+    }
+
+    /// Marks the buyer's place as done if it has `status`.
+    pub(super) fn finish(&mut self, buyer: &BuyerId, status: EntryStatus) {
+        if let Some(place) = self.places.entries.get_mut(buyer).filter(|place| place.status == status) {
+            place.status = EntryStatus::Done;
+        }
+    }
+}

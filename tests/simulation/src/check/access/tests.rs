@@ -1,0 +1,255 @@
+//! Runs a real shard, and shows the checks a falsified version of what it did.
+
+use std::collections::BTreeMap;
+
+use ::draw::{Manifest, Proof};
+use engine::access::{
+    AccessCommand, BeaconRound, DrawSettings, EntryStatus, JoinRequest, ListName, Mode, QueueSettings,
+};
+use engine::command::{ActivateRules, InitShard, SaveProduct};
+use engine::view::{ReservationStatus, ReservationView};
+use engine::{
+    BuyerId, CommandResult, Details, EventPayload, LogDuration, LogTime, MAX_RULES_VERSION, PaymentMode,
+    Query, Refusal, ShardResponse,
+};
+use node::shard::request::ShardOp;
+
+use super::draw::Draw;
+use super::list::{Entry, Rank};
+use super::*;
+use crate::check::fixtures::{event, reservation};
+use crate::check::op_record::OpRecord;
+use crate::clients::SimCatalog;
+use crate::machine::ClientResult;
+use crate::rng::SimRng;
+
+fn id<T: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> T {
+    text.parse().expect("valid id")
+}
+
+fn beacon() -> LocalBeacon {
+    LocalBeacon::new([1; 32], 0, 1)
+}
+
+fn access(command: AccessCommand) -> Command {
+    Command::Access(Box::new(command))
+}
+
+fn join_queue(buyer: &str) -> AccessCommand {
+    AccessCommand::Join(id(buyer), JoinRequest::Queue(id("thing0")))
+}
+
+fn queue() -> ListName {
+    ListName::Queue(id("thing0"))
+}
+
+/// A shard with two units of `thing0.a`, which go on sale at time 100.
+struct Sale {
+    check: AccessCheck,
+    now: u64,
+    index: u64,
+}
+
+impl Sale {
+    fn new() -> Sale {
+        let mut put = SimCatalog::random(&SimRng::new(1), 1, false).products[0].put.clone();
+        (put.terms.stock, put.terms.opens_at, put.terms.payment) = (2, LogTime(100), PaymentMode::External);
+        let details = Details { waitlist: true, ..Details::default() };
+        let mut sale = Sale { check: AccessCheck::new(ShardId(0), beacon()), now: 1, index: 0 };
+        sale.run(Command::InitShard(InitShard { secret: [7; 16] }));
+        sale.run(Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }));
+        sale.run(Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None })));
+        sale
+    }
+
+    /// Returns a queue with one slot. Ann joined early and has the slot. Bob and Cat joined later, and wait.
+    fn with_queue() -> Sale {
+        let mut sale = Sale::before_shuffle();
+        sale.run(access(AccessCommand::Shuffle { queue: sale.queue_id(), seed: [3; 16] }));
+        sale
+    }
+
+    fn before_shuffle() -> Sale {
+        let mode = Mode::Queue(QueueSettings {
+            max_active: 1,
+            admit_per_minute: None,
+            admission: LogDuration(1_000),
+            opens_at: Some(LogTime(100)),
+            max_waiting: 9,
+            paused: false,
+            message: None,
+        });
+        let mut sale = Sale::new();
+        sale.run(access(AccessCommand::SetMode { group: id("thing0"), mode, force: false }));
+        sale.run(access(join_queue("ann")));
+        sale.now = 100;
+        sale.run(access(join_queue("bob")));
+        sale.run(access(join_queue("cat")));
+        sale
+    }
+
+    fn queue_id(&self) -> u32 {
+        match self.check.state.access_tasks()[..] {
+            [engine::access::AccessTask::Shuffle { queue, .. }] => queue,
+            _ => panic!("the queue does not wait for its shuffle"),
+        }
+    }
+
+    fn batch(&self, proposals: Vec<Proposal>) -> Batch {
+        Batch { now: LogTime(self.now), rules_version: self.check.state.rules_version(), proposals }
+    }
+
+    fn run(&mut self, command: Command) {
+        self.index += 1;
+        let batch = self.batch(vec![Proposal::new(command)]);
+        self.check.on_batch(self.index, &batch).expect("the real shard passes");
+    }
+
+    /// Applies `command` without showing it to the model, and returns the events.
+    fn run_unseen(&mut self, command: Option<AccessCommand>) -> Vec<Event> {
+        let (batch, proposal) = (self.batch(Vec::new()), command.map(access).map(Proposal::new));
+        apply(&mut self.check.state, &batch, proposal.as_ref()).1
+    }
+
+    #[track_caller]
+    fn assert_violation(&mut self, events: &[Event], expected: &str) {
+        let result = self.check.model.on_step(self.index, None, events, &self.check.state);
+        assert!(result.as_ref().is_err_and(|reason| reason.contains(expected)), "{result:?}");
+    }
+}
+
+/// Returns `events` as if `buyer` had been served.
+fn served_to(mut events: Vec<Event>, buyer: &str) -> Vec<Event> {
+    for event in &mut events {
+        match &mut event.payload {
+            EventPayload::Access(access) => access.buyer = id(buyer),
+            EventPayload::Reservation(view) => view.buyer = id(buyer),
+            _ => {}
+        }
+    }
+    events
+}
+
+/// Returns a queue in which Ann's admission has just expired, and the event of Bob's admission.
+fn next_admission() -> (Sale, Vec<Event>) {
+    let mut sale = Sale::with_queue();
+    sale.now = 1_100;
+    let events = sale.run_unseen(None);
+    (sale, events)
+}
+
+#[test]
+fn detects_overtaken_and_duplicated_places() {
+    let (mut sale, events) = next_admission();
+    sale.assert_violation(&served_to(events, "cat"), "overtook bob");
+    let (mut sale, events) = next_admission();
+    sale.assert_violation(&served_to(events, "ann"), "without waiting");
+    let (_, events) = next_admission();
+    Sale::before_shuffle().assert_violation(&events, "overtook ann");
+    Sale::before_shuffle().assert_violation(&served_to(events, "ann"), "before the shuffle");
+}
+
+#[test]
+fn detects_admission_without_a_free_slot() {
+    Sale::with_queue().assert_violation(&next_admission().1, "1 slots in use");
+}
+
+#[test]
+fn detects_lost_and_invented_places() {
+    let mut sale = Sale::with_queue();
+    sale.run_unseen(Some(AccessCommand::Leave(id("cat"), queue())));
+    sale.assert_violation(&[], "for cat, found None");
+    let mut sale = Sale::with_queue();
+    sale.run_unseen(Some(join_queue("dan")));
+    sale.assert_violation(&[], "expected Some(2) queued");
+}
+
+#[test]
+fn detects_units_for_a_buyer_who_was_not_admitted() {
+    let hold = ReservationView { buyer: id("bob"), ..reservation(1, ReservationStatus::Held) };
+    Sale::with_queue().assert_violation(&[event(100, hold)], "bob got units without an admission");
+}
+
+#[test]
+fn detects_overtaken_waitlist_entry() {
+    let mut sale = Sale::new();
+    for buyer in ["ann", "bob"] {
+        let request = JoinRequest::Waitlist { product: id("thing0.a"), quantity: 2 };
+        sale.run(access(AccessCommand::Join(id(buyer), request)));
+    }
+    sale.now = 100;
+    let events = sale.run_unseen(None);
+    sale.assert_violation(&served_to(events, "bob"), "overtook ann");
+}
+
+#[test]
+fn detects_results_that_no_state_in_the_interval_explains() {
+    // Bob joined at index 6, and Ann was admitted at 8.
+    let sale = Sale::with_queue();
+    let first_match = |op, result, from, to| {
+        sale.check.history.first_match(&OpRecord::completed(op, ClientResult::Definite(result)), from, to)
+    };
+    let read = |buyer| ShardOp::Query(Query::Entry(queue(), id(buyer)));
+    let place_of = |buyer| {
+        let place = sale.check.state.entry(&queue(), &id(buyer)).expect("the buyer has a place");
+        CommandResult::Done { response: ShardResponse::Entry(Box::new(place)), replayed: false }
+    };
+    let not_found = || CommandResult::Refused(Refusal::NotFound);
+    assert_eq!(first_match(read("bob"), not_found(), 5, 8), Some(Some(5)));
+    assert_eq!(first_match(read("bob"), not_found(), 6, 8), Some(None), "a stale read");
+    assert_eq!(first_match(read("ann"), place_of("ann"), 5, 8), Some(Some(8)));
+    assert_eq!(first_match(read("ann"), place_of("ann"), 5, 7), Some(None), "an uncommitted admission");
+    let join = ShardOp::Command(access(join_queue("dan")), None);
+    assert_eq!(first_match(join, place_of("cat"), 0, 8), Some(None), "an acknowledged join was lost");
+    let leave = ShardOp::Command(access(AccessCommand::Leave(id("bob"), queue())), None);
+    let done = CommandResult::Done { response: ShardResponse::Empty, replayed: false };
+    assert_eq!(first_match(leave, done, 0, 8), Some(None), "an acknowledged leave was lost");
+}
+
+/// Returns a closed draw of one unit between two buyers, its commitment, and the winner and the loser.
+fn closed_draw() -> (Draw, [u8; 32], [BuyerId; 2]) {
+    let (chain, stock) = (beacon().chain().hash, BTreeMap::from([("thing0.a".to_owned(), 1)]));
+    let round = BeaconRound { chain, round: 9, due_at: LogTime(8_000) };
+    let settings =
+        DrawSettings { opens_at: None, closes_at: LogTime(5_000), beacon: round, offer: None, message: None };
+    let (mut draw, mut buyers, tickets) = (Draw::new(settings), [id("ann"), id("bob")], [[1; 32], [2; 32]]);
+    draw.stock = Some(stock.clone());
+    let entry = Entry::waiting(Rank::Random, LogTime(0), Some((id("thing0.a"), 1)));
+    let entries = tickets.map(|ticket| Entry { ticket: Some(ticket), ..entry.clone() });
+    draw.entries.entries.extend(buyers.clone().into_iter().zip(entries));
+    let manifest = Manifest { group: "thing0".to_owned(), chain, round: 9, closes_at_ms: 5_000, stock };
+    let entries = tickets.map(|ticket| ::draw::Entry { ticket, product_id: "thing0.a".into(), quantity: 1 });
+    let mut proof = Proof::commit(&manifest, entries.to_vec());
+    if proof.draw(beacon().sign(9)).expect("valid manifest") == [1, 0] {
+        buyers.reverse();
+    }
+    (draw, proof.commitment, buyers)
+}
+
+#[test]
+fn detects_wrong_or_repeated_commitment_and_signature() {
+    let (group, (mut draw, commitment, _)) = (id("thing0"), closed_draw());
+    draw.entries.entries.pop_last();
+    assert!(draw.commit(&group, commitment).is_err(), "the commitment is for other entries");
+    let (mut draw, ..) = closed_draw();
+    assert!(draw.reveal(&beacon(), beacon().sign(9)).is_err(), "there is no commitment yet");
+    assert_eq!(draw.commit(&group, commitment), Ok(()));
+    assert!(draw.commit(&group, commitment).is_err());
+    assert!(draw.reveal(&beacon(), beacon().sign(10)).is_err());
+    assert_eq!(draw.reveal(&beacon(), beacon().sign(9)), Ok(()));
+    assert!(draw.reveal(&beacon(), beacon().sign(9)).is_err());
+}
+
+#[test]
+fn detects_wrong_missing_or_repeated_draw_results() {
+    let is_valid = |results: &[(usize, EntryStatus)]| {
+        let (mut draw, commitment, buyers) = closed_draw();
+        draw.commit(&id("thing0"), commitment).expect("valid commitment");
+        draw.reveal(&beacon(), beacon().sign(9)).expect("valid signature");
+        results.iter().all(|&(rank, status)| draw.on_result(&buyers[rank], status).is_ok()) && draw.is_done()
+    };
+    let (won, lost) = (EntryStatus::Won, EntryStatus::Lost);
+    assert!(is_valid(&[(0, won), (1, lost)]));
+    assert!(!is_valid(&[(1, won), (0, lost)]) && !is_valid(&[(0, won), (1, won)]));
+    assert!(!is_valid(&[(0, won)]) && !is_valid(&[(0, won), (1, lost), (1, lost)]));
+}

@@ -1,0 +1,91 @@
+//! The clients of three additional sales: one with a queue, one with a waitlist and one with a draw.
+
+pub(super) mod buyer;
+pub(super) mod operator;
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use engine::access::AccessCommand;
+use engine::{Command, CommandResult, GroupId, LogDuration, Query, ShardId, ShardResponse};
+use node::shard::request::ShardOp;
+
+use super::catalog::{SimProduct, random_product};
+use super::client::SimClient;
+use crate::beacon::SimBeacon;
+use crate::machine::ClientResult;
+use crate::rng::SimRng;
+
+pub(super) const BUYERS_PER_SALE: u64 = 7;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SaleKind {
+    Queue,
+    Waitlist,
+    Draw,
+}
+
+/// A group of scarce products.
+pub(crate) struct AccessSale {
+    pub(super) kind: SaleKind,
+    pub(super) group: GroupId,
+    pub(super) products: Vec<SimProduct>,
+    shard: ShardId,
+    beacon: Arc<SimBeacon>,
+    /// Whether the operator has created the products and set the mode.
+    is_ready: Cell<bool>,
+}
+
+impl AccessSale {
+    /// Generates one sale of each kind.
+    pub(crate) fn random(
+        rng: &SimRng,
+        shards: u16,
+        has_provider: bool,
+        beacon: &Arc<SimBeacon>,
+    ) -> [AccessSale; 3] {
+        let kinds = [(SaleKind::Queue, "queued"), (SaleKind::Waitlist, "awaited"), (SaleKind::Draw, "drawn")];
+        kinds.map(|(kind, group)| {
+            let product = |number| {
+                let mut product = random_product(&format!("{group}.{number}"), rng, shards, has_provider);
+                let terms = &mut product.put.terms;
+                (terms.stock, terms.hold) = (rng.in_range(2..=6), LogDuration(rng.in_range(1_500..=4_000)));
+                product
+            };
+            let products: Vec<SimProduct> = (0..rng.in_range(1..=2)).map(product).collect();
+            AccessSale {
+                kind,
+                group: group.parse().expect("valid group"),
+                shard: products[0].shard,
+                products,
+                beacon: Arc::clone(beacon),
+                is_ready: Cell::new(false),
+            }
+        })
+    }
+
+    /// Sends `command` until the result is definite. Returns the response if the command succeeded.
+    async fn submit(&self, client: &SimClient, command: AccessCommand) -> Option<ShardResponse> {
+        response_in(client.submit(self.shard, Command::Access(Box::new(command)), None).await?)
+    }
+
+    /// Sends `query` once. Returns `None` if the result is not definite.
+    async fn query(&self, client: &SimClient, query: Query) -> Option<CommandResult> {
+        match client.send(self.shard, &ShardOp::Query(query)).await {
+            ClientResult::Definite(result) => Some(result),
+            _ => None,
+        }
+    }
+}
+
+fn response_in(result: CommandResult) -> Option<ShardResponse> {
+    match result {
+        CommandResult::Done { response, .. } => Some(response),
+        CommandResult::Refused(_) => None,
+    }
+}
+
+/// Returns the id of a sale's buyer.
+fn buyer_id(sale: &AccessSale, number: u64) -> engine::BuyerId {
+    format!("{}{number}", sale.group).parse().expect("valid buyer id")
+}
