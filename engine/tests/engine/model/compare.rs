@@ -31,7 +31,7 @@ impl PreviousViews {
     pub(crate) fn compare(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
         check_eq("log time", &shop.now, &shard.now())?;
         let timeout = shop.next_timeout().map(|(at, _)| at);
-        let deadline = timeout.into_iter().chain(shop.window_times()).min();
+        let deadline = timeout.into_iter().chain(shop.window_times()).chain(shop.list_deadlines()).min();
         check_eq("next deadline", &deadline, &shard.next_deadline())?;
         self.compare_products(shop, shard)?;
         self.compare_reservations(shop, shard, events)?;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::iter::Sum;
 
-use engine::{Command, ConflictState, Done, Outcome, Refusal};
+use engine::access::{AccessCommand, AccessConflict};
+use engine::{Command, ConflictState, Done, Field, Outcome, Refusal};
 
 use super::reference::{Request, Shop};
 
@@ -39,7 +40,7 @@ impl Coverage {
     }
 
     pub(crate) fn record_outcome(&mut self, command: &Command, outcome: &Outcome) {
-        let command = variant_name(command);
+        let command = command_label(command);
         if matches!(outcome, Outcome::Done(_) | Outcome::Refused(Refusal::Conflict(_)))
             && let Some(label) = self.transition_label.take()
         {
@@ -74,16 +75,33 @@ impl Sum for Coverage {
     }
 }
 
+fn command_label(command: &Command) -> String {
+    let Command::Access(command) = command else { return variant_name(command) };
+    match &**command {
+        AccessCommand::SetMode { mode, .. } => format!("SetMode {}", variant_name(mode)),
+        AccessCommand::Join(_, request) => format!("Join {}", variant_name(request)),
+        AccessCommand::Leave(_, list) => format!("Leave {}", variant_name(list)),
+        command => variant_name(command),
+    }
+}
+
 fn done_label(done: &Done) -> String {
     match done {
         Done::Product { created: true, .. } => "Created".into(),
         Done::PaymentStarted { attempt, .. } => format!("PaymentStarted {attempt}"),
+        Done::Entry(entry) => variant_name(&entry.status),
         _ => variant_name(done),
     }
 }
 
 fn refusal_label(refusal: &Refusal) -> String {
     match refusal {
+        Refusal::Invalid(Field::Access(field)) => format!("Invalid {field:?}"),
+        Refusal::NotAdmitted(mode) => format!("NotAdmitted {mode:?}"),
+        Refusal::Conflict(ConflictState::Access(AccessConflict::DrawPhase(phase))) => {
+            format!("draw {phase:?}")
+        }
+        Refusal::Conflict(ConflictState::Access(conflict)) => variant_name(conflict),
         Refusal::Invalid(field) => format!("Invalid {}", variant_name(field)),
         Refusal::LimitReached { in_group: true, .. } => "LimitReached in group".into(),
         Refusal::SoldOut { may_return: false, .. } => "SoldOut permanently".into(),

@@ -1,6 +1,6 @@
 //! The products and buyers that the sequences use, addressed by number.
 
-use engine::{BuyerId, Details, Metadata, ProductId, ShardId};
+use engine::{BuyerId, Details, LogDuration, Metadata, ProductId, ShardId};
 
 use crate::fixtures::text;
 
@@ -9,7 +9,9 @@ pub(crate) const SHARD: ShardId = ShardId(0);
 /// Three products of one group (one with provider payment), a free product, a provider-paid product, and one
 /// that exists only if a random move creates it.
 const PRODUCTS: [&str; 6] = ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "shoe.45"];
-const BUYERS: [&str; 4] = ["alice", "bob", "carol", "dora"];
+/// Only sequences with lists use the last two.
+const BUYERS: [&str; BUYER_COUNT as usize] = ["alice", "bob", "carol", "dora", "erin", "frank"];
+pub(crate) const BUYER_COUNT: u8 = 6;
 
 /// The first id number used by random moves. The setup uses lower ones.
 pub(crate) const FIRST_MOVE_ID: u64 = 100;
@@ -32,8 +34,7 @@ pub(crate) fn buyer(number: u8) -> BuyerId {
 }
 
 pub(crate) fn other_buyer(buyer: &BuyerId) -> BuyerId {
-    let others = BUYERS.map(text::<BuyerId>).into_iter().filter(|other| other != buyer);
-    others.last().expect("there are several buyers")
+    (0..4).map(self::buyer).rfind(|other| other != buyer).expect("there are several buyers")
 }
 
 pub(crate) fn metadata(key_count: u8) -> Metadata {
@@ -41,12 +42,17 @@ pub(crate) fn metadata(key_count: u8) -> Metadata {
         .expect("valid metadata")
 }
 
+/// Details from 3 have a waitlist. The offer of 5 is too long for most products, and that of 6 too short.
 pub(crate) fn details(number: u8) -> Details {
     Details {
         sku: (number > 0).then(|| text(&format!("SKU {number}"))),
         metadata: metadata(number),
-        buyer_can_edit: number == 1,
+        buyer_can_edit: matches!(number, 1 | 3),
         require_charges: number == 2,
+        waitlist: number >= 3,
+        offer: [(4, 20_000), (5, 172_800_000), (6, 999)]
+            .into_iter()
+            .find_map(|(with_offer, millis)| (number == with_offer).then_some(LogDuration(millis))),
         ..Details::default()
     }
 }

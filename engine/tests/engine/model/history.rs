@@ -147,7 +147,7 @@ fn compare_plan(shop: &Shop, shard: &Shard) -> CheckResult {
 
 /// A snapshot lists every stored buyer, so this also finds a buyer that no record refers to.
 fn compare_buyers(shop: &Shop, shard: &Shard) -> CheckResult {
-    (0..4).map(fixtures::buyer).chain([BuyerId::erased()]).try_for_each(|buyer| {
+    (0..fixtures::BUYER_COUNT).map(fixtures::buyer).chain([BuyerId::erased()]).try_for_each(|buyer| {
         let mut expected: Vec<_> =
             shop.orders.iter().filter(|(_, order)| order.buyer == buyer).map(|(&id, _)| id).collect();
         let mut listed: Vec<_> =

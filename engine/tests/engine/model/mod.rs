@@ -9,14 +9,20 @@
 //! A second, smaller run archives orders and erases buyers. It also compares the archive, the statistics and the
 //! audit after each command, and checks that the snapshot names no buyer that the model has no use for.
 //!
+//! A third run mixes the same moves with queues, waitlists and draws over scarce stock. It also compares every
+//! buyer's entries, the events that announce them, and the leader's tasks.
+//!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
 //! sequence. `required_coverage.rs` lists the situations that a run with `FLASHSALE_FULL=1` must reach.
 
+mod access_compare;
+mod access_moves;
 mod compare;
 mod coverage;
 mod edits;
 mod fixtures;
+mod generate;
 mod history;
 mod moves;
 mod provider;
@@ -52,6 +58,9 @@ const COMMANDS_MIN: u64 = 200_000;
 /// The number of sequences that archive and erase, in a full run and in a default run.
 const FULL_HISTORY_CASES: u64 = 200;
 const SHORT_HISTORY_CASES: u64 = 25;
+/// The number of sequences with queues, waitlists and draws, in a full run and in a default run.
+const FULL_ACCESS_CASES: u64 = 280;
+const SHORT_ACCESS_CASES: u64 = 30;
 
 #[test]
 fn engine_matches_reference_model() {
@@ -66,6 +75,14 @@ fn engine_matches_reference_model() {
 fn archive_and_erasure_match_reference_model() {
     if let Some(coverage) = run("history model", history_cases, SHORT_HISTORY_CASES, FULL_HISTORY_CASES) {
         let missed = coverage.missed_in_history();
+        assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
+    }
+}
+
+#[test]
+fn queues_waitlists_and_draws_match_reference_model() {
+    if let Some(coverage) = run("access model", access_cases, SHORT_ACCESS_CASES, FULL_ACCESS_CASES) {
+        let missed = coverage.missed_in_access();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
     }
 }
@@ -130,13 +147,17 @@ fn cases() -> impl Strategy<Value = Case> {
         5 => Just(Setup::LargeGroup),
     ];
     let moves =
-        prop_oneof![moves::moves(MOVES_PER_CASE, Pace::Fast), moves::moves(MOVES_PER_CASE, Pace::Slow)];
+        prop_oneof![generate::moves(MOVES_PER_CASE, Pace::Fast), generate::moves(MOVES_PER_CASE, Pace::Slow)];
     (setup, moves).prop_map(|(setup, moves)| Case { setup, moves })
 }
 
 fn history_cases() -> impl Strategy<Value = Case> {
     let setup = prop_oneof![1 => Just(Setup::Sale), 7 => Just(Setup::Upgraded)];
-    (setup, moves::history_moves()).prop_map(|(setup, moves)| Case { setup, moves })
+    (setup, generate::history_moves()).prop_map(|(setup, moves)| Case { setup, moves })
+}
+
+fn access_cases() -> impl Strategy<Value = Case> {
+    access_moves::access_moves().prop_map(|moves| Case { setup: Setup::Scarce, moves })
 }
 
 /// Returns a step-by-step trace of a case, up to its failure.

@@ -1,7 +1,7 @@
 //! Two replicas of one shard. The first applies one command at a time and is sometimes reloaded from its
 //! snapshot. The second applies the same commands in larger batches and never restarts.
 
-use engine::{Batch, Fingerprint, Proposal, Shard};
+use engine::{Batch, Fingerprint, LogTime, Proposal, Shard};
 
 use super::fixtures::SHARD;
 use super::reference::Request;
@@ -28,7 +28,16 @@ impl Replicas {
     /// Applies the requests to the first replica as one batch and queues them for the second. If their time
     /// or rules version differs from the queued batch, the second replica catches up first.
     pub(crate) fn apply(&mut self, requests: &[Request]) -> Result<Applied, String> {
-        let (now, rules) = (requests[0].now, requests[0].rules);
+        self.apply_at(requests[0].now, requests[0].rules, requests)
+    }
+
+    /// Like [`Replicas::apply`], but the batch may be empty.
+    pub(crate) fn apply_at(
+        &mut self,
+        now: LogTime,
+        rules: u16,
+        requests: &[Request],
+    ) -> Result<Applied, String> {
         let time = now.max(self.first.now());
         let can_join = |batch: &Batch| (batch.now, batch.rules_version) == (time, rules);
         if !self.pending.as_ref().is_some_and(can_join) {
@@ -37,6 +46,10 @@ impl Replicas {
         let proposals = requests.iter().map(proposal).collect::<Vec<_>>();
         let applied =
             apply(&mut self.first, Batch { now, rules_version: rules, proposals: proposals.clone() });
+        // A deadline that is already due would make the leader propose batches without end.
+        if let Some(deadline) = self.first.next_deadline().filter(|&deadline| deadline <= time) {
+            return Err(format!("the next deadline, {deadline:?}, is not after the batch at {time:?}"));
+        }
         let pending =
             self.pending.get_or_insert(Batch { now: time, rules_version: rules, proposals: Vec::new() });
         pending.proposals.extend(proposals);
@@ -51,6 +64,8 @@ impl Replicas {
         let (applied, expected) = (apply(&mut self.second, batch), std::mem::take(&mut self.pending_results));
         check_eq("outcomes of separate and combined batches", &expected.outcomes, &applied.outcomes)?;
         check_eq("events of separate and combined batches", &expected.events, &applied.events)?;
+        let deadlines = (self.first.next_deadline(), self.second.next_deadline());
+        check_eq("next deadline after separate and combined batches", &deadlines.0, &deadlines.1)?;
         check_eq("hash after separate and combined batches", &self.first.hash(), &self.second.hash())
     }
 
@@ -60,7 +75,20 @@ impl Replicas {
         let loaded = load(SHARD, self.first.snapshot().chunks());
         let loaded = loaded.map_err(|error| format!("failed to load a snapshot: {error}"))?;
         check_eq("hash before and after a reload", &self.first.hash(), &loaded.hash())?;
+        check_eq(
+            "next deadline before and after a reload",
+            &self.first.next_deadline(),
+            &loaded.next_deadline(),
+        )?;
         if keep_loaded {
+            // A loaded shard lists the ended rechecks of refunds as due until its next batch.
+            if loaded.next_purge().is_none_or(|at| at > loaded.now()) {
+                check_eq(
+                    "next purge before and after a reload",
+                    &self.first.next_purge(),
+                    &loaded.next_purge(),
+                )?;
+            }
             check_eq("recomputed and incremental hash", &loaded.recomputed_hash(), &loaded.hash())?;
             let (before, after) = (self.first.tasks(None), loaded.tasks(None));
             let (before, after) = (before.collect::<Vec<_>>(), after.collect::<Vec<_>>());

@@ -241,6 +241,74 @@ const HISTORY: &[(&str, &str)] = &[
     ("group limit counts", "an archived order"),
 ];
 
+/// Like [`HISTORY`], for the run with queues, waitlists and draws.
+const ACCESS: &[(&str, &str)] = &[
+    ("SetMode Open", "done Access, refused BuyersWaiting"),
+    ("SetMode Queue", "done Access, refused BuyersWaiting, refused Invalid MaxActive"),
+    (
+        "SetMode Draw",
+        "done Access, refused BuyersWaiting, refused draw Committed, refused draw Allocating, \
+        refused Invalid DrawClosesAt, refused Invalid OfferSeconds",
+    ),
+    ("mode change", "keeps the queue, keeps the draw, discards entries"),
+    ("ChangeQueue", "done Access, refused Mode"),
+    ("ChangeQueue refused Invalid", "MaxActive, AdmitPerMinute, AdmissionSeconds, MaxWaiting"),
+    ("Admit", "done Access, refused Mode, refused Invalid Buyers, refused Invalid AdmissionExpiresAt"),
+    ("presale", "includes an admitted buyer, ends as Done, ends as Expired"),
+    ("Join Queue done", "Waiting, Admitted, Done"),
+    ("Join Queue refused", "NotReady, TooLate, NotFound, Invalid Buyer, Mode, SaleEnded, ListFull"),
+    ("buyer joins again while", "Waiting, Admitted, Done, Expired"),
+    ("Leave Queue", "done Internal, refused NotFound, refused Mode"),
+    ("Shuffle", "done Internal, refused Stale"),
+    ("shuffle", "changes the order, has later buyers behind it"),
+    (
+        "buyer waits while the queue is",
+        "Ended, Scheduled, Shuffling, SoldOut, Paused, WaitingForStock, Admitting",
+    ),
+    ("queue", "resumes after a sell-out"),
+    ("admission", "waits for the rate limit, ends as Done, ends as Expired, ends as Waiting"),
+    ("place is done after being", "Admitted, Waiting"),
+    ("place is purged while", "Waiting, Done, Expired"),
+    ("Reserve refused NotAdmitted", "Queue, Draw"),
+    ("Purchase refused NotAdmitted", "Queue, Draw"),
+    ("EditReservation refused NotAdmitted", "Queue, Draw"),
+    ("Join Waitlist done", "Waiting, Offered, Done, SaleEnded"),
+    (
+        "Join Waitlist refused",
+        "Invalid Quantity, NotFound, NotAdmitted Queue, NotAdmitted Draw, SalePaused, SaleEnded, LimitReached, \
+        LimitReached in group, WaitlistDisabled, UnitsAvailable, EntryExists",
+    ),
+    ("waitlist", "keeps the order of the queue"),
+    ("waitlist is joined in mode", "Open, Queue, Draw"),
+    ("Leave Waitlist", "done Internal, refused NotFound, refused Conflict Paying"),
+    ("leaving", "cancels an offer"),
+    ("ClearWaitlist", "done Internal, refused draw Closed"),
+    ("offer", "is Held, is Paid, passes a larger entry, precedes a later entry"),
+    ("offer waits while", "Paused, Scheduled, Closed, Archived"),
+    ("offer ends as", "Done, Declined, Expired, LimitReached"),
+    ("entry is purged while", "Waiting, Done, Declined, Expired"),
+    ("Join Draw done", "Waiting, Won, Lost"),
+    (
+        "Join Draw refused",
+        "Invalid Quantity, Mode, SaleNotStarted, SaleEnded, LimitReached, EntryExists, draw Closed, draw Done",
+    ),
+    ("Leave Draw", "done Internal, refused NotFound, refused Mode, refused draw Closed, refused draw Done"),
+    ("CommitDraw", "done Access, refused Stale"),
+    ("CommitDraw refused draw", "Open, Committed, Allocating, Done"),
+    ("RevealDraw", "done Access, refused Stale"),
+    ("RevealDraw refused draw", "Open, Closed, Allocating, Done"),
+    ("AllocateDraw", "done Access, refused Stale"),
+    ("AllocateDraw refused draw", "Open, Closed, Committed, Done"),
+    ("entry is", "Won, Lost, Won after a loss"),
+    ("draw is", "purged"),
+    ("AdjustStock refused draw", "Closed, Committed, Allocating"),
+    ("ChangeStock refused draw", "Closed"),
+    ("ArchiveProduct refused draw", "Closed"),
+    ("SaveProduct refused", "Invalid OfferSeconds, draw Closed"),
+    ("EraseBuyer refused", "Conflict BuyerIsWaiting"),
+    ("erasure changes", "an entry, a draw"),
+];
+
 impl Coverage {
     /// Returns the required situations that occurred too rarely.
     pub(crate) fn missed(&self) -> Vec<String> {
@@ -254,6 +322,10 @@ impl Coverage {
 
     pub(crate) fn missed_in_history(&self) -> Vec<String> {
         labels(HISTORY).filter(|label| self.is_missed(label)).collect()
+    }
+
+    pub(crate) fn missed_in_access(&self) -> Vec<String> {
+        labels(ACCESS).filter(|label| self.is_missed(label)).collect()
     }
 
     fn is_missed(&self, label: &str) -> bool {

@@ -11,6 +11,7 @@ use engine::{
     ReservationId, SaleTerms,
 };
 
+use super::access_moves::for_admitted_buyer;
 use super::moves::{
     Action, Amount, Caller, IdChoice, Key, PaidAmount, PastRequest, Pick, ReserveSpec, TermsChange,
     nth_newest, pick_from, pick_order, pick_reservation,
@@ -84,6 +85,7 @@ impl Resolver {
                 reason: text("counted again"),
             }),
             Action::Reserve(spec) => self.reserve(spec, shop),
+            Action::ReserveAdmitted(spec) => self.reserve(&for_admitted_buyer(spec, shop), shop),
             Action::Cancel(pick, caller) => {
                 let (reservation, buyer) = pick_target(*pick, *caller, shop, is_held);
                 Command::Cancel(Cancel { reservation, buyer })
@@ -146,6 +148,7 @@ impl Resolver {
             Action::AdvanceCursor(account, age_ms) => {
                 Command::AdvanceProviderCursor(text(account), LogTime(shop.now.0 - age_ms))
             }
+            Action::Access(action) => action.command(shop),
             Action::History(_) | Action::Resend(..) => cancel(0),
         }
     }
@@ -349,8 +352,10 @@ pub(crate) fn initial_terms(product: &str) -> SaleTerms {
 }
 
 /// Returns the scope of `key` for `command`, or `None` for a `Key::Own` on a command that has no route here.
+/// Access commands never have a key.
 pub(crate) fn scope(command: &Command, key: Key) -> Option<IdempotencyScope> {
     let (principal, route, key) = match key {
+        _ if matches!(command, Command::Access(_)) => return None,
         Key::Own(key) => (principal(command), route(command)?, key),
         Key::Shared(key) => ("shared".to_owned(), "POST /anything".to_owned(), key),
     };

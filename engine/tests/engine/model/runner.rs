@@ -3,9 +3,10 @@
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use engine::command::Cancel;
-use engine::{Command, Done, EventPayload, IdempotencyScope, LogDuration, LogTime, Outcome};
+use engine::command::{Cancel, StockChange};
+use engine::{Command, Done, IdempotencyScope, LogDuration, LogTime, Outcome};
 
+use super::access_compare::{self, EarlyAnswer};
 use super::compare::{self, PreviousViews};
 use super::coverage::Coverage;
 use super::history::{History, compare_refund_list};
@@ -34,6 +35,8 @@ pub(crate) enum Setup {
     LargeGroup,
     /// Like `Sale`, with rules version 2 active and two products whose buyers can edit their holds.
     Upgraded,
+    /// Like `Upgraded`, with two units of each product, and waitlists.
+    Scarce,
 }
 
 /// The number of keys that `Setup::NearKeyLimit` uses: two below the per-buyer limit.
@@ -105,8 +108,21 @@ impl<'a> Runner<'a> {
                     self.send(setup_request(command, 2), false)
                 })
             }
+            Setup::Scarce => self.make_scarce(),
             Setup::Uninitialized | Setup::Sale => Ok(()),
         }
+    }
+
+    fn make_scarce(&mut self) -> CheckResult {
+        self.send(setup_request(ACTIVATE_RULES_2, 1), false)?;
+        for product in fixtures::ON_SALE {
+            let save = Action::Save(product, TermsChange::Nothing, None, 3 + product % 2, None);
+            for action in [save, Action::Stock(product, StockChange::Total(2), None, None)] {
+                let command = self.resolver.command(&action, &self.shop);
+                self.send(setup_request(command, 2), false)?;
+            }
+        }
+        Ok(())
     }
 
     /// Reserves most products of the large group for one buyer.
@@ -139,11 +155,27 @@ impl<'a> Runner<'a> {
 
     fn run_move(&mut self, step: &Move) -> CheckResult {
         let now = self.time_after(step.wait);
-        self.shop.advance_time(now);
+        self.advance_time(now)?;
         let request = self.build_request(step, now);
         self.send(request, step.reloads)?;
         self.coverage.borrow_mut().commands += 1;
         if step.ends_batch { self.replicas.catch_up() } else { Ok(()) }
+    }
+
+    /// Time alone can cause offers, whose ids the model takes from the engine. So once there are lists, the first
+    /// replica gets an empty batch here. The second still gets the new time together with the next command.
+    fn advance_time(&mut self, now: LogTime) -> CheckResult {
+        if self.shop.lists.created == 0 || now <= self.shop.now {
+            self.shop.advance_time(now);
+            return Ok(());
+        }
+        if let Some(trace) = &mut self.trace {
+            trace.push(trace::tick(now));
+        }
+        let applied = self.replicas.apply_at(now, self.shop.active_rules(), &[])?;
+        self.shop.published = applied.events.iter().map(|event| event.payload.clone()).collect();
+        self.shop.advance_time(now);
+        self.compare_state(&applied)
     }
 
     fn time_after(&self, wait: Wait) -> LogTime {
@@ -174,6 +206,10 @@ impl<'a> Runner<'a> {
                 Some(last.pay_by(record.release_by()))
             })),
             DeadlineKind::Window => Box::new(shop.window_times()),
+            DeadlineKind::List => {
+                let rounds = shop.lists.draws.iter().map(|draw| draw.settings.beacon.due_at);
+                Box::new(shop.list_deadlines().chain(rounds.filter(|&at| at > shop.now)))
+            }
             DeadlineKind::KeyExpiry => {
                 Box::new(shop.idempotency_records.iter().map(|record| record.expires_at()))
             }
@@ -208,12 +244,14 @@ impl<'a> Runner<'a> {
         self.resolver.history.push(request.clone());
         self.shop.advance_time(request.now);
         self.coverage.borrow_mut().record_before(&self.shop, &request);
+        let early_answer = EarlyAnswer::of(&request, &self.replicas.first);
         let applied = self.replicas.apply(std::slice::from_ref(&request))?;
         if let Some(trace) = &mut self.trace {
             trace.push(trace::step(&request, &applied.outcomes[0], reloads));
         }
         self.coverage.borrow_mut().record_outcome(&request.command, &applied.outcomes[0]);
         self.compare(&request, &applied)?;
+        early_answer.map_or(Ok(()), |answer| answer.compare(&applied.outcomes[0], &self.replicas.first))?;
         self.coverage.borrow_mut().record_edge_cases(std::mem::take(&mut self.shop.edge_cases));
         self.replicas.reload(reloads)?;
         let shard = &mut self.replicas.first;
@@ -221,11 +259,7 @@ impl<'a> Runner<'a> {
     }
 
     fn compare(&mut self, request: &Request, applied: &Applied) -> CheckResult {
-        let refunds = applied.events.iter().filter_map(|event| match &event.payload {
-            EventPayload::Refund(view) => Some((**view).clone()),
-            _ => None,
-        });
-        self.shop.published_refunds = refunds.collect();
+        self.shop.published = applied.events.iter().map(|event| event.payload.clone()).collect();
         let (expected, response) = self.shop.send(request);
         let actual = &applied.outcomes[0];
         check_eq("outcome", &expected, &compare::normalize_outcome(actual, &expected))?;
@@ -249,6 +283,14 @@ impl<'a> Runner<'a> {
                 self.previous_views.accept(&self.shop);
             }
             _ => {}
+        }
+        self.compare_state(applied)
+    }
+
+    fn compare_state(&mut self, applied: &Applied) -> CheckResult {
+        access_compare::compare_events(std::mem::take(&mut self.shop.lists.events), &applied.events)?;
+        if self.shop.lists.created > 0 {
+            access_compare::compare_lists(&self.shop, &self.replicas.first)?;
         }
         self.previous_views.compare(&self.shop, &self.replicas.first, &applied.events)
     }

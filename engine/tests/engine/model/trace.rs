@@ -1,5 +1,6 @@
 //! Formats the steps of a failing sequence for debugging.
 
+use engine::access::{AccessCommand, JoinRequest};
 use engine::saga::TaskReport;
 use engine::{
     BuyerId, Command, Done, LogTime, OrderId, Outcome, RefundId, Refusal, ReservationId, SaleTerms,
@@ -32,6 +33,11 @@ pub(crate) fn step(request: &Request, outcome: &Outcome, reloads: bool) -> Strin
     format!("{line}\n    {result}{}", if reloads { "\n    reloaded from its snapshot" } else { "" })
 }
 
+/// Formats a batch without commands.
+pub(crate) fn tick(now: LogTime) -> String {
+    format!("{} empty batch", time(now))
+}
+
 fn done_summary(done: &Done) -> String {
     match done {
         Done::Internal => "no response".into(),
@@ -46,8 +52,12 @@ fn done_summary(done: &Done) -> String {
         }
         Done::Returned(view) => format!("{} returned in all", *view.order.returned),
         Done::SyncRequested(view) => format!("sync of {} requested", order_name(view.id)),
-        Done::Access(view) => format!("{view:?}"),
-        Done::Entry(view) => format!("{view:?}"),
+        Done::Access(view) => {
+            let queue = view.queue.as_ref().map(|queue| (queue.state, queue.waiting, queue.active));
+            let draw = view.draw.as_ref().map(|draw| (draw.progress.phase, draw.entries));
+            format!("{:?}, queue {queue:?}, draw {draw:?}, {} waitlisted", view.mode, view.waitlisted)
+        }
+        Done::Entry(view) => format!("{:?}, behind {:?}", view.status, view.ahead),
         Done::Reserved(id) => format!("{} held", reservation_name(*id)),
         Done::Ordered(id) | Done::Confirmed(id) => format!("{} paid", reservation_name(*id)),
         Done::Cancelled(id) => format!("{} cancelled", reservation_name(*id)),
@@ -147,6 +157,14 @@ fn command(command: &Command) -> String {
                 event.event
             )
         }
+        Command::Access(command) => match &**command {
+            AccessCommand::Join(buyer, JoinRequest::Draw { product, quantity, .. }) => {
+                format!("enter the draw with {quantity} x {product} for {buyer}")
+            }
+            AccessCommand::CommitDraw { draw, .. } => format!("commit draw {draw}"),
+            AccessCommand::RevealDraw { draw, .. } => format!("reveal draw {draw}"),
+            other => format!("{other:?}"),
+        },
         other => format!("{other:?}"),
     }
 }

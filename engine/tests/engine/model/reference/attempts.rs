@@ -47,13 +47,14 @@ impl Shop {
         quantity: u32,
         refusals: &mut Refusals,
     ) {
+        self.check_admitted(product, buyer, refusals);
         self.check_window(product, refusals);
         self.check_limits(product, buyer, quantity, refusals);
         let (available, may_return) = (self.available(product), self.held(product) > 0);
         refusals.add_if(available < u64::from(quantity), Refusal::SoldOut { available, may_return });
     }
 
-    fn check_window(&self, id: &ProductId, refusals: &mut Refusals) {
+    pub(crate) fn check_window(&self, id: &ProductId, refusals: &mut Refusals) {
         let product = &self.products[id];
         let opens_at = product.terms.opens_at;
         let is_closed = product.terms.closes_at.is_some_and(|closes_at| self.now >= closes_at);
@@ -62,7 +63,13 @@ impl Shop {
         refusals.add_if(product.is_archived || is_closed, Refusal::SaleEnded);
     }
 
-    fn check_limits(&self, product: &ProductId, buyer: &BuyerId, quantity: u32, refusals: &mut Refusals) {
+    pub(crate) fn check_limits(
+        &self,
+        product: &ProductId,
+        buyer: &BuyerId,
+        quantity: u32,
+        refusals: &mut Refusals,
+    ) {
         let terms = &self.products[product].terms;
         let is_same_product = |id: &ProductId| id == product;
         let is_in_group = |id: &ProductId| id.group() == product.group();

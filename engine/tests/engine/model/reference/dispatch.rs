@@ -70,6 +70,7 @@ impl Shop {
         if let Some(scope) = &request.key {
             self.record_result(scope, &request.command, &done, &response);
         }
+        self.serve_lists();
         (Outcome::Done(done), Some(response))
     }
 
@@ -89,7 +90,7 @@ impl Shop {
             Command::ArchiveProduct(id) => self.check_status_change(id, true, refusals),
             Command::AdjustStock(adjust) => self.check_adjustment(&to_change_stock(adjust), refusals),
             Command::ChangeStock(change) => self.check_adjustment(change, refusals),
-            Command::SaveProduct(save) => self.check_put(&save.put, refusals),
+            Command::SaveProduct(save) => self.check_save(save, refusals),
             Command::ChangeStatus(status) => {
                 self.check_revision(&status.product, Some(status.if_revision), refusals);
                 self.check_status_change(&status.product, status.change == StatusChange::Archive, refusals);
@@ -123,6 +124,9 @@ impl Shop {
             Command::RestoreOrder(command) => self.check_restore(command, refusals),
             Command::RewriteArchiveFile(file) => self.check_rewrite(file, refusals),
             Command::EraseBuyer(buyer) => self.check_erasure(buyer, refusals),
+            Command::Access(command) => {
+                self.check_access(command).unwrap_or_else(|refusal| refusals.add(refusal))
+            }
             _ => unreachable!("lanes and the outbox have separate tests"),
         }
     }
@@ -180,6 +184,7 @@ impl Shop {
             Command::RestoreOrder(command) => self.restore(command),
             Command::RewriteArchiveFile(file) => self.rewrite(*file),
             Command::EraseBuyer(buyer) => self.erase(buyer),
+            Command::Access(command) => return self.access(command),
             _ => unreachable!("lanes and the outbox have separate tests"),
         }
         Done::Internal
@@ -212,6 +217,8 @@ impl Shop {
             Done::Group(summary) => ShardResponse::Group(*summary),
             Done::Returned(view) => ShardResponse::Return(view.clone()),
             Done::SyncRequested(view) => ShardResponse::Order(view.clone()),
+            Done::Access(view) => ShardResponse::Access(view.clone()),
+            Done::Entry(view) => ShardResponse::Entry(view.clone()),
             Done::Refunded(id) | Done::RefundStarted(id) => {
                 ShardResponse::Refund(Box::new(self.refund_view(*id)))
             }
@@ -245,7 +252,8 @@ fn required_rules(command: &Command) -> u16 {
         | Command::ArchiveOrders(_)
         | Command::RestoreOrder(_)
         | Command::RewriteArchiveFile(_)
-        | Command::EraseBuyer(_) => 2,
+        | Command::EraseBuyer(_)
+        | Command::Access(_) => 2,
         Command::Report(report) if needs_rules_2(&report.result) => 2,
         Command::Pay(pay) if *pay.params.options != PaymentOptions::default() => 2,
         Command::Purchase(purchase) if *purchase.params.options != PaymentOptions::default() => 2,

@@ -11,6 +11,7 @@ impl Shop {
     pub(crate) fn check_erasure(&self, buyer: &BuyerId, refusals: &mut Refusals) {
         refusals.add_if(buyer.is_erased(), Refusal::Invalid(Field::Buyer));
         let conflicts = [
+            (self.is_waiting(buyer), ConflictState::BuyerIsWaiting),
             (!self.live_reservations(buyer, |_| true).is_empty(), ConflictState::BuyerHasOpenHold),
             (self.has_open_payment(buyer), ConflictState::BuyerHasOpenPayment),
             (self.counts_against_limit(buyer), ConflictState::BuyerCountsAgainstLimit),
@@ -19,6 +20,7 @@ impl Shop {
     }
 
     pub(crate) fn erase(&mut self, buyer: &BuyerId) {
+        self.erase_entries(buyer);
         let mut places = Vec::new();
         let mut redact = |place: &str, owner: &mut BuyerId, metadata: &mut Metadata| {
             if owner == buyer {
@@ -69,6 +71,7 @@ impl Shop {
         self.reservations.values().any(|hold| hold.buyer == *buyer)
             || self.orders.values().any(|order| order.buyer == *buyer)
             || self.buyer_units(buyer, |_| true) > 0
+            || self.entries().iter().any(|(_, owner)| owner == buyer)
             || responses.any(|owner| owner == buyer)
     }
 

@@ -155,6 +155,7 @@ impl Shop {
         let retained_until = add_millis(self.now, DAY);
         let record = self.reservations.get_mut(&id).expect("the record exists");
         (record.status, record.retained_until) = (status, retained_until);
+        self.end_entries_of_hold(id);
     }
 
     pub(crate) fn check_pay(&self, pay: &Pay, has_key: bool, refusals: &mut Refusals) {

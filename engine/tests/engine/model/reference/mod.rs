@@ -5,6 +5,7 @@
 //! deadlines are found by a full scan, and a refusal is chosen from all that apply. It trades speed for
 //! obvious correctness.
 
+mod access;
 mod archive;
 mod attempts;
 mod dispatch;

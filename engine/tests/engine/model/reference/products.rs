@@ -1,6 +1,7 @@
 //! Operator commands on products.
 
-use engine::command::{ChangeGroup, ChangeStock, PutProduct, StockChange};
+use engine::access::AccessField;
+use engine::command::{ChangeGroup, ChangeStock, PutProduct, SaveProduct, StockChange};
 use engine::view::{Adjustment, GroupSummary};
 use engine::{
     ConflictState, Details, Done, Field, LogDuration, PaymentMode, ProductId, ProductStatus, Refusal,
@@ -36,7 +37,19 @@ impl Shop {
             let (old, new) = (&product.terms, &put.terms);
             let is_conflict = product.is_archived || old.stock != new.stock || old.lanes != new.lanes;
             refusals.add_if(is_conflict, self.conflict(&put.product));
+            if (old.max_per_buyer, old.max_per_buyer_in_group)
+                != (new.max_per_buyer, new.max_per_buyer_in_group)
+            {
+                self.check_not_frozen(&put.product, refusals);
+            }
         }
+    }
+
+    pub(crate) fn check_save(&self, save: &SaveProduct, refusals: &mut Refusals) {
+        self.check_put(&save.put, refusals);
+        let valid = 1_000..=longest_hold(save.put.terms.payment);
+        let is_invalid = save.details.offer.is_some_and(|offer| !valid.contains(&offer.0));
+        refusals.add_if(is_invalid, Refusal::Invalid(Field::Access(AccessField::OfferSeconds)));
     }
 
     pub(crate) fn check_revision(&self, id: &ProductId, required: Option<u64>, refusals: &mut Refusals) {
@@ -92,6 +105,7 @@ impl Shop {
             total,
             is_paused: false,
             is_archived: false,
+            archived_at: None,
             created_at: now,
         });
         let details = details.unwrap_or(&product.details).clone();
@@ -110,10 +124,15 @@ impl Shop {
         if product.is_archived && !archives {
             refusals.add(self.conflict(id));
         }
+        if archives && !product.is_archived {
+            self.check_not_frozen(id, refusals);
+        }
     }
 
     pub(crate) fn change_status(&mut self, id: &ProductId, change: impl FnOnce(&mut Product)) -> Done {
-        change(self.products.get_mut(id).expect("existence was checked earlier"));
+        let product = self.products.get_mut(id).expect("existence was checked earlier");
+        change(product);
+        product.archived_at = product.archived_at.or(product.is_archived.then_some(self.now));
         self.product_done(id, false)
     }
 
@@ -127,6 +146,9 @@ impl Shop {
         refusals.add_if(total > i128::from(STOCK_MAX), Refusal::Invalid(field));
         self.check_revision(&adjust.product, adjust.if_revision, refusals);
         refusals.add_if(product.is_archived, self.conflict(&adjust.product));
+        if total != i128::from(product.total) {
+            self.check_not_frozen(&adjust.product, refusals);
+        }
         let (held, sold) = (self.held(&adjust.product), self.sold(&adjust.product));
         refusals.add_if(
             adjust.expected_sold.is_some_and(|expected| expected != sold),

@@ -32,6 +32,7 @@ pub(crate) struct Product {
     pub(crate) total: u64,
     pub(crate) is_paused: bool,
     pub(crate) is_archived: bool,
+    pub(crate) archived_at: Option<LogTime>,
     pub(crate) created_at: LogTime,
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use engine::view::{OrderStatus, RefundStatus, RefundView};
-use engine::{AccountName, BuyerId, LogTime, OrderId, ProductId, RefundId, ReservationId};
+use engine::view::{OrderStatus, RefundStatus};
+use engine::{AccountName, BuyerId, EventPayload, LogTime, OrderId, ProductId, RefundId, ReservationId};
 
+use super::access::Lists;
 use super::archive::Archive;
 use super::records::{IdempotencyRecord, Order, Product, Refund, Reservation};
 
@@ -22,9 +23,10 @@ pub(crate) struct Shop {
     pub(crate) archive: Archive,
     pub(crate) idempotency_records: Vec<IdempotencyRecord>,
     pub(crate) provider_cursors: BTreeMap<AccountName, LogTime>,
-    /// The refunds in the engine's events for the current command. The model takes only the ids of new outside
-    /// refunds from them, because those ids are not specified.
-    pub(crate) published_refunds: Vec<RefundView>,
+    pub(crate) lists: Lists,
+    /// The engine's events for the current batch. The model takes only ids from them, which are not specified:
+    /// those of new outside refunds, and of the reservations and orders for offers and wins.
+    pub(crate) published: Vec<EventPayload>,
     /// Labels of the edge cases reached since the coverage counter last drained this list.
     pub(crate) edge_cases: Vec<String>,
 }

@@ -3,7 +3,7 @@
 use engine::command::PaymentChanged;
 use engine::saga::{ObservedPayment, ObservedRefund, TaskReport};
 use engine::view::{CaptureStatus, RefundStatus};
-use engine::{ConflictState, OrderId, RefundId, Refusal};
+use engine::{ConflictState, EventPayload, OrderId, RefundId, Refusal};
 
 use super::records::{Order, OrderPayment, Refund};
 use super::refunds::matching_capture;
@@ -131,7 +131,10 @@ impl Shop {
 
     /// Returns the id that the engine published for a new outside refund, or an id that it does not know.
     fn outside_refund_id(&self, refund: &Refund) -> RefundId {
-        let mut new = self.published_refunds.iter().filter(|view| !self.refunds.contains_key(&view.id));
+        let mut new = self.published.iter().filter_map(|payload| match payload {
+            EventPayload::Refund(view) if !self.refunds.contains_key(&view.id) => Some(view),
+            _ => None,
+        });
         let published = new.find(|view| (view.price.amount, view.status) == (refund.amount, refund.status));
         published.map(|view| view.id).unwrap_or_default()
     }

@@ -9,10 +9,14 @@ use super::shop::Shop;
 impl Shop {
     /// Advances time to `now`, never backwards. Everything due by then takes effect at the new time.
     pub(crate) fn advance_time(&mut self, now: LogTime) {
+        let is_later = now > self.now;
         self.now = self.now.max(now);
         self.purge_expired();
         while let Some((deadline, id)) = self.next_timeout().filter(|&(deadline, _)| deadline <= self.now) {
             self.fire_timeout(deadline, id);
+        }
+        if is_later {
+            self.serve_lists();
         }
     }
 

@@ -1,0 +1,363 @@
+//! Generates sequences with queues, waitlists and draws, and builds their commands.
+//!
+//! A sequence concentrates on one group and one mode. With moves spread evenly, few lists would get long enough
+//! for their order to matter, and few draws would finish.
+
+use engine::access::{
+    AccessCommand, AccessTask, BeaconRound, DrawPhase, DrawSettings, EntryStatus, JoinRequest, ListId,
+    ListName, Mode, ModeKind, QueuePatch, QueueSettings,
+};
+use engine::command::StockChange;
+use engine::{BuyerId, Command, GroupId, LogDuration, LogTime};
+use proptest::option;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::edits::edit_spec;
+use super::fixtures::{self, BUYER_COUNT};
+use super::generate::{action, change, one_move, pick, reserve_spec, wait};
+use super::history::{HistoryAction, history_action};
+use super::moves::{
+    Action, Caller, DeadlineKind, IdChoice, Move, Pace, PaidAmount, ReserveSpec, TermsChange, Wait,
+    nth_newest,
+};
+use super::reference::Shop;
+use crate::fixtures::text;
+
+const DAY: u64 = 86_400_000;
+
+/// An action on the product with this number, or on its group. Times are in milliseconds from now.
+#[derive(Clone, Debug)]
+pub(crate) struct AccessAction(u8, Kind);
+
+#[derive(Clone, Debug)]
+enum Kind {
+    /// The flag is `force`.
+    SetMode(ModeSpec, bool),
+    ChangeQueue(QueuePatch),
+    Admit(Vec<Option<u8>>, Option<i64>),
+    ClearWaitlist,
+    /// A buyer of `None` is the placeholder for erased buyers.
+    JoinQueue(Option<u8>),
+    JoinWaitlist(u8, u32),
+    /// The last number determines the ticket.
+    EnterDraw(u8, u32, u8),
+    /// Removes the n-th of all entries.
+    LeaveEntry(u8),
+    /// Leaves one of the three kinds of list, whether or not the buyer is in it.
+    Leave(u8, u8),
+    /// Does the leader's next task. The numbers determine the random values, and how many entries to decide.
+    Lead(u8, usize),
+    /// Sends one of the leader's four commands at any time, as a deposed leader might. The other fields are
+    /// whether it names another list, and the start and entries of an allocation.
+    Mislead(u8, bool, u32, Vec<u32>),
+}
+
+#[derive(Clone, Debug)]
+enum ModeSpec {
+    Open,
+    Queue(QueueSettings, Option<i64>),
+    /// Without `closes`, it repeats the closing time and the round of the current draw.
+    Draw {
+        opens: Option<i64>,
+        closes: Option<i64>,
+        delay: u64,
+        offer: Option<u64>,
+    },
+}
+
+impl AccessAction {
+    pub(crate) fn command(&self, shop: &Shop) -> Command {
+        let product = fixtures::product(self.0);
+        let group: GroupId =
+            text(if shop.products.contains_key(&product) { product.group() } else { "unknown" });
+        let buyer_or_erased = |buyer: &Option<u8>| buyer.map_or_else(BuyerId::erased, fixtures::buyer);
+        let command = match self.1.clone() {
+            Kind::SetMode(spec, force) => {
+                AccessCommand::SetMode { mode: spec.mode(&group, shop), group, force }
+            }
+            Kind::ChangeQueue(patch) => AccessCommand::ChangeQueue(group, patch),
+            Kind::Admit(buyers, expires) => AccessCommand::Admit {
+                group,
+                buyers: buyers.iter().map(buyer_or_erased).collect(),
+                expires_at: expires.map(|millis| from_now(millis, shop)),
+            },
+            Kind::ClearWaitlist => AccessCommand::ClearWaitlist(product),
+            Kind::JoinQueue(buyer) => AccessCommand::Join(buyer_or_erased(&buyer), JoinRequest::Queue(group)),
+            Kind::JoinWaitlist(buyer, quantity) => {
+                AccessCommand::Join(fixtures::buyer(buyer), JoinRequest::Waitlist { product, quantity })
+            }
+            Kind::EnterDraw(buyer, quantity, random) => {
+                let mut ticket = [random; 32];
+                ticket[31] = buyer;
+                AccessCommand::Join(fixtures::buyer(buyer), JoinRequest::Draw { product, quantity, ticket })
+            }
+            Kind::LeaveEntry(nth) => {
+                let mut entries = shop.entries();
+                let entry = nth_newest(entries.len(), nth).map(|index| entries.swap_remove(index));
+                let (list, buyer) = entry.unwrap_or((ListName::Queue(group), fixtures::buyer(nth)));
+                AccessCommand::Leave(buyer, list)
+            }
+            Kind::Leave(buyer, list) => {
+                let lists =
+                    [ListName::Queue(group.clone()), ListName::Waitlist(product), ListName::Draw(group)];
+                AccessCommand::Leave(fixtures::buyer(buyer), lists[usize::from(list)].clone())
+            }
+            Kind::Lead(random, size) => {
+                lead(random, size, shop).unwrap_or_else(|| join_any(self.0, random, shop))
+            }
+            Kind::Mislead(step, is_other, start, entries) => {
+                let current =
+                    shop.queue(&group).map(|queue| queue.id).or(shop.draw(&group).map(|draw| draw.id));
+                leader_command(step, current.unwrap_or(0) ^ u32::from(is_other), 0, (start, entries))
+            }
+        };
+        Command::Access(Box::new(command))
+    }
+}
+
+impl ModeSpec {
+    fn mode(self, group: &GroupId, shop: &Shop) -> Mode {
+        let time = |millis| from_now(millis, shop);
+        match self {
+            ModeSpec::Open => Mode::Open,
+            ModeSpec::Queue(settings, opens) => {
+                Mode::Queue(QueueSettings { opens_at: opens.map(time), ..settings })
+            }
+            ModeSpec::Draw { opens, closes, delay, offer } => {
+                let current = shop.draw(group).filter(|_| closes.is_none()).map(|draw| &draw.settings);
+                let closes_at = current.map_or(time(closes.unwrap_or(20_000)), |draw| draw.closes_at);
+                let round = BeaconRound { chain: [1; 32], round: 1, due_at: LogTime(closes_at.0 + delay) };
+                Mode::Draw(DrawSettings {
+                    opens_at: opens.map(time),
+                    closes_at,
+                    beacon: current.map_or(round, |draw| draw.beacon),
+                    offer: offer.map(LogDuration),
+                    message: None,
+                })
+            }
+        }
+    }
+}
+
+fn from_now(millis: i64, shop: &Shop) -> LogTime {
+    LogTime(shop.now.0.saturating_add_signed(millis))
+}
+
+fn lead(random: u8, size: usize, shop: &Shop) -> Option<AccessCommand> {
+    let view = match shop.access_tasks().pop()? {
+        AccessTask::Shuffle { queue, .. } => {
+            return Some(leader_command(0, queue, random, Default::default()));
+        }
+        AccessTask::Draw(view) => view,
+    };
+    let step = match view.progress.phase {
+        DrawPhase::Closed => 1,
+        DrawPhase::Committed => 2,
+        _ => 3,
+    };
+    let mut ranking = shop.draw(&view.group)?.undecided();
+    ranking.sort_by_key(|number| number ^ u32::from(random));
+    ranking.truncate(size);
+    Some(leader_command(step, view.id, random, (view.progress.decided, ranking)))
+}
+
+fn leader_command(step: u8, id: ListId, random: u8, (start, entries): (u32, Vec<u32>)) -> AccessCommand {
+    match step {
+        0 => AccessCommand::Shuffle { queue: id, seed: [random; 16] },
+        1 => AccessCommand::CommitDraw { draw: id, commitment: [random; 32] },
+        2 => AccessCommand::RevealDraw { draw: id, signature: [random; 48] },
+        _ => AccessCommand::AllocateDraw { draw: id, start, entries },
+    }
+}
+
+/// Joins the product's waitlist, so that a move is not wasted when the leader has nothing to do.
+fn join_any(product: u8, random: u8, shop: &Shop) -> AccessCommand {
+    let product = fixtures::product(product);
+    let available = if shop.products.contains_key(&product) { shop.available(&product) } else { 0 };
+    let quantity = u32::try_from(available + 1).unwrap_or(1);
+    AccessCommand::Join(fixtures::buyer(random), JoinRequest::Waitlist { product, quantity })
+}
+
+/// Gives a reservation request to a buyer whom the product's queue has admitted, if there is one.
+pub(crate) fn for_admitted_buyer(spec: &ReserveSpec, shop: &Shop) -> ReserveSpec {
+    let queue = shop.queue(fixtures::product(spec.product).group());
+    let is_admitted = |&buyer: &u8| {
+        queue.and_then(|queue| queue.status_of(&fixtures::buyer(buyer))) == Some(EntryStatus::Admitted)
+    };
+    let buyer = (spec.buyer..spec.buyer + BUYER_COUNT).find(is_admitted);
+    ReserveSpec { buyer: buyer.unwrap_or(spec.buyer), ..spec.clone() }
+}
+
+/// Generates a sale in one mode. In some sequences, weeks with archiving and erasure follow.
+pub(crate) fn access_moves() -> impl Strategy<Value = Vec<Move>> {
+    // A group of three products, one of them alone, the free product, and a provider-paid one.
+    let products = select(vec![&[0_u8, 0, 1, 2][..], &[0, 1], &[3], &[3], &[4]]);
+    let mode = select(vec![ModeKind::Open, ModeKind::Queue, ModeKind::Queue, ModeKind::Draw, ModeKind::Draw]);
+    (products, mode, prop::bool::weighted(0.3)).prop_flat_map(|(products, mode, has_history)| {
+        let product = prop_oneof![30 => select(products), 1 => 0..6_u8].boxed();
+        let first =
+            mode_spec(mode).prop_map(move |spec| AccessAction(products[0], Kind::SetMode(spec, false)));
+        // Buyers who arrive together give the shuffle and the draw something to decide.
+        let arrival = (select(products), 0..BUYER_COUNT, 1..3_u32, any::<u8>()).prop_map(
+            move |(product, buyer, quantity, random)| {
+                let kind = match mode {
+                    ModeKind::Open => Kind::JoinWaitlist(buyer, quantity + 2),
+                    ModeKind::Queue => Kind::JoinQueue(Some(buyer)),
+                    ModeKind::Draw => Kind::EnterDraw(buyer, quantity, random),
+                };
+                Action::Access(AccessAction(product, kind))
+            },
+        );
+        let sale = sale_action(product.clone(), mode);
+        let afterwards = prop_oneof![
+            8 => sale.clone(),
+            3 => history_action().prop_map(Action::History),
+            4 => (0..BUYER_COUNT).prop_map(|buyer| Action::History(HistoryAction::Erase(Some(buyer)))),
+            1 => product.prop_map(Action::Archive),
+        ];
+        let days = select(vec![DAY - 1, DAY, 29 * DAY, 30 * DAY]).prop_map(Wait::Millis);
+        let long_wait = prop_oneof![7 => access_wait(), 1 => days];
+        let phases = (
+            one_move(Just(Wait::None), first.prop_map(Action::Access).boxed()),
+            prop::collection::vec(one_move(Just(Wait::None), arrival.boxed()), 0..8),
+            prop::collection::vec(one_move(access_wait(), sale), 1..250),
+            prop::collection::vec(
+                one_move(long_wait.boxed(), afterwards.boxed()),
+                0..=usize::from(has_history) * 80,
+            ),
+        );
+        phases.prop_map(|(first, arrivals, sale, afterwards)| {
+            [vec![first], arrivals, sale, afterwards].concat()
+        })
+    })
+}
+
+fn access_wait() -> BoxedStrategy<Wait> {
+    let until = (select(vec![0, 0, 0, 1]), select(vec![0, 0, 0, -1, 1]))
+        .prop_map(|(nth, offset_ms)| Wait::Until(DeadlineKind::List, nth, offset_ms));
+    prop_oneof![10 => Just(Wait::None), 8 => wait(Pace::Fast), 1 => until].boxed()
+}
+
+fn sale_action(product: BoxedStrategy<u8>, mode: ModeKind) -> BoxedStrategy<Action> {
+    let request = (product.clone(), 0..BUYER_COUNT, 1..3_u32, reserve_spec(), prop::bool::weighted(0.7));
+    let reserve = request.prop_map(|(product, buyer, quantity, spec, is_admitted)| {
+        let (order_immediately, card) = (false, spec.card.filter(|_| matches!(product, 2 | 4)));
+        let spec = ReserveSpec { product, buyer, quantity, order_immediately, card, ..spec };
+        if is_admitted { Action::ReserveAdmitted(spec) } else { Action::Reserve(spec) }
+    });
+    let hold_action = (pick(), 0..8_u8).prop_map(|(pick, choice)| match choice {
+        0..=2 => Action::Confirm(pick, Caller::Service, IdChoice::Fresh, 0, PaidAmount::Exact),
+        3 | 4 => Action::Cancel(pick, Caller::Owner),
+        5 => Action::Checkout(pick, Caller::Owner),
+        _ => Action::Return(pick, 1),
+    });
+    let terms = prop_oneof![
+        3 => change(),
+        2 => (1..5_u32).prop_map(TermsChange::Limit),
+        1 => Just(TermsChange::Closes(None)),
+        1 => Just(TermsChange::Opens(3_000)),
+    ];
+    let details = select(vec![0, 3, 3, 3, 3, 4, 4, 4, 5, 6]);
+    let product_action = prop_oneof![
+        8 => (product.clone(), select(vec![-1, 1, 1, 2, 4])).prop_map(|(id, delta)| Action::Adjust(id, delta)),
+        2 => (product.clone(), 0..3_u64).prop_map(|(id, units)| Action::Stock(id, StockChange::OnHand(units), None, None)),
+        4 => (product.clone(), terms, details).prop_map(|(id, terms, details)| Action::Save(id, terms, None, details, None)),
+        1 => product.clone().prop_map(Action::Pause),
+        4 => product.clone().prop_map(Action::Resume),
+    ];
+    let access =
+        (product, kind(mode)).prop_map(|(product, kind)| Action::Access(AccessAction(product, kind)));
+    prop_oneof![
+        55 => access.boxed(),
+        12 => reserve.boxed(),
+        9 => hold_action.boxed(),
+        3 => (pick(), edit_spec()).prop_map(|(pick, spec)| Action::Edit(pick, Caller::Service, spec)).boxed(),
+        10 => product_action.boxed(),
+        16 => action(Pace::Fast).boxed(),
+    ]
+    .boxed()
+}
+
+fn kind(mode: ModeKind) -> impl Strategy<Value = Kind> {
+    let weight = |favoured: ModeKind, weight: u32| if mode == favoured { weight } else { 1 };
+    let buyer = || 0..BUYER_COUNT;
+    let buyer_or_erased = || option::weighted(0.97, buyer());
+    let quantity = || prop_oneof![30 => select(vec![1, 1, 1, 2, 2, 3]), 1 => select(vec![0, 1_000_001])];
+    let any_mode = prop_oneof![
+        8 => mode_spec(mode),
+        1 => mode_spec(ModeKind::Open),
+        1 => mode_spec(ModeKind::Queue),
+        1 => mode_spec(ModeKind::Draw),
+    ];
+    let presale =
+        (prop::collection::vec(buyer_or_erased(), 0..3), option::of(select(vec![0, 1, 5_000, 90_000])));
+    let stray = (0..5_u8, prop::bool::weighted(0.15), 0..3_u32, prop::collection::vec(0..4_u32, 0..3));
+    prop_oneof![
+        5 + weight(ModeKind::Draw, 4) => (any_mode, prop::bool::weighted(0.25)).prop_map(|(spec, force)| Kind::SetMode(spec, force)).boxed(),
+        weight(ModeKind::Queue, 7) => queue_patch().prop_map(Kind::ChangeQueue).boxed(),
+        weight(ModeKind::Queue, 4) => presale.prop_map(|(buyers, expires)| Kind::Admit(buyers, expires)).boxed(),
+        1 => Just(Kind::ClearWaitlist).boxed(),
+        weight(ModeKind::Queue, 36) => buyer_or_erased().prop_map(Kind::JoinQueue).boxed(),
+        14 + weight(ModeKind::Open, 20) => (buyer(), quantity()).prop_map(|(buyer, quantity)| Kind::JoinWaitlist(buyer, quantity)).boxed(),
+        weight(ModeKind::Draw, 36) => (buyer(), quantity(), any::<u8>()).prop_map(|(buyer, quantity, random)| Kind::EnterDraw(buyer, quantity, random)).boxed(),
+        5 + weight(ModeKind::Queue, 5) => any::<u8>().prop_map(Kind::LeaveEntry).boxed(),
+        2 => (buyer(), 0..3_u8).prop_map(|(buyer, list)| Kind::Leave(buyer, list)).boxed(),
+        12 + weight(ModeKind::Draw, 12) => (any::<u8>(), 1..6_usize).prop_map(|(random, size)| Kind::Lead(random, size)).boxed(),
+        2 + weight(ModeKind::Draw, 8) => stray.prop_map(|(step, is_other, start, entries)| Kind::Mislead(step, is_other, start, entries)).boxed(),
+    ]
+}
+
+fn mode_spec(mode: ModeKind) -> BoxedStrategy<ModeSpec> {
+    match mode {
+        ModeKind::Open => Just(ModeSpec::Open).boxed(),
+        ModeKind::Queue => {
+            let opens = option::weighted(0.7, select(vec![-1_000, 0, 2_000, 5_000, 5_000, 60_000]));
+            let settings = queue_patch().prop_map(|patch| QueueSettings {
+                max_active: patch.max_active.unwrap_or(1),
+                admit_per_minute: patch.admit_per_minute.flatten(),
+                admission: patch.admission.unwrap_or(LogDuration(30_000)),
+                opens_at: None,
+                max_waiting: patch.max_waiting.unwrap_or(100),
+                paused: patch.paused.unwrap_or(false),
+                message: patch.message.flatten(),
+            });
+            (settings, opens).prop_map(|(settings, opens)| ModeSpec::Queue(settings, opens)).boxed()
+        }
+        ModeKind::Draw => {
+            let opens = option::weighted(0.25, select(vec![0, 500, 500, 20_000]));
+            let closes = option::weighted(0.75, mostly(&[8_000, 20_000, 100_000], &[0]));
+            let offer = option::of(mostly(&[1_000, 45_000, 14 * DAY], &[999, 14 * DAY + 1]));
+            (opens, closes, mostly(&[1, 3_000, 300_000], &[0]), offer)
+                .prop_map(|(opens, closes, delay, offer)| ModeSpec::Draw { opens, closes, delay, offer })
+                .boxed()
+        }
+    }
+}
+
+fn queue_patch() -> impl Strategy<Value = QueuePatch> {
+    (
+        option::of(mostly(&[1, 1, 2, 3], &[0, 2_000_001])),
+        option::of(option::of(mostly(&[1, 7, 60, 6_000], &[0]))),
+        option::of(mostly(&[1_000, 10_000, 120_000, DAY], &[999, DAY + 1]).prop_map(LogDuration)),
+        option::of(mostly(&[2, 4, 2_000_000, 2_000_000], &[0, 2_000_001])),
+        option::weighted(0.7, prop::bool::weighted(0.15)),
+        option::of(option::of(Just(text("Back soon")))),
+    )
+        .prop_map(|(max_active, admit_per_minute, admission, max_waiting, paused, message)| QueuePatch {
+            max_active,
+            admit_per_minute,
+            admission,
+            max_waiting,
+            paused,
+            message,
+        })
+}
+
+/// Picks a valid value, and sometimes an invalid one.
+fn mostly<T: Clone + std::fmt::Debug>(
+    valid: &'static [T],
+    invalid: &'static [T],
+) -> impl Strategy<Value = T> {
+    prop_oneof![20 => select(valid), 1 => select(invalid)]
+}

@@ -1,0 +1,290 @@
+//! Generates random sequences of moves.
+
+use engine::command::{StatusChange, StockChange};
+use proptest::option;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::edits::edit_spec;
+use super::fixtures;
+use super::history::history_action;
+use super::moves::{
+    Action, Amount, Caller, DeadlineKind, IdChoice, Key, Move, Pace, PaidAmount, PastRequest, Pick,
+    ReserveSpec, ResultChoice, TermsChange, Wait,
+};
+use super::syncs::sync_spec;
+
+/// Generates sequences of `average_len` moves on average.
+pub(crate) fn moves(average_len: usize, pace: Pace) -> impl Strategy<Value = Vec<Move>> {
+    prop::collection::vec(one_move(wait(pace), action(pace)), 1..2 * average_len)
+}
+
+/// Generates a sale with many orders and refunds, followed by weeks in which products are archived, orders move
+/// to files and back, and buyers are erased. Those time jumps would leave other sequences few running payments.
+pub(crate) fn history_moves() -> impl Strategy<Value = Vec<Move>> {
+    let purchase =
+        || reserve_spec().prop_map(|spec| Action::Reserve(ReserveSpec { order_immediately: true, ..spec }));
+    let refund = || {
+        (pick(), amount(), prop::bool::weighted(0.3))
+            .prop_map(|(pick, amount, restock)| Action::Refund(pick, IdChoice::Fresh, amount, restock))
+    };
+    let confirm = Action::Confirm(Pick::Live(0), Caller::Service, IdChoice::Fresh, 0, PaidAmount::Exact);
+    let sale =
+        prop_oneof![12 => action(Pace::Slow).boxed(), 2 => purchase(), 1 => Just(confirm), 1 => refund()];
+    let afterwards = prop_oneof![
+        12 => history_action().prop_map(Action::History),
+        8 => action(Pace::Slow).boxed(),
+        2 => purchase(),
+        2 => refund(),
+        2 => product().prop_map(Action::Archive),
+    ];
+    let days = select(vec![1, 1, 31]).prop_map(|days| Wait::Millis(days * 86_400_000));
+    let long_wait = prop_oneof![12 => wait(Pace::Fast), 1 => days];
+    // Boxed, because generating the nested choices would overflow the stack.
+    let phases = (
+        prop::collection::vec(one_move(wait(Pace::Slow), sale.boxed()), 1..200),
+        prop::collection::vec(one_move(long_wait.boxed(), afterwards.boxed()), 1..250),
+    );
+    phases.prop_map(|(sale, afterwards)| [sale, afterwards].concat())
+}
+
+pub(crate) fn one_move(
+    wait: impl Strategy<Value = Wait>,
+    action: impl Strategy<Value = Action>,
+) -> impl Strategy<Value = Move> {
+    let key = prop_oneof![5 => (0..4_u8).prop_map(Key::Own), 3 => (0..6_u8).prop_map(Key::Shared)];
+    let deadline_ms = option::weighted(0.06, select(vec![-1, 0, 1]));
+    let rules = prop_oneof![100 => Just(None), 1 => (0..4_u16).prop_map(Some)];
+    let flags = (prop::bool::weighted(0.2), prop::bool::weighted(0.1));
+    (wait, action, option::weighted(0.45, key), deadline_ms, rules, flags).prop_map(
+        |(wait, action, key, deadline_ms, rules, (ends_batch, reloads))| Move {
+            wait,
+            action,
+            key,
+            deadline_ms,
+            rules,
+            ends_batch,
+            reloads,
+        },
+    )
+}
+
+pub(crate) fn wait(pace: Pace) -> impl Strategy<Value = Wait> {
+    let no_wait_weight = match pace {
+        Pace::Fast => 1,
+        Pace::Slow => 6,
+    };
+    let offset = || select(vec![0, 0, -1, 1]);
+    let minutes = select(vec![1, 2, 10, 15, 25]).prop_map(|minutes| Wait::Millis(minutes * 60_000));
+    let days = select(vec![86_399_999, 86_400_000, 86_400_001, 20 * 86_400_000, 31 * 86_400_000]);
+    let nth = || prop_oneof![2 => Just(0), 1 => 0..4_u8];
+    let until = move |kind: DeadlineKind| {
+        (nth(), offset()).prop_map(move |(nth, offset_ms)| Wait::Until(kind, nth, offset_ms))
+    };
+    prop_oneof![
+        1_200 * no_wait_weight => Just(Wait::None),
+        200 => (1..2_000_u64).prop_map(Wait::Millis),
+        70 => until(DeadlineKind::Timeout),
+        25 => until(DeadlineKind::PayBy),
+        30 => until(DeadlineKind::Window),
+        8 => until(DeadlineKind::KeyExpiry),
+        5 => until(DeadlineKind::Purge),
+        10 => minutes,
+        3 => days.prop_map(Wait::Millis),
+        20 => (1..10_000_u64).prop_map(Wait::Back),
+    ]
+}
+
+pub(crate) fn action(pace: Pace) -> impl Strategy<Value = Action> {
+    let report_weight = match pace {
+        Pace::Fast => 75,
+        Pace::Slow => 200,
+    };
+    let hold_actions = prop_oneof![
+        6 => (pick(), caller()).prop_map(|(pick, sender)| Action::Cancel(pick, sender)),
+        7 => (pick(), caller()).prop_map(|(pick, sender)| Action::Checkout(pick, sender)),
+        5 => (pick(), caller()).prop_map(|(pick, sender)| Action::Release(pick, sender)),
+        9 => (pick(), caller(), id(), 0..3_u8, paid_amount())
+            .prop_map(|(pick, sender, order, payment, paid_amount)| Action::Confirm(pick, sender, order, payment, paid_amount)),
+        14 => (pick(), caller(), payment_order_id(), card())
+            .prop_map(|(pick, sender, order, card)| Action::Pay(pick, sender, order, card)),
+        12 => (pick(), id(), amount(), prop::bool::weighted(0.4))
+            .prop_map(|(pick, refund, amount, restock)| Action::Refund(pick, refund, amount, restock)),
+    ];
+    let saga = prop_oneof![
+        24 => (pick(), option::weighted(0.2, 0..8_u8), prop_oneof![2 => Just(u64::MAX), 1 => 0..3_u64], result_choice())
+            .prop_map(|(pick, attempt, last_seen_event, result)| Action::Report(pick, attempt, last_seen_event, result)),
+        3 => (pick(), 0..8_u8, prop::bool::weighted(0.9))
+            .prop_map(|(pick, result, is_matching)| Action::ReportRefund(pick, result, is_matching)),
+        1 => (pick(), 0..24_u8, option::of(any::<bool>()))
+            .prop_map(|(pick, event, intent)| Action::ProviderEvent(pick, event, intent)),
+        1 => (pick(), 0..24_u8, prop::bool::weighted(0.8))
+            .prop_map(|(pick, event, is_matching)| Action::RefundEvent(pick, event, is_matching)),
+    ];
+    let past_request = prop_oneof![
+        2 => prop_oneof![0..4_u8, any::<u8>()].prop_map(PastRequest::Sent),
+        1 => prop_oneof![3 => Just(0), 1 => any::<u8>()].prop_map(PastRequest::Recorded),
+    ];
+    prop_oneof![
+        30 => reserve_spec().prop_map(Action::Reserve),
+        53 => hold_actions,
+        report_weight => saga,
+        36 => checkout_action(),
+        1 => Just(Action::Activate(2)),
+        9 => admin_action(),
+        5 => catalog_edit(),
+        16 => (past_request, any::<bool>()).prop_map(|(past, keeps_ids)| Action::Resend(past, keeps_ids)),
+    ]
+}
+
+/// Generates the commands on holds and orders that need rules version 2.
+fn checkout_action() -> impl Strategy<Value = Action> {
+    prop_oneof![
+        12 => (pick(), caller(), edit_spec()).prop_map(|(pick, sender, spec)| Action::Edit(pick, sender, spec)),
+        6 => (pick(), caller()).prop_map(|(pick, sender)| Action::Abandon(pick, sender)),
+        4 => (pick(), select(vec![0, 1, 1, 1, 2, 3])).prop_map(|(pick, quantity)| Action::Return(pick, quantity)),
+        3 => pick().prop_map(Action::SyncOrder),
+        4 => (pick(), 0..6_u8).prop_map(|(pick, event)| Action::PaymentChanged(pick, event)),
+        10 => (pick(), sync_spec()).prop_map(|(pick, spec)| Action::ReportSync(pick, spec)),
+        1 => (select(vec!["eu", "us"]), 0..100_000_u64).prop_map(|(account, age_ms)| Action::AdvanceCursor(account, age_ms)),
+    ]
+}
+
+/// Picks payment parameters: one of two plain cards, all options with the right total, or a wrong total.
+fn card() -> impl Strategy<Value = u8> {
+    prop_oneof![16 => 0..2_u8, 2 => Just(2), 1 => Just(3)]
+}
+
+fn admin_action() -> impl Strategy<Value = Action> {
+    let delta = prop_oneof![
+        8 => -4..12_i64,
+        1 => select(vec![i64::MIN, i64::MAX, 999_999_999, 1_000_000_001, -1_000_000_000]),
+    ];
+    prop_oneof![
+        12 => (product(), change(), option::weighted(0.2, prop::bool::weighted(0.6)))
+            .prop_map(|(product, change, revision)| Action::Put(product, change, revision)),
+        3 => product().prop_map(Action::Pause),
+        9 => product().prop_map(Action::Resume),
+        1 => product().prop_map(Action::Archive),
+        9 => (product(), delta).prop_map(|(product, delta)| Action::Adjust(product, delta)),
+        1 => Just(Action::InitShard),
+        1 => (0..4_u16).prop_map(Action::Activate),
+    ]
+}
+
+fn catalog_edit() -> impl Strategy<Value = Action> {
+    let precondition = || option::weighted(0.4, prop::bool::weighted(0.7));
+    let paused = || option::of(prop::bool::weighted(0.15));
+    let status = prop_oneof![2 => Just(StatusChange::Pause), 9 => Just(StatusChange::Resume), 1 => Just(StatusChange::Archive)];
+    let units = || prop_oneof![8 => 0..20_u64, 1 => select(vec![1_000_000_000, 1_000_000_001, u64::MAX])];
+    let stock = prop_oneof![
+        (-4..12_i64).prop_map(StockChange::Delta),
+        units().prop_map(StockChange::Total),
+        units().prop_map(StockChange::OnHand)
+    ];
+    let closes = option::of(option::weighted(0.3, -9_000..60_000_i64));
+    prop_oneof![
+        3 => (product(), change(), precondition(), 0..3_u8, paused())
+            .prop_map(|(id, change, revision, details, paused)| Action::Save(id, change, revision, details, paused)),
+        1 => (product(), status, any::<bool>()).prop_map(|(id, change, is_current)| Action::Status(id, change, is_current)),
+        2 => (product(), paused(), option::of(-5_000..2_000_i64), closes)
+            .prop_map(|(id, paused, opens, closes)| Action::Group(id, paused, opens, closes)),
+        3 => (product(), stock, precondition(), precondition())
+            .prop_map(|(id, change, sold, revision)| Action::Stock(id, change, sold, revision)),
+    ]
+}
+
+pub(crate) fn reserve_spec() -> impl Strategy<Value = ReserveSpec> {
+    let quantity = prop_oneof![
+        30 => 1..4_u32,
+        1 => select(vec![0, 1_000_000, 1_000_001, u32::MAX]),
+    ];
+    let payment = (prop::bool::weighted(0.15), option::weighted(0.45, card()));
+    let metadata = prop_oneof![7 => Just(0), 1 => 1..3_u8];
+    (
+        product_to_reserve(),
+        0..4_u8,
+        quantity,
+        id(),
+        payment_order_id(),
+        payment,
+        prop::bool::weighted(0.2),
+        metadata,
+    )
+        .prop_map(
+            |(product, buyer, quantity, id, order, (order_immediately, card), has_reference, metadata)| {
+                ReserveSpec {
+                    product,
+                    buyer,
+                    quantity,
+                    id,
+                    order,
+                    order_immediately,
+                    card,
+                    has_reference,
+                    metadata,
+                }
+            },
+        )
+}
+
+/// Picks a product, usually one with provider payment and rarely one that does not exist.
+fn product() -> impl Strategy<Value = u8> {
+    select(vec![0, 0, 1, 1, 1, 2, 2, 2, 3, 4, 4, 4, 4, 5])
+}
+
+/// Picks a product to reserve, which may be in the large group.
+fn product_to_reserve() -> impl Strategy<Value = u8> {
+    prop_oneof![3 => product(), 2 => fixtures::LARGE_GROUP]
+}
+
+pub(crate) fn change() -> impl Strategy<Value = TermsChange> {
+    let soon = || prop_oneof![-5_000..20_000_i64, 20_000..200_000_i64, Just(0), Just(1)];
+    prop_oneof![
+        2 => Just(TermsChange::Nothing),
+        2 => select(vec![0, 100, 250, 5_000_000_000, 5_000_000_001]).prop_map(TermsChange::Price),
+        1 => select(vec![7, 1_000_000_000, u64::MAX]).prop_map(TermsChange::Stock),
+        5 => prop_oneof![0..7_u32, Just(40)].prop_map(TermsChange::Limit),
+        5 => option::weighted(0.6, prop_oneof![0..9_u32, Just(40)]).prop_map(TermsChange::GroupLimit),
+        4 => select(vec![999, 1_000, 10_000, 60_000, 600_000, 86_400_000, 86_400_001, 1_209_600_000, 1_209_600_001]).prop_map(TermsChange::Hold),
+        5 => soon().prop_map(TermsChange::Opens),
+        7 => option::weighted(0.4, soon()).prop_map(TermsChange::Closes),
+        4 => (0..3_u8).prop_map(TermsChange::Mode),
+        1 => select(vec![0, 1, 2]).prop_map(TermsChange::Lanes),
+    ]
+}
+
+pub(crate) fn pick() -> impl Strategy<Value = Pick> {
+    let nth = || prop_oneof![5 => Just(0), 4 => 0..4_u8, 2 => any::<u8>()];
+    prop_oneof![30 => nth().prop_map(Pick::Live), 20 => nth().prop_map(Pick::Any), 1 => Just(Pick::Unknown)]
+}
+
+fn id() -> impl Strategy<Value = IdChoice> {
+    prop_oneof![12 => Just(IdChoice::Fresh), 1 => (0..6_u8).prop_map(IdChoice::Reused)]
+}
+
+/// Picks a payment's order id. Reuses ids more often than `id`, so that two payments compete for one order.
+fn payment_order_id() -> impl Strategy<Value = IdChoice> {
+    prop_oneof![5 => Just(IdChoice::Fresh), 2 => (0..4_u8).prop_map(IdChoice::Reused)]
+}
+
+fn caller() -> impl Strategy<Value = Caller> {
+    prop_oneof![12 => Just(Caller::Service), 5 => Just(Caller::Owner), 1 => Just(Caller::Other)]
+}
+
+fn paid_amount() -> impl Strategy<Value = PaidAmount> {
+    prop_oneof![20 => Just(PaidAmount::Exact), 1 => Just(PaidAmount::TooLittle), 1 => Just(PaidAmount::OtherCurrency)]
+}
+
+fn amount() -> impl Strategy<Value = Amount> {
+    prop_oneof![
+        4 => Just(Amount::All),
+        2 => Just(Amount::Remainder),
+        6 => select(vec![0, 1, 1, 50, 50, 100, 200, u64::MAX]).prop_map(Amount::Some),
+    ]
+}
+
+fn result_choice() -> impl Strategy<Value = ResultChoice> {
+    let advancing = prop_oneof![4 => Just(0), 2 => 0..3_u8, 2 => any::<u8>()];
+    prop_oneof![3 => advancing.prop_map(ResultChoice::Advancing), 2 => any::<u8>().prop_map(ResultChoice::Any)]
+}
