@@ -15,7 +15,7 @@ struct Summary {
 /// Runs seeds until one has a violation and returns the violations found.
 fn find_violations(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
     // Few seeds expose this bug. To save time, start at one that did; if it no longer does, the search continues.
-    let first_seed = if bug == "late-twin" { "122" } else { "1" };
+    let first_seed = if bug == "late-twin" { "167" } else { "1" };
     let output = Command::new(env!("CARGO_BIN_EXE_simulation"))
         .args(["run", "--bug", bug, "--until-found", "--json", "--seeds", &seeds.to_string()])
         .args(["--nodes", &nodes.to_string(), "--from", first_seed])

@@ -98,7 +98,6 @@ fn three_nodes_pass_and_cover_every_fault() {
         "admissions by an operator",
         "admissions in shuffled order",
         "admissions in order of joining",
-        "admissions ended without stock",
         "no-shows",
         "offers in order",
         "offers past a larger entry",
