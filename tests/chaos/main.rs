@@ -4,6 +4,7 @@
 //! The tests share one binary so that several clusters are always running. `tests/cluster/src/slot.rs` limits
 //! their number. Repeated and timed campaigns are short unless `FLASHSALE_FULL=1` is set.
 
+mod access;
 mod faults;
 mod kills;
 mod mix;

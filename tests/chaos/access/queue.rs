@@ -1,0 +1,125 @@
+//! Buyers who join a queue before and after its opening, and then buy, leave or never return.
+//!
+//! The queue is paused until every early buyer has seen a position, and nobody leaves while waiting. Those
+//! positions must therefore be the exact order of admission.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::future::ready;
+use std::time::{Duration, Instant, SystemTime};
+
+use cluster::{ApiRequest, Product, ReserveAttempt, TestRng, confirm, let_time_pass, until};
+use futures_util::future::join_all;
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::order::{self, Entry};
+use super::{ARRIVAL_MS, Client, POLL_INTERVAL, TIMEOUT, events_of, rfc3339, text};
+
+const EARLY_BUYERS: u64 = 36;
+const BUYERS: u64 = 56;
+
+pub(super) struct QueueSale<'a> {
+    client: &'a Client,
+    product: String,
+    /// The number of early buyers who have seen a position.
+    positioned: Cell<u64>,
+    orders: Cell<u64>,
+}
+
+impl<'a> QueueSale<'a> {
+    pub(super) async fn create(client: &'a Client, product: Product, opens_at: SystemTime) -> QueueSale<'a> {
+        // A unit is always free, so no place is admitted twice.
+        client.api.put_product(&Product { stock: 2 * BUYERS, ..product.clone() }).await;
+        let settings = json!({
+            "mode": "queue", "max_active": 12, "admission_seconds": 3, "opens_at": rfc3339(opens_at), "paused": true,
+        });
+        client.access(Method::PUT, &product.id, Some(settings)).await;
+        QueueSale { client, product: product.id, positioned: Cell::new(0), orders: Cell::new(0) }
+    }
+
+    /// Returns when the queue is empty and every slot is free.
+    pub(super) async fn run(&self) -> Vec<Entry> {
+        let resume = async {
+            until("the queue is shuffled", TIMEOUT, || ready(self.positioned.get() == EARLY_BUYERS)).await;
+            self.client.access(Method::PATCH, &self.product, Some(json!({ "paused": false }))).await;
+        };
+        let (entries, ()) = tokio::join!(join_all((0..BUYERS).map(|number| self.buyer(number))), resume);
+        let queue = async || self.client.access(Method::GET, &self.product, None).await["queue"].take();
+        until("every slot is free", TIMEOUT, || async { queue().await["active"] == 0 }).await;
+        let queue = queue().await;
+        assert!(queue["waiting"] == 0 && queue["admitted_total"] == BUYERS, "{queue}");
+        assert!(queue["seed"].is_string() && self.orders.get() > 0, "{queue}");
+        entries
+    }
+
+    async fn buyer(&self, number: u64) -> Entry {
+        let (client, rng, buyer) = (self.client, &mut self.client.rng(number), format!("buyer-{number}"));
+        let request = |method| {
+            ApiRequest::new(method, format!("/v1/groups/{}/queue", self.product)).buyer(buyer.clone())
+        };
+        let is_early = number < EARLY_BUYERS;
+        until("the queue opens", TIMEOUT, || ready(is_early || self.positioned.get() > 0)).await;
+        let_time_pass(Duration::from_millis(rng.below(ARRIVAL_MS))).await;
+        let sent_at = (!is_early).then(Instant::now);
+        let mut place = client.expect(rng, &request(Method::POST)).await;
+        let (acknowledged_at, mut initial_ahead) = (Instant::now(), BTreeSet::new());
+        let reserve = ReserveAttempt::new(&self.product, &buyer, &self.product).request();
+        while place["status"] == "waiting" {
+            assert!(acknowledged_at.elapsed() < TIMEOUT, "{buyer} is still waiting: {place}");
+            if let Some(ahead) = place["ahead"].as_u64().filter(|_| place["state"] == "paused") {
+                self.positioned.set(self.positioned.get() + u64::from(is_early && initial_ahead.is_empty()));
+                initial_ahead.insert(ahead);
+            }
+            let_time_pass(POLL_INTERVAL).await;
+            if rng.below(10) == 0 {
+                // An attempt to skip the queue. If it succeeds, the events must show an earlier admission.
+                let response = client.call(rng, &reserve).await;
+                assert!(response.status == 201 || response.text("code") == "not_admitted", "{response:?}");
+            }
+            // Joining again must return the same place. Once admissions start, it could replace an expired one.
+            let joins_again = self.positioned.get() == 0 && rng.below(4) == 0;
+            place = client.expect(rng, &request(if joins_again { Method::POST } else { Method::GET })).await;
+        }
+        match number % 8 {
+            0 => {}
+            1 => {
+                // The retry of an interrupted request finds no place.
+                let response = client.call(rng, &request(Method::DELETE)).await;
+                assert!(matches!(response.status, 204 | 404), "{response:?}");
+            }
+            _ => self.buy(rng, &buyer, &reserve).await,
+        }
+        Entry { buyer, sent_at, acknowledged_at, initial_ahead }
+    }
+
+    async fn buy(&self, rng: &mut TestRng, buyer: &str, reserve: &ApiRequest) {
+        let response = self.client.call(rng, reserve).await;
+        if response.status == 201 {
+            self.client.expect(rng, &confirm(text(&response.body["id"]), buyer)).await;
+            self.orders.set(self.orders.get() + 1);
+        } else {
+            // The admission can end during an election.
+            assert_eq!(response.text("code"), "not_admitted", "{response:?}");
+            let place = ApiRequest::get(format!("/v1/groups/{}/queue", self.product)).buyer(buyer);
+            until("the refused buyer's admission has expired", TIMEOUT, || async {
+                let_time_pass(POLL_INTERVAL).await;
+                self.client.api.call(response.node, &place).await.text("status") == "expired"
+            })
+            .await;
+        }
+    }
+
+    pub(super) fn violations(&self, entries: &[Entry], events: &[Value]) -> Vec<String> {
+        let (mut admitted, mut violations) = (Vec::new(), Vec::new());
+        for (kind, buyer) in events_of(events, &self.product) {
+            if kind == "admission" {
+                admitted.push(buyer);
+            } else if !admitted.contains(&buyer) {
+                violations.push(format!("{buyer} got units without an admission"));
+            }
+        }
+        violations.extend(order::violations(entries, &admitted));
+        violations
+    }
+}

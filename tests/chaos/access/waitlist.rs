@@ -1,0 +1,82 @@
+//! Buyers who wait for a sold-out product and accept or decline their offers, while the product is restocked.
+
+use std::cell::Cell;
+use std::future::ready;
+use std::time::{Duration, Instant};
+
+use cluster::{ApiRequest, Product, ReserveAttempt, cancel, confirm, let_time_pass, until};
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+
+use super::order::{self, Entry};
+use super::{ARRIVAL_MS, Client, POLL_INTERVAL, TIMEOUT, events_of, text};
+
+const RESTOCKS: u64 = 12;
+const UNITS_PER_RESTOCK: u64 = 2;
+const BUYERS: u64 = RESTOCKS * UNITS_PER_RESTOCK;
+const RESTOCK_INTERVAL: Duration = Duration::from_millis(400);
+
+pub(super) struct WaitlistSale<'a> {
+    client: &'a Client,
+    product: String,
+    joined: Cell<u64>,
+}
+
+impl<'a> WaitlistSale<'a> {
+    pub(super) async fn create(client: &'a Client, product: Product) -> WaitlistSale<'a> {
+        let response = client.api.put_product_with(&product, json!({ "waitlist": true })).await;
+        assert!(response.is_success(), "{response:?}");
+        WaitlistSale { client, product: product.id, joined: Cell::new(0) }
+    }
+
+    /// Returns when every buyer has had an offer.
+    pub(super) async fn run(&self) -> Vec<Entry> {
+        tokio::join!(join_all((0..BUYERS).map(|number| self.buyer(number))), self.restock()).0
+    }
+
+    /// Another buyer tries to take the units of each restock as they arrive.
+    async fn restock(&self) {
+        let rng = &mut self.client.rng(1_000);
+        until("every buyer has joined the waitlist", TIMEOUT, || ready(self.joined.get() == BUYERS)).await;
+        for number in 0..RESTOCKS {
+            let_time_pass(RESTOCK_INTERVAL).await;
+            let key = format!("{}-{number}", self.product);
+            let restock = ApiRequest::post(format!("/v1/products/{}/stock-adjustments", self.product));
+            let restock = restock.key(&key).body(json!({ "delta": UNITS_PER_RESTOCK, "reason": "delivery" }));
+            let reserve = ReserveAttempt::new(&self.product, format!("outsider-{number}"), key).request();
+            tokio::join!(self.client.admin(restock), self.client.call(rng, &reserve));
+        }
+    }
+
+    async fn buyer(&self, number: u64) -> Entry {
+        let (client, rng) = (self.client, &mut self.client.rng(1_001 + number));
+        let (buyer, path) = (format!("waiter-{number}"), format!("/v1/products/{}/waitlist", self.product));
+        let_time_pass(Duration::from_millis(rng.below(ARRIVAL_MS))).await;
+        let sent_at = Some(Instant::now());
+        let mut entry = client.expect(rng, &ApiRequest::post(&path).buyer(&buyer)).await;
+        let (acknowledged_at, ahead) = (Instant::now(), entry["ahead"].as_u64().expect("a position"));
+        self.joined.set(self.joined.get() + 1);
+        while entry["status"] == "waiting" {
+            assert!(acknowledged_at.elapsed() < TIMEOUT, "{buyer} is still waiting: {entry}");
+            let_time_pass(POLL_INTERVAL).await;
+            entry = client.expect(rng, &ApiRequest::get(&path).buyer(&buyer)).await;
+        }
+        assert_eq!(entry["status"], "offered", "{entry}");
+        let answer = if number.is_multiple_of(6) { cancel } else { confirm };
+        client.expect(rng, &answer(text(&entry["reservation_id"]), &buyer)).await;
+        Entry { buyer, sent_at, acknowledged_at, initial_ahead: [ahead].into() }
+    }
+
+    pub(super) fn violations(&self, entries: &[Entry], events: &[Value]) -> Vec<String> {
+        let (mut offered, mut violations) = (Vec::new(), Vec::new());
+        for (kind, buyer) in events_of(events, &self.product) {
+            if kind == "offer" {
+                offered.push(buyer);
+            } else if buyer.starts_with("outsider") && offered.len() < entries.len() {
+                violations.push(format!("{buyer} got a unit while buyers were on the waitlist"));
+            }
+        }
+        violations.extend(order::violations(entries, &offered));
+        violations
+    }
+}
