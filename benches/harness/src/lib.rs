@@ -13,7 +13,7 @@ mod server;
 mod target;
 
 pub use comparison::compare;
-pub use load::{GRANTED, HttpClients, IN_STOCK_PRODUCT, REFUSED, response_len};
+pub use load::{GRANTED, HttpClients, IN_STOCK_PRODUCT, REFUSED, read_response, response_len};
 pub use measurement::{LoadResult, min_median_max, ratio, sync_micros};
 pub use options::{AnalysisOptions, HttpOptions, RunOptions};
 pub use peer_client::{AfterHold, PeerClient};

@@ -147,7 +147,8 @@ pub(crate) fn digits(mut value: u64) -> [u8; DIGITS] {
     digits
 }
 
-async fn read_response(stream: &mut TcpStream, response: &mut Vec<u8>) {
+/// Replaces `response` with the next response on `stream`, and returns the offset of its body.
+pub async fn read_response(stream: &mut TcpStream, response: &mut Vec<u8>) -> usize {
     response.clear();
     loop {
         assert!(stream.read_buf(response).await.unwrap() > 0, "the server closed the connection");
@@ -158,7 +159,7 @@ async fn read_response(stream: &mut TcpStream, response: &mut Vec<u8>) {
                 parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"));
             let length: usize = str::from_utf8(length.unwrap().value).unwrap().parse().unwrap();
             if response.len() == head_len + length {
-                return;
+                return head_len;
             }
         }
     }

@@ -1,0 +1,125 @@
+//! A minimal HTTP client for buyers. It shares the machine with the nodes, so it does as little as possible.
+
+use std::cell::Cell;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use serde_json::Value;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+
+const RETRY_DELAY: Duration = Duration::from_millis(20);
+const SENDS_MAX: u32 = 1_000;
+
+/// A request that any buyer can send.
+pub(crate) struct Template {
+    before_buyer: String,
+    after_buyer: String,
+}
+
+impl Template {
+    fn new(method: &str, path: &str, headers: &str, body: &str) -> Template {
+        let length = body.len();
+        let content = format!("content-type: application/json\r\ncontent-length: {length}\r\n");
+        let content = if method == "GET" { "" } else { &content };
+        Template {
+            before_buyer: format!("{method} {path} HTTP/1.1\r\nhost: shop\r\n{headers}{content}buyer-id: "),
+            after_buyer: format!("\r\n\r\n{body}"),
+        }
+    }
+
+    /// Idempotency keys are scoped to a buyer, so all buyers can use the same one.
+    pub(crate) fn reserve(product: &str) -> Template {
+        let (path, key) =
+            (format!("/v1/products/{product}/reservations"), format!("idempotency-key: {product}\r\n"));
+        Template::new("POST", &path, &key, r#"{"quantity":1}"#)
+    }
+
+    pub(crate) fn join_queue(group: &str) -> Template {
+        Template::new("POST", &format!("/v1/groups/{group}/queue"), "", "{}")
+    }
+
+    pub(crate) fn poll_queue(group: &str) -> Template {
+        Template::new("GET", &format!("/v1/groups/{group}/queue"), "", "")
+    }
+
+    /// The product's id must also be the name of its group.
+    pub(crate) fn enter_draw(product: &str) -> Template {
+        let body = format!(r#"{{"product_id":"{product}"}}"#);
+        Template::new("POST", &format!("/v1/groups/{product}/draw/entries"), "", &body)
+    }
+
+    pub(crate) fn poll_draw(group: &str) -> Template {
+        Template::new("GET", &format!("/v1/groups/{group}/draw/entries"), "", "")
+    }
+}
+
+pub(crate) struct Connection {
+    stream: TcpStream,
+    response: Vec<u8>,
+    body_start: usize,
+    /// The number of requests sent, including retries.
+    pub(crate) sends: u64,
+}
+
+impl Connection {
+    pub(crate) async fn open(address: SocketAddr) -> Connection {
+        let stream = TcpStream::connect(address).await.unwrap();
+        stream.set_nodelay(true).unwrap();
+        Connection { stream, response: Vec::with_capacity(4_096), body_start: 0, sends: 0 }
+    }
+
+    /// Sends a request as the buyer with this number, whose id has 16 bytes. Retries until the response is
+    /// definite, and returns its status.
+    pub(crate) async fn call(&mut self, template: &Template, buyer: u64) -> u16 {
+        let request = format!("{}buyer-{buyer:010}{}", template.before_buyer, template.after_buyer);
+        for _ in 0..SENDS_MAX {
+            self.sends += 1;
+            self.stream.write_all(request.as_bytes()).await.unwrap();
+            self.body_start = harness::read_response(&mut self.stream, &mut self.response).await;
+            let status = str::from_utf8(&self.response["HTTP/1.1 ".len()..][..3]).unwrap().parse().unwrap();
+            if !matches!(status, 503 | 504) {
+                return status;
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        panic!("no definite response to {request}: {}", self.body());
+    }
+
+    /// Like [`Connection::call`], but panics unless the response has `status`.
+    pub(crate) async fn expect(&mut self, template: &Template, buyer: u64, status: u16) {
+        assert_eq!(self.call(template, buyer).await, status, "{}: {}", template.before_buyer, self.body());
+    }
+
+    /// Returns the body of the latest response.
+    pub(crate) fn body(&self) -> &str {
+        str::from_utf8(&self.response[self.body_start..]).unwrap()
+    }
+
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_str(self.body()).unwrap()
+    }
+}
+
+/// Runs `client` on all connections concurrently.
+pub(crate) async fn on_each(connections: &mut [Connection], client: impl AsyncFn(&mut Connection)) {
+    let clients: FuturesUnordered<_> = connections.iter_mut().map(|connection| client(connection)).collect();
+    clients.collect::<()>().await;
+}
+
+/// Calls `send` for each number below `count`, on whichever connection is free.
+pub(crate) async fn repeat(
+    connections: &mut [Connection],
+    count: u64,
+    send: impl AsyncFn(&mut Connection, u64),
+) {
+    let next = Cell::new(0);
+    on_each(connections, async |connection| {
+        while next.get() < count {
+            send(connection, next.replace(next.get() + 1)).await;
+        }
+    })
+    .await;
+}

@@ -1,0 +1,103 @@
+//! The CPU time of a join relative to a hold and of a poll relative to a refusal, and the memory per waiting buyer.
+//!
+//! The queue is filled first. Each round then sends the same number of requests of each kind, so that a change in
+//! the machine's speed affects all kinds alike. CPU time is the sum over the three nodes.
+
+use std::time::{Duration, SystemTime};
+
+use cluster::let_time_pass;
+use harness::{GRANTED, REFUSED, min_median_max};
+use serde_json::{Value, json};
+
+use crate::connection::{Template, repeat};
+use crate::shop::{Shop, number};
+
+const CONNECTIONS: usize = 256;
+/// The number of waiting buyers for each request of one kind in a round.
+const BUYERS_PER_REQUEST: u64 = 50;
+/// Enough for the 10 ms resolution of CPU times.
+const REQUESTS_MIN: u64 = 2_000;
+/// Time for followers to apply the last entries.
+const SETTLE_TIME: Duration = Duration::from_millis(100);
+/// A prime, so that successive polls read places that are far apart.
+const POLL_STRIDE: u64 = 7_368_787;
+
+/// Microseconds of CPU time per request.
+struct Round {
+    hold: f64,
+    join: f64,
+    refusal: f64,
+    poll: f64,
+}
+
+pub(crate) async fn run(buyers: u64, rounds: u64) -> Value {
+    let shop = Shop::start().await;
+    let group = shop.add_product("queue", 1_000, json!({})).await;
+    // The admitted buyers never reserve, so all others keep waiting, and each poll computes an estimate.
+    shop.set_queue(&group, 100, 3_600, SystemTime::now()).await;
+    let hold = Template::reserve(&shop.add_product("plenty", 100_000_000, json!({})).await);
+    let refusal = Template::reserve(&shop.add_product("gone", 0, json!({})).await);
+    let (join, poll) = (Template::join_queue(&group), Template::poll_queue(&group));
+    let requests = (buyers / BUYERS_PER_REQUEST).max(REQUESTS_MIN);
+
+    let mut connections = shop.connect(CONNECTIONS).await;
+    let cpu_time = || shop.cluster.nodes.iter().map(|node| node.cpu_time()).sum::<Duration>();
+    let mut measure = async |template: &Template, status: u16, count: u64, buyer: &dyn Fn(u64) -> u64| {
+        let before = cpu_time();
+        repeat(&mut connections, count, async |connection, index| {
+            connection.expect(template, buyer(index), status).await;
+        })
+        .await;
+        let_time_pass(SETTLE_TIME).await;
+        (cpu_time() - before).as_secs_f64() * 1e6 / count as f64
+    };
+
+    // The first joins allocate the buffers of the connections and the log, which do not grow with the queue.
+    let memory = || shop.cluster.nodes.iter().map(|node| node.memory_bytes() as f64).collect::<Vec<_>>();
+    let warm_up = buyers / 20;
+    measure(&join, 200, warm_up, &|index| index).await;
+    let before = memory();
+    let fill_micros = measure(&join, 200, buyers - warm_up, &|index| warm_up + index).await;
+    let growth: Vec<f64> = memory().iter().zip(before).map(|(after, before)| after - before).collect();
+
+    let mut results = Vec::new();
+    // The first round warms up the other kinds of request.
+    for round in 0..=rounds {
+        let new_buyer = |index| buyers + round * requests + index;
+        let waiting_buyer = |index| new_buyer(index) * POLL_STRIDE % buyers;
+        results.push(Round {
+            hold: measure(&hold, GRANTED, requests, &new_buyer).await,
+            join: measure(&join, 200, requests, &new_buyer).await,
+            refusal: measure(&refusal, REFUSED, requests, &new_buyer).await,
+            poll: measure(&poll, 200, requests, &waiting_buyer).await,
+        });
+    }
+    let summary = |metric: fn(&Round) -> f64| min_median_max(&results[1..], metric);
+    json!({
+        "buyers": buyers, "rounds": rounds, "requests_per_round": requests,
+        "waiting_at_end": shop.access(&group).await["queue"]["waiting"],
+        "hold_us": summary(|round| round.hold), "join_us": summary(|round| round.join),
+        "refusal_us": summary(|round| round.refusal), "poll_us": summary(|round| round.poll),
+        "join_per_hold": summary(|round| round.join / round.hold),
+        "poll_per_refusal": summary(|round| round.poll / round.refusal),
+        "join_while_filling_us": fill_micros,
+        "resident_bytes_per_buyer": min_median_max(&growth, |bytes| bytes / (buyers - warm_up) as f64),
+    })
+}
+
+pub(crate) fn print(result: &Value) {
+    println!("cpu: {} buyers waiting, {} rounds", result["buyers"], result["rounds"]);
+    println!("{:<34} {:>8} {:>8} {:>8}", "", "min", "median", "max");
+    for (label, field) in [
+        ("hold, µs", "hold_us"),
+        ("join, µs", "join_us"),
+        ("join ÷ hold", "join_per_hold"),
+        ("refusal, µs", "refusal_us"),
+        ("poll, µs", "poll_us"),
+        ("poll ÷ refusal", "poll_per_refusal"),
+        ("resident bytes per buyer and node", "resident_bytes_per_buyer"),
+    ] {
+        let [min, median, max] = [0, 1, 2].map(|index| number(&result[field][index]));
+        println!("{label:<34} {min:>8.2} {median:>8.2} {max:>8.2}");
+    }
+}
