@@ -252,6 +252,13 @@ groups:
           summary: "{{ $labels.job }}: node clocks differ by {{ $value | humanizeDuration }}"
           runbook: docs/operations.md#clock-skew
 
+      - alert: FlashsaleCommitmentOverdue
+        expr: max by (job, group) (flashsale_draw_wait_seconds{step="commitment"}) > 30
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the draw of {{ $labels.group }} has waited {{ $value | humanizeDuration }} for its commitment"
+          runbook: docs/operations.md#commitment-overdue
+
       - alert: FlashsaleBeaconOverdue
         expr: max by (job, group) (flashsale_draw_wait_seconds{step="beacon"}) > 60
         labels: { severity: warning }

@@ -363,11 +363,13 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsaleEventsRefused", alertstate="firing", job="flashsale", severity="info"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleCertificateExpires", alertstate="firing", job="flashsale", instance="a", to="clients", severity="info"}', value: 1 }
 
-  - name: an overdue beacon, a late commitment and a nearly full queue, beside healthy groups
+  - name: an overdue commitment and beacon, a late commitment and a nearly full queue, beside healthy groups
     interval: 15s
     input_series:
       - { series: 'flashsale_draw_wait_seconds{job="flashsale", instance="a", group="shoe", step="beacon"}', values: '0+15x40 0x240' }
       - { series: 'flashsale_draw_wait_seconds{job="flashsale", instance="a", group="hat", step="beacon"}', values: '0x19 3 0x260' }
+      - { series: 'flashsale_draw_wait_seconds{job="flashsale", instance="a", group="cap", step="commitment"}', values: '0x17 15 30 45 0x260' }
+      - { series: 'flashsale_draw_wait_seconds{job="flashsale", instance="a", group="hat", step="commitment"}', values: '0x19 5 0x260' }
       - { series: 'flashsale_draw_late{job="flashsale", instance="a", group="shoe"}', values: '0x280' }
       - { series: 'flashsale_draw_late{job="flashsale", instance="a", group="hat"}', values: '0x4 1x100 stale' }
       - { series: 'flashsale_draw_late{job="flashsale", instance="b", group="hat"}', values: '_x105 1x175' }
@@ -377,6 +379,7 @@ tests:
       - expr: 'ALERTS{alertstate="firing"}'
         eval_time: 5m
         exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleCommitmentOverdue", alertstate="firing", job="flashsale", group="cap", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleBeaconOverdue", alertstate="firing", job="flashsale", group="shoe", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleDrawLate", alertstate="firing", job="flashsale", group="hat", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleQueueNearlyFull", alertstate="firing", job="flashsale", group="ticket", severity="warning"}', value: 1 }
