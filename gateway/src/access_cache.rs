@@ -10,11 +10,12 @@ use bytes::Bytes;
 use engine::access::{AccessView, DrawView};
 use engine::{GroupId, ProductFilter, ProductId, Query};
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
+use tokio::time::timeout_at;
 
 use crate::backend::Ports;
 use crate::context::{Context, with_deadline};
 use crate::json::to_json_bytes;
-use crate::port::Inventory;
+use crate::port::{Inventory, SubmitError};
 use crate::problem::Problem;
 use crate::responses::expect_access;
 use crate::view::{DrawJson, QueueStatusJson};
@@ -23,8 +24,10 @@ use crate::view::{DrawJson, QueueStatusJson};
 const FRESH_FOR: Duration = Duration::from_millis(250);
 /// The greatest age that is served during that read. It keeps requests from piling up behind a busy shard.
 const STALE_FOR: Duration = Duration::from_secs(1);
+/// Without such a reading, requests wait for the read until it has taken this long, and then fail.
+const READ_WAIT_MAX: Duration = Duration::from_millis(500);
 const GROUPS_MAX: usize = 16_384;
-/// The rate at which this node asks leaders about groups and draws that it does not know.
+/// The rate at which this node asks leaders on behalf of anonymous clients.
 const CONFIRMATIONS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is not zero");
 
 /// A group's public response bodies.
@@ -47,6 +50,8 @@ struct CachedGroup {
     last: Mutex<Option<(tokio::time::Instant, Reading)>>,
     /// Held by the one request that reads the group.
     reader: tokio::sync::Mutex<()>,
+    /// The time until which other requests wait for `reader`.
+    wait_until: Mutex<Option<tokio::time::Instant>>,
 }
 
 impl Default for AccessCache {
@@ -76,6 +81,15 @@ impl CachedGroup {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Makes the caller the group's reader, or returns the time until which to wait for the current one.
+    fn try_start_read(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, tokio::time::Instant> {
+        let now = tokio::time::Instant::now();
+        let mut wait_until = self.wait_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let reader = self.reader.try_lock().map_err(|_| wait_until.unwrap_or(now))?;
+        *wait_until = Some(now + READ_WAIT_MAX);
+        Ok(reader)
+    }
+
     fn younger_than(&self, age: Duration) -> Option<Reading> {
         let last = self.last();
         last.as_ref().filter(|(read_at, _)| read_at.elapsed() < age).map(|(_, reading)| reading.clone())
@@ -96,15 +110,17 @@ impl<P: Ports> Context<P> {
         let cached = match self.access_cache.find(group) {
             Some(cached) => cached,
             None if self.knows_group(group) => self.access_cache.insert(group),
-            None => return Box::pin(self.confirm_missing(group, deadline)).await,
+            None => return Box::pin(self.confirm_with_leader(group, deadline)).await,
         };
         if let Some(reading) = cached.younger_than(FRESH_FOR) {
             return reading;
         }
-        let _reader = match (cached.reader.try_lock(), cached.younger_than(STALE_FOR)) {
+        let _reader = match (cached.try_start_read(), cached.younger_than(STALE_FOR)) {
             (Ok(reader), _) => reader,
             (Err(_), Some(reading)) => return reading,
-            (Err(_), None) => cached.reader.lock().await,
+            (Err(until), None) => Box::pin(timeout_at(until, cached.reader.lock()))
+                .await
+                .map_err(|_| SubmitError::Unavailable)?,
         };
         if let Some(reading) = cached.younger_than(FRESH_FOR) {
             return reading;
@@ -115,9 +131,9 @@ impl<P: Ports> Context<P> {
         reading
     }
 
-    /// Asks the leader about a group or draw that this node does not know, because it may be new. Anonymous
+    /// Asks the leader about a group, draw or result that this node does not know, because it may be new. Anonymous
     /// clients can cause this, so above a fixed rate the result is `not_found`.
-    pub(crate) async fn confirm_missing(&self, group: &GroupId, deadline: Instant) -> Reading {
+    pub(crate) async fn confirm_with_leader(&self, group: &GroupId, deadline: Instant) -> Reading {
         self.access_cache.confirmations.check().map_err(|_| Problem::not_found())?;
         PublicAccess::render(self.access_from_leader(group, deadline).await?)
     }

@@ -1,7 +1,7 @@
 //! The gateway's backend for local reads of queues and draws, the beacon and proofs.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -55,8 +55,7 @@ impl NodeFairAccess {
                 (proof.signature, proof.winners) = (None, None);
             }
             let document = Bytes::from(proof.to_json().into_boxed_slice());
-            proofs.insert(key, document.clone());
-            Some(document)
+            Some(proofs.insert(key, document))
         });
         build.await.ok()?
     }
@@ -120,27 +119,49 @@ struct ProofKey {
     is_done: bool,
 }
 
-/// Proof documents, oldest first.
 #[derive(Default)]
-struct ProofCache(Mutex<VecDeque<(ProofKey, Bytes)>>);
+struct ProofCache(Mutex<Proofs>);
+
+#[derive(Default)]
+struct Proofs {
+    /// The documents that the cache keeps in memory, oldest first.
+    kept: VecDeque<(ProofKey, Arc<Bytes>)>,
+    /// Also has the evicted documents that downloads still hold, so that none is in memory twice.
+    live: Vec<(ProofKey, Weak<Bytes>)>,
+}
+
+/// A download's reference to a document.
+struct Download(Arc<Bytes>);
+
+impl AsRef<[u8]> for Download {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
 
 impl ProofCache {
     fn get(&self, key: ProofKey) -> Option<Bytes> {
         let proofs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        proofs.iter().rfind(|(cached, _)| *cached == key).map(|(_, document)| document.clone())
+        let (_, document) = proofs.live.iter().rfind(|(cached, _)| *cached == key)?;
+        Some(Bytes::from_owner(Download(document.upgrade()?)))
     }
 
-    /// Adds a document, which replaces the draw's earlier one.
-    fn insert(&self, key: ProofKey, document: Bytes) {
+    /// Adds a document, which replaces the draw's earlier one, and returns it for a download.
+    fn insert(&self, key: ProofKey, document: Bytes) -> Bytes {
+        let document = Arc::new(document);
         let mut proofs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        proofs.retain(|(cached, _)| *cached != ProofKey { is_done: false, ..key });
-        let mut bytes = document.len() + proofs.iter().map(|(_, cached)| cached.len()).sum::<usize>();
-        while (bytes > CACHE_BYTES_MAX || proofs.len() >= CACHE_PROOFS_MAX)
-            && let Some((_, oldest)) = proofs.pop_front()
+        let Proofs { kept, live } = &mut *proofs;
+        kept.retain(|(cached, _)| *cached != ProofKey { is_done: false, ..key });
+        let mut bytes = document.len() + kept.iter().map(|(_, cached)| cached.len()).sum::<usize>();
+        while (bytes > CACHE_BYTES_MAX || kept.len() >= CACHE_PROOFS_MAX)
+            && let Some((_, oldest)) = kept.pop_front()
         {
             bytes -= oldest.len();
         }
-        proofs.push_back((key, document));
+        kept.push_back((key, Arc::clone(&document)));
+        live.retain(|(_, document)| document.strong_count() > 0);
+        live.push((key, Arc::downgrade(&document)));
+        Bytes::from_owner(Download(document))
     }
 }
 
@@ -156,11 +177,23 @@ mod tests {
         let third = large.slice(..CACHE_BYTES_MAX / 3);
         let cached =
             |is_done| Vec::from_iter((1..=5).filter(|&draw| cache.get(key(draw, is_done)).is_some()));
-        (1..=4).for_each(|draw| cache.insert(key(draw, false), third.clone()));
+        (1..=4).for_each(|draw| drop(cache.insert(key(draw, false), third.clone())));
         assert_eq!(cached(false), [2, 3, 4]);
         cache.insert(key(3, true), third);
         assert_eq!((cached(false), cached(true)), (vec![2, 4], vec![3]));
         cache.insert(key(5, true), large);
         assert_eq!((cached(false), cached(true)), (vec![], vec![5]));
+    }
+
+    #[test]
+    fn evicted_proof_is_reused_while_a_download_holds_it() {
+        let cache = ProofCache::default();
+        let key = |draw| ProofKey { shard: ShardId(0), draw, is_done: true };
+        let large = Bytes::from(vec![0; CACHE_BYTES_MAX]);
+        let unsent = cache.insert(key(1), large.clone()).slice(1..);
+        cache.insert(key(2), large);
+        assert!(cache.get(key(1)).is_some());
+        drop(unsent);
+        assert!(cache.get(key(1)).is_none());
     }
 }

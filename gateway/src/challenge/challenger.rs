@@ -74,6 +74,10 @@ impl Challenger {
         suspicion_level > 0 || self.config.is_always_required(product)
     }
 
+    pub(crate) fn has_solution(headers: &HeaderMap) -> bool {
+        headers.contains_key(CHALLENGE_SOLUTION)
+    }
+
     async fn enforce_if<S: Inventory>(
         &self,
         inventory: &S,

@@ -142,6 +142,12 @@ impl Authenticator {
         presented_token(headers).is_some_and(|token| !jwt.is_cached(token))
     }
 
+    /// Returns whether the request has a JWT whose signature is known to be valid. The JWT may have expired.
+    pub(crate) fn has_verified_jwt(&self, headers: &HeaderMap) -> bool {
+        let BuyerAuth::Jwt(jwt) = &self.buyer_auth else { return false };
+        presented_token(headers).is_some_and(|token| jwt.is_cached(token))
+    }
+
     /// Returns whether `role` may act on behalf of a buyer. With [`BuyerAuth::Open`], every role may.
     fn can_act_as_buyer(&self, role: Role) -> bool {
         matches!(self.buyer_auth, BuyerAuth::Open) || role >= Role::Service

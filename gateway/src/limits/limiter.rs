@@ -126,7 +126,7 @@ impl Limiter {
             shedder: LoadShedder::new(shard_count, limits.queue_delay_target),
             shed_count: metrics.refused_by("queue"),
             suspicion: suspicious_rate.map(SuspicionTracker::new),
-            polls: PollLimits::new(&limits, metrics),
+            polls: PollLimits::new(&limits, shard_count, metrics),
             api_tokens,
             limits,
         }

@@ -5,24 +5,30 @@
 
 use std::net::IpAddr;
 
-use engine::BuyerId;
-use engine::access::ListName;
+use engine::{BuyerId, ShardId};
 use prometheus_client::metrics::counter::Counter;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::buckets::TokenBuckets;
 use super::headers::ceil_secs;
 use super::limiter::Limits;
 use super::suspicion::SuspicionTracker;
 use crate::metrics::Metrics;
+use crate::port::SubmitError;
 use crate::problem::{Code, Problem, ProblemExtension};
 
-/// Buyers are told to poll at most once per second, and may do so on several devices. Not configurable, because
-/// a lower rate would refuse buyers who follow that instruction.
-const BUYER_RATE: &str = "5/s burst 20";
+/// Buyers are told to poll a list at most once per second, and may wait on dozens of lists. Not configurable,
+/// because a lower rate would refuse buyers who follow that instruction.
+const BUYER_RATE: &str = "50/s burst 100";
+/// The allowance for invalid credentials, as a multiple of `per_ip`. It is large because exceeding it also
+/// refuses the address's valid JWTs that are not cached.
+const CREDENTIAL_FAILURES_FACTOR: u32 = 50;
+/// Keeps the polls of a shard without a leader from filling `limits.in_flight`.
+const LEADER_QUERIES_PER_SHARD: usize = 128;
 const MISS_LIMIT_NAME: &str = "poll_miss";
 
 /// Each kind of failure has its own allowance.
-#[derive(Clone, Copy, Debug, Hash)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum PollFailure {
     Credentials,
     /// The leader found no such entry or list.
@@ -31,45 +37,60 @@ pub(crate) enum PollFailure {
 
 pub(crate) struct PollLimits {
     per_buyer: Option<TokenBuckets>,
-    failures: Option<SuspicionTracker>,
+    invalid_credentials: Option<SuspicionTracker>,
+    unknown: Option<SuspicionTracker>,
     failures_refused: Counter,
+    leader_queries: Box<[Semaphore]>,
 }
 
 impl PollLimits {
-    pub(super) fn new(limits: &Limits, metrics: &Metrics) -> PollLimits {
+    pub(super) fn new(limits: &Limits, shard_count: u16, metrics: &Metrics) -> PollLimits {
         let is_limited = limits.per_ip.or(limits.per_buyer).or(limits.global).is_some();
         let per_buyer = is_limited.then(|| {
             let rate = BUYER_RATE.parse().expect("the rate is well-formed");
-            let detail = "too many polls by this buyer; poll at most once per second";
+            let detail = "too many polls by this buyer; poll each list at most once per second";
             TokenBuckets::new("poll", rate, detail, metrics.refused_by("poll"))
         });
         PollLimits {
             per_buyer,
-            failures: limits.per_ip.map(SuspicionTracker::new),
+            invalid_credentials: limits
+                .per_ip
+                .map(|rate| SuspicionTracker::new(rate.times(CREDENTIAL_FAILURES_FACTOR))),
+            unknown: limits.per_ip.map(SuspicionTracker::new),
             failures_refused: metrics.refused_by(MISS_LIMIT_NAME),
+            leader_queries: (0..shard_count.max(1))
+                .map(|_| Semaphore::new(LEADER_QUERIES_PER_SHARD))
+                .collect(),
         }
     }
 
-    /// Applies the limit on one buyer's polls of one list. `buyer` must be authenticated.
-    pub(crate) fn admit(&self, buyer: &BuyerId, list: &ListName) -> Result<(), Problem> {
-        let Some(buckets) = &self.per_buyer else { return Ok(()) };
-        let list: (u8, &str) = match list {
-            ListName::Queue(group) => (0, group),
-            ListName::Waitlist(product) => (1, product),
-            ListName::Draw(group) => (2, group),
-        };
-        buckets.take(&(buyer, list)).map(drop)
+    /// Applies the limit on one buyer's polls of all lists. `buyer` must be authenticated.
+    pub(crate) fn admit(&self, buyer: &BuyerId) -> Result<(), Problem> {
+        self.per_buyer.as_ref().map_or(Ok(()), |buckets| buckets.take(buyer).map(drop))
+    }
+
+    /// Acquires a permit for a poll that the leader of `shard` must answer.
+    pub(crate) fn acquire_leader_query(&self, shard: ShardId) -> Result<SemaphorePermit<'_>, Problem> {
+        let permits = &self.leader_queries[usize::from(shard.0) % self.leader_queries.len()];
+        permits.try_acquire().map_err(|_| SubmitError::Unavailable.into())
+    }
+
+    fn tracker(&self, failure: PollFailure) -> Option<&SuspicionTracker> {
+        match failure {
+            PollFailure::Credentials => self.invalid_credentials.as_ref(),
+            PollFailure::Unknown => self.unknown.as_ref(),
+        }
     }
 
     pub(crate) fn record_failure(&self, client: Option<IpAddr>, failure: PollFailure) {
-        if let Some((tracker, client)) = self.failures.as_ref().zip(client) {
-            tracker.record(&(client, failure));
+        if let Some((tracker, client)) = self.tracker(failure).zip(client) {
+            tracker.record(&client);
         }
     }
 
     /// Returns the seconds until `client` is back within its allowance of failed polls, if it exceeds it.
     pub(crate) fn wait_secs(&self, client: Option<IpAddr>, failure: PollFailure) -> Option<u64> {
-        self.failures.as_ref()?.wait_time(&(client?, failure)).map(ceil_secs)
+        self.tracker(failure)?.wait_time(&client?).map(ceil_secs)
     }
 
     /// Counts and returns the refusal of a client that must wait for [`PollLimits::wait_secs`].

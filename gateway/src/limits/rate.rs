@@ -37,6 +37,14 @@ impl Rate {
         self.burst.get()
     }
 
+    /// Multiplies the rate and the burst size.
+    pub(super) fn times(self, factor: u32) -> Rate {
+        let scale = |number: NonZeroU32| {
+            NonZeroU32::new(number.get().saturating_mul(factor).min(Rate::COUNT_MAX)).unwrap_or(number)
+        };
+        Rate { count: scale(self.count), unit: self.unit, burst: scale(self.burst) }
+    }
+
     /// Returns the time to refill one token.
     pub(super) fn period(self) -> Duration {
         self.unit.duration() / self.count.get()

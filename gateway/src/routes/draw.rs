@@ -65,7 +65,8 @@ async fn show<P: Ports>(
 ) -> Result<Response, Problem> {
     let mut access = context.public_access(&group, call.deadline).await.map_err(explain_not_found)?;
     if access.draw.is_none() {
-        access = Box::pin(context.confirm_missing(&group, call.deadline)).await.map_err(explain_not_found)?;
+        access =
+            Box::pin(context.confirm_with_leader(&group, call.deadline)).await.map_err(explain_not_found)?;
     }
     let (_, body) = access.draw.as_ref().ok_or_else(no_draw)?;
     Ok(public_json(body.clone(), CACHE_FOR_A_SECOND))
@@ -76,12 +77,16 @@ async fn proof<P: Ports>(
     PathId(group): PathId<GroupId>,
     call: Call,
 ) -> Result<Response, Problem> {
-    let access = context.public_access(&group, call.deadline).await.map_err(explain_not_found)?;
-    let draw = match &access.draw {
-        Some((draw, _)) if draw.progress.phase >= DrawPhase::Done => draw.clone(),
-        // A client that saw `done` on another node must not get a proof without the result.
-        _ => context.access_from_leader(&group, call.deadline).await?.draw.ok_or_else(no_draw)?,
-    };
+    let mut access = context.public_access(&group, call.deadline).await.map_err(explain_not_found)?;
+    if access.draw.as_ref().is_none_or(|(draw, _)| draw.progress.phase < DrawPhase::Done) {
+        // A client that saw `done` on another node expects a proof with the result.
+        match context.confirm_with_leader(&group, call.deadline).await {
+            // Above the rate of confirmations, the cached state applies.
+            Err(problem) if problem.code() == Code::NotFound => {}
+            confirmed => access = confirmed?,
+        }
+    }
+    let draw = access.draw.as_ref().ok_or_else(no_draw)?.0.clone();
     let (version, cache_control) = match draw.progress.phase {
         DrawPhase::Purged => {
             let detail = "the proof was deleted 30 days after the draw; ask the shop for a saved copy";

@@ -5,16 +5,16 @@ use std::time::Instant;
 
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
-use engine::access::{AccessCommand, EntryView, JoinRequest, ListName};
-use engine::{BuyerId, Command, ProductId, ShardId};
+use engine::access::{AccessCommand, EntryStatus, EntryView, JoinRequest, ListName};
+use engine::{BuyerId, Command, ProductId, Query, ShardId, ShardResponse};
 use serde::Serialize;
 
 use super::attempts::{self, Admission};
 use super::groups::group_not_found;
 use crate::backend::Ports;
 use crate::call::Call;
-use crate::challenge::ChallengeScope;
-use crate::context::Context;
+use crate::challenge::{ChallengeScope, Challenger};
+use crate::context::{Context, with_deadline};
 use crate::idempotency::IdempotencyKey;
 use crate::openapi::{Access, Operation, post};
 use crate::port::Inventory;
@@ -86,6 +86,18 @@ async fn submit_join<P: Ports>(
         JoinRequest::Draw { product, .. } => ("draw", product.clone()),
     };
     if context.challenger.is_required(&subject, admission.suspicion_level) {
+        // A buyer who reloads the page has already solved a challenge for the place.
+        if let JoinRequest::Queue(group) = &request
+            && !Challenger::has_solution(headers)
+        {
+            let query = Query::Entry(ListName::Queue(group.clone()), buyer.clone());
+            let local = Box::pin(with_deadline(deadline, context.ports.access().local_query(shard, query)));
+            if let Some(Ok(ShardResponse::Entry(place))) = local.await.flatten()
+                && place.status != EntryStatus::Expired
+            {
+                return Ok(place);
+            }
+        }
         let key = IdempotencyKey::derived("join", None);
         let scope = ChallengeScope { route, buyer: &buyer, product: &subject, key: &key };
         // Boxed, so that it does not enlarge the future of other joins.

@@ -48,7 +48,7 @@ pub(super) async fn read_entry<P: Ports>(
     call: Call,
 ) -> Result<Box<EntryView>, Problem> {
     let buyer = authorize(context, &call)?;
-    context.limiter.polls.admit(&buyer, &list)?;
+    context.limiter.polls.admit(&buyer)?;
     let shard = shard_of_list(context, &list);
     let response = read(context, shard, Query::Entry(list, buyer), call.client, call.deadline).await;
     responses::expect_entry(response.map_err(entry_not_found)?)
@@ -63,6 +63,8 @@ fn authorize<P>(context: &Context<P>, call: &Call) -> Result<BuyerId, Problem> {
         return Err(polls.refuse(secs));
     }
     context.authenticator.authorize_buyer(&call.headers).map_err(|problem| match wait_secs {
+        // Tokens expire while their buyers wait, and repeating one costs no signature check.
+        _ if context.authenticator.has_verified_jwt(&call.headers) => problem,
         Some(secs) => polls.refuse(secs),
         None => {
             polls.record_failure(call.client, PollFailure::Credentials);
@@ -105,6 +107,7 @@ async fn ask_leader<P: Ports>(
         return Err(conflict.map_or_else(|| polls.refuse(secs), Problem::from));
     }
     context.limiter.check_shard_capacity(shard, || context.ports.inventory().queue_delay(shard))?;
+    let _permit = polls.acquire_leader_query(shard)?;
     context.query(shard, query, deadline).await.inspect_err(|problem| {
         if matches!(problem.code(), Code::NotFound | Code::Conflict) {
             polls.record_failure(client, PollFailure::Unknown);

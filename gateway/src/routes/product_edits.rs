@@ -34,7 +34,7 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         .access(Access::Role(Role::Admin))
         .description(
             "Omitted sale terms are reset to their defaults. Omitted `sku`, `description`, `image_url`, \
-             `metadata` and `paused` are kept. `stock` is the initial stock.",
+             `metadata`, `paused`, `waitlist` and `offer_seconds` are kept. `stock` is the initial stock.",
         )
         .parameters([
             parameters::if_match(),
@@ -92,7 +92,7 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
 }
 
 /// Creates a product or replaces its sale terms (name, price, limits and so on). An omitted SKU, description,
-/// image or metadata is kept.
+/// image, metadata, `paused`, `waitlist` or `offer_seconds` is kept.
 async fn replace<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<ProductId>,

@@ -133,9 +133,8 @@ impl<'a> PlaceJson<'a> {
             _ => return None,
         };
         let wait = entry.ahead.and_then(|ahead| queue.estimated_wait(ahead));
-        // An admitted buyer who finds no free unit waits again.
-        let can_change = matches!(entry.status, EntryStatus::Waiting | EntryStatus::Admitted)
-            && queue.state != QueueState::Ended;
+        // An admitted buyer who finds no free unit waits again, and an operator can extend an ended sale.
+        let can_change = matches!(entry.status, EntryStatus::Waiting | EntryStatus::Admitted);
         Some(PlaceJson {
             group,
             status,
@@ -163,6 +162,7 @@ const UNORDERED_POLLS_PER_SEC: u64 = 10_000;
 fn poll_after_secs(queue: &QueueView, place: &EntryView) -> u64 {
     let secs_max = (queue.settings.admission.0 / 3_000).clamp(1, POLL_SECS_MAX);
     let secs = match place.ahead {
+        _ if queue.state == QueueState::Ended => secs_max,
         // Units can become free at any moment, and an admitted buyer can reserve at once.
         _ if place.status == EntryStatus::Admitted => FRONT_POLL_SECS,
         Some(ahead) if queue.state == QueueState::Admitting => quarter_of_wait_secs(queue, ahead),

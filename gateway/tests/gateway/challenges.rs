@@ -180,5 +180,20 @@ async fn frequent_joins_are_challenged() {
         shop(ChallengeConfig { suspicious_rate: "1/h".parse().ok(), ..ChallengeConfig::default() }).await;
     let shop = with_mode(shop, one_slot()).await;
     shop.post(QUEUE).buyer("ann").await.assert_status(200);
+    shop.delete(QUEUE).buyer("ann").await.assert_status(204);
     shop.post(QUEUE).buyer("ann").await.assert_problem(403, "challenge_required");
+}
+
+#[tokio::test]
+async fn repeated_join_needs_no_challenge_until_the_place_expires() {
+    let shop =
+        shop(ChallengeConfig { always_required: vec!["shoe".to_owned()], ..ChallengeConfig::default() })
+            .await;
+    let shop = with_mode(shop, one_slot()).await;
+    let join = || shop.post(QUEUE).buyer("ann");
+    let solution = solve(&join().await.assert_problem(403, "challenge_required"));
+    let place = join().header("Challenge-Solution", &solution).await.assert_status(200);
+    assert_eq!(join().await.assert_status(200), place);
+    shop.backend.advance_secs(301);
+    join().await.assert_problem(403, "challenge_required");
 }

@@ -115,6 +115,18 @@ async fn proof_has_one_version_per_phase() {
 }
 
 #[tokio::test]
+async fn requests_for_an_unfinished_proof_rarely_reach_the_leader() {
+    let shop = service_mode().with_phone().await;
+    open_draw(&shop, &["ann"]).await;
+    close_and_commit(&shop);
+    for _ in 0..300 {
+        shop.get(PROOF).await.assert_status(200);
+    }
+    let (_, leader) = shop.backend.local_and_leader_queries();
+    assert!(leader < 150, "{leader} queries");
+}
+
+#[tokio::test]
 async fn only_the_signature_of_the_round_decides_the_draw() {
     let shop = open_mode().with_phone().await;
     submit(&shop, &signed(1)).await.assert_detail(404, "not_found", &["no draw"]);

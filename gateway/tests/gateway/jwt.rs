@@ -23,7 +23,7 @@ pub(crate) fn token(buyer: &str) -> String {
     sign(&json!({ "sub": buyer, "exp": 9_999_999_999_u64 }))
 }
 
-fn sign(claims: &Value) -> String {
+pub(crate) fn sign(claims: &Value) -> String {
     let encode = |value: &Value| BASE64.encode(value.to_string());
     let message = format!("{}.{}", encode(&json!({ "alg": "HS256" })), encode(claims));
     let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes());

@@ -97,6 +97,35 @@ async fn buyer_who_polls_too_often_is_limited_alone() {
 }
 
 #[tokio::test]
+async fn buyer_is_limited_across_lists() {
+    let shop = strict_shop(BuyerAuth::Open).await;
+    let poll_list = |number| shop.get(&format!("/v1/groups/g{number}/queue")).token(SERVICE).buyer("ann");
+    assert_eq!(first_limit(404, poll_list).await, "poll");
+}
+
+#[tokio::test]
+async fn few_polls_wait_for_an_unreachable_leader() {
+    let shop = with_mode(Fixture::new(config(BuyerAuth::Open)), one_slot()).await;
+    join(&shop, "ann").await;
+    shop.backend.set_replica(Replica::Unavailable);
+    let gate = Gate::new();
+    let mut waiting = Vec::new();
+    for _ in 0..128 {
+        shop.backend.inject(Fault::Blocked(gate.clone()));
+        waiting.push(tokio::spawn(poll(&shop, "ann").send()));
+        gate.wait_for_arrival().await;
+    }
+    let refused = poll(&shop, "ann").await;
+    refused.assert_problem(503, "unavailable");
+    assert!(refused.header("retry-after").is_some());
+    waiting.iter().for_each(|_| gate.release_one());
+    for poll in waiting {
+        poll.await.expect("the task does not panic").assert_status(200);
+    }
+    poll(&shop, "ann").await.assert_status(200);
+}
+
+#[tokio::test]
 async fn polls_for_unknown_places_stop_reaching_the_leader() {
     let shop = strict_shop(BuyerAuth::Open).await;
     join(&shop, "ann").await;
@@ -119,6 +148,18 @@ async fn invalid_tokens_stop_signature_checks_for_their_address() {
     poll_with(&jwt::token("ann")).await.assert_status(200);
     poll_with(&jwt::token("bob")).await.assert_problem(429, "rate_limited");
     poll_with(&jwt::token("bob")).client_ip("203.0.113.8").await.assert_status(200);
+}
+
+#[tokio::test]
+async fn expired_and_a_few_invalid_tokens_lock_out_nobody() {
+    let shop = strict_shop(jwt::shop().gateway.buyer_auth().clone()).await;
+    join(&shop, "ann").await;
+    let poll_with = |token: &str| shop.get(QUEUE).token(token).client_ip(ADDRESS);
+    let expired = (0..200).map(|number| jwt::sign(&json!({ "sub": format!("b-{number}"), "exp": 1 })));
+    for token in expired.chain((0..50).map(|number| format!("forged-{number}"))) {
+        poll_with(&token).await.assert_problem(401, "unauthenticated");
+    }
+    poll_with(&jwt::token("ann")).await.assert_status(200);
 }
 
 #[tokio::test]

@@ -94,7 +94,8 @@ async fn join_is_refused_with_its_cause() {
     shop.admin_post("/v1/products/shoe.42/archive", "k").await.assert_status(200);
     join_group("shoe").await.assert_problem(410, "sale_ended");
     let ended = place(&shop, "bob").await;
-    assert_eq!((&ended["state"], &ended["poll_after_seconds"]), (&json!("ended"), &Value::Null));
+    assert_eq!(ended["state"], "ended");
+    assert!(ended["poll_after_seconds"].as_u64() >= Some(45), "the sale can be extended: {ended}");
 }
 
 #[tokio::test]

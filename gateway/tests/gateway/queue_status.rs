@@ -100,6 +100,19 @@ async fn slow_or_abandoned_read_holds_up_no_other_request() {
     assert_eq!(shop.get(STATUS).await.assert_status(200)["waiting"], 2);
 }
 
+#[tokio::test(start_paused = true)]
+async fn requests_do_not_queue_behind_a_stuck_read() {
+    let shop = queue_for_one_phone(open_mode()).await;
+    shop.backend.set_replica(Replica::Unavailable);
+    shop.backend.inject(Fault::Hang);
+    let mut stuck = Box::pin(shop.get(STATUS).send());
+    assert!(tokio::time::timeout(Duration::from_millis(10), &mut stuck).await.is_err());
+    for wait_ms in [500, 1] {
+        let response = tokio::time::timeout(Duration::from_millis(wait_ms), shop.get(STATUS).send()).await;
+        response.expect("a prompt response").assert_problem(503, "unavailable");
+    }
+}
+
 #[tokio::test]
 async fn unknown_groups_rarely_reach_the_leader() {
     let shop = open_mode().with_phone().await;
