@@ -85,6 +85,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
             () = signals.recv() => return Err(Error::Interrupted),
         }
     }
+    note_access_mode(&api, args).await;
     if !args.copy {
         return rehearse(args, &args.product, &api, &mut signals).await;
     }
@@ -108,6 +109,27 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
         output::note(error);
     }
     Err(Error::NotArchived { id: copy.id, reason: reason.to_string() })
+}
+
+/// Says how a queue or draw affects the test, whose buyers only reserve. A release without access modes, or a
+/// cluster that is being upgraded, gives no mode and so no note.
+async fn note_access_mode(api: &Api, args: &Args) {
+    let id = &args.product;
+    let Ok(product) = id.parse::<engine::ProductId>() else { return };
+    let call = api.call(Call::get(format!("/v1/groups/{}/access", product.group())));
+    let Ok(Ok(reply)) = tokio::time::timeout(Duration::from_secs(2), call).await else { return };
+    let access: serde_json::Value = reply.json().unwrap_or_default();
+    let Some(mode @ ("queue" | "draw")) = access["mode"].as_str() else { return };
+    if args.copy {
+        output::note(format_args!(
+            "{id} is in {mode} mode, but its copy is in open mode: the {mode} is not tested"
+        ));
+    } else {
+        output::note(format_args!(
+            "{id} is in {mode} mode, so attempts will be refused with `not_admitted`; add --copy to test a copy \
+             in open mode"
+        ));
+    }
 }
 
 /// Refuses to put test holds and orders into the shop's database or topics, where they would stay.

@@ -54,6 +54,7 @@ pub(super) struct Draw {
     chain: String,
     round: u64,
     round_due_at: String,
+    draw_delay_seconds: u64,
     entries: u64,
     commitment: Option<String>,
     committed_at: Option<String>,
@@ -113,7 +114,7 @@ fn queue_lines(queue: Queue) -> [Line; 9] {
     ]
 }
 
-fn draw_lines(draw: Draw) -> [Line; 12] {
+fn draw_lines(draw: Draw) -> [Line; 13] {
     let late = if draw.late { ", after the round was due: the draw is unproven" } else { "" };
     [
         ("draw", Some(draw.status)),
@@ -121,6 +122,8 @@ fn draw_lines(draw: Draw) -> [Line; 12] {
         ("winners", draw.signature.as_ref().map(|_| draw.winners.to_string())),
         ("opens", draw.opens_at),
         ("closes", Some(draw.closes_at)),
+        // In seconds, as --draw-delay-seconds takes it.
+        ("delay", Some(format!("{} seconds", draw.draw_delay_seconds))),
         ("chain", Some(draw.chain)),
         ("round", Some(format!("{}, due at {}", draw.round, draw.round_due_at))),
         ("commitment", draw.commitment),
