@@ -71,6 +71,13 @@ async fn a_rolling_upgrade_loses_nothing() {
             "{response:?}"
         );
     }
+    for (request, expected) in fair_access_requests() {
+        let response = send(&api, 1, request).await;
+        assert!(
+            response.status == 200 && differences("", &expected, &response.body).is_empty(),
+            "{response:?}"
+        );
+    }
     verify_replays(&api, &writes).await;
 
     cluster.stop(3).await;
@@ -155,6 +162,12 @@ async fn verify_mixed(cluster: &Cluster, name: &str, writes: &mut Vec<Exchange>)
             assert_eq!(response.status, status, "{request:?}: {response:?}");
         }
     }
+    for (request, _) in fair_access_requests() {
+        for (node, status) in [(1, 503), (3, 404)] {
+            let response = api.client.send(node, &request.clone().admin()).await.expect("a response");
+            assert_eq!(response.status, status, "{request:?}: {response:?}");
+        }
+    }
     writes.extend(sale::run(api, 1, &format!("{name}-current")).await);
     let released = sale::run(api, 3, &format!("{name}-released")).await;
     verify_replays(api, &released).await;
@@ -188,6 +201,18 @@ fn new_feature_requests() -> [(ApiRequest, Value); 3] {
         (ApiRequest::new(Method::PUT, "/v1/products/with-sku").body(product.clone()), product),
         (reserve.clone().buyer("buyer").body(metadata.clone()), metadata),
         (reserve.buyer(&buyer).body(json!({"quantity": 1})), json!({"buyer_id": buyer})),
+    ]
+}
+
+/// Returns requests to routes that the released build lacks, each with a part of its expected response. The
+/// empty queue in the first response shows that the joins that a mixed cluster refused had no effect.
+fn fair_access_requests() -> [(ApiRequest, Value); 2] {
+    let queue = json!({"mode": "queue", "max_active": 1, "paused": true});
+    let set_mode = ApiRequest::new(Method::PUT, "/v1/groups/plain/access").body(queue);
+    let join = ApiRequest::post("/v1/groups/plain/queue").buyer("buyer");
+    [
+        (set_mode, json!({"mode": "queue", "queue": {"waiting": 0}})),
+        (join, json!({"status": "waiting", "position": 1})),
     ]
 }
 

@@ -5,12 +5,27 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use cluster::invariants::{check_all, check_state};
-use cluster::{BuyerLoad, CliOutput, Cluster, LoadProfile, Product, RunningCommand, Settings, binary};
+use cluster::{
+    ApiRequest, BuyerLoad, CliOutput, Cluster, LoadProfile, Product, RunningCommand, Settings, binary,
+};
+use reqwest::Method;
+use serde_json::{Value, json};
 
 const STOCK: u64 = 80;
 
 async fn restore(cluster: &Cluster, config: &str) -> CliOutput {
     cluster.cli(&[1], &format!("restore --from backup --config {config}")).await
+}
+
+/// Sends a request to the queue of `coat` for each of three buyers, and returns each place's status and position.
+async fn queue_places(cluster: &Cluster, node: u64, method: Method) -> Value {
+    let mut places = Vec::new();
+    for buyer in ["alice", "bob", "carol"] {
+        let request = ApiRequest::new(method.clone(), "/v1/groups/coat/queue").buyer(buyer);
+        let place = cluster.api.call(node, &request).await.body;
+        places.push(json!([place["status"], place["position"]]));
+    }
+    places.into()
 }
 
 /// Asserts that only the owner has access to `dir`.
@@ -45,6 +60,11 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
     let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     load.wait_for_total_grants(STOCK + 20).await;
     let records = load.stop().await;
+    cluster.api.put_product(&Product::new("coat", STOCK)).await;
+    let queue = json!({ "mode": "queue", "max_active": 1, "admission_seconds": 3_600 });
+    let set_mode = ApiRequest::new(Method::PUT, "/v1/groups/coat/access").admin().body(queue);
+    assert_eq!(cluster.api.call(1, &set_mode).await.status, 200);
+    queue_places(&cluster, 1, Method::POST).await;
 
     let load = BuyerLoad::start(&cluster, Product::new("boot", 10_000), LoadProfile::default()).await;
     load.wait_for_grants(20).await;
@@ -75,6 +95,8 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
     }
     cluster.wait_until_ready().await;
     check_all(&cluster, &records).await;
+    let places = queue_places(&cluster, 4, Method::GET).await;
+    assert_eq!(places, json!([["admitted", null], ["waiting", 1], ["waiting", 2]]));
     let load = BuyerLoad::start(&cluster, Product::new("hat", STOCK), LoadProfile::default()).await;
     load.wait_for_grants(40).await;
     // The restored cluster survives a restart of all nodes, because its own log continues from the backup.
