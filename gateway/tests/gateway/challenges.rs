@@ -180,7 +180,7 @@ async fn frequent_joins_are_challenged() {
         shop(ChallengeConfig { suspicious_rate: "1/h".parse().ok(), ..ChallengeConfig::default() }).await;
     let shop = with_mode(shop, one_slot()).await;
     shop.post(QUEUE).buyer("ann").await.assert_status(200);
-    shop.delete(QUEUE).buyer("ann").await.assert_status(204);
+    assert_eq!(shop.delete(QUEUE).buyer("ann").await.status, 204);
     shop.post(QUEUE).buyer("ann").await.assert_problem(403, "challenge_required");
 }
 
