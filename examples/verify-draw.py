@@ -9,7 +9,7 @@ import hashlib
 import json
 import re
 import sys
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -103,7 +103,7 @@ def is_signed(public_key: bytes, round_number: int, signature: bytes) -> bool:
 
 
 def read_manifest(text: str, chain: Any) -> tuple[int, dict[str, int]]:
-    """Returns the round and the stock."""
+    """Prints when the round was due, and returns the round and the stock."""
     manifest = json.loads(text, object_pairs_hook=unique_keys)
     fields = ["group", "chain", "round", "closes_at", "stock"]
     require(manifest.keys() == set(fields), f"the manifest must have exactly the fields {fields}")
@@ -116,6 +116,9 @@ def read_manifest(text: str, chain: Any) -> tuple[int, dict[str, int]]:
     require(closes_at.tzinfo, "closes_at has no time zone")
     due_at = chain["genesis_time"] + (round_number - 1) * chain["period"]
     require(due_at > closes_at.timestamp(), f"round {round_number} was not due after entries closed")
+    # The operator's own statement of this time cannot be trusted: an old round would let it choose the winners.
+    due_time = datetime.fromtimestamp(due_at, UTC)
+    print(f"Group {manifest['group']}: round {round_number} was due at {due_time:%Y-%m-%d %H:%M:%S} UTC.")
     return round_number, {name: integer(units, "stock", 0, 64) for name, units in manifest["stock"].items()}
 
 
@@ -186,7 +189,7 @@ def main() -> None:
     if chain["hash"] != QUICKNET["hash"]:
         print("The beacon is from --chain, not drand quicknet. The holder of its key can predict the draw.")
     if args.commitment:
-        print("The commitment matches yours. It was on time if you saved it before the round was due.")
+        print("The commitment matches yours. It was on time if you saved it before the time above.")
     else:
         print("Timing was not checked: pass --commitment with the value saved before the round was due.")
 

@@ -147,7 +147,8 @@ fn join_all(shop: &mut Shop, buyers: Range<u64>, request: &JoinRequest) -> Timin
 fn finish_job(shop: &mut Shop, first: Timing) -> Vec<Timing> {
     let mut batches = vec![first];
     while shop.shard.next_deadline().is_some_and(|deadline| deadline <= shop.now) {
-        shop.now.0 += 1;
+        // Late enough for a full budget of steps.
+        shop.now.0 += 20;
         batches.push(shop.execute([]));
     }
     batches

@@ -16,7 +16,8 @@ const MAX_TIME: LogTime = LogTime(253_402_300_799_999);
 impl Shard {
     /// Advances log time to `now`, never backwards, and fires all due timers in time order.
     pub(super) fn advance(&mut self, now: LogTime, events: Option<&mut Vec<Event>>) {
-        self.now = self.now.max(now.min(MAX_TIME));
+        let elapsed = now.min(MAX_TIME).since(self.now);
+        self.now = self.now.after(elapsed);
         self.expire_rechecks();
         self.purge_expired();
         let mut ctx = ApplyContext::new(self, events);
@@ -24,7 +25,7 @@ impl Shard {
             ctx.fire_timers(deadline);
             ctx.open_and_close_sales(deadline);
         }
-        ctx.begin_access_steps();
+        ctx.begin_access_steps(elapsed);
     }
 
     /// Stops polling the succeeded refunds whose recheck period has ended. Until then they are polled,

@@ -123,8 +123,8 @@ impl Access {
         self.entries.len()
     }
 
-    pub(crate) fn list_ids(&self) -> impl Iterator<Item = ListId> {
-        self.indexes.keys().copied()
+    pub(crate) fn non_empty_lists(&self) -> impl Iterator<Item = ListId> {
+        self.indexes.iter().filter(|(_, index)| index.len() > 0).map(|(&id, _)| id)
     }
 
     pub(crate) fn get(&self, id: ListId) -> Option<&List> {
@@ -283,10 +283,13 @@ impl Access {
         self.purges.first().map(|&(time, _)| time)
     }
 
-    /// Iterates over the lists that have a step or a purge due. A list can appear twice.
-    pub(crate) fn due_lists(&self, now: LogTime) -> impl Iterator<Item = ListId> {
-        let due = [&self.steps, &self.purges].into_iter();
-        due.flat_map(move |times| times.iter().take_while(move |&&(time, _)| time <= now)).map(|&(_, id)| id)
+    /// Iterates over the lists that have a step due, earliest first.
+    pub(crate) fn due_steps(&self, now: LogTime) -> impl DoubleEndedIterator<Item = ListId> {
+        self.steps.range(..=(now, ListId::MAX)).map(|&(_, id)| id)
+    }
+
+    pub(crate) fn due_purges(&self, now: LogTime) -> impl Iterator<Item = ListId> {
+        self.purges.range(..=(now, ListId::MAX)).map(|&(_, id)| id)
     }
 
     pub(crate) fn snapshot(&self) -> AccessSnapshot {

@@ -1,5 +1,7 @@
 //! The waiting entries of one list, in order. It is a sorted list in chunks: an update moves at most one chunk,
-//! and a position is a sum over the chunk lengths, about a microsecond for a million entries.
+//! and a position is a sum over the chunk lengths.
+
+use std::ops::Range;
 
 use super::Slot;
 
@@ -17,6 +19,8 @@ pub(crate) struct Waiter {
 pub(crate) struct Waiting {
     /// No chunk is empty.
     chunks: Vec<Chunk>,
+    /// The length of each chunk. A dense array, because every poll sums a part of it.
+    lens: Vec<u32>,
     len: u32,
     units: u64,
 }
@@ -72,10 +76,15 @@ impl Waiting {
 
     /// Returns the number of waiters with a lower key.
     pub(crate) fn count_before(&self, key: u64) -> u32 {
-        let (earlier, rest) = self.chunks.split_at(self.chunk_index(key));
-        let count = earlier.iter().map(|chunk| chunk.waiters.len()).sum::<usize>()
-            + rest.first().map_or(0, |chunk| chunk.count_before(key));
-        u32::try_from(count).unwrap_or(u32::MAX)
+        let index = self.chunk_index(key);
+        let (earlier, rest) = self.lens.split_at(index);
+        // Sum the shorter side, so that a new buyer at the back costs O(1).
+        let in_earlier_chunks = if earlier.len() <= rest.len() {
+            earlier.iter().sum()
+        } else {
+            self.len - rest.iter().sum::<u32>()
+        };
+        in_earlier_chunks + self.chunks.get(index).map_or(0, |chunk| to_u32(chunk.count_before(key)))
     }
 
     pub(crate) fn insert(&mut self, waiter: Waiter) {
@@ -86,19 +95,20 @@ impl Waiting {
         // Appending starts a new chunk instead of splitting the last, so that arrivals in order fill each chunk.
         let is_last = index + 1 >= self.chunks.len();
         let Some(chunk) = self.chunks.get_mut(index).filter(|chunk| has_room(chunk) || !is_last) else {
-            return self.chunks.push(Chunk::new(vec![waiter]));
+            return self.replace(self.chunks.len()..self.chunks.len(), [vec![waiter]]);
         };
         if chunk.waiters.len() == chunk.waiters.capacity() {
             // Doubling would waste up to half of the memory.
             chunk.waiters.reserve_exact(chunk.waiters.len().clamp(4, CHUNK_LEN_MAX / 8));
         }
         chunk.waiters.insert(chunk.count_before(waiter.key), waiter);
+        self.lens[index] += 1;
         chunk.max_key = chunk.max_key.max(waiter.key);
         chunk.min_quantity = chunk.min_quantity.min(waiter.quantity);
         if chunk.waiters.len() > CHUNK_LEN_MAX {
             let halves = chunk.waiters.split_at(CHUNK_LEN_MAX / 2);
-            let halves = [Chunk::new(halves.0.to_vec()), Chunk::new(halves.1.to_vec())];
-            self.chunks.splice(index..=index, halves);
+            let halves = [halves.0.to_vec(), halves.1.to_vec()];
+            self.replace(index..index + 1, halves);
         }
     }
 
@@ -108,11 +118,11 @@ impl Waiting {
         let Ok(position) = chunk.waiters.binary_search_by_key(&key, |waiter| waiter.key) else { return };
         let removed = chunk.waiters.remove(position);
         self.len -= 1;
+        self.lens[index] -= 1;
         self.units -= u64::from(removed.quantity);
         chunk.max_key = chunk.waiters.last().map_or(0, |waiter| waiter.key);
         if chunk.waiters.is_empty() {
-            self.chunks.remove(index);
-            return;
+            return self.replace(index..index + 1, []);
         }
         if !chunk.waiters.iter().any(|waiter| waiter.quantity == chunk.min_quantity) {
             *chunk = Chunk::new(std::mem::take(&mut chunk.waiters));
@@ -126,15 +136,24 @@ impl Waiting {
         if let Some([chunk, next]) = self.chunks.get(index..index + 2)
             && chunk.waiters.len() + next.waiters.len() <= CHUNK_LEN_MAX / 2
         {
-            let merged = Chunk::new([&chunk.waiters[..], &next.waiters[..]].concat());
-            self.chunks.splice(index..index + 2, [merged]);
+            let merged = [&chunk.waiters[..], &next.waiters[..]].concat();
+            self.replace(index..index + 2, [merged]);
         }
+    }
+
+    fn replace<const N: usize>(&mut self, chunks: Range<usize>, with: [Vec<Waiter>; N]) {
+        self.lens.splice(chunks.clone(), with.iter().map(|waiters| to_u32(waiters.len())));
+        self.chunks.splice(chunks, with.map(Chunk::new));
     }
 
     /// Returns the first chunk that could contain `key`, or the number of chunks.
     fn chunk_index(&self, key: u64) -> usize {
         self.chunks.partition_point(|chunk| chunk.max_key < key)
     }
+}
+
+fn to_u32(len: usize) -> u32 {
+    u32::try_from(len).expect("a chunk is small")
 }
 
 #[cfg(test)]

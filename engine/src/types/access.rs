@@ -287,7 +287,7 @@ pub enum DrawPhase {
 }
 
 impl DrawPhase {
-    /// Returns whether the group's stock and limits are frozen.
+    /// Returns whether the group's stock, prices and limits are frozen.
     pub fn freezes_products(self) -> bool {
         (DrawPhase::Closed..DrawPhase::Done).contains(&self)
     }

@@ -47,6 +47,8 @@ impl Shop {
 
     /// Also applies the batch to a replica that was just loaded from a snapshot, and compares the two.
     fn apply_on_both(&mut self, commands: impl IntoIterator<Item = Command>) -> Applied {
+        // Late enough for a full budget of steps.
+        self.now = self.now.after(LogDuration(20));
         let observe =
             |shard: &Shard| (shard.hash(), shard.next_deadline(), shard.next_purge(), shard.access_tasks());
         let mut replica = reloaded(&self.shard);
@@ -188,6 +190,34 @@ fn reservations_get_only_the_units_that_the_waitlist_is_not_owed() {
     }
     assert_eq!(reserved, (0..20).map(|number| number < SPARE).collect::<Vec<_>>());
     assert_eq!(buyers_with(EntryStatus::Offered, &events), (0..CROWD / 3).map(buyer).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_queue_admits_while_many_waitlists_use_up_the_budget() {
+    let mut shop = Shop::new([put_product("q", sale_terms(1, 1))]);
+    shop.execute([set_mode(
+        "q",
+        Mode::Queue(QueueSettings { opens_at: Some(OPENING), ..queue_settings(1) }),
+    )]);
+    for product in (0..40).map(|size| format!("x.{size}")) {
+        shop.execute([put_with_waitlist(&product, SaleTerms { opens_at: OPENING, ..sale_terms(100, 1) })]);
+        shop.execute(joins(0..100, waitlist(&product)));
+    }
+    shop.now = OPENING;
+    shop.apply_on_both(joins(0..1, queue("q")));
+    assert_eq!(buyers_with(EntryStatus::Admitted, &shop.apply_on_both([]).events), [buyer(0)]);
+    assert!(shop.has_due_work(), "offers should still be pending");
+}
+
+#[test]
+fn frequent_batches_each_do_less_work() {
+    let mut shop = Shop::new([put_with_waitlist("x", sale_terms(0, 1))]);
+    shop.execute(joins(0..CROWD, waitlist("x")).chain([restock("x", CROWD)]));
+    let offers = [1, 10].map(|elapsed| {
+        shop.now = shop.now.after(LogDuration(elapsed));
+        buyers_with(EntryStatus::Offered, &apply(&mut shop.shard, shop.now, []).events).len()
+    });
+    assert!(offers[0] > 0 && offers[0] * 5 < offers[1], "{offers:?}");
 }
 
 #[test]

@@ -10,12 +10,14 @@ use crate::api_enum::ApiEnum;
 pub(super) fn not_admitted(mode: ModeKind) -> Problem {
     let detail = match mode {
         ModeKind::Draw => {
-            "this product is sold by a draw; enter with POST /v1/groups/{group}/draw/entries, or after the \
+            "this product is sold by a draw, and a winner cannot get more units; enter with \
+             POST /v1/groups/{group}/draw/entries, or after the \
              draw join the waitlist with POST /v1/products/{id}/waitlist"
         }
         ModeKind::Queue | ModeKind::Open => {
-            "this product is sold through a queue, and the buyer is not admitted; join with POST \
-             /v1/groups/{group}/queue, and retry when the place's `status` is `admitted`"
+            "this product is sold through a queue, and the buyer is not admitted; get or read the buyer's \
+             place with POST /v1/groups/{group}/queue, and retry when its `status` is `admitted` or, to join a \
+             waitlist, when its `state` is `sold_out`"
         }
     };
     Problem::new(Code::NotAdmitted, detail).with_extension(ProblemExtension::Mode(mode.api_name()))
@@ -34,8 +36,9 @@ pub(super) fn conflict(conflict: AccessConflict) -> Problem {
         AccessConflict::Mode(mode) => return wrong_mode(mode),
         AccessConflict::BuyersWaiting(count) => {
             let detail = format!(
-                "this change would discard the places and entries of waiting buyers ({count}); wait until \
-                 they are served, or send `\"force\": true`"
+                "this change would discard the places and entries of waiting or admitted buyers ({count}); to edit \
+                 the current queue or draw, repeat its `opens_at`, `closes_at` and `draw_delay_seconds`; to \
+                 replace it, wait until the buyers are served, or send `\"force\": true`"
             );
             return Problem::new(Code::BuyersWaiting, detail)
                 .with_extension(ProblemExtension::Waiting(count));
@@ -83,8 +86,8 @@ fn wrong_phase(phase: DrawPhase) -> Problem {
             "its entries are not final; retry when GET /v1/groups/{group}/draw shows a later status"
         }
         DrawPhase::Closed | DrawPhase::Committed | DrawPhase::Allocating => {
-            "its entries are final, the group's stock and limits are frozen, and it cannot be cancelled for \
-             24 hours after its round is due; wait until GET /v1/groups/{group}/draw shows `done`"
+            "entries have closed; operators cannot change the group's stock, prices, limits or offer time until \
+             GET /v1/groups/{group}/draw shows `done`, or cancel the draw for 24 hours after its round is due"
         }
         DrawPhase::Done | DrawPhase::Purged => {
             "its result is final; buyers can still join a product's waitlist, if it has one"

@@ -145,8 +145,8 @@ pub(super) fn respond(entry: Option<impl Serialize>) -> Result<Response, Problem
 pub(super) fn entry_not_found(problem: Problem) -> Problem {
     match problem.code() {
         Code::NotFound => problem.detail(
-            "the buyer has no place or entry here, or the group or product does not exist; check the path, \
-             and join with POST",
+            "the buyer has no place or entry here, or the group or product does not exist; check the path \
+             and the buyer's id, and that the buyer has joined",
         ),
         _ => problem,
     }

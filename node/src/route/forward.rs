@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::{ShardId, codec};
+use engine::access::AccessCommand;
+use engine::{Command, ShardId, codec};
 use raft::peer::Peers;
 use raft::types::NodeId;
 use telemetry::traces::TraceParent;
@@ -27,6 +28,8 @@ const REQUESTS_PER_CALL_MAX: usize = 512;
 const CALL_BYTES_MAX: usize = 7 << 20;
 /// Upper bound on the largest reply: a product whose text fields and metadata are all at their limits.
 const REPLY_BYTES_MAX: usize = 128 << 10;
+/// Upper bound for a join, whose reply has the queue's message of up to 4,000 bytes.
+const JOIN_BYTES_MAX: usize = 5 << 10;
 /// Typical encoded size of a reservation request or its reply, used to preallocate buffers.
 const TYPICAL_REQUEST_BYTES: usize = 128;
 /// Maximum number of concurrent calls. With only one, a request that the leader can refuse at once would wait
@@ -180,6 +183,9 @@ fn bytes_max(request: &Request) -> usize {
         // The reply to a reservation request repeats its long fields, so it has a similar size.
         ShardOp::Command(command, _) if command.attempt().is_some() => {
             (entry::weight(command) + 1) * entry::COMMAND_BYTES_MAX
+        }
+        ShardOp::Command(Command::Access(command), _) if matches!(**command, AccessCommand::Join(..)) => {
+            JOIN_BYTES_MAX
         }
         _ => REPLY_BYTES_MAX,
     }

@@ -17,17 +17,20 @@ pub use views::DrawSnapshot;
 use super::Shard;
 use super::context::ApplyContext;
 use crate::state::Slot;
-use crate::state::access::{GroupLists, Schedule, Supply};
+use crate::state::access::{Access, GroupLists, Schedule, Supply};
 use crate::state::access_list::{Draw, Entry, List, ListKind, Queue};
 use crate::types::access::{AccessConflict, AccessEvent, EntryStatus, ListId, ModeKind};
-use crate::types::limits::{ACCESS_STEPS_PER_BATCH, ENTRIES_PER_SHARD, LIST_ENTRIES_MAX, RETENTION};
-use crate::types::{BuyerId, ConflictState, EventPayload, GroupId, LogTime, Refusal};
+use crate::types::limits::{
+    ACCESS_STEPS_MIN, ACCESS_STEPS_PER_BATCH, ACCESS_STEPS_PER_MS, ENTRIES_PER_SHARD, LIST_ENTRIES_MAX,
+    RETENTION,
+};
+use crate::types::{BuyerId, ConflictState, EventPayload, GroupId, LogDuration, LogTime, Refusal};
 
 /// The time of a step that is due regardless of the clock.
 const IMMEDIATELY: LogTime = LogTime(0);
 
 /// The steps that one list takes before the next list gets a turn.
-const STEPS_PER_TURN: usize = 64;
+const STEPS_PER_TURN: usize = 16;
 
 /// An admission or an offer, with its events, takes about this many times as long as another step.
 const EVENT_STEP_COST: usize = 4;
@@ -47,7 +50,7 @@ impl Shard {
         }
     }
 
-    /// Refuses to change the stock or the limits of a product whose draw has closed and is not over.
+    /// Refuses to change the stock, price or limits of a product whose draw has closed and is not over.
     pub(super) fn check_not_drawing(&self, product: Slot) -> Result<(), Refusal> {
         let phase = self.draw_of(product).map(|(_, draw)| draw.progress.phase);
         phase
@@ -55,7 +58,7 @@ impl Shard {
             .map_or(Ok(()), |phase| Err(conflict(AccessConflict::DrawPhase(phase))))
     }
 
-    /// Refuses to split a product of a group that has lists: they control only this shard's units.
+    /// Refuses to split a product of a group with a queue or a draw, which controls only this shard's units.
     pub(super) fn check_lanes_allowed(&self, group: &str) -> Result<(), Refusal> {
         let member = self.products.first_of_group(group);
         let is_open = member.is_none_or(|member| self.mode_of(member) == ModeKind::Open);
@@ -75,12 +78,12 @@ impl Shard {
                 (_, status) => matches!(status, EntryStatus::Waiting | EntryStatus::Admitted),
             })
         };
-        self.access.list_ids().any(is_open)
+        self.access.non_empty_lists().any(is_open)
     }
 
     /// Removes a buyer's entries. A draw keeps the entry without the buyer's id, because its proof needs it.
     pub(super) fn erase_entries(&mut self, buyer: &BuyerId) {
-        let entries = self.access.list_ids().filter_map(|id| self.find_entry(id, buyer));
+        let entries = self.access.non_empty_lists().filter_map(|id| self.find_entry(id, buyer));
         for slot in entries.collect::<Vec<_>>() {
             let entry = self.remove_entry(slot);
             if self.access.list(entry.list).draw().is_some() {
@@ -275,26 +278,36 @@ impl Shard {
 }
 
 impl ApplyContext<'_> {
-    /// Renews the budget and takes the due steps. Call it at the start of each batch.
-    pub(super) fn begin_access_steps(&mut self) {
-        self.shard.access.budget = ACCESS_STEPS_PER_BATCH;
+    /// Renews the budget and takes the due steps. Call it at the start of each batch, with the time since the last.
+    pub(super) fn begin_access_steps(&mut self, elapsed: LogDuration) {
+        let earned = usize::try_from(elapsed.0).unwrap_or(usize::MAX).saturating_mul(ACCESS_STEPS_PER_MS);
+        let budget = earned.clamp(ACCESS_STEPS_MIN, ACCESS_STEPS_PER_BATCH);
+        let reserved = budget / 4;
+        self.shard.access.budget = budget - reserved;
         self.take_access_steps();
+        let is_exhausted = self.shard.access.budget == 0;
+        self.shard.access.budget += reserved;
+        // Offers come first in the usual order. Many busy waitlists must not keep queues and draws from a turn.
+        if is_exhausted {
+            self.take_due_steps(|access, now| access.due_steps(now).rev().take(access.budget).collect());
+        }
     }
 
     #[inline]
     pub(super) fn take_access_steps(&mut self) {
         if !self.shard.access.is_unused() {
-            self.take_due_steps();
+            self.take_due_steps(|access, now| {
+                access.due_steps(now).chain(access.due_purges(now)).take(access.budget).collect()
+            });
         }
     }
 
-    fn take_due_steps(&mut self) {
+    /// Gives turns to the lists that `due_lists` returns, until none is due or the budget is used up.
+    fn take_due_steps(&mut self, due_lists: fn(&Access, LogTime) -> Vec<ListId>) {
         self.shard.schedule_access();
         loop {
-            let access = &self.shard.access;
-            let due: Vec<ListId> = access.due_lists(self.now()).take(access.budget).collect();
-            let budget_before = access.budget;
-            for id in due {
+            let budget_before = self.shard.access.budget;
+            for id in due_lists(&self.shard.access, self.now()) {
                 for _ in 0..STEPS_PER_TURN {
                     let sequence_before = self.shard.event_sequence;
                     if self.shard.access.budget == 0 || !self.step(id) {

@@ -18,6 +18,13 @@ pub(super) fn set(shard: &mut Shard, group: &GroupId, mode: &Mode, force: bool) 
         Mode::Draw(settings) => validate_draw(settings)?,
     }
     let product = shard.find_group(group)?;
+    // A shorter offer, chosen once the result is known, would pass the winners' units down the ranking.
+    if let (Mode::Draw(new), Some((_, Draw { settings: old, .. }))) = (mode, shard.draw_of(product))
+        && (new.closes_at, new.beacon) == (old.closes_at, old.beacon)
+        && new.offer != old.offer
+    {
+        shard.check_not_drawing(product)?;
+    }
     if !update_in_place(shard, product, mode) {
         check_replaceable(shard, product, mode, force)?;
         replace(shard, group, product, mode);

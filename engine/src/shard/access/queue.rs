@@ -217,11 +217,12 @@ fn end_admission(shard: &mut Shard, slot: Slot) {
     let place = shard.access.entry(slot);
     let hash = hashing::of_text(&shard.secret.unwrap_or_default(), &place.buyer);
     let (buyer, group) = (shard.buyers.find(hash, &place.buyer), shard.usage_key(place.product).group);
+    let supply = shard.supply_of_group(place.product);
     if buyer.is_some_and(|buyer| shard.buyers.live_of_group(buyer, group).next().is_some()) {
         shard.end_entry(slot, EntryStatus::Done);
-    } else if !place.has_slot() {
+    } else if !place.has_slot() || supply == Supply::Ended {
         shard.end_entry(slot, EntryStatus::Expired);
-    } else if matches!(shard.supply_of_group(place.product), Supply::Later | Supply::SoldOut) {
+    } else if supply != Supply::Free {
         shard.release_slot(slot);
         shard.change_entry(slot, |place| {
             (place.status, place.deadline) = (EntryStatus::Waiting, LogTime::NEVER)
@@ -238,14 +239,14 @@ fn end_admission(shard: &mut Shard, slot: Slot) {
 pub(super) fn on_hold_ended(shard: &mut Shard, reservation: Slot) {
     let hold = shard.reservations.at(reservation);
     if hold.status == ReservationStatus::Paid {
-        finish_place(shard, hold.product, &shard.buyers.id(hold.buyer).clone(), EntryStatus::Admitted);
+        finish_place(shard, hold.product, &shard.buyers.id(hold.buyer).clone(), &[EntryStatus::Admitted]);
     }
 }
 
-/// Marks the buyer's place as done if it has `status`.
-pub(super) fn finish_place(shard: &mut Shard, product: Slot, buyer: &BuyerId, status: EntryStatus) {
+/// Marks the buyer's place as done if it has one of `statuses`.
+pub(super) fn finish_place(shard: &mut Shard, product: Slot, buyer: &BuyerId, statuses: &[EntryStatus]) {
     let place = shard.queue_of(product).and_then(|(id, _)| shard.find_entry(id, buyer));
-    if let Some(slot) = place.filter(|&slot| shard.access.entry(slot).status == status) {
+    if let Some(slot) = place.filter(|&slot| statuses.contains(&shard.access.entry(slot).status)) {
         shard.end_entry(slot, EntryStatus::Done);
     }
 }

@@ -99,9 +99,16 @@ fn order_under_mode(shard: &Shard, product: Slot, buyer: &BuyerId) -> Result<Ord
     let last = Ok(Order::Next(Tier::Last));
     if let Some((id, queue)) = shard.queue_of(product) {
         let is_sold_out = shard.queue_state(shard.access.list(id), queue) == QueueState::SoldOut;
+        // An offer ends the sell-out. A buyer must still be able to join ahead of later buyers who already have.
+        let would_be_overtaken = |key| {
+            let waitlist = shard.waitlist_of(product).map(|id| &shard.access.index(id).waiting);
+            !Tier::Early.contains(key) && waitlist.is_some_and(|list| list.count_before(key) < list.len())
+        };
         return match shard.entry_of(id, buyer).map(|place| (place.status, place.key)) {
             Some((EntryStatus::Admitted, key)) => Ok(Order::Key(key)),
-            Some((EntryStatus::Waiting, key)) if is_sold_out => Ok(Order::Key(key)),
+            Some((EntryStatus::Waiting, key)) if is_sold_out || would_be_overtaken(key) => {
+                Ok(Order::Key(key))
+            }
             // These buyers have had their turn, and must not get returned units before those who still wait.
             Some((EntryStatus::Done | EntryStatus::Expired, _))
                 if is_sold_out || shard.access.index(id).waiting.len() == 0 =>
@@ -173,7 +180,7 @@ pub(super) fn step(ctx: &mut ApplyContext<'_>, id: ListId) -> bool {
         ctx.shard.end_entry(slot, EntryStatus::LimitReached);
     } else if let Some(hold) = ctx.grant(slot, EntryStatus::Offered, None) {
         // The buyer has had a turn. Keeping the place would let them decline and rejoin at the front forever.
-        queue::finish_place(ctx.shard, product, &buyer, EntryStatus::Waiting);
+        queue::finish_place(ctx.shard, product, &buyer, &[EntryStatus::Waiting, EntryStatus::Admitted]);
         on_hold_ended(ctx.shard, hold);
     }
     true

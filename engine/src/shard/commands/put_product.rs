@@ -82,7 +82,8 @@ fn update(
     if product.archived || product.frozen || old.stock != new.stock || lanes_differ {
         return product_edit::refuse_as_conflict(ctx, slot);
     }
-    if (old.max_per_buyer, old.max_per_buyer_in_group) != (new.max_per_buyer, new.max_per_buyer_in_group) {
+    let draw_terms = |terms: &SaleTerms| (terms.price, terms.max_per_buyer, terms.max_per_buyer_in_group);
+    if draw_terms(old) != draw_terms(new) {
         ctx.shard.check_not_drawing(slot)?;
     }
     product_edit::edit(ctx, slot, new, options.details, options.paused);

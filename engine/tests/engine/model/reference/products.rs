@@ -37,8 +37,8 @@ impl Shop {
             let (old, new) = (&product.terms, &put.terms);
             let is_conflict = product.is_archived || old.stock != new.stock || old.lanes != new.lanes;
             refusals.add_if(is_conflict, self.conflict(&put.product));
-            if (old.max_per_buyer, old.max_per_buyer_in_group)
-                != (new.max_per_buyer, new.max_per_buyer_in_group)
+            if (old.price, old.max_per_buyer, old.max_per_buyer_in_group)
+                != (new.price, new.max_per_buyer, new.max_per_buyer_in_group)
             {
                 self.check_not_frozen(&put.product, refusals);
             }

@@ -145,7 +145,7 @@ impl Group {
             JoinRequest::Waitlist { product, quantity } => {
                 let status = self.waitlist(product).status_of(buyer);
                 if !matches!(status, Some(EntryStatus::Waiting | EntryStatus::Offered)) {
-                    let rank = self.waitlist_rank(buyer, state)?.unwrap_or(Rank::Last(number));
+                    let rank = self.waitlist_rank(buyer, product, state)?.unwrap_or(Rank::Last(number));
                     let entry = Entry::waiting(rank, now, Some((product.clone(), *quantity)));
                     self.waitlist(product).entries.insert(buyer.clone(), entry);
                 }
@@ -163,17 +163,28 @@ impl Group {
     }
 
     /// Returns the rank that a buyer keeps from the queue, if any. Fails if joining bypasses the mode.
-    fn waitlist_rank(&self, buyer: &BuyerId, state: &Shard) -> Result<Option<Rank>, &'static str> {
+    fn waitlist_rank(
+        &self,
+        buyer: &BuyerId,
+        product: &ProductId,
+        state: &Shard,
+    ) -> Result<Option<Rank>, &'static str> {
         let is_sold_out = || {
             let queue = state.access(&self.id).ok().and_then(|view| view.queue);
             queue.is_some_and(|queue| queue.state == QueueState::SoldOut)
+        };
+        // Shuffled places have equal ranks.
+        let has_later_buyer = |rank| {
+            self.waitlists
+                .get(product)
+                .is_some_and(|list| list.waiting().any(|(_, other)| other.rank >= rank))
         };
         let Some(Queue { places, .. }) = &self.queue else {
             return if self.has_undecided_draw() { Err(BYPASSED) } else { Ok(None) };
         };
         match places.entries.get(buyer).map(|place| (place.status, place.rank)).ok_or(BYPASSED)? {
             (EntryStatus::Admitted, rank) => Ok(Some(rank)),
-            (EntryStatus::Waiting, rank) if is_sold_out() => Ok(Some(rank)),
+            (EntryStatus::Waiting, rank) if is_sold_out() || has_later_buyer(rank) => Ok(Some(rank)),
             _ if is_sold_out() || places.waiting().count() == 0 => Ok(None),
             _ => Err(BYPASSED),
         }
@@ -198,7 +209,9 @@ impl Group {
                 return Err(format!("{buyer} got an offer before the draw was over"));
             }
             ListName::Waitlist(product) => {
-                self.queue.iter_mut().for_each(|queue| queue.finish(buyer, EntryStatus::Waiting));
+                for status in [EntryStatus::Waiting, EntryStatus::Admitted] {
+                    self.queue.iter_mut().for_each(|queue| queue.finish(buyer, status));
+                }
                 let list = self.waitlist(product);
                 let rank = list.entries.get(buyer).map(|entry| entry.rank);
                 let has_skipped = list.waiting().any(|(_, other)| Some(other.rank) < rank);

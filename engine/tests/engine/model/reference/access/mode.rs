@@ -13,6 +13,12 @@ impl Shop {
     pub(super) fn check_set_mode(&self, group: &GroupId, mode: &Mode, force: bool) -> Checked {
         check_settings(mode)?;
         self.check_group_exists(group)?;
+        if let (Mode::Draw(new), Some(Draw { settings: old, phase, .. })) = (mode, self.draw(group)) {
+            let changes_offer =
+                (old.closes_at, old.beacon) == (new.closes_at, new.beacon) && old.offer != new.offer;
+            let is_deciding = (DrawPhase::Closed..DrawPhase::Done).contains(phase);
+            require(!(changes_offer && is_deciding), conflict(AccessConflict::DrawPhase(*phase)))?;
+        }
         if self.keeps_list(group, mode) {
             return Ok(());
         }

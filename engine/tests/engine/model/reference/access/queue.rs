@@ -319,7 +319,8 @@ impl Shop {
     /// A buyer who had a slot but nothing to reserve is not a no-show, and waits again with the same turn.
     fn end_admissions(&mut self, index: usize) {
         let (now, queue) = (self.now, &self.lists.queues[index]);
-        let lacks_units = !self.has_free_unit(&queue.group) && self.queue_state(queue) != QueueState::Ended;
+        let has_ended = self.queue_state(queue) == QueueState::Ended;
+        let lacks_units = !self.has_free_unit(&queue.group) && !has_ended;
         let due = queue.places.iter().filter(|place| place.status == Admitted && place.until <= now);
         let ended = due.map(|Place { buyer, turn, .. }| {
             let has_hold = !self.live_reservations(buyer, |id| id.group() == &*queue.group).is_empty();
@@ -333,7 +334,7 @@ impl Shop {
             };
             let queue = &mut self.lists.queues[index];
             queue.end_place(&buyer, status, now);
-            queue.no_shows += u64::from(has_slot && status == Expired);
+            queue.no_shows += u64::from(has_slot && status == Expired && !has_ended);
             self.edge_cases
                 .push(format!("{} ends as {status:?}", if has_slot { "admission" } else { "presale" }));
         }

@@ -83,7 +83,7 @@ impl Shop {
         }
         let product = &self.products[id];
         require(product.details.waitlist, conflict(AccessConflict::WaitlistDisabled))?;
-        self.turn_under_mode(id.group(), buyer)?;
+        self.turn_under_mode(id, buyer)?;
         self.check_can_buy(id, buyer, quantity)?;
         // A pause delays offers. Until it ends, the units count as promised to the buyers who wait.
         let available = self.available(id);
@@ -100,13 +100,17 @@ impl Shop {
     }
 
     /// Returns the turn that the buyer brings from the queue, or refuses one who would bypass the mode.
-    fn turn_under_mode(&self, group: &str, buyer: &BuyerId) -> Checked<Option<Turn>> {
+    fn turn_under_mode(&self, product: &ProductId, buyer: &BuyerId) -> Checked<Option<Turn>> {
+        let group = product.group();
         let refusal = Refusal::NotAdmitted(self.mode(group));
         if let Some(queue) = self.queue(group) {
             let is_sold_out = self.queue_state(queue) == QueueState::SoldOut;
+            let turn = queue.turn_of(buyer).filter(|turn| !matches!(turn, Turn::Unshuffled(_)));
+            let mut entries = self.waitlist(product).into_iter().flat_map(Waitlist::waiting);
+            let has_later_buyer = entries.any(|entry| turn.is_some_and(|turn| entry.turn > turn));
             return match queue.status_of(buyer) {
                 Some(Admitted) => Ok(queue.turn_of(buyer)),
-                Some(Waiting) if is_sold_out => Ok(queue.turn_of(buyer)),
+                Some(Waiting) if is_sold_out || has_later_buyer => Ok(queue.turn_of(buyer)),
                 Some(EntryStatus::Done | EntryStatus::Expired)
                     if is_sold_out || queue.count(Waiting) == 0 =>
                 {
@@ -124,7 +128,7 @@ impl Shop {
 
     pub(super) fn join_waitlist(&mut self, product: &ProductId, buyer: &BuyerId, quantity: u32) {
         if self.open_entry(product, buyer).is_none() {
-            let turn = self.turn_under_mode(product.group(), buyer).expect("it was validated");
+            let turn = self.turn_under_mode(product, buyer).expect("it was validated");
             self.edge_cases.push(format!("waitlist is joined in mode {:?}", self.mode(product.group())));
             self.add_to_waitlist((product, quantity), buyer, turn);
         }
@@ -225,6 +229,7 @@ impl Shop {
         self.edge_cases.push(format!("offer is {:?}", self.reservations[&id].status));
         self.publish(ListName::Waitlist(product.clone()), &buyer);
         self.finish_place(&product, &buyer, Waiting);
+        self.finish_place(&product, &buyer, Admitted);
         self.end_offer(id);
     }
 
