@@ -97,12 +97,12 @@ pub const ENTRIES_PER_SHARD: u32 = 10_000_000;
 /// Maximum buyers that an operator admits with one command.
 pub const ADMIT_BUYERS_MAX: usize = 1_000;
 /// Maximum entries that one command of a draw decides, within a few milliseconds.
-pub const ALLOCATE_ENTRIES_MAX: usize = 1_000;
-/// The most work that one batch does for queues, waitlists and draws, in steps of about a microsecond.
+pub const ALLOCATE_ENTRIES_MAX: usize = 250;
+/// The most work that one batch does for queues, waitlists and draws, in steps of about two microseconds.
 pub const ACCESS_STEPS_PER_BATCH: usize = 2_000;
 /// The steps that a batch gets for each millisecond since the previous one. With a fixed number per batch, the
 /// frequent small batches of a busy shard would leave no time for its other products.
-pub const ACCESS_STEPS_PER_MS: usize = 150;
+pub const ACCESS_STEPS_PER_MS: usize = 100;
 /// The steps that a batch gets however soon it follows the previous one.
 pub const ACCESS_STEPS_MIN: usize = 128;
 /// Retention period of a finished draw's entries, and of the entries that still wait when a sale has ended or a
