@@ -1,7 +1,7 @@
 //! The share of the units that bots get in each mode, with one unit per buyer.
 //!
 //! Bots arrive first. They join again, poll and try to reserve without pause, and ignore rate limits. Humans join
-//! once, poll when they are told to, and reserve when they are admitted. Everyone is present before the opening.
+//! once, poll at the given interval, and reserve when they are admitted. Everyone is present before the opening.
 //! Per-address rate limits and challenges are off, as if each bot had its own address and solved them for free.
 
 use std::cell::{Cell, RefCell};
@@ -25,7 +25,7 @@ const HUMAN_CONNECTIONS: usize = 40;
 const LEAD_TIME: Duration = Duration::from_secs(2);
 /// The time that a human takes to react to the opening of an open sale.
 const REACTION_MS: Range<u64> = 200..2_000;
-/// Humans are told to poll at least every third of this.
+/// Humans poll at least every third of this.
 const ADMISSION_SECONDS: u64 = 60;
 const IDLE_TIME: Duration = Duration::from_millis(10);
 const TIMEOUT: Duration = Duration::from_secs(600);

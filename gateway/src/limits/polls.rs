@@ -17,8 +17,8 @@ use crate::metrics::Metrics;
 use crate::port::SubmitError;
 use crate::problem::{Code, Problem, ProblemExtension};
 
-/// Buyers are told to poll a list at most once per second, and may wait on dozens of lists. Not configurable,
-/// because a lower rate would refuse buyers who follow that instruction.
+/// Clients that follow `poll_after_seconds` poll a list at most once per second, and may wait on dozens
+/// of lists. Not configurable, because a lower rate would refuse buyers who follow that instruction.
 const BUYER_RATE: &str = "50/s burst 100";
 /// The allowance for invalid credentials, as a multiple of `per_ip`. It is large because exceeding it also
 /// refuses the address's valid JWTs that are not cached.

@@ -50,6 +50,11 @@ enum PayloadJson<'a> {
 #[derive(Serialize, ToSchema)]
 #[schema(as = AccessResult)]
 struct AccessEventJson<'a> {
+    /// The event's id. The data of every event type has an `id` and a `created_at`.
+    #[schema(schema_with = schemas::id)]
+    id: String,
+    #[schema(schema_with = schemas::time)]
+    created_at: Timestamp,
     #[schema(schema_with = schemas::buyer_id)]
     buyer_id: &'a str,
     #[schema(schema_with = schemas::group)]
@@ -69,9 +74,15 @@ struct AccessEventJson<'a> {
     expires_at: Option<Timestamp>,
 }
 
-impl<'a> From<&'a AccessEvent> for AccessEventJson<'a> {
-    fn from(AccessEvent { list, buyer, entry }: &'a AccessEvent) -> AccessEventJson<'a> {
+impl<'a> AccessEventJson<'a> {
+    fn new(
+        shard: ShardId,
+        event: &Event,
+        AccessEvent { list, buyer, entry }: &'a AccessEvent,
+    ) -> AccessEventJson<'a> {
         AccessEventJson {
+            id: event.id(shard).to_string(),
+            created_at: Timestamp(event.occurred_at),
             buyer_id: buyer,
             group: match list {
                 ListName::Queue(group) | ListName::Draw(group) => group,
@@ -101,12 +112,15 @@ impl<'a> EventJson<'a> {
             EventPayload::Refund(refund) => PayloadJson::Refund((&**refund).into()),
             EventPayload::Dispute(view) => PayloadJson::Dispute(DisputeJson::new(&view.dispute, &view.order)),
             EventPayload::Return(returned) => PayloadJson::Return((&**returned).into()),
-            EventPayload::Access(access) => match EventType::of_access(access) {
-                EventType::Admission => PayloadJson::Admission((&**access).into()),
-                EventType::Offer => PayloadJson::Offer((&**access).into()),
-                EventType::DrawWin => PayloadJson::DrawWin((&**access).into()),
-                _ => PayloadJson::DrawLoss((&**access).into()),
-            },
+            EventPayload::Access(access) => {
+                let data = AccessEventJson::new(shard, event, access);
+                match EventType::of_access(access) {
+                    EventType::Admission => PayloadJson::Admission(data),
+                    EventType::Offer => PayloadJson::Offer(data),
+                    EventType::DrawWin => PayloadJson::DrawWin(data),
+                    _ => PayloadJson::DrawLoss(data),
+                }
+            }
             EventPayload::Erasure(_) => return None,
         };
         Some(EventJson { id: event.id(shard).to_string(), created_at: Timestamp(event.occurred_at), payload })

@@ -29,6 +29,7 @@ async fn admission_is_sent_only_on_request_and_is_erased() {
     let admissions = events(&shop, ACCESS_TYPES).await;
     assert_eq!(types(&admissions), ["admission"]);
     let expected = json!({
+        "id": admissions[0]["id"], "created_at": admissions[0]["created_at"],
         "buyer_id": "ann", "group": "phone", "product_id": null, "quantity": null, "reservation_id": null,
         "ticket": null, "expires_at": place["expires_at"].as_str().expect("the buyer is admitted"),
     });
@@ -54,6 +55,7 @@ async fn draw_reports_wins_losses_and_later_offers() {
     assert_eq!(types(&results), ["draw_win", "draw_loss", "offer"]);
     for (event, buyer, entry) in [(&results[0], "ann", &won), (&results[2], "bob", &offered)] {
         let expected = json!({
+            "id": event["id"], "created_at": event["created_at"],
             "buyer_id": buyer, "group": "phone", "product_id": "phone", "quantity": 1, "ticket": entry["ticket"],
             "reservation_id": entry["reservation_id"].as_str().expect("a hold"),
             "expires_at": entry["expires_at"].as_str().expect("a hold"),
