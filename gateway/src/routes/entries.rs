@@ -146,7 +146,7 @@ pub(super) fn entry_not_found(problem: Problem) -> Problem {
     match problem.code() {
         Code::NotFound => problem.detail(
             "the buyer has no place or entry here, or the group or product does not exist; check the path \
-             and the buyer's id, and that the buyer has joined",
+             and the buyer's id, and that the buyer has joined with POST",
         ),
         _ => problem,
     }
