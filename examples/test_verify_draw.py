@@ -88,7 +88,7 @@ class BothVerifiers(unittest.TestCase):
 
     def test_accept_the_real_round(self):
         self.check(PROOF, 0, "Timing was not checked")
-        self.check(PROOF, 0, "due at 2023-08-23 15:15:33 UTC")
+        self.check(PROOF, 0, "due at 2023-08-23.15:15:33")
         self.check(PROOF, 0, "on time if", "--commitment", "0x" + PROOF["commitment"].upper())
         self.check(PROOF, 0, "won: rank 4 of 7, product coat.m, quantity 1", "--ticket", WINNERS[2])
         self.check(PROOF, 0, "lost: rank 7 of 7, product coat.m, quantity 2", "--ticket", LOSER)
