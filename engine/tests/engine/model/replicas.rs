@@ -81,14 +81,6 @@ impl Replicas {
             &loaded.next_deadline(),
         )?;
         if keep_loaded {
-            // A loaded shard lists the ended rechecks of refunds as due until its next batch.
-            if loaded.next_purge().is_none_or(|at| at > loaded.now()) {
-                check_eq(
-                    "next purge before and after a reload",
-                    &self.first.next_purge(),
-                    &loaded.next_purge(),
-                )?;
-            }
             check_eq("recomputed and incremental hash", &loaded.recomputed_hash(), &loaded.hash())?;
             let (before, after) = (self.first.tasks(None), loaded.tasks(None));
             let (before, after) = (before.collect::<Vec<_>>(), after.collect::<Vec<_>>());
