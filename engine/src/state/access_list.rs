@@ -25,7 +25,7 @@ pub(crate) enum ListKind {
     Queue(Box<Queue>),
     Waitlist,
     Draw(Box<Draw>),
-    /// A list that is no longer visible. Its entries are deleted a few thousand per batch.
+    /// A list that is no longer visible. Its entries are deleted over several batches.
     Dropped,
 }
 
