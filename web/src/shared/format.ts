@@ -1,0 +1,33 @@
+// Formats values in the browser's locale and time zone.
+
+// The exponents of ISO 4217 with Stripe's exceptions, as in catalog/src/money.rs. Those of `Intl` differ.
+const ZERO_DECIMALS = "bif clp djf gnf jpy kmf krw mga pyg rwf uyi vnd vuv xaf xof xpf";
+const THREE_DECIMALS = "bhd iqd jod kwd lyd omr tnd";
+
+/** Returns the number of decimal places in the currency's minor unit. */
+export function exponent(currency: string): number {
+    const code = currency.toLowerCase();
+    if (ZERO_DECIMALS.includes(code)) return 0;
+    if (THREE_DECIMALS.includes(code)) return 3;
+    return code === "clf" || code === "uyw" ? 4 : 2;
+}
+
+/** Formats an amount in minor units. */
+export function money(amount: number, currency: string): string {
+    const digits = exponent(currency);
+    const options = { style: "currency", currency, maximumFractionDigits: digits } as const;
+    return (amount / 10 ** digits).toLocaleString(undefined, options);
+}
+
+export function count(value: number): string {
+    return value.toLocaleString();
+}
+
+export function dateTime(time: string | number): string {
+    return new Date(time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" });
+}
+
+/** Turns an API value such as `sold_out` into "Sold out". */
+export function label(value: string): string {
+    return value.charAt(0).toUpperCase() + value.slice(1).replaceAll("_", " ");
+}
