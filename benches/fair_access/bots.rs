@@ -19,8 +19,8 @@ use crate::connection::{Connection, Template, on_each, repeat};
 use crate::shop::{DISTANT_OPENING, Shop, number, rfc3339, time_until};
 
 /// Every connection of the bots is always busy, so they send about 90% of the requests or more.
-const BOT_CONNECTIONS: usize = 480;
-const HUMAN_CONNECTIONS: usize = 40;
+const BOT_CONNECTIONS: usize = 800;
+const HUMAN_CONNECTIONS: usize = 24;
 /// Time from the last arrival to the opening.
 const LEAD_TIME: Duration = Duration::from_secs(2);
 /// The time that a human takes to react to the opening of an open sale.
