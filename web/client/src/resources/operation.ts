@@ -1,0 +1,69 @@
+import { list, type List } from "../list.js";
+import type { RequestOptions } from "../options.js";
+import { type Transport, v1 } from "../transport.js";
+import type * as api from "../types.js";
+
+export const events = (transport: Transport) => ({
+    /** Lists events, oldest first. To continue later, store a page's `next_cursor` and pass it as `after`. */
+    list: (query?: api.EventQuery, options?: RequestOptions): List<api.Event> =>
+        list(transport, v1`/events`, query, options),
+});
+
+export const sinks = (transport: Transport) => ({
+    /** Returns the delivery status of every webhook and sink. */
+    list: (options?: RequestOptions): Promise<api.SinkList> => transport.get(v1`/sinks`, options),
+
+    /** Moves the delivery position of a webhook or sink. `from: "now"` skips undelivered events. */
+    replay: (name: string, body: api.ReplayRequest, options?: RequestOptions): Promise<api.Replay> =>
+        transport.send({ method: "POST", path: v1`/sinks/${name}/replay`, body, spansShards: true }, options),
+});
+
+export const buyers = (transport: Transport) => ({
+    /** Permanently erases the buyer's id and metadata. The id is sent in the body, so proxies do not log it. */
+    erase: (buyerId: string, options?: RequestOptions): Promise<api.Erasure> =>
+        transport.send(
+            { method: "POST", path: v1`/buyers/erase`, body: { buyer_id: buyerId }, spansShards: true },
+            options,
+        ),
+});
+
+export const cluster = (transport: Transport) => ({
+    /** Returns the nodes, and the leader and replicas of each shard. */
+    retrieve: (options?: RequestOptions): Promise<api.ClusterStatus> => transport.get(v1`/cluster`, options),
+
+    /** Recounts every replica, which can take a minute. */
+    audit: (query?: api.AuditQuery, options?: RequestOptions): Promise<api.AuditReport> =>
+        transport.send({ method: "GET", path: v1`/audit`, query, timeout: 120_000 }, options),
+
+    /** Advances the replacement of node `id`. Repeat the call until `done` is true. */
+    replaceNode: (
+        id: number,
+        body: api.Replacement,
+        options?: RequestOptions,
+    ): Promise<api.ReplacementStatus> =>
+        transport.send({ method: "PUT", path: v1`/cluster/nodes/${id}/replacement`, body }, options),
+});
+
+export const stats = (transport: Transport) => ({
+    /** Returns the counters of every node and the figures of the sale. */
+    retrieve: (query?: api.StatsQuery, options?: RequestOptions): Promise<api.Stats> =>
+        transport.get(v1`/stats`, options, query),
+});
+
+/** The cookie of a page that a node serves. Other calls use it if the client has `session: true`. */
+export function session(transport: Transport) {
+    const call = { path: v1`/session`, anonymous: true, session: true };
+    return {
+        /** Signs in: exchanges an operator's token for the cookie. */
+        create: (token: string, options?: RequestOptions): Promise<api.Session> =>
+            transport.send({ ...call, method: "POST", body: { token: token.trim() } }, options),
+
+        /** Returns the current session, or fails with `unauthenticated`. */
+        retrieve: (options?: RequestOptions): Promise<api.Session> =>
+            transport.send({ ...call, method: "GET" }, options),
+
+        /** Signs out. */
+        delete: (options?: RequestOptions): Promise<void> =>
+            transport.send({ ...call, method: "DELETE" }, options),
+    };
+}

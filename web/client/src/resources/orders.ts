@@ -1,0 +1,38 @@
+import { list, type List } from "../list.js";
+import type { IdempotentOptions, RequestOptions } from "../options.js";
+import { type Transport, v1 } from "../transport.js";
+import type * as api from "../types.js";
+
+export const orders = (transport: Transport) => ({
+    /** Lists the buyer's orders, or all if the client has no buyer. Newest first. */
+    list: (query?: api.OrderQuery, options?: RequestOptions): List<api.Order> =>
+        list(transport, v1`/orders`, query, options),
+
+    retrieve: (id: string, options?: RequestOptions): Promise<api.Order> =>
+        transport.get(v1`/orders/${id}`, options),
+
+    /** Makes the cluster read the order's captured amount, refunds and disputes from the provider. */
+    sync: (id: string, options?: RequestOptions): Promise<api.Order> =>
+        transport.send({ method: "POST", path: v1`/orders/${id}/sync` }, options),
+});
+
+export const refunds = (transport: Transport) => ({
+    /** Refunds `amount`, by default all that remains of the order. */
+    create: (
+        orderId: string,
+        body: api.RefundRequest = {},
+        options?: IdempotentOptions,
+    ): Promise<api.Refund> => transport.post(v1`/orders/${orderId}/refunds`, body, options),
+
+    list: (orderId: string, query?: api.RefundQuery, options?: RequestOptions): List<api.Refund> =>
+        list(transport, v1`/orders/${orderId}/refunds`, query, options),
+
+    retrieve: (id: string, options?: RequestOptions): Promise<api.Refund> =>
+        transport.get(v1`/refunds/${id}`, options),
+});
+
+export const returns = (transport: Transport) => ({
+    /** Puts units of the order back on sale. It moves no money. */
+    create: (orderId: string, body: api.ReturnRequest, options?: IdempotentOptions): Promise<api.Return> =>
+        transport.post(v1`/orders/${orderId}/returns`, body, options),
+});

@@ -1,0 +1,85 @@
+import { list, type List } from "../list.js";
+import type { IdempotentOptions, PaymentWaitOptions, RequestOptions } from "../options.js";
+import { poll } from "../poll.js";
+import { stream, type Stream } from "../stream.js";
+import { type Transport, v1 } from "../transport.js";
+import type * as api from "../types.js";
+
+export const reservations = (transport: Transport) => ({
+    /** Holds units until `expires_at`. If the product needs no payment, the reservation is `paid` at once. */
+    create: (productId: string, body: api.Attempt, options?: IdempotentOptions): Promise<api.Reservation> =>
+        transport.post(v1`/products/${productId}/reservations`, body, options),
+
+    /** Reserves and starts the payment in one request. Call `waitForPayment` next. */
+    purchase: (
+        productId: string,
+        body: api.Purchase,
+        options?: IdempotentOptions,
+    ): Promise<api.Reservation> => transport.post(v1`/products/${productId}/purchases`, body, options),
+
+    /** Lists the buyer's reservations, or all if the client has no buyer. Newest first. */
+    list: (query?: api.ReservationQuery, options?: RequestOptions): List<api.Reservation> =>
+        list(transport, v1`/reservations`, query, options),
+
+    retrieve: (id: string, options?: RequestOptions): Promise<api.Reservation> =>
+        transport.get(v1`/reservations/${id}`, options),
+
+    /** Yields the reservation and its changes, and ends after a final status. */
+    stream: (id: string, options?: RequestOptions): Stream<api.Reservation> =>
+        stream<api.Reservation>(transport, { path: v1`/reservations/${id}/stream` }, options, ({ status }) =>
+            ["paid", "expired", "cancelled"].includes(status),
+        ),
+
+    /** Changes the given fields of a hold. */
+    update: (id: string, body: api.ReservationPatch, options?: IdempotentOptions): Promise<api.Reservation> =>
+        transport.send({ method: "PATCH", path: v1`/reservations/${id}`, body, keyed: true }, options),
+
+    /** Replaces the buyer's contact details in the hold's metadata. It needs `[shop]` to be enabled. */
+    setContact: (id: string, body: api.Contact, options?: RequestOptions): Promise<api.Reservation> =>
+        transport.send({ method: "PUT", path: v1`/reservations/${id}/contact`, body }, options),
+
+    /** Cancels the hold and makes its units available. */
+    cancel: (id: string, options?: RequestOptions): Promise<api.Reservation> =>
+        transport.send({ method: "DELETE", path: v1`/reservations/${id}` }, options),
+
+    /** Starts a payment through the provider. Call `waitForPayment` next. After a decline, use a new key. */
+    pay: (id: string, body: api.Card, options?: IdempotentOptions): Promise<api.Reservation> =>
+        transport.post(v1`/reservations/${id}/payment`, body, options),
+
+    /** Abandons a payment in `requires_action`, so that the buyer can use another card. */
+    abandonPayment: (id: string, options?: IdempotentOptions): Promise<api.Reservation> =>
+        transport.send({ method: "DELETE", path: v1`/reservations/${id}/payment`, keyed: true }, options),
+
+    /**
+     * Waits until the reservation is no longer `paying`, or its payment is `requires_action`. After a decline, the
+     * reservation is `held` and has a `payment.error`.
+     */
+    waitForPayment: (id: string, options?: PaymentWaitOptions<api.Reservation>): Promise<api.Reservation> =>
+        // Reads by id are linearizable. A stream could start with the state from before the payment.
+        poll(
+            (each) => transport.get<api.Reservation>(v1`/reservations/${id}`, each),
+            ({ status, payment }, polls) => {
+                const needsBuyer = payment?.status === "requires_action" && !options?.afterAction;
+                return status !== "paying" || needsBuyer ? null : Math.min(polls / 4, 2);
+            },
+            options,
+        ),
+
+    /** Starts a payment that the shop collects. Call `confirm` or `release` before `payment.pay_by`. */
+    checkout: (id: string, options?: IdempotentOptions): Promise<api.Reservation> =>
+        transport.post(v1`/reservations/${id}/checkout`, undefined, options),
+
+    /** Reports that the shop has collected the payment, which creates the order. */
+    confirm: (id: string, body: api.Confirmation, options?: IdempotentOptions): Promise<api.Reservation> =>
+        transport.post(v1`/reservations/${id}/confirm`, body, options),
+
+    /** Reports that the shop's payment failed. */
+    release: (id: string, options?: IdempotentOptions): Promise<api.Reservation> =>
+        transport.post(v1`/reservations/${id}/release`, undefined, options),
+});
+
+export const paymentConfig = (transport: Transport) => ({
+    /** Returns the publishable key with which the browser tokenizes the buyer's card. */
+    retrieve: (options?: RequestOptions): Promise<api.PaymentConfig> =>
+        transport.get(v1`/payment-config`, options),
+});

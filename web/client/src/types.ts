@@ -1,0 +1,206 @@
+// Names for the API's objects. Their fields are documented in the generated file.
+import type { components, operations } from "./schema.generated.js";
+
+/** Every schema of the OpenAPI document, by name. */
+export type Schemas = components["schemas"];
+
+export type Access = Schemas["Access"];
+export type AccessDescription = Schemas["AccessDescription"];
+export type AccessResult = Schemas["AccessResult"];
+export type Adjustment = Schemas["Adjustment"];
+export type AdmissionRequest = Schemas["AdmissionRequest"];
+export type AlarmKind = Schemas["AlarmKind"];
+export type Alarms = Schemas["Alarms"];
+export type Attempt = Schemas["Attempt"];
+export type AuditReport = Schemas["AuditReport"];
+export type BeaconRequest = Schemas["BeaconRequest"];
+export type Card = Schemas["Card"];
+export type Charge = Schemas["Charge"];
+export type ClusterStatus = Schemas["ClusterStatus"];
+export type Confirmation = Schemas["Confirmation"];
+export type Dispute = Schemas["Dispute"];
+export type Draw = Schemas["Draw"];
+export type DrawEntry = Schemas["DrawEntry"];
+export type DrawEntryRequest = Schemas["DrawEntryRequest"];
+export type Erasure = Schemas["Erasure"];
+export type Event = Schemas["Event"];
+export type GroupChange = Schemas["GroupChange"];
+export type NodeStatus = Schemas["NodeStatus"];
+export type OpenAlarm = Schemas["OpenAlarm"];
+export type Order = Schemas["Order"];
+export type Payment = Schemas["Payment"];
+export type PaymentConfig = Schemas["PaymentConfig"];
+export type Place = Schemas["Place"];
+export type Price = Schemas["Price"];
+export type Problem = Schemas["Problem"];
+export type Product = Schemas["Product"];
+export type ProductDescription = Schemas["ProductDescription"];
+export type ProductPatch = Schemas["ProductPatch"];
+export type Purchase = Schemas["Purchase"];
+export type Queue = Schemas["Queue"];
+export type QueuePatch = Schemas["QueuePatch"];
+export type QueueStatus = Schemas["QueueStatus"];
+export type Refund = Schemas["Refund"];
+export type RefundRequest = Schemas["RefundRequest"];
+export type Replacement = Schemas["Replacement"];
+export type ReplacementStatus = Schemas["ReplacementStatus"];
+export type Replay = Schemas["Replay"];
+export type ReplayRequest = Schemas["ReplayRequest"];
+export type ReplicaStatus = Schemas["ReplicaStatus"];
+export type Reservation = Schemas["Reservation"];
+export type ReservationPatch = Schemas["ReservationPatch"];
+export type Return = Schemas["Return"];
+export type ReturnRequest = Schemas["ReturnRequest"];
+export type Schedule = Schemas["Schedule"];
+export type ShardStatus = Schemas["ShardStatus"];
+export type SinkList = Schemas["SinkList"];
+export type SinkStatus = Schemas["SinkStatus"];
+export type Stock = Schemas["Stock"];
+export type StockAdjustment = Schemas["StockAdjustment"];
+export type WaitlistEntry = Schemas["WaitlistEntry"];
+export type WaitlistRequest = Schemas["WaitlistRequest"];
+
+/** The query parameters of an operation. The client leaves out those that are null or undefined. */
+type Query<Id extends keyof operations, Given = NonNullable<operations[Id]["parameters"]["query"]>> = {
+    [Name in keyof Given]?: Given[Name] | null | undefined;
+};
+
+export type AuditQuery = Query<"audit">;
+export type EventQuery = Query<"list_events">;
+export type OrderQuery = Query<"list_orders">;
+export type ProductOrderQuery = Query<"list_orders_of_product">;
+export type ProductQuery = Query<"list_products">;
+export type ProductReservationQuery = Query<"list_reservations_of_product">;
+export type RefundQuery = Query<"list_refunds">;
+export type ReservationQuery = Query<"list_reservations">;
+
+/** The `challenge` of a cluster that uses a CAPTCHA service. */
+export interface CaptchaChallenge {
+    site_key: string;
+}
+
+/** The proof of a draw, in the format that `flashsale draw verify` reads. */
+export type DrawProof = Record<string, unknown>;
+
+export interface Session {
+    role: "viewer" | "service" | "admin";
+    cluster: string;
+    expires_at: string;
+}
+
+export type ImportQuery = Partial<
+    Record<
+        | "currency"
+        | "payment"
+        | "opens_at"
+        | "timezone"
+        | "stock_is"
+        | "decimal_separator"
+        | "encoding"
+        | "sheet",
+        string | undefined
+    >
+> & { stock?: number | undefined };
+
+export interface ImportPreview {
+    layout: string;
+    encoding: string | null;
+    ignored_columns: string[];
+    warnings: { message: string; rows: number[] }[];
+    invalid: { row: number; column: string | null; message: string }[];
+    products: {
+        row: number;
+        id: string;
+        sku: string | null;
+        action: "create" | "update" | "unchanged";
+        product: ProductDescription | null;
+        revision: number | null;
+        patch: ProductPatch | null;
+        adjustment: StockAdjustment | null;
+        changes: string[];
+    }[];
+}
+export type ImportProduct = ImportPreview["products"][number];
+
+export interface StatsQuery {
+    group?: string | undefined;
+}
+
+export interface Stats {
+    now: string;
+    answered_by: number;
+    not_reached: number[];
+    nodes: { id: number; started_at: string; attempts: Record<string, number>; latency_buckets: number[] }[];
+    latency_bounds_ms: number[];
+    sale: {
+        products: number;
+        stock: Omit<Stock, "version">;
+        reservations: Record<Reservation["status"], number>;
+        orders: Record<Order["status"], number>;
+        revenue: { currency: string; amount: number; refunded: number }[];
+        queue: { waiting: number; active: number; admitted_total: number; no_show_total: number } | null;
+        waitlisted: number;
+        draw: { entries: number; winners: number } | null;
+    };
+    groups: {
+        group: string;
+        name: string;
+        mode: Access["mode"];
+        status: Product["status"];
+        products: number;
+        stock: Omit<Stock, "version">;
+    }[];
+    alarms: Alarms;
+}
+export type SaleStats = Stats["sale"];
+export type NodeStats = Stats["nodes"][number];
+export type GroupStats = Stats["groups"][number];
+
+export interface Shop {
+    group: string;
+    shop: {
+        name: string | null;
+        logo_url: string | null;
+        color: string | null;
+        login_url: string | null;
+        checkout_url: string | null;
+        contact: "shipping" | "email" | "none";
+    };
+    identity: "jwt" | "test";
+    payment_form: "stripe" | "test_cards" | null;
+    captcha: { service: "turnstile" | "hcaptcha" | "recaptcha"; action: string | null } | null;
+    products: Required<
+        Pick<
+            Product,
+            | "id"
+            | "name"
+            | "description"
+            | "image_url"
+            | "price"
+            | "max_per_buyer"
+            | "max_per_buyer_in_group"
+            | "hold_seconds"
+            | "payment"
+            | "waitlist"
+            | "require_charges"
+            | "opens_at"
+            | "closes_at"
+            | "revision"
+        >
+    >[];
+}
+export type ShopProduct = Shop["products"][number];
+
+export interface ShopStock {
+    now: string;
+    mode: Access["mode"];
+    products: { id: string; status: Product["status"]; available: number; held: number; revision: number }[];
+}
+export type ShopProductStock = ShopStock["products"][number];
+
+export type Contact = Partial<
+    Record<
+        "name" | "email" | "phone" | "line1" | "line2" | "city" | "postal_code" | "state" | "country",
+        string
+    >
+>;
