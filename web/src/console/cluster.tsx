@@ -1,0 +1,189 @@
+// The cluster page: nodes, shards, event delivery and the audit.
+
+import type { ClusterStatus, NodeStatus, ShardStatus, SinkStatus } from "@flashsale/client";
+import type { JSX } from "preact";
+import { Badge, Notice, type Tone } from "../shared/controls";
+import { count, label } from "../shared/format";
+import { AuditSection, nodeNames } from "./audit";
+import { client, Loaded, PageHeader, Section, Table, useLoad } from "./kit";
+
+const POLL = { pollMs: 2000 };
+/** The thresholds of the alerts in deploy/prometheus/alerts.yml. */
+const LAGGING_ENTRIES = 1000;
+const LAGGING_SECONDS = 15 * 60;
+
+export function ClusterPage(): JSX.Element {
+    const cluster = useLoad("cluster", (signal) => client.cluster.retrieve({ signal, maxRetries: 0 }), POLL);
+    const sinks = useLoad("sinks", (signal) => client.sinks.list({ signal, maxRetries: 0 }), POLL);
+    const status = cluster.data;
+    const health = status && assess(status);
+    return (
+        <>
+            <PageHeader
+                title="Cluster"
+                badge={health && !cluster.error && <Badge tone={health.tone}>{health.name}</Badge>}
+                description={status && `As seen by node ${status.answered_by}`}
+            />
+            {health?.advice && <Notice tone={health.tone}>{health.advice}</Notice>}
+            <Loaded load={cluster} rows={8}>
+                {(status) => (
+                    <>
+                        <Nodes status={status} />
+                        <Shards status={status} />
+                    </>
+                )}
+            </Loaded>
+            <Section title="Webhooks and sinks">
+                <Loaded load={sinks} rows={1}>
+                    {(list) => <Sinks sinks={list.sinks} />}
+                </Loaded>
+            </Section>
+            <AuditSection />
+        </>
+    );
+}
+
+const hasLeader = ({ leader }: ShardStatus): boolean => typeof leader === "number";
+
+function assess({ nodes, shards }: ClusterStatus): { tone: Tone; name: string; advice?: string } {
+    const down = nodes.filter((node) => !node.reachable).map(({ id }) => id);
+    const unreachable = down.length ? `Cannot reach ${nodeNames(down)}. ` : "";
+    const leaderless = shards.filter((shard) => !hasLeader(shard)).length;
+    if (leaderless) {
+        const advice = `${unreachable}Shards without a leader: ${leaderless} of ${shards.length}. Their products cannot be bought, but no data is lost. An election takes a few seconds. If this lasts longer, start the stopped nodes and check the network between them.`;
+        return { tone: "danger", name: "Unavailable", advice };
+    }
+    if (down.length) {
+        const advice = `${unreachable}Sales continue, but the cluster tolerates fewer failures. Start a stopped node, and it catches up. If its machine is lost, replace the node.`;
+        return { tone: "warning", name: "Degraded", advice };
+    }
+    if (shards.some(({ replicas }) => replicas.some(({ lag }) => lag > LAGGING_ENTRIES))) {
+        const advice =
+            "A replica is behind. This is normal after a restart. If it lasts, check the node's disk and CPU.";
+        return { tone: "warning", name: "Catching up", advice };
+    }
+    return { tone: "success", name: "Healthy" };
+}
+
+function Nodes({ status: { nodes, shards } }: { status: ClusterStatus }): JSX.Element {
+    const led = (node: NodeStatus): number => shards.filter(({ leader }) => leader === node.id).length;
+    return (
+        <Section title="Nodes">
+            <Table
+                label="Nodes"
+                rows={nodes}
+                rowKey={({ id }) => id}
+                columns={[
+                    { header: "Node", cell: ({ id }) => `Node ${id}` },
+                    {
+                        header: "Status",
+                        cell: ({ reachable }) =>
+                            reachable ? (
+                                <Badge tone="success">Up</Badge>
+                            ) : (
+                                <Badge tone="danger">Unreachable</Badge>
+                            ),
+                    },
+                    { header: "HTTP address", cell: ({ http }) => http && <code>{http}</code> },
+                    {
+                        header: "Peer address",
+                        cell: ({ peer }) => peer && <code>{peer}</code>,
+                        secondary: true,
+                    },
+                    { header: "Shards led", cell: led, numeric: true },
+                ]}
+            />
+        </Section>
+    );
+}
+
+function Shards({ status: { nodes, shards } }: { status: ClusterStatus }): JSX.Element {
+    return (
+        <Section
+            title="Shards"
+            description="Each shard stores some of the groups. Lag is counted in log entries."
+        >
+            <Table
+                label="Shards"
+                rows={shards}
+                rowKey={({ id }) => id}
+                columns={[
+                    { header: "Shard", cell: ({ id }) => `Shard ${id}` },
+                    {
+                        header: "Leader",
+                        cell: (shard) =>
+                            hasLeader(shard) ? `Node ${shard.leader}` : <Badge tone="danger">None</Badge>,
+                    },
+                    { header: "Term", cell: ({ term }) => count(term), secondary: true },
+                    ...nodes.map(({ id }) => ({
+                        header: `Node ${id}`,
+                        cell: (shard: ShardStatus) => <Replica shard={shard} node={id} />,
+                    })),
+                ]}
+            />
+        </Section>
+    );
+}
+
+function Replica({ shard, node }: { shard: ShardStatus; node: number }): JSX.Element {
+    const role = shard.members.find((member) => member.node === node)?.role;
+    const lag = shard.replicas.find((replica) => replica.node === node)?.lag;
+    if (lag === undefined) return <span class="muted">{role ? "No response" : "Not a member"}</span>;
+    const text = lag ? `${count(lag)} behind` : "In sync";
+    return (
+        <>
+            {lag > LAGGING_ENTRIES ? <Badge tone="warning">{text}</Badge> : text}{" "}
+            {role && role !== "voter" && <Badge tone="info">{label(role)}</Badge>}
+        </>
+    );
+}
+
+function Sinks({ sinks }: { sinks: SinkStatus[] }): JSX.Element {
+    if (!sinks.length) return <p class="muted">The cluster's configuration has no webhook or sink.</p>;
+    return (
+        <>
+            <Table
+                label="Webhooks and sinks"
+                rows={sinks}
+                rowKey={({ name }) => name}
+                columns={[
+                    { header: "Name", cell: ({ name }) => name },
+                    {
+                        header: "Type",
+                        cell: ({ type }) => (type === "postgres" ? "PostgreSQL" : label(type)),
+                    },
+                    { header: "Status", cell: (sink) => <SinkBadge sink={sink} /> },
+                    { header: "Undelivered events", cell: (sink) => count(sink.lag_events), numeric: true },
+                    {
+                        header: "Oldest",
+                        cell: (sink) => sink.lag_events > 0 && age(sink.lag_seconds),
+                        numeric: true,
+                    },
+                    { header: "Missed events", cell: (sink) => count(sink.missed_events), numeric: true },
+                ]}
+            />
+            {sinks.flatMap((sink) =>
+                errorsOf(sink).map((error) => (
+                    <p key={sink.name + error} class="notice" data-tone="danger">
+                        <b>{sink.name}:</b> {error}. Delivery resumes once you repair the cause.
+                    </p>
+                )),
+            )}
+        </>
+    );
+}
+
+function errorsOf(sink: SinkStatus): string[] {
+    return [...new Set(sink.shards.flatMap(({ error }) => error ?? []))];
+}
+
+function SinkBadge({ sink }: { sink: SinkStatus }): JSX.Element {
+    if (errorsOf(sink).length) return <Badge tone="danger">Failing</Badge>;
+    if (sink.lag_seconds > LAGGING_SECONDS) return <Badge tone="warning">Lagging</Badge>;
+    return sink.lag_events ? <Badge tone="info">Delivering</Badge> : <Badge tone="success">Up to date</Badge>;
+}
+
+function age(seconds: number): string {
+    if (seconds < 120) return `${Math.round(seconds)} s`;
+    return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
+}

@@ -1,0 +1,121 @@
+// Forms and confirmations in a modal dialog.
+
+import type { ComponentChildren, JSX } from "preact";
+import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { FlashsaleError, newIdempotencyKey } from "@flashsale/client";
+import { Button, Notice } from "../../shared/controls";
+import { checkSession, errorMessage } from "./session";
+
+export type Submission = {
+    busy: boolean;
+    /** Why the latest run failed. */
+    error: string | undefined;
+    /** Runs the action unless one is running, and returns whether it succeeded. */
+    run: (action: (idempotencyKey: string) => Promise<unknown>) => Promise<boolean>;
+};
+
+/**
+ * Tracks a change that the operator submits. The key stays until a run succeeds. The server stores no
+ * rejection, so corrected input can use the same key, and a change with an unknown outcome cannot run twice.
+ */
+export function useSubmission(): Submission {
+    const [state, setState] = useState<{ busy: boolean; error?: string }>({ busy: false });
+    const attempt = useRef({ key: newIdempotencyKey(), running: false });
+    const run: Submission["run"] = async (action) => {
+        if (attempt.current.running) return false;
+        attempt.current.running = true;
+        setState({ busy: true });
+        try {
+            await action(attempt.current.key);
+            attempt.current.key = newIdempotencyKey();
+            setState({ busy: false });
+            return true;
+        } catch (error) {
+            checkSession(error);
+            setState({ busy: false, error: failure(error) });
+            return false;
+        } finally {
+            attempt.current.running = false;
+        }
+    };
+    return { busy: state.busy, error: state.error, run };
+}
+
+function failure(error: unknown): string {
+    if (!(error instanceof FlashsaleError)) return errorMessage(error);
+    if (error.code === "idempotency_key_reused") {
+        return "Your earlier submission succeeded, with the values it had then. Reload the page to see the result.";
+    }
+    if (error.outcomeUnknown) {
+        return "The server did not confirm the change, so it may have succeeded. Submit again: it is applied only once.";
+    }
+    return errorMessage(error);
+}
+
+type FormDialogProps = {
+    title: string;
+    submitLabel: string;
+    /** Marks a destructive action. */
+    danger?: boolean;
+    wide?: boolean;
+    submitDisabled?: boolean;
+    /** The dialog closes when this resolves, and shows the error when it rejects. */
+    onSubmit: (idempotencyKey: string, form: FormData) => Promise<unknown>;
+    onClose: () => void;
+    children: ComponentChildren;
+};
+
+/** A dialog that is open for as long as it is rendered. */
+export function FormDialog(props: FormDialogProps): JSX.Element {
+    const { title, submitLabel, danger, wide, submitDisabled, onSubmit, onClose, children } = props;
+    const id = useId();
+    const dialog = useRef<HTMLDialogElement>(null);
+    const { busy, error, run } = useSubmission();
+
+    useLayoutEffect(() => {
+        const element = dialog.current;
+        element?.showModal();
+        // Closing returns the focus to the control that opened the dialog.
+        return () => element?.close();
+    }, []);
+
+    async function submit(form: HTMLFormElement): Promise<void> {
+        if (await run((key) => onSubmit(key, new FormData(form)))) onClose();
+    }
+
+    return (
+        <dialog
+            ref={dialog}
+            class={wide ? "wide" : undefined}
+            aria-labelledby={id}
+            onCancel={(event) => busy && event.preventDefault()}
+            onClose={() => dialog.current && onClose()}
+        >
+            <form
+                onSubmit={(event) => {
+                    event.preventDefault();
+                    void submit(event.currentTarget);
+                }}
+            >
+                <h2 id={id}>{title}</h2>
+                <div class="dialog-body stack">{children}</div>
+                <footer class="stack">
+                    {error && <Notice tone="danger">{error}</Notice>}
+                    <div class="row">
+                        <Button disabled={busy} onClick={onClose}>
+                            Cancel
+                        </Button>
+                        <Button
+                            type="submit"
+                            variant={danger ? "danger" : "primary"}
+                            busy={busy}
+                            disabled={submitDisabled}
+                        >
+                            {submitLabel}
+                        </Button>
+                    </div>
+                </footer>
+            </form>
+        </dialog>
+    );
+}

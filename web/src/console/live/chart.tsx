@@ -1,0 +1,141 @@
+// A line chart over time, with a legend that shows the latest values or those under the pointer.
+
+import "uplot/dist/uPlot.min.css";
+
+import type { JSX } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import uPlot from "uplot";
+
+const HEIGHT = 190;
+const AXIS = { stroke: "#596171", font: "11px system-ui, sans-serif", ticks: { show: false } };
+const TIME_STEPS = [10, 15, 30, 60, 120, 300, 600, 900];
+const VALUE_STEPS = Array.from({ length: 13 }, (_, power) =>
+    [1, 2, 5].map((step) => step * 10 ** power),
+).flat();
+const COMPACT = new Intl.NumberFormat(undefined, { notation: "compact", maximumFractionDigits: 1 });
+
+export type Series = { name: string; color: string; values: (number | null)[] };
+
+/** Times in seconds, and the part of the time axis to show. */
+export type Timeline = { times: number[]; from: number; to: number };
+
+type ChartProps = {
+    title: string;
+    /** What the chart covers. */
+    scope: string;
+    /** The chart's content in words. */
+    summary: string;
+    timeline: Timeline;
+    series: Series[];
+    format: (value: number) => string;
+};
+
+export function clock(time: number, timeStyle: "short" | "medium" = "medium"): string {
+    return new Date(time * 1000).toLocaleTimeString(undefined, { timeStyle });
+}
+
+export function Chart({ title, scope, summary, timeline, series, format }: ChartProps): JSX.Element {
+    const container = useRef<HTMLDivElement>(null);
+    const plot = useRef<uPlot>(null);
+    const [pointed, setPointed] = useState<number | null>(null);
+
+    // uPlot takes its series at construction, so a new series needs a new plot.
+    const colors = series.map(({ color }) => color).join();
+    useLayoutEffect(() => {
+        const element = container.current;
+        if (!element) return;
+        const created = new uPlot(options(element.clientWidth, colors.split(","), setPointed), [], element);
+        plot.current = created;
+        const observer = new ResizeObserver(() =>
+            created.setSize({ width: element.clientWidth, height: HEIGHT }),
+        );
+        observer.observe(element);
+        return () => {
+            observer.disconnect();
+            created.destroy();
+        };
+    }, [colors]);
+
+    useLayoutEffect(() => {
+        plot.current?.batch((chart: uPlot) => {
+            chart.setData([timeline.times, ...series.map(({ values }) => values)], false);
+            chart.setScale("x", { min: timeline.from, max: timeline.to });
+        });
+    }, [timeline, series]);
+
+    const index = pointed ?? timeline.times.length - 1;
+    return (
+        <figure class="card chart" aria-label={title}>
+            <header>
+                <h2>{title}</h2>
+                <span class="muted">
+                    {pointed === null ? scope : clock(timeline.times[index] ?? timeline.to)}
+                </span>
+            </header>
+            <ul class="legend">
+                {series.map(({ name, color, values }) => {
+                    const value = values[index] ?? null;
+                    return (
+                        <li key={name} style={{ "--color": color }}>
+                            {name} <b class="number">{value === null ? "—" : format(value)}</b>
+                        </li>
+                    );
+                })}
+            </ul>
+            <div ref={container} class="plot" aria-hidden="true" />
+            <figcaption class="muted">{summary}</figcaption>
+        </figure>
+    );
+}
+
+function options(width: number, colors: string[], onPoint: (index: number | null) => void): uPlot.Options {
+    return {
+        width,
+        height: HEIGHT,
+        padding: [8, 4, 0, 0],
+        legend: { show: false },
+        cursor: { y: false, drag: { x: false, y: false } },
+        hooks: { setCursor: [(chart) => onPoint(chart.cursor.idx ?? null)] },
+        scales: { x: { time: false }, y: { range: (_chart, _min, max) => [0, Math.max(max * 1.1, 4)] } },
+        axes: [
+            {
+                ...AXIS,
+                size: 24,
+                space: 90,
+                incrs: TIME_STEPS,
+                grid: { show: false },
+                // A label at the right edge would be cut off.
+                values: (chart, times, _axis, _space, step) =>
+                    times.map((time) =>
+                        chart.width - chart.valToPos(time, "x") < 76
+                            ? ""
+                            : clock(time, step < 60 ? "medium" : "short"),
+                    ),
+            },
+            {
+                ...AXIS,
+                size: 42,
+                space: 32,
+                incrs: VALUE_STEPS,
+                grid: { stroke: "#eceff4", width: 1 },
+                values: (_chart, values) => values.map((value) => COMPACT.format(value)),
+            },
+        ],
+        series: [
+            {},
+            ...colors.map((color) => ({
+                stroke: color,
+                fill: `${color}12`,
+                width: 2,
+                points: { show: false, size: 4, fill: color, filter: isolatedPoints },
+            })),
+        ],
+    };
+}
+
+/** Returns the indexes of values without a neighbor, which a line does not show. */
+function isolatedPoints(chart: uPlot, series: number): number[] {
+    const values = Array.from(chart.data[series] ?? []);
+    const has = (index: number): boolean => typeof values[index] === "number";
+    return [...values.keys()].filter((index) => has(index) && !has(index - 1) && !has(index + 1));
+}

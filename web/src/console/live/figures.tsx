@@ -1,0 +1,112 @@
+// The live page's headline figures and funnel.
+
+import type { SaleStats } from "@flashsale/client";
+import type { JSX } from "preact";
+import { count, money } from "../../shared/format";
+import { Tiles } from "../kit";
+import { sum } from "./history";
+
+export function percent(part: number, whole: number): string {
+    // Rounding down keeps "100%" for a sale that has really sold everything.
+    const share = Math.floor((part * 1000) / whole) / 1000;
+    return whole ? share.toLocaleString(undefined, { style: "percent", maximumFractionDigits: 1 }) : "—";
+}
+
+export function Figures({ sale }: { sale: SaleStats }): JSX.Element {
+    const { stock, reservations, revenue, waitlisted } = sale;
+    const abandoned = reservations.expired + reservations.cancelled;
+    const ended = abandoned + reservations.paid;
+    const revenues = revenue.map(({ currency, amount, refunded }) => ({
+        label: revenue.length > 1 ? `Revenue in ${currency.toUpperCase()}` : "Revenue",
+        value: money(amount - refunded, currency),
+        note: refunded ? `After ${money(refunded, currency)} refunded` : "No refunds",
+    }));
+    return (
+        <Tiles
+            items={[
+                ...(revenues.length ? revenues : [{ label: "Revenue", value: "—", note: "No orders yet" }]),
+                {
+                    label: "Sold",
+                    value: count(stock.sold),
+                    note: stock.total
+                        ? `${percent(stock.sold, stock.total)} of ${count(stock.total)}`
+                        : "No stock",
+                },
+                { label: "Held", value: count(stock.held), note: `${count(reservations.paying)} paying now` },
+                {
+                    label: "Available",
+                    value: count(stock.available),
+                    note: waitlisted > 0 && `${count(waitlisted)} on waitlists`,
+                },
+                {
+                    label: "Abandonment",
+                    value: percent(abandoned, ended),
+                    note: ended ? `${count(abandoned)} of ${count(ended)} ended holds` : "No hold has ended",
+                },
+            ]}
+        />
+    );
+}
+
+type Step = { name: string; value: number; note?: string };
+
+function steps({ queue, draw, reservations }: SaleStats): Step[] {
+    const { held, paying, paid, expired, cancelled } = reservations;
+    const result: Step[] = [];
+    if (queue) {
+        const { waiting, active, admitted_total, no_show_total } = queue;
+        result.push(
+            { name: "Queued", value: waiting + admitted_total, note: `${count(waiting)} waiting` },
+            {
+                name: "Admitted",
+                value: admitted_total,
+                note: `${count(active)} now, ${count(no_show_total)} unused`,
+            },
+        );
+    }
+    if (draw)
+        result.push({ name: "Entered the draw", value: draw.entries }, { name: "Won", value: draw.winners });
+    return [
+        ...result,
+        {
+            name: "Reserved",
+            value: sum([held, paying, paid, expired, cancelled]),
+            note: `${count(held)} held, ${count(expired)} expired, ${count(cancelled)} cancelled`,
+        },
+        { name: "Paying or paid", value: paying + paid, note: `${count(paying)} paying` },
+        { name: "Paid", value: paid },
+    ];
+}
+
+export function Funnel({ sale, group }: { sale: SaleStats; group: string }): JSX.Element {
+    const all = steps(sale);
+    const widest = Math.max(...all.map(({ value }) => value), 1);
+    return (
+        <figure class="card chart" aria-label="Funnel">
+            <header>
+                <h2>Funnel</h2>
+                <span class="muted">{group || "All products"}</span>
+            </header>
+            <ol class="funnel">
+                {all.map(({ name, value, note }) => (
+                    <li key={name}>
+                        <span>
+                            {name} {note && <small class="muted">{note}</small>}
+                        </span>{" "}
+                        <b class="number">{count(value)}</b>
+                        <Bar share={value / widest} />
+                    </li>
+                ))}
+            </ol>
+            <figcaption class="muted">A reservation counts until 24 hours after it ends.</figcaption>
+        </figure>
+    );
+}
+
+function Bar({ share }: { share: number }): JSX.Element {
+    return (
+        <div class="bar">
+            <div style={{ width: `${share * 100}%` }} />
+        </div>
+    );
+}

@@ -1,0 +1,193 @@
+// The live page: the sale as it happens, for all products or one group.
+
+import "./live.css";
+
+import type { GroupStats, Stats } from "@flashsale/client";
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { Badge, Notice } from "../../shared/controls";
+import { count, label } from "../../shared/format";
+import { nodeNames } from "../audit";
+import {
+    Empty,
+    errorMessage,
+    ErrorState,
+    href,
+    navigate,
+    PageHeader,
+    Section,
+    StatusBadge,
+    Table,
+    useSession,
+} from "../kit";
+import { clock } from "./chart";
+import { AttemptsChart, lastPeriod, LatencyChart, StockChart } from "./charts";
+import { type Feed, isUnknownGroup } from "./feed";
+import { Figures, Funnel } from "./figures";
+import { HISTORY_SECONDS } from "./history";
+
+const PERIOD_MINUTES = [1, 5, 15, HISTORY_SECONDS / 60];
+const LISTED_GROUPS = 10;
+
+export function LivePage({ feed }: { feed: Feed }): JSX.Element {
+    const { group, load, latest } = feed;
+    const [minutes, setMinutes] = useState(5);
+    const groups = latest?.groups ?? [];
+    const selected = groups.find((one) => one.group === group);
+    return (
+        <>
+            <PageHeader title="Live" badge={selected && <StatusBadge status={selected.status} />}>
+                {selected && (
+                    <a class="button" href={href(["products", "groups", group])}>
+                        Manage group
+                    </a>
+                )}
+                <select
+                    class="filter"
+                    aria-label="Group"
+                    value={group}
+                    onChange={(event) => navigate(href(["live"], { group: event.currentTarget.value }))}
+                >
+                    <option value="">All products</option>
+                    {/* The response is ordered by activity, which would move the options under the pointer. */}
+                    {[...new Set([group, ...groups.map((one) => one.group)])]
+                        .filter(Boolean)
+                        .sort()
+                        .map((name) => (
+                            <option key={name} value={name}>
+                                {name}
+                            </option>
+                        ))}
+                </select>
+                <select
+                    class="filter"
+                    aria-label="Period of the charts"
+                    value={minutes}
+                    onChange={(event) => setMinutes(Number(event.currentTarget.value))}
+                >
+                    {PERIOD_MINUTES.map((value) => (
+                        <option key={value} value={value}>
+                            {value === 1 ? "Last minute" : `Last ${value} minutes`}
+                        </option>
+                    ))}
+                </select>
+            </PageHeader>
+            {load.data && <Problems stats={load.data} error={load.error} />}
+            <Content feed={feed} seconds={minutes * 60} />
+        </>
+    );
+}
+
+function Problems({ stats, error }: { stats: Stats; error: unknown }): JSX.Element | null {
+    if (error) {
+        return (
+            <Notice tone="danger">
+                <b>Reconnecting.</b> These figures are from {clock(Date.parse(stats.now) / 1000)}.{" "}
+                {errorMessage(error)}
+            </Notice>
+        );
+    }
+    if (!stats.not_reached.length) return null;
+    const one = stats.not_reached.length === 1;
+    return (
+        <Notice tone="warning">
+            <b>
+                {label(nodeNames(stats.not_reached))} {one ? "is" : "are"} not responding.
+            </b>{" "}
+            Attempts and latency cover only the other nodes. <a href={href(["cluster"])}>View the cluster</a>
+        </Notice>
+    );
+}
+
+function Content({ feed: { group, load, samples }, seconds }: { feed: Feed; seconds: number }): JSX.Element {
+    const stats = load.data;
+    if (isUnknownGroup(load)) {
+        const all = (
+            <a class="button" href={href(["live"])}>
+                Show all products
+            </a>
+        );
+        return (
+            <Empty title="Group not found" action={all}>
+                No product belongs to the group “{group}”.
+            </Empty>
+        );
+    }
+    if (!stats) return load.error ? <ErrorState load={load} /> : <Placeholder />;
+    if (!stats.sale.products) return <NoProducts />;
+    const period = lastPeriod(samples, seconds);
+    return (
+        <>
+            <Figures sale={stats.sale} />
+            <div class="charts">
+                <StockChart period={period} group={group} />
+                <AttemptsChart period={period} />
+                <Funnel sale={stats.sale} group={group} />
+                <LatencyChart period={period} bounds={stats.latency_bounds_ms} />
+            </div>
+            {!group && <Groups groups={stats.groups} />}
+        </>
+    );
+}
+
+function Placeholder(): JSX.Element {
+    return (
+        <div class="charts placeholder" role="status" aria-label="Loading">
+            {[0, 1, 2, 3, 4].map((index) => (
+                <div key={index} class="skeleton" />
+            ))}
+        </div>
+    );
+}
+
+function NoProducts(): JSX.Element {
+    const actions = useSession().canEdit && (
+        <>
+            <a class="button primary" href={href(["products", "create"])}>
+                Create a product
+            </a>
+            <a class="button" href={href(["products", "import"])}>
+                Import a file
+            </a>
+        </>
+    );
+    return (
+        <Empty title="Nothing is on sale yet" action={actions}>
+            Once there is a product, this page shows its stock, revenue and buyers every second.
+        </Empty>
+    );
+}
+
+function Groups({ groups }: { groups: GroupStats[] }): JSX.Element {
+    return (
+        <Section title="Most active groups">
+            <Table
+                label="Most active groups"
+                rows={groups.slice(0, LISTED_GROUPS)}
+                rowKey={({ group }) => group}
+                rowHref={({ group }) => href(["live"], { group })}
+                columns={[
+                    { header: "Group", cell: ({ group }) => group },
+                    {
+                        header: "Products",
+                        cell: ({ name, products }) =>
+                            products > 1 ? `${name} and ${count(products - 1)} more` : name,
+                        secondary: true,
+                    },
+                    {
+                        header: "Status",
+                        cell: ({ status, mode }) => (
+                            <>
+                                <StatusBadge status={status} />{" "}
+                                {mode !== "open" && <Badge>{label(mode)}</Badge>}
+                            </>
+                        ),
+                    },
+                    { header: "Available", cell: ({ stock }) => count(stock.available), numeric: true },
+                    { header: "Held", cell: ({ stock }) => count(stock.held), numeric: true },
+                    { header: "Sold", cell: ({ stock }) => count(stock.sold), numeric: true },
+                ]}
+            />
+        </Section>
+    );
+}

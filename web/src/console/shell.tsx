@@ -1,0 +1,146 @@
+// The navigation, and the page that the route selects.
+
+import type { JSX } from "preact";
+import { useEffect, useErrorBoundary, useRef } from "preact/hooks";
+import icon from "../icon.svg";
+import { Badge, Button } from "../shared/controls";
+import { count, label } from "../shared/format";
+import { AlarmsSection, alarmTotal } from "./alarms";
+import { lastAudit } from "./audit";
+import { ClusterPage } from "./cluster";
+import {
+    client,
+    Empty,
+    errorMessage,
+    href,
+    PageHeader,
+    type Route,
+    sessionStore,
+    toast,
+    Toasts,
+    useRoute,
+    useSession,
+} from "./kit";
+import { LivePage } from "./live";
+import { type Feed, forgetFeed, useFeed } from "./live/feed";
+import { OrdersSection } from "./orders";
+import { ProductsSection } from "./products";
+
+/** The first path segment of each section, and the path of its 16 px icon. */
+const SECTIONS = {
+    live: "M1 8.5h3L6 3l4 10 2-4.5h3",
+    products: "M8 1.5 14 4.5v7L8 14.5 2 11.5v-7zM2 4.5l6 3 6-3M8 7.5v7",
+    orders: "M3 1.5h10v13l-2.5-1.5L8 14.5 5.5 13 3 14.5zM6 5.5h4M6 8.5h4",
+    alarms: "M2.5 11.5 4 9.5V6a4 4 0 0 1 8 0v3.5l1.5 2zM6.5 14h3",
+    cluster: "M2 2h12v5H2zM2 9h12v5H2zM4.5 4.5H5M4.5 11.5H5",
+};
+
+export function Shell(): JSX.Element {
+    const { path, query } = useRoute();
+    const [section = "live", ...rest] = path;
+    const feed = useFeed(section === "live" ? (query.get("group") ?? "") : undefined);
+
+    // A new page starts at the top, also for the keyboard and screen readers.
+    const main = useRef<HTMLElement>(null);
+    const page = href([section, ...rest]);
+    useEffect(() => {
+        scrollTo(0, 0);
+        if (!main.current?.contains(document.activeElement)) main.current?.focus({ preventScroll: true });
+    }, [page]);
+
+    return (
+        <div class="shell">
+            <Sidebar section={section} feed={feed} />
+            <main ref={main} class="stack" tabIndex={-1}>
+                <Page key={section} section={section} route={{ path: rest, query }} feed={feed} />
+            </main>
+            <Toasts />
+        </div>
+    );
+}
+
+function Page({ section, route, feed }: { section: string; route: Route; feed: Feed }): JSX.Element {
+    const [crash] = useErrorBoundary(reportError) as [unknown, unknown];
+    if (crash) {
+        return (
+            <Empty
+                title="This page failed"
+                action={<Button onClick={() => location.reload()}>Reload</Button>}
+            >
+                {errorMessage(crash)}
+            </Empty>
+        );
+    }
+    switch (section) {
+        case "live":
+            return <LivePage feed={feed} />;
+        case "products":
+            return <ProductsSection route={route} />;
+        case "orders":
+            return <OrdersSection route={route} />;
+        case "alarms":
+            return <AlarmsSection route={route} feed={feed} />;
+        case "cluster":
+            return <ClusterPage />;
+        default:
+            return (
+                <>
+                    <PageHeader title="Page not found" />
+                    <Empty title="The console has no page at this address">
+                        Choose a page from the navigation.
+                    </Empty>
+                </>
+            );
+    }
+}
+
+function Sidebar({ section, feed }: { section: string; feed: Feed }): JSX.Element {
+    const { cluster, role, canEdit } = useSession();
+    const alarms = feed.latest ? alarmTotal(feed.latest.alarms) : 0;
+    return (
+        <header class="sidebar">
+            <div class="brand">
+                <img src={icon} alt="" />
+                <div>
+                    flashsale
+                    <small title={cluster}>{cluster}</small>
+                </div>
+            </div>
+            <nav aria-label="Console">
+                {Object.entries(SECTIONS).map(([name, shape]) => (
+                    <a
+                        key={name}
+                        href={href([name], name === "live" ? { group: feed.group } : {})}
+                        aria-current={name === section ? "page" : undefined}
+                    >
+                        <svg viewBox="0 0 16 16" aria-hidden="true">
+                            <path d={shape} />
+                        </svg>
+                        {label(name)}{" "}
+                        {name === "alarms" && alarms > 0 && <Badge tone="danger">{count(alarms)}</Badge>}
+                    </a>
+                ))}
+            </nav>
+            <div class="account">
+                <span title={`Signed in with the ${role} role`}>
+                    {canEdit ? <Badge>Admin</Badge> : <Badge tone="warning">Read-only</Badge>}
+                </span>
+                <Button variant="plain" onClick={signOut}>
+                    Sign out
+                </Button>
+            </div>
+        </header>
+    );
+}
+
+async function signOut(): Promise<void> {
+    try {
+        await client.session.delete({ maxRetries: 1 });
+    } catch (error) {
+        toast(`You are still signed in. ${errorMessage(error)}`);
+        return;
+    }
+    sessionStore.set("signed_out");
+    forgetFeed();
+    lastAudit.set({ running: false });
+}
