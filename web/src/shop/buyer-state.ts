@@ -1,0 +1,254 @@
+// What the server knows about one buyer in this sale. The page derives its step from this state.
+
+import {
+    type Attempt,
+    type DrawEntry,
+    Flashsale,
+    type Order,
+    type Place,
+    type Reservation,
+    type WaitlistEntry,
+} from "@flashsale/client";
+import { solveCaptcha } from "./captcha";
+import { now, until } from "./clock";
+import { hasCode, optional } from "./errors";
+import { type Identity, signOut } from "./identity";
+import { drawPollMs, type Item, POLL, sale } from "./sale";
+import { load, store, watch } from "./storage";
+import { onResume, Poller } from "./updates";
+
+/** Lists and polls come from a replica, which can be this far behind. */
+export const REPLICA_LAG_MS = 1000;
+/** A request without an answer is resent for this long. Later, the buyer would not expect it to take effect. */
+const PENDING_MS = 120_000;
+/** The number of ids that each saved list keeps. */
+export const SAVED_IDS_MAX = 10;
+
+/** What the buyer's tabs share. */
+type Saved = {
+    /** The reservation that the page shows. A list may not have it yet. */
+    reservation?: string;
+    /** A reservation request whose outcome is not known yet. */
+    pending?: { key: string; productId: string; body: Attempt; sentAt: number };
+    /** Ended reservations from which the buyer has moved on. */
+    dismissed?: string[];
+    /** Products whose waitlist the buyer has joined. The API cannot list them. */
+    waitlists?: string[];
+    /** Payment attempts, as `RESERVATION TRY`, that failed through no fault of the card and do not count. */
+    uncounted?: string[];
+    /** The time of the last action. Changing it makes other tabs read the server's state. */
+    actedAt?: number;
+};
+
+export function isActive({ status }: Reservation): boolean {
+    return status === "held" || status === "paying";
+}
+
+export class BuyerState {
+    isLoaded = false;
+    reservation: Reservation | null = null;
+    place: Place | null = null;
+    entry: DrawEntry | null = null;
+    waitlists = new Map<string, WaitlistEntry>();
+    orders: Order[] = [];
+    readonly poller: Poller;
+    readonly client: Flashsale;
+    /** Increases with each action, so that a poll from before the action cannot overwrite its result. */
+    protected version = 0;
+    /** Polls also read the lists until one that started after this time succeeds. Lists are rate limited. */
+    private listUntil: number | undefined = 0;
+    private reservations = new Map<string, Reservation | null>();
+    private checkedWaitlists = new Set<string>();
+    private uncheckedWaitlist?: string;
+    private readonly lifetime = new AbortController();
+    private readonly storageKey: string;
+
+    constructor(public identity: Identity) {
+        const { signal } = this.lifetime;
+        this.storageKey = `${sale.group}:${identity.id}`;
+        this.client = new Flashsale({
+            ...(identity.token ? { token: () => this.identity.token ?? "" } : { buyerId: identity.id }),
+            solveCaptcha: ({ site_key }) => solveCaptcha(site_key),
+        });
+        this.poller = new Poller(() => this.poll(), signal);
+        this.poller.wake();
+        onResume(() => this.refresh(), signal);
+        watch(this.storageKey, () => this.refresh(), signal);
+    }
+
+    close(): void {
+        this.lifetime.abort();
+    }
+
+    /** Reads everything again, and once more when the replica has caught up. */
+    refresh(): void {
+        this.listUntil = now() + REPLICA_LAG_MS;
+        this.poller.wake();
+    }
+
+    get saved(): Saved {
+        return load<Saved>(this.storageKey) ?? {};
+    }
+
+    protected save(changes: Saved): void {
+        store(this.storageKey, { ...this.saved, ...changes });
+    }
+
+    /**
+     * The idempotency key of the buyer's next reservation. It is derived from the latest one, so a tab or device
+     * that has not seen a purchase yet sends that purchase's key, and gets it back instead of making another.
+     */
+    protected get nextKey(): string {
+        return `shop-after-${this.newestFirst[0]?.id ?? "none"}`;
+    }
+
+    get pending(): Saved["pending"] {
+        const { pending } = this.saved;
+        return pending && now() - pending.sentAt < PENDING_MS ? pending : undefined;
+    }
+
+    /** Returns how many more units of the item the buyer's limits allow. */
+    allowance(item: Item): number {
+        const unlisted = this.newestFirst.filter(
+            ({ order_id }) => order_id && !this.orders.some(({ id }) => id === order_id),
+        );
+        const owned = (isCounted: (productId: string) => boolean) =>
+            [...this.orders, ...unlisted.map((paid) => ({ ...paid, returned_quantity: 0 }))]
+                .filter(({ product_id }) => isCounted(product_id))
+                .reduce((sum, order) => sum + order.quantity - order.returned_quantity, 0);
+        return Math.min(
+            item.max_per_buyer - owned((id) => id === item.id),
+            (item.max_per_buyer_in_group ?? Infinity) - owned(() => true),
+        );
+    }
+
+    /** Looks once for an entry that the buyer made on another device. */
+    checkWaitlist(productId: string): void {
+        if (this.checkedWaitlists.has(productId)) return;
+        this.checkedWaitlists.add(productId);
+        this.uncheckedWaitlist = productId;
+        this.poller.wake();
+    }
+
+    private get newestFirst(): Reservation[] {
+        const known = [...this.reservations.values()].filter((reservation) => reservation !== null);
+        return known.sort((a, b) => b.created_at.localeCompare(a.created_at));
+    }
+
+    /** Records current versions of reservations, and selects the one to show. */
+    protected learn(...reservations: Reservation[]): void {
+        for (const reservation of reservations) this.reservations.set(reservation.id, reservation);
+        const { reservation: shownId, dismissed, pending, uncounted = [] } = this.saved;
+        const all = this.newestFirst;
+        const shown = all.find(({ id }) => id === shownId);
+        let next = shown && isActive(shown) ? shown : (all.find(isActive) ?? all[0]);
+        // A confirmation stays until the buyer moves on, or buys again elsewhere.
+        if (shown?.status === "paid" && !dismissed?.includes(shown.id)) {
+            next = all.find((other) => other.status === "paid" || isActive(other));
+        }
+        this.reservation = next ?? null;
+        // Another tab has saved a reservation that the next poll will read.
+        if (shownId && !this.reservations.has(shownId)) return;
+
+        const attempt =
+            next?.payment?.error?.code === "payment_request_failed" && `${next.id} ${next.payment.try}`;
+        if (attempt && !uncounted.includes(attempt)) {
+            this.save({ uncounted: [...uncounted, attempt].slice(-SAVED_IDS_MAX) });
+        }
+        if (next) this.save({ reservation: next.id });
+        if (pending && (!this.pending || pending.key !== this.nextKey)) this.save({ pending: undefined });
+    }
+
+    /** Called after each poll, with the state up to date. */
+    protected polled(): void {}
+
+    private async poll(): Promise<number> {
+        const { token } = this.identity;
+        try {
+            await this.read();
+        } catch (error) {
+            if (token && token === this.identity.token && hasCode(error, "unauthenticated"))
+                signOut("rejected");
+            throw error;
+        }
+        return this.pollMs();
+    }
+
+    private async read(): Promise<void> {
+        const { client, version, saved, uncheckedWaitlist } = this;
+        const { group, mode } = sale;
+        const startedAt = now();
+        const isFull = this.listUntil !== undefined || this.pending !== undefined;
+        const waiting = [...this.waitlists.values()].filter(({ status }) => status === "waiting");
+        const waitlistIds = new Set([...waiting.map((entry) => entry.product_id), uncheckedWaitlist]);
+        if (isFull) saved.waitlists?.forEach((id) => waitlistIds.add(id));
+
+        const [listed, orders, place, entry] = await Promise.all([
+            isFull ? client.reservations.list({ group }, POLL) : null,
+            isFull ? client.orders.list({ group, limit: 100 }, POLL) : null,
+            mode === "queue" && (isFull || this.place) ? optional(client.queue.retrieve(group, POLL)) : null,
+            mode === "draw" && (isFull || this.entry)
+                ? optional(client.draws.retrieveEntry(group, POLL))
+                : null,
+        ]);
+        if (entry?.status === "lost" && (isFull || this.entry?.status !== "lost"))
+            waitlistIds.add(entry.product_id);
+        const productIds = [...waitlistIds].filter((id) => id !== undefined);
+        const entries = await Promise.all(
+            productIds.map((id) => optional(client.waitlist.retrieve(id, POLL))),
+        );
+
+        // An ended reservation does not change, so a list is current enough for those. The others are read by id.
+        const ended = listed?.data.filter((reservation) => !isActive(reservation)) ?? [];
+        const ids = new Set([
+            saved.reservation,
+            ...[entry, ...entries].map((result) => result?.reservation_id),
+            ...[...this.newestFirst, ...(listed?.data ?? [])].map(({ id }) => id),
+        ]);
+        const unread = [...ids].flatMap((id) => {
+            if (!id || ended.some((reservation) => reservation.id === id)) return [];
+            const known = this.reservations.get(id);
+            return known === undefined || (known && isActive(known)) ? id : [];
+        });
+        const current = await Promise.all(
+            unread.map((id) => optional(client.reservations.retrieve(id, POLL))),
+        );
+        if (version !== this.version) return;
+
+        Object.assign(this, { place, entry, isLoaded: true, orders: orders?.data ?? this.orders });
+        productIds.forEach((id, index) => {
+            const found = entries[index];
+            if (found) this.waitlists.set(id, found);
+            else this.waitlists.delete(id);
+        });
+        unread.forEach((id, index) => this.reservations.set(id, current[index] ?? null));
+        this.learn(...ended);
+        if (this.uncheckedWaitlist === uncheckedWaitlist) this.uncheckedWaitlist = undefined;
+        if (this.listUntil !== undefined && this.listUntil <= startedAt) this.listUntil = undefined;
+        this.polled();
+    }
+
+    private pollMs(): number {
+        const { reservation, place, entry } = this;
+        const intervals = [30_000];
+        if (this.listUntil !== undefined || this.pending) intervals.push(REPLICA_LAG_MS);
+        if (place) intervals.push((place.poll_after_seconds ?? 10) * 1000);
+        if (entry?.status === "entered")
+            intervals.push(sale.draw?.status === "done" ? 1500 : drawPollMs(sale.draw));
+        for (const { status, position } of this.waitlists.values()) {
+            if (status === "waiting") intervals.push((position ?? 0) > 20 ? 10_000 : 2000);
+        }
+        if (reservation && isActive(reservation)) {
+            const item = sale.item(reservation.product_id);
+            // The shop's backend is expected to change such a reservation soon.
+            const awaitsShop =
+                item?.payment === "external" || (item?.require_charges && !reservation.charges);
+            const isPaying = reservation.status === "paying" && !awaitsShop;
+            intervals.push(isPaying ? 700 : awaitsShop ? 2000 : 10_000);
+            if (reservation.status === "held") intervals.push(Math.max(until(reservation.expires_at), 700));
+        }
+        if (place?.status === "admitted" && place.expires_at)
+            intervals.push(Math.max(until(place.expires_at), 1000));
+        return Math.min(...intervals);
+    }
+}

@@ -1,0 +1,169 @@
+// The buyer's actions. Each is safe to repeat, from any tab.
+
+import { type Attempt, type Card, type Contact, FlashsaleError, type Reservation } from "@flashsale/client";
+import { BuyerState, REPLICA_LAG_MS, SAVED_IDS_MAX } from "./buyer-state";
+import { now } from "./clock";
+import { explain, hasCode, optional } from "./errors";
+import { sale } from "./sale";
+import { notify } from "./updates";
+
+export class Buyer extends BuyerState {
+    /** The kind of action in progress. Only one runs at a time. */
+    busy: "continue" | "give-up" | "resend" | null = null;
+    /** Why the last action failed. */
+    error: string | null = null;
+    /** The contact details as typed. They stay in this tab until they are submitted. */
+    contact: Contact = {};
+    private progressAtError?: string;
+
+    private async act(kind: NonNullable<Buyer["busy"]>, action: () => Promise<unknown>): Promise<boolean> {
+        if (this.busy) return false;
+        this.busy = kind;
+        this.error = null;
+        notify();
+        try {
+            await action();
+            this.poller.wake(this.reservation?.status === "paying" ? 300 : REPLICA_LAG_MS);
+            return true;
+        } catch (error) {
+            this.error = explain(error);
+            this.progressAtError = this.progress;
+            // A refusal usually means that the page is out of date.
+            this.refresh();
+            return false;
+        } finally {
+            this.version++;
+            this.busy = null;
+            this.save({ actedAt: now() });
+            sale.poller.wake();
+            notify();
+        }
+    }
+
+    private get progress(): string {
+        return `${this.reservation?.id} ${this.reservation?.status}`;
+    }
+
+    protected override polled(): void {
+        if (this.progressAtError !== this.progress) this.error = null;
+        if (this.pending && !document.hidden) void this.act("resend", () => this.sendPending());
+    }
+
+    reserve(productId: string, body: Attempt): Promise<boolean> {
+        return this.act("continue", () => {
+            if (!this.pending) this.save({ pending: { key: this.nextKey, productId, body, sentAt: now() } });
+            return this.sendPending();
+        });
+    }
+
+    private async sendPending(): Promise<void> {
+        if (!this.pending) return;
+        const { key, productId, body } = this.pending;
+        let id;
+        try {
+            ({ id } = await this.client.reservations.create(productId, body, { idempotencyKey: key }));
+        } catch (error) {
+            if (!(error instanceof FlashsaleError && error.outcomeUnknown)) this.save({ pending: undefined });
+            throw error;
+        }
+        this.save({ reservation: id });
+        // The response can be a replay, which shows the reservation as it was then.
+        this.learn(await this.client.reservations.retrieve(id));
+    }
+
+    setContact({ id }: Reservation, contact: Contact): Promise<boolean> {
+        return this.act("continue", async () =>
+            this.learn(await this.client.reservations.setContact(id, contact)),
+        );
+    }
+
+    cancel({ id }: Reservation): Promise<boolean> {
+        return this.act("give-up", async () => {
+            this.learn(await this.client.reservations.cancel(id));
+            this.refresh();
+        });
+    }
+
+    /** Moves on from an ended reservation. */
+    dismiss({ id }: Reservation): void {
+        this.save({ dismissed: [...(this.saved.dismissed ?? []), id].slice(-SAVED_IDS_MAX) });
+        this.learn();
+        this.refresh();
+        notify();
+    }
+
+    /** Pays the total that the buyer sees. `collect` returns the payment method. */
+    pay({ id, amount, payment }: Reservation, collect: () => Promise<Card | null>): Promise<boolean> {
+        return this.act("continue", async () => {
+            const card = await collect();
+            if (!card) return;
+            // Tabs that show the same attempt use the same key, so only one of them starts the next.
+            const idempotencyKey = `shop-pay-${(payment?.try ?? 0) + 1}`;
+            const body = { ...card, expected_amount: amount };
+            this.learn(await this.client.reservations.pay(id, body, { idempotencyKey }));
+        });
+    }
+
+    abandonPayment({ id, payment }: Reservation): Promise<boolean> {
+        const idempotencyKey = `shop-abandon-${payment?.try}`;
+        return this.act("give-up", async () => {
+            // A conflict means that the bank has answered in the meantime.
+            const reservation = await optional(
+                this.client.reservations.abandonPayment(id, { idempotencyKey }),
+            );
+            if (reservation) this.learn(reservation);
+        });
+    }
+
+    joinQueue(): Promise<boolean> {
+        return this.act("continue", async () => {
+            const { queue } = this.client;
+            // A used place must be left first. Joining shows whether another tab has already replaced it.
+            const wasDone = this.place?.status === "done";
+            let place = await queue.join(sale.group);
+            if (wasDone && place.status === "done") {
+                await optional(queue.leave(sale.group));
+                place = await queue.join(sale.group);
+            }
+            this.place = place;
+        });
+    }
+
+    leaveQueue(): Promise<boolean> {
+        return this.act("give-up", async () => {
+            await optional(this.client.queue.leave(sale.group));
+            this.place = null;
+        });
+    }
+
+    joinWaitlist(productId: string, quantity: number): Promise<boolean> {
+        return this.act("continue", async () => {
+            // Saved first, so that a reload finds the entry even if the response is lost.
+            const others = this.saved.waitlists?.filter((id) => id !== productId) ?? [];
+            this.save({ waitlists: [...others, productId].slice(-SAVED_IDS_MAX) });
+            this.waitlists.set(productId, await this.client.waitlist.join(productId, { quantity }));
+        });
+    }
+
+    leaveWaitlist(productId: string): Promise<boolean> {
+        return this.act("give-up", async () => {
+            await optional(this.client.waitlist.leave(productId));
+            this.waitlists.delete(productId);
+        });
+    }
+
+    enterDraw(productId: string, quantity: number): Promise<boolean> {
+        return this.act("continue", async () => {
+            this.entry = await this.client.draws.enter(sale.group, { product_id: productId, quantity });
+        });
+    }
+
+    withdraw(): Promise<boolean> {
+        return this.act("give-up", async () => {
+            await this.client.draws.withdraw(sale.group).catch((error: unknown) => {
+                if (!hasCode(error, "not_found")) throw error;
+            });
+            this.entry = null;
+        });
+    }
+}

@@ -1,0 +1,94 @@
+// Shows the configured CAPTCHA service's widget when the server challenges a request.
+
+import type { JSX } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { Button, Notice } from "../shared/controls";
+import { sale } from "./sale";
+import { loadScript } from "./scripts";
+import { notify } from "./updates";
+
+/** The part of the JavaScript API that the three services share. Only reCAPTCHA v3 uses `execute`. */
+type Widgets = {
+    render(container: HTMLElement, options: object): unknown;
+    execute(siteKey: string, options: { action: string }): PromiseLike<string>;
+    remove?(widget: unknown): void;
+};
+
+const SERVICES = {
+    turnstile: ["https://challenges.cloudflare.com/turnstile/v0/api.js", "turnstile"],
+    hcaptcha: ["https://js.hcaptcha.com/1/api.js", "hcaptcha"],
+    recaptcha: ["https://www.google.com/recaptcha/api.js", "grecaptcha"],
+} as const;
+
+type Challenge = { siteKey: string; solved: (token: string) => void; cancel: () => void };
+
+let challenge: Challenge | undefined;
+
+/** Opens the dialog, and resolves to the service's token. */
+export function solveCaptcha(siteKey: string): Promise<string> {
+    challenge?.cancel();
+    return new Promise<string>((solved, reject) => {
+        challenge = { siteKey, solved, cancel: () => reject(new Error("the buyer cancelled the check")) };
+        notify();
+    }).finally(() => {
+        challenge = undefined;
+        notify();
+    });
+}
+
+/** Starts the widget, and returns the function that removes it. */
+async function start(container: HTMLElement, { siteKey, solved }: Challenge, failed: () => void) {
+    if (!sale.page?.captcha) throw new Error("the sale page does not support this CAPTCHA service");
+    const { service, action } = sale.page.captcha;
+    const [url, global] = SERVICES[service];
+    // Of reCAPTCHA's versions, only v3 has actions. It has no widget.
+    const isInvisible = service === "recaptcha" && action;
+    const render = isInvisible ? encodeURIComponent(siteKey) : "explicit";
+    await loadScript(`${url}?render=${render}&onload=onCaptchaLoad`, "onCaptchaLoad");
+    const widgets = Reflect.get(window, global) as Widgets;
+    if (isInvisible) return solved(await widgets.execute(siteKey, { action }));
+    const options = { sitekey: siteKey, theme: "light", callback: solved, "error-callback": failed };
+    const widget = widgets.render(container, action ? { ...options, action } : options);
+    return () => widgets.remove?.(widget);
+}
+
+export function Captcha(): JSX.Element | null {
+    return challenge ? <Check challenge={challenge} /> : null;
+}
+
+// Not a modal <dialog>: the services add their puzzles to the body, which a modal dialog would make inert.
+function Check({ challenge }: { challenge: Challenge }): JSX.Element {
+    const heading = useRef<HTMLHeadingElement>(null);
+    const container = useRef<HTMLDivElement>(null);
+    const [hasFailed, setFailed] = useState(false);
+    useEffect(() => {
+        const previous = document.activeElement as HTMLElement | null;
+        heading.current?.focus();
+        const failed = () => setFailed(true);
+        const started = container.current && start(container.current, challenge, failed).catch(failed);
+        return () => {
+            void started?.then((remove) => remove?.());
+            if (document.activeElement === document.body) previous?.focus();
+        };
+    }, [challenge]);
+    return (
+        <div class="overlay" onKeyDown={(event) => event.key === "Escape" && challenge.cancel()}>
+            <div class="card stack" role="dialog" aria-labelledby="captcha-title">
+                <h2 id="captcha-title" tabIndex={-1} ref={heading}>
+                    Confirm that you are human
+                </h2>
+                {hasFailed && (
+                    <Notice tone="danger">
+                        The check did not work. Turn off any content blocker for this page and try again.
+                    </Notice>
+                )}
+                <div class="captcha" ref={container} />
+                <Button onClick={challenge.cancel}>Cancel</Button>
+            </div>
+        </div>
+    );
+}
+
+export function isChallenged(): boolean {
+    return challenge !== undefined;
+}

@@ -1,0 +1,85 @@
+// The buyer's identity: a JWT from the shop's link, or a test identity on a local cluster.
+
+import { now } from "./clock";
+import { load, store, watch } from "./storage";
+import { notify } from "./updates";
+
+export type Identity = {
+    id: string;
+    /** What the page calls the buyer. */
+    name: string;
+    token?: string;
+};
+
+/** The page's address without parameters, to which other sites send the buyer back. */
+export const PAGE_URL = location.origin + location.pathname;
+
+/** Why the buyer has to sign in again. */
+export let signInProblem: "expired" | "rejected" | undefined;
+
+/** Returns `url` with `return_to` and the given query parameters. */
+export function handOverUrl(url: string, parameters: Record<string, string> = {}): string {
+    const target = new URL(url, location.href);
+    for (const [name, value] of Object.entries({ ...parameters, return_to: PAGE_URL })) {
+        target.searchParams.set(name, value);
+    }
+    return target.href;
+}
+
+/** Takes tokens from the URL's fragment, and follows changes of identity in other tabs. */
+export function watchIdentity(): void {
+    const takeToken = () => {
+        const token = new URLSearchParams(location.hash.slice(1)).get("token")?.trim();
+        if (token === undefined) return;
+        history.replaceState(history.state, "", location.pathname + location.search);
+        store("token", token);
+        notify();
+    };
+    takeToken();
+    addEventListener("hashchange", takeToken);
+    watch("token", notify);
+    watch("test-buyer", notify);
+}
+
+/** Reads the claims without verifying them. The server does that for every request. */
+function claims(token: string): Record<string, unknown> {
+    try {
+        const payload = atob(token.split(".")[1]?.replaceAll("-", "+").replaceAll("_", "/") ?? "");
+        const text = new TextDecoder().decode(Uint8Array.from(payload, (byte) => byte.charCodeAt(0)));
+        return { ...(JSON.parse(text) as object) };
+    } catch {
+        return {};
+    }
+}
+
+/** Returns the identity of the stored token, and removes a token that is no longer valid. */
+export function tokenIdentity(): Identity | null {
+    const token = load<string>("token");
+    if (token === null) return null;
+    const { sub, exp, email, name } = claims(token);
+    const isWellFormed = (typeof sub === "string" || typeof sub === "number") && typeof exp === "number";
+    if (!isWellFormed || exp * 1000 <= now()) {
+        signOut(isWellFormed ? "expired" : "rejected");
+        return null;
+    }
+    signInProblem = undefined;
+    const id = String(sub);
+    return { id, token, name: [email, name].find((claim) => typeof claim === "string") ?? id };
+}
+
+export function signOut(problem?: typeof signInProblem): void {
+    signInProblem = problem;
+    store("token", null);
+    notify();
+}
+
+export function testIdentity(): Identity {
+    const id = load<string>("test-buyer") ?? `buyer-${Math.random().toString(36).slice(2, 8)}`;
+    store("test-buyer", id);
+    return { id, name: id };
+}
+
+export function setTestIdentity(id: string): void {
+    store("test-buyer", id);
+    notify();
+}

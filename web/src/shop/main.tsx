@@ -1,0 +1,169 @@
+// The hosted sale page, /shop/{group}. It selects the step from the state of the sale and of the buyer.
+
+import "../shared/base.css";
+import "./shop.css";
+import "./steps.css";
+import "./summary.css";
+
+import { type JSX, render } from "preact";
+import { useEffect, useMemo } from "preact/hooks";
+import { Button } from "../shared/controls";
+import { Account, History } from "./account";
+import { Buyer } from "./buyer";
+import { Captcha, isChallenged } from "./captcha";
+import { signInProblem, testIdentity, tokenIdentity, watchIdentity } from "./identity";
+import { SignInLink, Step } from "./parts";
+import { type Item, sale } from "./sale";
+import { selection } from "./selection";
+import { Checkout, Outcome } from "./steps/checkout";
+import { Choose } from "./steps/choose";
+import { Draw } from "./steps/draw";
+import { Queue } from "./steps/queue";
+import { Brand, Order, Product } from "./summary";
+import { useUpdates } from "./updates";
+
+/** One failed poll is usual during a failover, and not worth a message. */
+const FAILURES_TO_REPORT = 2;
+
+function useBuyer(): Buyer | null {
+    const kind = sale.page?.identity;
+    const identity = kind === "jwt" ? tokenIdentity() : kind === "test" ? testIdentity() : null;
+    // eslint-disable-next-line react-hooks/exhaustive-deps -- A renewed token keeps the buyer's state.
+    const buyer = useMemo(() => identity && new Buyer(identity), [identity?.id]);
+    if (buyer && identity) buyer.identity = identity;
+    useEffect(() => () => buyer?.close(), [buyer]);
+
+    const { mode } = sale;
+    useEffect(() => {
+        if (buyer?.isLoaded) buyer.refresh();
+    }, [buyer, mode]);
+    const isWaiting = buyer?.place?.status === "waiting" || buyer?.entry?.status === "entered";
+    useEffect(() => {
+        // The end of a wait can mean that the stock or the mode has changed.
+        if (sale.isWaiting && !isWaiting) sale.poller.wake();
+        sale.isWaiting = isWaiting;
+    }, [isWaiting]);
+    return buyer;
+}
+
+function Skeleton(): JSX.Element {
+    return (
+        <div class="stack loading" role="img" aria-label="Loading">
+            <div class="skeleton" />
+            <div class="skeleton" />
+            <div class="skeleton tall" />
+        </div>
+    );
+}
+
+/** The step of a buyer who has no reservation to look at. */
+function Browse({ buyer, item }: { buyer: Buyer | null; item: Item | undefined }): JSX.Element {
+    if (!buyer && signInProblem) {
+        const cause =
+            signInProblem === "expired" ? "Your session has expired." : "We could not verify your sign-in.";
+        return (
+            <Step
+                icon="lock"
+                title="Sign in again"
+                lead={`${cause} Any place or reservation that you have is kept while you sign in.`}
+            >
+                <SignInLink>Sign in</SignInLink>
+            </Step>
+        );
+    }
+    if (buyer?.pending && buyer.busy !== "continue") {
+        return (
+            <Step
+                icon="spinner"
+                title="Checking your order"
+                lead="This can take a moment. You will not be ordering twice."
+            />
+        );
+    }
+    if (!item) return <Step icon="info" title="The sale has ended" lead="Thank you for your interest." />;
+    if (sale.mode === "queue") return <Queue buyer={buyer} item={item} />;
+    if (sale.mode === "draw" && sale.draw) return <Draw buyer={buyer} item={item} draw={sale.draw} />;
+    return <Choose buyer={buyer} item={item} />;
+}
+
+function Unavailable(): JSX.Element {
+    return (
+        <main class="unavailable">
+            <h1 class="visually-hidden">Sale</h1>
+            {sale.isMissing ? (
+                <Step
+                    icon="bag"
+                    title="We can’t find this sale"
+                    lead="It may have ended, or the link may be incomplete. Check the link, or return to the shop."
+                />
+            ) : (
+                <Step
+                    icon="info"
+                    title="We can’t load this sale"
+                    lead="Check your connection. This page keeps trying, and you keep any place that you have."
+                >
+                    <Button onClick={() => sale.poller.wake()}>Try again now</Button>
+                </Step>
+            )}
+        </main>
+    );
+}
+
+function App(): JSX.Element {
+    useUpdates();
+    const buyer = useBuyer();
+    const isFailing = Math.max(sale.poller.failures, buyer?.poller.failures ?? 0) >= FAILURES_TO_REPORT;
+    const latest = buyer?.reservation;
+    const isOver = latest && (latest.status === "cancelled" || buyer.saved.dismissed?.includes(latest.id));
+    const reservation = isOver ? null : latest;
+    if (sale.isMissing ? !reservation : isFailing && !sale.page) return <Unavailable />;
+
+    const isLoaded = sale.page && (!buyer || buyer.isLoaded);
+    const item = isLoaded ? selection.item(buyer) : undefined;
+    const Current = reservation?.status === "held" || reservation?.status === "paying" ? Checkout : Outcome;
+    return (
+        <>
+            <main class="sale" inert={isChallenged()}>
+                <div class="summary">
+                    {sale.page && <Brand />}
+                    {reservation ? <Order reservation={reservation} /> : item && <Product item={item} />}
+                    {!isLoaded && <Skeleton />}
+                </div>
+                <div class="steps">
+                    {!isLoaded ? (
+                        <Skeleton />
+                    ) : buyer && reservation ? (
+                        <Current key={reservation.id} buyer={buyer} reservation={reservation} />
+                    ) : (
+                        <Browse buyer={buyer} item={item} />
+                    )}
+                    {buyer && !reservation && <History buyer={buyer} shownId={item?.id} />}
+                    {buyer && <Account buyer={buyer} />}
+                </div>
+            </main>
+            <div class="connection" role="status">
+                {isFailing && (
+                    <p>
+                        <span class="spinner" />
+                        Reconnecting. Your progress is saved.
+                    </p>
+                )}
+            </div>
+            <Captcha />
+        </>
+    );
+}
+
+// The second click of a double click would land on the next step, which can have "Pay" in the same place.
+addEventListener(
+    "click",
+    (event) => {
+        if (event.detail < 2 || !(event.target as Element).closest(".button")) return;
+        event.preventDefault();
+        event.stopPropagation();
+    },
+    { capture: true },
+);
+watchIdentity();
+sale.start();
+render(<App />, document.getElementById("app") ?? document.body);

@@ -1,0 +1,37 @@
+// The variant and the quantity that the buyer has selected.
+
+import type { Buyer } from "./buyer";
+import { type Item, sale } from "./sale";
+import { load, store } from "./storage";
+import { notify } from "./updates";
+
+const storageKey = `${sale.group}:`;
+let productId = new URLSearchParams(location.search).get("product") ?? load<string>(storageKey);
+
+export const selection = {
+    quantity: 1,
+
+    select(id: string): void {
+        productId = id;
+        store(storageKey, id);
+        notify();
+    },
+
+    setQuantity(quantity: number): void {
+        selection.quantity = quantity;
+        notify();
+    },
+
+    /** Returns the selected item. A draw entry fixes the choice until the draw is decided. */
+    item(buyer: Buyer | null): Item | undefined {
+        const { items } = sale;
+        const entry = buyer?.entry;
+        const isFixed =
+            entry?.status === "entered" ||
+            buyer?.waitlists.get(entry?.product_id ?? "")?.status === "waiting";
+        // The default is kept, so that the selection does not move under the buyer's finger when it sells out.
+        if (!sale.item(productId))
+            productId = (items.find(({ available }) => available) ?? items[0])?.id ?? null;
+        return (isFixed ? sale.item(entry?.product_id) : undefined) ?? sale.item(productId);
+    },
+};

@@ -1,0 +1,133 @@
+// The two ways to collect a payment method: Stripe's Payment Element, and the simulator's test cards.
+
+import type { Card, Reservation } from "@flashsale/client";
+import type { Stripe, StripeElements } from "@stripe/stripe-js";
+import type { JSX, RefObject } from "preact";
+import { useEffect, useImperativeHandle, useRef, useState } from "preact/hooks";
+import { Button, Notice } from "../../shared/controls";
+import type { Buyer } from "../buyer";
+import { BuyerError } from "../errors";
+import { PAGE_URL } from "../identity";
+import { loadScript } from "../scripts";
+
+/** The release that the types of `@stripe/stripe-js` describe. */
+const STRIPE_JS = "https://js.stripe.com/endive/stripe.js";
+
+export type PaymentMethod = {
+    /** Returns the fields for the payment request, or null if the form shows what is missing. */
+    collect(): Promise<Card | null>;
+    /** Shows the bank's dialog, and returns whether the buyer completed it. */
+    authenticate?(clientSecret: string): Promise<boolean>;
+};
+
+type FormProps = { buyer: Buyer; reservation: Reservation; method: RefObject<PaymentMethod | null> };
+
+const TEST_CARDS = [
+    ["pm_card_visa", "Payment succeeds", "4242"],
+    ["pm_card_chargeDeclined", "Card is declined", "0002"],
+    ["pm_card_chargeDeclinedInsufficientFunds", "Insufficient funds", "9995"],
+    ["pm_card_authenticationRequired", "3-D Secure is required", "3184"],
+] as const;
+
+export function TestCards({ method }: FormProps): JSX.Element {
+    const [card, setCard] = useState<string>(TEST_CARDS[0][0]);
+    useImperativeHandle(method, () => ({
+        collect: () => Promise.resolve({ payment_method: card, return_url: PAGE_URL }),
+    }));
+    return (
+        <fieldset>
+            <legend>Test card</legend>
+            <div class="options">
+                {TEST_CARDS.map(([id, label, digits]) => (
+                    <label key={id}>
+                        <input type="radio" name="card" checked={card === id} onChange={() => setCard(id)} />
+                        <span>{label}</span> <small class="number">•••• {digits}</small>
+                    </label>
+                ))}
+            </div>
+        </fieldset>
+    );
+}
+
+async function loadStripe(buyer: Buyer): Promise<Stripe> {
+    const [config] = await Promise.all([buyer.client.paymentConfig.retrieve(), loadScript(STRIPE_JS)]);
+    if (!window.Stripe) throw new Error("Stripe.js did not start");
+    return window.Stripe(config.publishable_key);
+}
+
+async function collect(stripe: Stripe, elements: StripeElements): Promise<Card | null> {
+    const submitted = await elements.submit();
+    const { error, confirmationToken } = submitted.error
+        ? { error: submitted.error }
+        : await stripe.createConfirmationToken({ elements });
+    // The Payment Element shows these beside its fields.
+    if (error?.type === "validation_error") return null;
+    if (!confirmationToken)
+        throw new BuyerError(error?.message ?? "Check your payment details and try again.");
+    // With a `return_url`, 3-D Secure leaves the page. Only methods other than cards need that.
+    const isCard = confirmationToken.payment_method_preview.type === "card";
+    return { confirmation_token: confirmationToken.id, return_url: isCard ? null : PAGE_URL };
+}
+
+export function PaymentElement({ buyer, reservation, method }: FormProps): JSX.Element {
+    const container = useRef<HTMLDivElement>(null);
+    const [attempt, setAttempt] = useState(0);
+    const [status, setStatus] = useState<"loading" | "ready" | "failed">("loading");
+    const [elements, setElements] = useState<StripeElements>();
+    const { amount, currency } = reservation;
+    const initialAmount = useRef(amount);
+
+    useEffect(() => {
+        const unmounted = new AbortController();
+        const mount = (stripe: Stripe) => {
+            if (!container.current || unmounted.signal.aborted) return;
+            const colorPrimary = getComputedStyle(container.current).getPropertyValue("--link");
+            const elements = stripe.elements({
+                mode: "payment",
+                amount: initialAmount.current,
+                currency,
+                captureMethod: "manual",
+                appearance: { variables: { colorPrimary, borderRadius: "8px" } },
+            });
+            const element = elements.create("payment");
+            element.on("ready", () => setStatus("ready"));
+            element.on("loaderror", () => setStatus("failed"));
+            element.mount(container.current);
+            unmounted.signal.onabort = () => element.destroy();
+            setElements(elements);
+            method.current = {
+                collect: () => collect(stripe, elements),
+                authenticate: async (clientSecret) =>
+                    !(await stripe.handleNextAction({ clientSecret })).error,
+            };
+        };
+        setStatus("loading");
+        loadStripe(buyer)
+            .then(mount)
+            .catch(() => setStatus("failed"));
+        return () => {
+            method.current = null;
+            unmounted.abort();
+        };
+    }, [buyer, currency, method, attempt]);
+    // Wallets show this amount.
+    useEffect(() => void elements?.update({ amount }), [elements, amount]);
+
+    return (
+        <div class="stack">
+            {status === "loading" && (
+                <div class="skeleton tall" role="img" aria-label="Loading the payment form" />
+            )}
+            {status === "failed" && (
+                <>
+                    <Notice tone="danger">
+                        The payment form did not load. Check your connection, and turn off any content blocker
+                        for this page.
+                    </Notice>
+                    <Button onClick={() => setAttempt(attempt + 1)}>Load the form again</Button>
+                </>
+            )}
+            <div ref={container} />
+        </div>
+    );
+}

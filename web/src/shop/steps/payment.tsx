@@ -1,0 +1,145 @@
+// Payment through the provider, including declines and 3-D Secure.
+
+import type { Reservation } from "@flashsale/client";
+import type { ComponentChildren, JSX } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { Button, Notice } from "../../shared/controls";
+import { money } from "../../shared/format";
+import type { Buyer } from "../buyer";
+import { now } from "../clock";
+import { BuyerError, explainPayment } from "../errors";
+import { Form, Icon, Step, type Heading, Timer } from "../parts";
+import { sale } from "../sale";
+import { PaymentElement, type PaymentMethod, TestCards } from "./payment-forms";
+
+const ATTEMPTS_MAX = 3;
+/** After the bank's check, the server needs a moment to learn its result from the provider. */
+const BANK_RESULT_MS = 15_000;
+
+type NextAction = { client_secret?: string; redirect_to_url?: { url?: string } };
+
+// The provider appends the payment's client secret to the return URL. It must not stay in the address bar.
+let isBackFromBank = new URLSearchParams(location.search).has("payment_intent");
+if (isBackFromBank) history.replaceState(history.state, "", location.pathname + location.hash);
+
+function attemptsLeft(buyer: Buyer, { id, payment }: Reservation): number {
+    const uncounted = buyer.saved.uncounted?.filter((attempt) => attempt.startsWith(id)).length ?? 0;
+    return ATTEMPTS_MAX - (payment?.try ?? 0) + uncounted;
+}
+
+type PaymentProps = {
+    buyer: Buyer;
+    reservation: Reservation;
+    heading: Heading;
+    /** Shown above and below the form while the buyer can still change or cancel the order. */
+    above: ComponentChildren;
+    children: ComponentChildren;
+};
+
+export function Payment({ buyer, reservation, heading, above, children }: PaymentProps): JSX.Element {
+    const { payment } = reservation;
+    const method = useRef<PaymentMethod | null>(null);
+    /** The attempt that this tab started. Other tabs, and this one after a reload, wait for a click. */
+    const ownAttempt = useRef<number | null>(null);
+    const [bank, setBank] = useState({
+        attempt: isBackFromBank ? payment?.try : undefined,
+        until: now() + BANK_RESULT_MS,
+    });
+    isBackFromBank = false;
+
+    const isPaying = reservation.status === "paying";
+    const action =
+        isPaying && payment?.status === "requires_action" ? (payment.next_action as NextAction) : null;
+    const authenticate = async () => {
+        const url = action?.redirect_to_url?.url;
+        if (url && /^https?:/.test(url)) return location.assign(url);
+        if (!action?.client_secret || !method.current?.authenticate) return;
+        setBank({ attempt: payment?.try, until: Infinity });
+        // It throws if the payment no longer waits for the buyer. The next poll then has the result.
+        const isCompleted = await method.current.authenticate(action.client_secret).catch(() => true);
+        if (!isCompleted) await buyer.abandonPayment(reservation);
+        setBank({ attempt: payment?.try, until: now() + BANK_RESULT_MS });
+    };
+    useEffect(() => {
+        if (!action || ownAttempt.current !== payment?.try) return;
+        ownAttempt.current = null;
+        void authenticate();
+    });
+
+    const pay = () =>
+        buyer.pay(reservation, async () => {
+            if (!method.current) throw new BuyerError("The payment form has not loaded yet.");
+            ownAttempt.current = (payment?.try ?? 0) + 1;
+            return method.current.collect();
+        });
+
+    const left = attemptsLeft(buyer, reservation);
+    const isExhausted = !isPaying && left < 1;
+    const isAtBank =
+        ownAttempt.current === payment?.try || (bank.attempt === payment?.try && now() < bank.until);
+    const needsBuyer = action && !isAtBank;
+    let shown = heading;
+    if (isPaying) {
+        const lead =
+            payment?.status === "queued"
+                ? "Your order is held while your payment waits its turn."
+                : "This usually takes a few seconds.";
+        shown = {
+            icon: "spinner",
+            title: payment?.status === "cancelling" ? "Cancelling the payment" : "Processing your payment",
+            lead,
+        };
+    }
+    if (needsBuyer)
+        shown = {
+            icon: "lock",
+            title: "Confirm with your bank",
+            lead: "Your bank wants to check that it is you.",
+        };
+    if (isExhausted)
+        shown = {
+            icon: "info",
+            title: "Your payment did not go through",
+            lead: "Cancel this order to start again.",
+        };
+
+    const Method = sale.page?.payment_form === "stripe" ? PaymentElement : TestCards;
+    return (
+        <Step {...shown} buyer={buyer}>
+            {needsBuyer && payment && (
+                <>
+                    <Timer label="Time left to confirm" to={payment.pay_by} />
+                    <Button variant="primary" onClick={authenticate}>
+                        Continue to your bank
+                    </Button>
+                    <Button busy={buyer.busy === "give-up"} onClick={() => buyer.abandonPayment(reservation)}>
+                        Use another card
+                    </Button>
+                </>
+            )}
+            {!isPaying && payment?.error && !buyer.error && (
+                <Notice tone="danger">
+                    {explainPayment(payment.error)} You have not been charged.{" "}
+                    {left > 0 && `You have ${left} ${left === 1 ? "attempt" : "attempts"} left.`}
+                </Notice>
+            )}
+            {!isPaying && !isExhausted && above}
+            {/* Hidden rather than removed, so that the details are still there after a decline. */}
+            <div hidden={isPaying || isExhausted}>
+                <Form onSubmit={pay}>
+                    <Method buyer={buyer} reservation={reservation} method={method} />
+                    <Button type="submit" variant="primary" busy={buyer.busy === "continue"}>
+                        Pay {money(reservation.amount, reservation.currency)}
+                    </Button>
+                    <p class="footnote">
+                        <Icon name="lock" />
+                        {Method === TestCards
+                            ? "This is a test. No money is charged."
+                            : "Your payment details go directly to Stripe."}
+                    </p>
+                </Form>
+            </div>
+            {!isPaying && children}
+        </Step>
+    );
+}

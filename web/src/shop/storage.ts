@@ -1,0 +1,42 @@
+// Values that survive a reload and that tabs share.
+//
+// If the browser blocks localStorage or it is full, a value goes to the tab's history entry, which still
+// survives a reload.
+
+const PREFIX = "flashsale:";
+
+function fallback(): Record<string, unknown> {
+    return (history.state as Record<string, unknown> | null) ?? {};
+}
+
+export function load<T>(name: string): T | null {
+    if (name in fallback()) return fallback()[name] as T | null;
+    try {
+        return JSON.parse(localStorage.getItem(PREFIX + name) ?? "null") as T | null;
+    } catch {
+        return null;
+    }
+}
+
+/** Stores a value, or removes it if it is null. */
+export function store(name: string, value: unknown): void {
+    if (JSON.stringify(load(name)) === JSON.stringify(value)) return;
+    if (name in fallback() || !storeShared(name, value)) {
+        history.replaceState({ ...fallback(), [name]: value }, "");
+    }
+}
+
+function storeShared(name: string, value: unknown): boolean {
+    try {
+        if (value === null) localStorage.removeItem(PREFIX + name);
+        else localStorage.setItem(PREFIX + name, JSON.stringify(value));
+        return true;
+    } catch {
+        return false;
+    }
+}
+
+/** Calls `listener` when another tab changes the value. */
+export function watch(name: string, listener: () => void, signal?: AbortSignal): void {
+    addEventListener("storage", (event) => event.key === PREFIX + name && listener(), { signal });
+}

@@ -1,0 +1,33 @@
+// Splits product names such as "Trail runner, size 42" into a common title and a label for each variant.
+
+type Named = { id: string; name: string };
+
+const SEPARATORS = /\s+[-–—/|·]\s+|[,:]\s+/g;
+const SIZES = ["XXS", "XS", "S", "M", "L", "XL", "XXL", "2XL", "XXXL", "3XL", "4XL"];
+
+/** Returns the products in display order. `title` is the product's own name if the names have no common part. */
+export function variants<T extends Named>(products: T[]): (T & { title: string; label: string })[] {
+    const first = products[0]?.name ?? "";
+    const cut = [...first.matchAll(SEPARATORS)]
+        .map((match) => ({ title: first.slice(0, match.index), end: match.index + match[0].length }))
+        .findLast(
+            ({ end }) =>
+                products.length > 1 && products.every(({ name }) => name.startsWith(first.slice(0, end))),
+        );
+    const uses = new Map<string, number>();
+    for (const { name } of products) uses.set(name, (uses.get(name) ?? 0) + 1);
+
+    const collator = new Intl.Collator(undefined, { numeric: true });
+    const order = (label: string) => label.replace(/\w+/g, (word) => `${SIZES.indexOf(word) + 1 || word}`);
+    return products
+        .map((product) => {
+            const rest = uses.get(product.name) === 1 ? product.name.slice(cut?.end) : "";
+            const label = rest.charAt(0).toUpperCase() + rest.slice(1);
+            return {
+                ...product,
+                title: cut?.title ?? product.name,
+                label: label || product.id.slice(product.id.indexOf(".") + 1),
+            };
+        })
+        .sort((a, b) => collator.compare(order(a.label), order(b.label)));
+}

@@ -1,0 +1,309 @@
+// The sale page on a local cluster: each way to get a unit, payment, and buying exactly once.
+
+import { readFileSync } from "node:fs";
+import { gzipSync } from "node:zlib";
+import type { Page } from "@playwright/test";
+import { bundle } from "../build.mjs";
+import { expect, inspect, MARKUP, test } from "./fixtures";
+import { button, fillAddress, giveUp, inSeconds, listAll, reach, step, switchBuyer } from "./shop";
+
+test("the page is under 60 KB compressed", async ({ cluster }) => {
+    const { files } = await bundle(["shop"]);
+    expect([...files.keys()].sort()).toEqual(["shop.css", "shop.js"]);
+    const html = await (await fetch(`${cluster.url}/shop/sample`)).text();
+    const sizes = [html, ...files.values()].map((content) => gzipSync(content).length);
+    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(60_000);
+});
+
+test("a buyer waits in the queue, is declined, and pays with 3-D Secure", async ({ page, cluster }) => {
+    for (const size of [9, 10, 11]) {
+        const stock = size === 9 ? 0 : 5;
+        await cluster.product(`queue.${size}`, { name: `${MARKUP} – ${size}`, description: MARKUP, stock });
+    }
+    const access = "/v1/groups/queue/access";
+    const settings = { mode: "queue", max_active: 1, paused: true, message: MARKUP };
+    await cluster.call("PUT", access, { ...settings, opens_at: inSeconds(3600) });
+    await page.goto(`${cluster.url}/shop/queue`);
+    await expect(page.getByRole("heading", { level: 1 })).toHaveText(MARKUP);
+    await inspect(page, "queue-join");
+    // The second click lands on the next step, and must do nothing there.
+    await button(page, "Join the queue").dblclick({ delay: 100 });
+    await reach(page, "You are in the waiting room");
+    await inspect(page, "queue-early");
+    await giveUp(page, "Leave the queue");
+    await reach(page, "Join the queue");
+
+    await cluster.call("PUT", access, { ...settings, force: true });
+    await cluster.call("POST", "/v1/groups/queue/queue", undefined, { buyer: "first" });
+    await button(page, "Join the queue").click();
+    await expect(page.locator(".figure")).toHaveText("2");
+    await page.reload();
+    await expect(page.locator(".figure")).toHaveText("2");
+    await expect(page.getByText("The queue is paused")).toBeVisible();
+    await inspect(page, "queue-waiting");
+    await cluster.call("PATCH", access, { paused: false, max_active: 2, message: null });
+    await page.reload();
+    await expect(step(page, "It’s your turn")).toBeVisible();
+    await expect(page.locator(".variants label")).toHaveText(["9 Sold out", "10", "11"]);
+    await page.getByRole("radio", { name: "11" }).check();
+    await inspect(page, "queue-admitted");
+
+    await button(page, "Buy now").click();
+    await reach(page, "Shipping details");
+    await fillAddress(page);
+    await inspect(page, "contact");
+    await button(page, "Continue to payment").click();
+    await page.getByLabel("Insufficient funds").check();
+    await button(page, "Pay €129.00").click();
+    await expect(page.getByRole("alert")).toHaveText(/insufficient funds.*2 attempts left/);
+    await inspect(page, "payment-declined");
+
+    await page.getByLabel("3-D Secure").check();
+    await button(page, "Pay €129.00").click();
+    await expect(button(page, "Complete authentication")).toBeVisible();
+    await page.goto(`${cluster.url}/shop/queue`);
+    await expect(step(page, "Confirm with your bank")).toBeVisible();
+    await inspect(page, "payment-bank");
+    await button(page, "Use another card").click();
+    await expect(page.getByRole("alert")).toHaveText(/cancelled.*1 attempt left/);
+    await page.getByLabel("3-D Secure").check();
+    await button(page, "Pay €129.00").click();
+    await button(page, "Complete authentication").click();
+    await expect(step(page, "Thank you for your order")).toBeVisible();
+    expect(page.url()).toBe(`${cluster.url}/shop/queue`);
+    await inspect(page, "confirmation");
+
+    const orders = await listAll(cluster, "orders", "queue");
+    const metadata = { name: MARKUP, email: "buyer@example.com", line1: "Lindenstraße 12", country: "DE" };
+    expect(orders).toMatchObject([{ product_id: "queue.11", amount: 12900, metadata }]);
+    await expect(page.getByText(orders[0].id)).toBeVisible();
+
+    // A used place is replaced by a new one.
+    await button(page, "Buy more").click();
+    await reach(page, "You have had your turn");
+    await inspect(page, "queue-done");
+    await cluster.call("PATCH", access, { admission_seconds: 1 });
+    await button(page, "Join the queue").click();
+    await reach(page, "Your turn has ended");
+});
+
+test("a buyer checks out by keyboard, and pays only the total on the page", async ({ page, cluster }) => {
+    for (const size of ["L", "M", "S"]) {
+        await cluster.product(`keys.${size}`, {
+            name: `Rain shell / ${size}`,
+            max_per_buyer: 3,
+            require_charges: true,
+        });
+    }
+    const { keyboard } = page;
+    await page.goto(`${cluster.url}/shop/keys`);
+    await expect(step(page, "On sale now")).toBeVisible();
+    await inspect(page, "on-sale");
+    for (const key of ["Tab", "ArrowRight", "Tab", "2", "Tab", "Enter"]) await keyboard.press(key);
+    await reach(page, "Shipping details");
+    for (const text of ["buyer@example.com", "A Buyer", "", "1 Main St", "", "Portland", "97201", "OR"]) {
+        await keyboard.press("Tab");
+        await keyboard.type(text);
+    }
+    await keyboard.press("Enter");
+    await reach(page, "Calculating your total");
+    await inspect(page, "charges-waiting");
+
+    const [{ id }] = await listAll(cluster, "reservations", "keys");
+    const charge = (amount: number) =>
+        cluster.call("PATCH", `/v1/reservations/${id}`, { charges: [{ type: "shipping", amount }] });
+    await charge(495);
+    await reach(page, "Payment");
+    await expect(page.locator(".totals > div")).toHaveText(["Shipping€4.95", "Total€262.95"]);
+    await inspect(page, "payment");
+    await page.route("**/payment", (route) => charge(995).then(() => route.continue()), { times: 1 });
+    for (const key of ["Tab", "Tab", "Enter"]) await keyboard.press(key);
+    await expect(page.getByRole("alert")).toContainText("The total has changed");
+    await expect(button(page, "Pay €267.95")).toBeFocused();
+    await keyboard.press("Enter");
+    await reach(page, "Thank you for your order");
+    const order = {
+        product_id: "keys.M",
+        quantity: 2,
+        amount: 26795,
+        metadata: { state: "OR", country: "US" },
+    };
+    expect(await listAll(cluster, "orders", "keys")).toMatchObject([order]);
+});
+
+test("the page follows the sale by the server's clock, up to a waitlist offer", async ({ page, cluster }) => {
+    await page.goto(`${cluster.url}/shop/unknown`);
+    await expect(step(page, "We can’t find this sale")).toBeVisible();
+    await inspect(page, "not-found");
+
+    const product = "/v1/products/lamp";
+    await cluster.product("lamp", {
+        name: "Desk lamp",
+        description: "Brass. ".repeat(50),
+        stock: 1,
+        opens_at: inSeconds(7200),
+    });
+    await page.addInitScript("{ const { now } = Date; Date.now = () => now() + 86400000; }");
+    let fail!: () => void;
+    const failing = new Promise<void>((resolve) => (fail = resolve));
+    await page.route("**/v1/shop/**", (route) => failing.then(() => route.abort()));
+    await page.goto(`${cluster.url}/shop/lamp`);
+    await expect(page.getByLabel("Loading")).toHaveCount(2);
+    await inspect(page, "loading");
+    fail();
+    await expect(step(page, "We can’t load this sale")).toBeVisible();
+    await inspect(page, "error");
+    await page.unroute("**/v1/shop/**");
+    await expect(page.locator(".countdown")).toHaveText(/^01hours5\dmin\d\dsec$/);
+    await inspect(page, "countdown");
+
+    await cluster.call("PATCH", product, { opens_at: null, paused: true, waitlist: true });
+    await reach(page, "The sale is paused");
+    await cluster.call("PATCH", product, { paused: false });
+    const hold = await cluster.call("POST", `${product}/reservations`, { quantity: 1 }, { buyer: "other" });
+    await reach(page, "Sold out");
+    await expect(page.getByText("go back on sale")).toBeVisible();
+    await inspect(page, "sold-out");
+    await cluster.call("POST", `${product}/waitlist`, {}, { buyer: "first" });
+    await button(page, "Join the waitlist").click();
+    await reach(page, "You are on the waitlist");
+    await page.reload();
+    await expect(page.locator(".figure")).toHaveText("2");
+    await inspect(page, "waitlist");
+
+    await cluster.call("DELETE", `${product}/waitlist`, undefined, { buyer: "first" });
+    await cluster.call("DELETE", `/v1/reservations/${hold.id}`);
+    await reach(page, "An item is available for you");
+    await expect(page.getByRole("timer")).toHaveText(/^9:\d\d$/);
+    await inspect(page, "offer");
+    await giveUp(page, "Decline the offer");
+    await button(page, "Buy now").click();
+    await reach(page, "Shipping details");
+    const [held, declined] = await listAll(cluster, "reservations", "lamp");
+    expect(declined.status).toBe("cancelled");
+
+    await cluster.call("PATCH", `/v1/reservations/${held.id}`, { expires_at: inSeconds(2) });
+    await page.reload();
+    await expect(step(page, "Your reservation has expired")).toBeVisible();
+    await inspect(page, "expired");
+    await cluster.call("PATCH", product, { closes_at: inSeconds(0) });
+    await button(page, "Back to the sale").click();
+    await reach(page, "The sale has ended");
+    await inspect(page, "closed");
+});
+
+test("a draw has a winner and a loser, who gets the declined unit", async ({ page, cluster }) => {
+    await cluster.product("print", { name: "Signed print", stock: 1 });
+    const draw = (settings: object) =>
+        cluster.call("PUT", "/v1/groups/print/access", {
+            mode: "draw",
+            message: MARKUP,
+            force: true,
+            ...settings,
+        });
+    await draw({ closes_at: inSeconds(200_000) });
+    await page.goto(`${cluster.url}/shop/print`);
+    await expect(step(page, "Enter the draw")).toBeVisible();
+    await inspect(page, "draw-open");
+    await button(page, "Enter the draw").click();
+    await reach(page, "You are in the draw");
+    await inspect(page, "draw-entered");
+    await giveUp(page, "Withdraw my entry");
+    await reach(page, "Enter the draw");
+    await switchBuyer(page, "ann");
+
+    await draw({ closes_at: inSeconds(3), draw_delay_seconds: 1 });
+    const entries = "/v1/groups/print/draw/entries";
+    const [{ ticket }] = await Promise.all(
+        ["ann", "ben"].map((buyer) => cluster.call("POST", entries, { product_id: "print" }, { buyer })),
+    );
+    // The commitment is on the page for only a second, so the test delays the result.
+    const committed = async () => (await cluster.call("GET", "/v1/groups/print/draw")).commitment;
+    const entered = await cluster.call("GET", entries, undefined, { buyer: "ann" });
+    await page.route(`**${entries}`, (route) => route.fulfill({ json: { ...entered, status: "entered" } }));
+    await page.reload();
+    await expect(page.getByText(ticket)).toBeVisible();
+    await expect.poll(committed).toBeTruthy();
+    await expect(page.getByText(await committed())).toBeVisible();
+    await inspect(page, "draw-waiting");
+    await page.unroute(`**${entries}`);
+
+    const [won, lost] = [step(page, "You won the draw"), step(page, "You were not drawn this time")];
+    await expect(won.or(lost)).toBeFocused();
+    const [winner, loser] = (await won.isVisible()) ? ["ann", "ben"] : ["ben", "ann"];
+    await switchBuyer(page, loser);
+    await expect(lost).toBeVisible();
+    await expect(page.locator(".figure")).toHaveText("1");
+    await inspect(page, "draw-lost");
+    const [download] = await Promise.all([
+        page.waitForEvent("download"),
+        page.getByText("Download the proof").click(),
+    ]);
+    expect(readFileSync(await download.path(), "utf8")).toContain(ticket);
+
+    await switchBuyer(page, winner);
+    await expect(won).toBeVisible();
+    await inspect(page, "draw-won");
+    await giveUp(page, "Decline the offer");
+    await reach(page, "The draw is over");
+    await switchBuyer(page, loser);
+    await expect(step(page, "An item is available for you")).toBeVisible();
+});
+
+for (const hasStorage of [true, false]) {
+    const name = "a lost response, a reload, a second tab and a double click make one order";
+    test(`${name} ${hasStorage ? "with" : "without"} storage`, async ({ page, context, cluster }) => {
+        const group = hasStorage ? "once" : "blocked";
+        await cluster.product(group, { name: "Launch ticket", payment: "none", max_per_buyer: 5 });
+        if (!hasStorage) {
+            await context.addInitScript(
+                `Object.defineProperty(window, "localStorage", { get() { throw new Error("blocked"); } })`,
+            );
+        }
+        const open = async (tab: Page) => {
+            await tab.goto(`${cluster.url}/shop/${group}`);
+            await switchBuyer(tab, "carol");
+            await fillAddress(tab);
+        };
+        const other = await context.newPage();
+        // This tab misses every notification, as a suspended tab or another device does.
+        await other.addInitScript(`for (const type of ["storage", "visibilitychange"]) {
+            addEventListener(type, (event) => event.stopImmediatePropagation(), true);
+        }`);
+        await open(page);
+        await open(other);
+        // Lists can be stale. These never show the order.
+        await context.route(/\/v1\/(orders|reservations)\?/, (route) =>
+            route.fulfill({ json: { data: [] } }),
+        );
+
+        const create = "**/v1/products/*/reservations";
+        await page.route(create, (route) => route.fetch().then(() => route.abort()));
+        const lost = page.waitForEvent("requestfailed", (request) => request.method() === "POST");
+        await button(page, "Place order").dblclick();
+        await lost;
+        await page.reload();
+        await expect(
+            step(page, "Checking your order").or(step(page, "Thank you for your order")),
+        ).toBeVisible();
+        await page.unrouteAll({ behavior: "ignoreErrors" });
+        await expect(step(page, "Thank you for your order")).toBeVisible();
+        await page.reload();
+        await expect(step(page, "Thank you for your order")).toBeVisible();
+
+        await button(other, "Place order").click();
+        await reach(other, "Thank you for your order");
+        expect(await listAll(cluster, "orders", group)).toMatchObject([
+            { quantity: 1, metadata: { city: "Berlin" } },
+        ]);
+
+        // A second order is still possible on purpose, within the limit.
+        await button(other, "Buy more").click();
+        await expect(other.getByLabel("Quantity").getByRole("option")).toHaveCount(4);
+        await button(other, "Place order").click();
+        await reach(other, "Thank you for your order");
+        const orders = await listAll(cluster, "orders", group);
+        expect(orders).toHaveLength(2);
+        if (hasStorage) await expect(page.getByText(orders[0].id)).toBeVisible();
+    });
+}
