@@ -2,7 +2,8 @@
 
 use engine::limits;
 use utoipa::openapi::schema::{
-    Array, ArrayBuilder, ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, SchemaType, Type,
+    AdditionalProperties, Array, ArrayBuilder, ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, SchemaType,
+    Type,
 };
 use utoipa::openapi::{KnownFormat, Object};
 
@@ -111,6 +112,10 @@ pub(crate) fn sku_or_null() -> Object {
     clearable(NO_CONTROL_CHARACTERS, 255)
 }
 
+pub(crate) fn contact_text() -> Object {
+    clearable(NO_CONTROL_CHARACTERS, 255)
+}
+
 pub(crate) fn long_text_or_null() -> Object {
     clearable(MULTILINE_TEXT, 20_000)
 }
@@ -173,6 +178,22 @@ pub(crate) fn payment_method_or_null() -> Object {
 /// The payment provider's id of an object.
 pub(crate) fn provider_id_or_null() -> Object {
     or_null(bounded_string(VISIBLE_ASCII, 255).build())
+}
+
+/// The fields of the provider's `next_action` that clients need. The provider can add others.
+pub(crate) fn next_action_or_null() -> Object {
+    let description = "The action that the buyer must take to continue, in the payment provider's format. Callers \
+         that are not acting for the buyer see only its `type`.";
+    let open_object =
+        || ObjectBuilder::new().additional_properties(Some(AdditionalProperties::FreeForm(true)));
+    let text = |description: &str| string().description(Some(description));
+    open_object()
+        .schema_type(SchemaType::from_iter([Type::Object, Type::Null]))
+        .description(Some(description))
+        .property("type", text("`redirect_to_url` or `use_stripe_sdk`."))
+        .property("client_secret", text("For `use_stripe_sdk`, the argument of `stripe.handleNextAction`."))
+        .property("redirect_to_url", open_object().property("url", text("The page to send the buyer to.")))
+        .build()
 }
 
 pub(crate) fn return_url_or_null() -> Object {
@@ -238,6 +259,11 @@ pub(crate) fn challenge_solution() -> Object {
 /// The value of `If-Match`.
 pub(crate) fn etags() -> Object {
     string().pattern(Some(r#"^(\*|"[!#-~]*"( *, *"[!#-~]*")*)$"#)).examples(["\"3\""]).build()
+}
+
+/// The content of a file.
+pub(crate) fn binary() -> Object {
+    string().format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary))).build()
 }
 
 /// The literal `*`.

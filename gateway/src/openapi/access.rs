@@ -9,6 +9,8 @@ use crate::problem::Code;
 
 /// Name of the bearer token security scheme.
 pub(super) const TOKEN_SCHEME: &str = "token";
+/// Name of the security scheme of the console's session.
+pub(super) const SESSION_SCHEME: &str = "session";
 
 /// The callers that may use a route, as documented in `docs/api.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,15 +47,19 @@ impl Access {
         }
     }
 
-    /// Returns the security requirements, any one of which is sufficient.
-    pub(super) fn security(self, buyer_auth: &BuyerAuth) -> Vec<SecurityRequirement> {
-        let token = SecurityRequirement::new::<_, [&str; 0], &str>(TOKEN_SCHEME, []);
-        let anonymous = SecurityRequirement::default();
-        match (self, buyer_auth) {
-            (Access::Public, _) => Vec::new(),
-            (Access::Role(_), _) | (_, BuyerAuth::Service | BuyerAuth::Jwt(_)) => vec![token],
-            (_, BuyerAuth::Open) => vec![anonymous, token],
+    /// Returns the security requirements of the route at `path`, any one of which is sufficient.
+    pub(super) fn security(self, path: &str, buyer_auth: &BuyerAuth) -> Vec<SecurityRequirement> {
+        let scheme = |name| SecurityRequirement::new::<_, [&str; 0], &str>(name, []);
+        let mut requirements = match (self, buyer_auth) {
+            (Access::Public, _) => return Vec::new(),
+            (Access::Role(_), _) | (_, BuyerAuth::Service | BuyerAuth::Jwt(_)) => vec![scheme(TOKEN_SCHEME)],
+            (_, BuyerAuth::Open) => vec![SecurityRequirement::default(), scheme(TOKEN_SCHEME)],
+        };
+        // Browsers send the session cookie only to these paths.
+        if path.starts_with("/v1/") {
+            requirements.push(scheme(SESSION_SCHEME));
         }
+        requirements
     }
 
     /// Returns the `Buyer-Id` parameter, if the route uses it.

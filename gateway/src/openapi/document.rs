@@ -1,26 +1,28 @@
-//! The parts of the OpenAPI document that all routes share.
+//! The parts of the OpenAPI document that all routes share, and its serialization.
 
-use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
+use utoipa::openapi::security::{ApiKey, ApiKeyValue, HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa::openapi::{ComponentsBuilder, InfoBuilder, LicenseBuilder, OpenApi, OpenApiBuilder, Tag};
 
-use super::access::TOKEN_SCHEME;
+use super::access::{SESSION_SCHEME, TOKEN_SCHEME};
 use super::operation::Operation;
-use super::responses;
+use super::{codegen, examples, responses};
 use crate::identity::BuyerAuth;
 
-const DESCRIPTION: &str = "The flashsale API sells limited stock under high demand. You can send any request to any \
-     node.\n\n**Idempotency.** On endpoints that accept an `Idempotency-Key` header, you can safely retry a \
-     request with the same key. For 24 hours, every node returns the original response with \
-     `Idempotent-Replayed: true`.\n\n**Retries.** A 503 response means that the request had no effect. A \
-     504 response means that it may have succeeded: retry it with the same idempotency key to get the \
-     result.\n\n**Errors.** Every error has a stable `code`, which is documented at `/problems/{code}`.";
+const INTRODUCTION: &str = include_str!("introduction.md");
+
+/// The scheme names the header, because the cookie's name differs between clusters.
+const SESSION_DESCRIPTION: &str = "The operator console's session. `POST /v1/session` exchanges an API token for an \
+     HttpOnly cookie with the token's role. A node accepts the cookie only on same-origin requests that have \
+     the header `Flashsale-Session: 1` and no `Authorization` header.";
 
 /// Builds the document for `operations`, without their paths and schemas, which the router adds.
 pub(crate) fn base_document(operations: &[&Operation], tags: Vec<Tag>, buyer_auth: &BuyerAuth) -> OpenApi {
     let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer);
     let token = token.description(Some(token_description(buyer_auth)));
+    let session = ApiKey::Header(ApiKeyValue::with_description("Flashsale-Session", SESSION_DESCRIPTION));
     let mut components = ComponentsBuilder::new()
         .security_scheme(TOKEN_SCHEME, SecurityScheme::Http(token.build()))
+        .security_scheme(SESSION_SCHEME, SecurityScheme::ApiKey(session))
         .schema(responses::PROBLEM, responses::problem_schema());
     for codes in operations.iter().flat_map(|operation| operation.codes_by_status().into_values()) {
         components = components.response(responses::component_name(&codes), responses::problem(&codes));
@@ -29,9 +31,26 @@ pub(crate) fn base_document(operations: &[&Operation], tags: Vec<Tag>, buyer_aut
     let info = InfoBuilder::new()
         .title("flashsale")
         .version(env!("CARGO_PKG_VERSION"))
-        .description(Some(DESCRIPTION))
+        .description(Some(introduction(buyer_auth)))
         .license(Some(license));
     OpenApiBuilder::new().info(info).components(Some(components.build())).tags(Some(tags)).build()
+}
+
+/// Serializes the complete document, adjusted for code generators and with examples.
+pub(crate) fn to_json(document: &OpenApi) -> Vec<u8> {
+    let mut document = serde_json::to_value(document).expect("the document has only string keys");
+    codegen::adjust(&mut document);
+    examples::add(&mut document);
+    document.to_string().into_bytes()
+}
+
+fn introduction(buyer_auth: &BuyerAuth) -> String {
+    let setting = match buyer_auth {
+        BuyerAuth::Service => "service",
+        BuyerAuth::Jwt(_) => "jwt",
+        BuyerAuth::Open => "open",
+    };
+    INTRODUCTION.replace("{buyer_auth}", setting)
 }
 
 fn token_description(buyer_auth: &BuyerAuth) -> &'static str {

@@ -34,7 +34,7 @@ pub(crate) struct Operation {
     /// The `operationId`, which links refer to.
     pub(crate) id: &'static str,
     schemas: Vec<(String, RefOr<Schema>)>,
-    summary: &'static str,
+    pub(crate) summary: &'static str,
     description: &'static str,
     access: Access,
     /// Whether the signed `ticket` query parameter of a stream URL can replace other credentials.
@@ -183,10 +183,16 @@ impl Operation {
             JSON => Some(Object::with_type(Type::Object)),
             // OpenAPI 3.1 cannot describe the items of an event stream.
             EVENT_STREAM => None,
+            "application/octet-stream" => Some(schemas::binary()),
             _ => Some(Object::with_type(Type::String)),
         };
-        let response =
-            ResponseBuilder::new().description(description).content(content_type, Content::new(schema));
+        let content = Content::new(schema);
+        let mut response =
+            ResponseBuilder::new().description(description).content(content_type, content.clone());
+        // Code generators drop a response unless they know one of its media types.
+        if content_type == "application/openmetrics-text" {
+            response = response.content("text/plain", content);
+        }
         self.response(200, response.build())
     }
 
@@ -220,7 +226,7 @@ impl Operation {
     ) -> UtoipaMethodRouter<S> {
         let codes_by_status = self.codes_by_status();
         let description = [self.description, &self.access.description()].join("\n\n").trim().to_owned();
-        let mut securities = self.access.security(buyer_auth);
+        let mut securities = self.access.security(self.path, buyer_auth);
         if self.accepts_ticket && !matches!(buyer_auth, BuyerAuth::Open) {
             securities.push(SecurityRequirement::default());
         }

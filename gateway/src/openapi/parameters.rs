@@ -92,6 +92,7 @@ fn path_parameter(collection: &str, segment: &str) -> Option<Parameter> {
         "refunds" => (schemas::id(), "The ID of the refund."),
         "buyers" => (schemas::buyer_id_in_path(), "The ID of the buyer, percent-encoded."),
         "sinks" => (schemas::sink_name(), "The name of the webhook or sink."),
+        "assets" => (Object::with_type(Type::String), "The name of the file, such as `console.js`."),
         "nodes" => (schemas::integer(1, u64::from(u32::MAX)), "The ID of the node."),
         "shards" => (schemas::integer(0, u64::from(u16::MAX)), "The shard number."),
         _ => (schemas::problem_code(), "The error code."),

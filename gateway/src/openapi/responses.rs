@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::{Value, json};
 use utoipa::openapi::header::{Header, HeaderBuilder};
 use utoipa::openapi::link::LinkBuilder;
 use utoipa::openapi::schema::{AllOfBuilder, ArrayBuilder, ObjectBuilder, SchemaType, Type};
@@ -39,7 +40,10 @@ pub(super) fn problem_schema() -> Object {
         (
             "challenge",
             ObjectBuilder::new()
-                .description(Some("The challenge to solve before retrying the request."))
+                .description(Some(
+                    "The challenge to solve before retrying the request: an ALTCHA proof of work, or the \
+                     `site_key` of a CAPTCHA service.",
+                ))
                 .build(),
         ),
         ("opens_at", schemas::time()),
@@ -94,6 +98,7 @@ pub(super) fn list(name: &str) -> Object {
             "next_cursor",
             cursor.description(Some("Pass this value as `after` to retrieve the next page.")),
         );
+    let list = list.description(Some(format!("A page of `{name}` objects.")));
     required.into_iter().fold(list, ObjectBuilder::required).build()
 }
 
@@ -119,16 +124,20 @@ pub(super) fn component_name(codes: &[Code]) -> String {
 }
 
 pub(super) fn problem(codes: &[Code]) -> Response {
-    let descriptions: Vec<String> =
-        codes.iter().map(|code| format!("`{}`: {}.", code.as_str(), code.title())).collect();
+    let descriptions: Vec<String> = codes
+        .iter()
+        .map(|code| format!("[`{}`]({}): {}.", code.as_str(), code.page_path(), code.title()))
+        .collect();
     let code = ObjectBuilder::new().schema_type(Type::String);
     let code = code.enum_values(Some(codes.iter().map(|code| code.as_str())));
     let schema = AllOfBuilder::new()
         .item(Ref::from_schema_name(PROBLEM))
         .item(ObjectBuilder::new().property("code", code));
+    let mut content = Content::new(Some(RefOr::T(schema.into())));
+    content.example = codes.first().copied().map(problem_example);
     let mut response = ResponseBuilder::new()
         .description(descriptions.join(" "))
-        .content("application/problem+json", Content::new(Some(RefOr::T(schema.into()))));
+        .content("application/problem+json", content);
     if codes.iter().any(|code| RETRY_AFTER_CODES.contains(code)) {
         let seconds = ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0)).build();
         response =
@@ -144,4 +153,15 @@ pub(super) fn problem(codes: &[Code]) -> Response {
             );
     }
     response.build()
+}
+
+fn problem_example(code: Code) -> Value {
+    let cause = code.explanation().cause;
+    json!({
+        "type": code.page_path(),
+        "title": code.title(),
+        "status": code.status().as_u16(),
+        "detail": cause.split_inclusive(". ").next().map(str::trim_end),
+        "code": code.as_str(),
+    })
 }

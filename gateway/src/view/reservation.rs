@@ -103,9 +103,7 @@ struct PaymentJson<'a> {
     attempt: u8,
     #[schema(schema_with = schemas::time)]
     pay_by: Timestamp,
-    /// The action that the buyer must take to continue, in the payment provider's format. Callers that are
-    /// not acting for the buyer see only its `type`.
-    #[schema(value_type = Option<Object>)]
+    #[schema(schema_with = schemas::next_action_or_null)]
     next_action: Option<Value>,
     error: Option<ErrorJson<'a>>,
     /// The total of this attempt. It differs from the reservation's `amount` if that was changed afterwards.

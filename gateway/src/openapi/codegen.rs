@@ -1,0 +1,99 @@
+//! Rewrites derived schemas into forms that code generators turn into named, shared types. It works on JSON
+//! because utoipa's types cannot express all of these forms.
+
+use serde_json::{Map, Value, json};
+
+const SCHEMAS: &str = "#/components/schemas/";
+
+pub(super) fn adjust(document: &mut Value) {
+    if let Some(schemas) = document["components"]["schemas"].as_object_mut() {
+        for name in schemas.keys().cloned().collect::<Vec<_>>() {
+            name_variants(schemas, &name);
+        }
+    }
+    let responses = document["components"]["responses"].as_object_mut().into_iter().flat_map(Map::values_mut);
+    for response in responses {
+        share_problem(response);
+    }
+    adjust_fields(document);
+}
+
+/// Returns the name of the component that `schema` refers to.
+pub(super) fn referenced_name(schema: &Value) -> Option<&str> {
+    schema["$ref"].as_str()?.strip_prefix(SCHEMAS)
+}
+
+/// Turns a struct with a flattened, tagged enum into a discriminated union of named objects, such as `Event`
+/// into `OrderEvent`, `RefundEvent` and so on. The derived form is `allOf: [enum, struct]`, and generators
+/// reject a union inside `allOf`. Returns `None` if the schema has another form.
+fn name_variants(schemas: &mut Map<String, Value>, name: &str) -> Option<()> {
+    let derived = schemas.get(name)?;
+    let [flattened, common] = derived["allOf"].as_array()?.as_slice() else { return None };
+    let enum_name = referenced_name(flattened)?.to_owned();
+    let variants = schemas.get(&enum_name)?["oneOf"].as_array()?;
+    let (tag, _) =
+        variants.first()?["properties"].as_object()?.iter().find(|(_, field)| field["enum"].is_array())?;
+
+    let (mut objects, mut references, mut mapping) = (Map::new(), Vec::new(), Map::new());
+    for variant in variants {
+        let value = variant["properties"][tag]["enum"][0].as_str()?;
+        let variant_name = format!("{}{name}", pascal_case(value));
+        let mut object = variant.clone();
+        object["properties"].as_object_mut()?.extend(common["properties"].as_object()?.clone());
+        object["required"].as_array_mut()?.extend(common["required"].as_array()?.clone());
+        references.push(json!({"$ref": format!("{SCHEMAS}{variant_name}")}));
+        mapping.insert(value.to_owned(), format!("{SCHEMAS}{variant_name}").into());
+        objects.insert(variant_name, object);
+    }
+    let union = json!({
+        "description": derived["description"].as_str().unwrap_or_default(),
+        "oneOf": references,
+        "discriminator": {"propertyName": tag, "mapping": mapping},
+    });
+    schemas.extend(objects);
+    schemas.insert(name.to_owned(), union);
+    // No route uses the enum's own schema, but its name is released.
+    schemas.get_mut(&enum_name)?["oneOf"] = references.into();
+    Some(())
+}
+
+fn pascal_case(snake_case: &str) -> String {
+    let words = snake_case.split('_').filter_map(|word| word.split_at_checked(1));
+    words.map(|(first, rest)| first.to_ascii_uppercase() + rest).collect()
+}
+
+/// Moves the list of a response's error codes out of `allOf: [Problem, codes]`. Validators treat both forms
+/// alike, but generators reuse the `Problem` type only if it is alone in `allOf`. Otherwise they create a type
+/// for each status of each route.
+fn share_problem(response: &mut Value) -> Option<()> {
+    let schema = response.pointer_mut("/content/application~1problem+json/schema")?;
+    let mut codes = schema["allOf"].as_array_mut()?.pop()?;
+    schema["properties"] = codes["properties"].take();
+    Some(())
+}
+
+/// Adjusts free-form objects and nullable enums at any depth.
+fn adjust_fields(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(adjust_fields),
+        Value::Object(schema) => {
+            schema.values_mut().for_each(adjust_fields);
+            let kind = schema.get("type").unwrap_or(&Value::Null);
+            let is_object = kind == "object" || kind[0] == "object";
+            if is_object && !schema.contains_key("properties") {
+                // Without this, openapi-typescript generates a type that allows no fields.
+                schema.entry("additionalProperties").or_insert(true.into());
+            } else if kind.is_array()
+                && let Some(Value::Array(mut names)) = schema.remove("enum")
+            {
+                // Otherwise openapi-python-client generates three copies of the enum.
+                names.retain(|name| !name.is_null());
+                schema.remove("type");
+                let alternatives =
+                    json!([{"type": "string", "enum": names}, {"type": "null", "enum": [null]}]);
+                schema.insert("oneOf".to_owned(), alternatives);
+            }
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,190 @@
+//! Examples of request and response bodies. Together they describe one sale. The gateway's tests send the
+//! requests, and `conformance/python-client` validates every example against its schema.
+
+use serde_json::{Map, Value, json};
+
+use super::codegen::referenced_name;
+use super::responses::JSON;
+
+const PRODUCT: &str = "sneaker.42";
+const RESERVATION: &str = "01a2b246-ee57-7001-b742-9993a652a0b3";
+const ORDER: &str = "01a2b246-ee72-7001-9893-dd1f1ec90792";
+const CREATED_AT: &str = "2026-11-27T18:00:02.711Z";
+
+/// Adds the examples of the schemas and operations that the document has.
+pub(super) fn add(document: &mut Value) {
+    let mut examples: Map<String, Value> =
+        requests().into_iter().chain(objects()).map(|(name, example)| (name.to_owned(), example)).collect();
+    for (name, item) in objects() {
+        let cursor = (name == "Event").then_some("AQgYQS02zSmIAwABAA");
+        examples
+            .insert(format!("{name}List"), json!({"data": [item], "has_more": false, "next_cursor": cursor}));
+    }
+    for (name, example) in &examples {
+        if let Some(schema) = document["components"]["schemas"].get_mut(name) {
+            schema["examples"] = json!([example]);
+        }
+    }
+    for operation in members(&mut document["paths"]).flat_map(members) {
+        let Some(changes) = operation["operationId"].as_str().and_then(response_changes) else { continue };
+        let bodies = members(&mut operation["responses"]);
+        for body in bodies.filter_map(|response| response.get_mut("content")?.get_mut(JSON)) {
+            if let Some(example) = referenced_name(&body["schema"]).and_then(|name| examples.get(name)) {
+                body["example"] = with(example.clone(), &changes);
+            }
+        }
+    }
+}
+
+fn members(object: &mut Value) -> impl Iterator<Item = &mut Value> {
+    object.as_object_mut().into_iter().flat_map(Map::values_mut)
+}
+
+fn with(mut object: Value, changes: &Value) -> Value {
+    for (name, value) in changes.as_object().into_iter().flatten() {
+        object[name] = value.clone();
+    }
+    object
+}
+
+fn requests() -> Vec<(&'static str, Value)> {
+    let product = json!({
+        "name": "Sneaker, size 42", "sku": "SNK-42", "price": {"amount": 12900, "currency": "usd"},
+        "stock": 500, "max_per_buyer": 2, "hold_seconds": 600, "waitlist": true,
+    });
+    vec![
+        ("ProductDescription", product),
+        ("ProductPatch", json!({"max_per_buyer": 1})),
+        ("StockAdjustment", json!({"delta": 100, "reason": "Second delivery"})),
+        ("Schedule", json!({"opens_at": "2026-11-27T18:00:00Z", "closes_at": "2026-11-29T18:00:00Z"})),
+        ("Attempt", json!({"quantity": 1, "reference": "cart-77"})),
+        ("Purchase", json!({"quantity": 1, "reference": "cart-77", "payment_method": "pm_card_visa"})),
+        ("ReservationPatch", json!({"charges": [{"type": "shipping", "amount": 500}]})),
+        ("Card", json!({"payment_method": "pm_card_visa", "expected_amount": 12900})),
+        ("Confirmation", json!({"amount": 12900, "currency": "usd", "payment_reference": "txn_8841"})),
+        ("RefundRequest", json!({"amount": 2000, "restock": false})),
+        ("ReturnRequest", json!({"quantity": 1})),
+        ("AccessDescription", json!({"mode": "queue", "max_active": 200, "admission_seconds": 120})),
+        ("QueuePatch", json!({"max_active": 400})),
+        ("AdmissionRequest", json!({"buyer_ids": ["alice", "bob"]})),
+        ("WaitlistRequest", json!({"quantity": 1})),
+        ("DrawEntryRequest", json!({"product_id": PRODUCT, "quantity": 1})),
+    ]
+}
+
+fn objects() -> Vec<(&'static str, Value)> {
+    let stock = json!({"total": 500, "available": 500, "held": 0, "sold": 0, "version": 1});
+    let product = json!({
+        "id": PRODUCT, "name": "Sneaker, size 42", "sku": "SNK-42", "description": null, "image_url": null,
+        "price": {"amount": 12900, "currency": "usd"}, "stock": 500, "current_stock": stock, "status": "open",
+        "max_per_buyer": 2, "max_per_buyer_in_group": null, "hold_seconds": 600, "opens_at": null,
+        "closes_at": null, "payment": "provider", "lanes": 1, "metadata": {}, "buyer_can_edit": false,
+        "require_charges": false, "waitlist": true, "offer_seconds": null, "revision": 1,
+        "stream_url": format!("/v1/products/{PRODUCT}/stock/stream?ticket=AAAAAaKyR9ib4CUloSxKGNaOSnFTYT70Ow"),
+        "created_at": "2026-11-20T09:30:00.000Z",
+    });
+    let adjustment = json!({
+        "id": "01a2b246-f692-7001-8410-6415a216478b", "product_id": PRODUCT, "delta": 100,
+        "reason": "Second delivery", "created_at": "2026-11-27T18:20:00.000Z",
+        "stock": {"total": 600, "available": 100, "held": 12, "sold": 488, "version": 1043},
+    });
+    let reservation = json!({
+        "id": RESERVATION, "product_id": PRODUCT, "buyer_id": "alice", "quantity": 1, "amount": 12900,
+        "currency": "usd", "reference": "cart-77", "status": "held", "order_id": null, "payment": null,
+        "metadata": {}, "charges": null, "created_at": CREATED_AT, "expires_at": "2026-11-27T18:10:02.711Z",
+        "stream_url": format!("/v1/reservations/{RESERVATION}/stream?ticket=AQAAAaKyR9i3tOudyFmVHHut6zdVDB9kSA"),
+    });
+    let order = json!({
+        "id": ORDER, "reservation_id": RESERVATION, "product_id": PRODUCT, "sku": "SNK-42", "buyer_id": "alice",
+        "quantity": 1, "amount": 12900, "currency": "usd", "reference": "cart-77", "status": "confirmed",
+        "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1", "capture": "captured", "captured_amount": 12900,
+        "refunded_amount": 0, "returned_quantity": 0, "dispute": null, "metadata": {}, "charges": null,
+        "created_at": "2026-11-27T18:01:15.204Z",
+    });
+    let event = json!({
+        "id": "01a2b246-e6da-7001-8000-000000000412", "type": "order", "data": order,
+        "created_at": "2026-11-27T18:01:15.630Z",
+    });
+    let refund = json!({
+        "id": "01a2b246-f65e-7001-85ba-8db68b4f09af", "order_id": ORDER, "amount": 2000, "currency": "usd",
+        "restock": false, "status": "pending", "failure_reason": null, "source": "api",
+        "created_at": "2026-12-04T10:12:44.766Z",
+    });
+    let returned = json!({
+        "id": "01a2b246-f67c-7001-bc50-929cfa9fada1", "order_id": ORDER, "product_id": PRODUCT, "quantity": 1,
+        "returned_quantity": 1, "created_at": "2026-12-04T10:15:09.796Z",
+    });
+    let mut objects = vec![
+        ("Product", product),
+        ("Stock", json!({"total": 500, "available": 137, "held": 41, "sold": 322, "version": 712})),
+        ("Adjustment", adjustment),
+        ("GroupChange", json!({"group": "sneaker", "products": 8, "changed": 8, "skipped": 0})),
+        ("Reservation", reservation),
+        ("Order", order),
+        ("Refund", refund),
+        ("Return", returned),
+        ("Event", event),
+    ];
+    objects.extend(access_objects());
+    objects
+}
+
+fn access_objects() -> [(&'static str, Value); 5] {
+    let access =
+        json!({"group": "sneaker", "mode": "queue", "draw": null, "waitlisted": 0, "queue": queue(200)});
+    let place = json!({
+        "group": "sneaker", "status": "waiting", "state": "admitting", "position": 412, "ahead": 411,
+        "estimated_wait_seconds": 180, "poll_after_seconds": 30, "expires_at": null, "opens_at": null,
+        "message": null,
+    });
+    let queue_status = json!({
+        "group": "sneaker", "mode": "queue", "state": "admitting", "waiting": 1840, "admitted_total": 360,
+        "estimated_wait_seconds": 810, "opens_at": null, "message": null,
+    });
+    let waitlist_entry = json!({
+        "product_id": PRODUCT, "quantity": 1, "status": "waiting", "position": 3, "ahead": 2,
+        "reservation_id": null, "expires_at": null,
+    });
+    let draw_entry = json!({
+        "group": "sneaker", "product_id": PRODUCT, "quantity": 1, "status": "entered", "reservation_id": null,
+        "ticket": "5d006adcc68dd2546194c39053cd60f20260715ce8416ae1fdea1363dd48afe9", "expires_at": null,
+    });
+    [
+        ("Access", access),
+        ("Place", place),
+        ("QueueStatus", queue_status),
+        ("WaitlistEntry", waitlist_entry),
+        ("DrawEntry", draw_entry),
+    ]
+}
+
+fn queue(max_active: u32) -> Value {
+    json!({
+        "state": "admitting", "max_active": max_active, "admit_per_minute": null, "admission_seconds": 120,
+        "opens_at": null, "max_waiting": 2_000_000, "paused": false, "message": null, "seed": null,
+        "waiting": 1840, "active": max_active, "admitted_total": 160 + max_active, "no_show_total": 12,
+    })
+}
+
+/// Returns the fields in which an operation's response differs from the example of its schema.
+fn response_changes(operation_id: &str) -> Option<Value> {
+    let payment = |status: &str| {
+        json!({
+            "status": status, "try": 1, "amount": 12900, "pay_by": "2026-11-27T18:20:02.711Z",
+            "next_action": null, "error": null,
+        })
+    };
+    Some(match operation_id {
+        "update_product" => json!({"max_per_buyer": 1, "revision": 2}),
+        "pause_product" => json!({"status": "paused", "revision": 2}),
+        "archive_product" => json!({"status": "archived", "revision": 2}),
+        "update_queue" => json!({"queue": queue(400)}),
+        "update_reservation" => json!({"amount": 13400, "charges": [{"type": "shipping", "amount": 500}]}),
+        "cancel_reservation" => json!({"status": "cancelled"}),
+        "pay_reservation" | "purchase" => json!({"status": "paying", "payment": payment("queued")}),
+        "abandon_payment" => json!({"status": "paying", "payment": payment("cancelling")}),
+        "checkout_reservation" => json!({"status": "paying", "payment": payment("processing")}),
+        "confirm_reservation" => json!({"status": "paid", "order_id": ORDER}),
+        _ => return None,
+    })
+}
