@@ -15,3 +15,32 @@ export async function signIn(
     await page.getByRole("button", { name: "Sign in" }).click();
     await expect(page.getByRole("navigation", { name: "Console" })).toBeVisible();
 }
+
+/** Clicks a button that opens a dialog, and returns the dialog. */
+export async function open(page: Page, button: string) {
+    await page.getByRole("button", { name: button, exact: true }).click();
+    return page.getByRole("dialog");
+}
+
+/** Fills the open dialog's fields, by label. */
+export async function fill(page: Page, fields: Record<string, string>) {
+    for (const [label, value] of Object.entries(fields)) {
+        await page.getByRole("dialog").getByLabel(label, { exact: true }).fill(value);
+    }
+}
+
+/** Fills the open dialog, clicks one of its buttons, and waits until it closes. */
+export async function submit(page: Page, button: string, fields: Record<string, string> = {}) {
+    await fill(page, fields);
+    await page.getByRole("dialog").getByRole("button", { name: button, exact: true }).click();
+    await expect(page.getByRole("dialog")).toHaveCount(0);
+}
+
+/** Lets the next requests reach the server, and breaks the connection before their responses arrive. */
+export async function loseResponses(page: Page, url: string, times: number) {
+    await page.route(url, async (route) => {
+        if (times-- <= 0) return route.fallback();
+        await route.fetch();
+        await route.abort("connectionreset");
+    });
+}

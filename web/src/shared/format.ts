@@ -23,6 +23,11 @@ export function count(value: number): string {
     return value.toLocaleString();
 }
 
+/** Formats a count with its noun, such as "2 units". */
+export function plural(value: number, noun: string): string {
+    return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
+}
+
 export function dateTime(time: string | number): string {
     return new Date(time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" });
 }

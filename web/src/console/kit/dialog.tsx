@@ -58,7 +58,8 @@ type FormDialogProps = {
     /** Marks a destructive action. */
     danger?: boolean;
     wide?: boolean;
-    submitDisabled?: boolean;
+    /** Lets the operator close the dialog while it is busy. Only for an action that changes nothing. */
+    cancellable?: boolean;
     /** The dialog closes when this resolves, and shows the error when it rejects. */
     onSubmit: (idempotencyKey: string, form: FormData) => Promise<unknown>;
     onClose: () => void;
@@ -67,7 +68,7 @@ type FormDialogProps = {
 
 /** A dialog that is open for as long as it is rendered. */
 export function FormDialog(props: FormDialogProps): JSX.Element {
-    const { title, submitLabel, danger, wide, submitDisabled, onSubmit, onClose, children } = props;
+    const { title, submitLabel, danger, wide, cancellable, onSubmit, onClose, children } = props;
     const id = useId();
     const dialog = useRef<HTMLDialogElement>(null);
     const { busy, error, run } = useSubmission();
@@ -88,7 +89,7 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
             ref={dialog}
             class={wide ? "wide" : undefined}
             aria-labelledby={id}
-            onCancel={(event) => busy && event.preventDefault()}
+            onCancel={(event) => busy && !cancellable && event.preventDefault()}
             onClose={() => dialog.current && onClose()}
         >
             <form
@@ -102,15 +103,10 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
                 <footer class="stack">
                     {error && <Notice tone="danger">{error}</Notice>}
                     <div class="row">
-                        <Button disabled={busy} onClick={onClose}>
+                        <Button disabled={busy && !cancellable} onClick={onClose}>
                             Cancel
                         </Button>
-                        <Button
-                            type="submit"
-                            variant={danger ? "danger" : "primary"}
-                            busy={busy}
-                            disabled={submitDisabled}
-                        >
+                        <Button type="submit" variant={danger ? "danger" : "primary"} busy={busy}>
                             {submitLabel}
                         </Button>
                     </div>

@@ -1,0 +1,58 @@
+// Combines the API's exact lookups and filtered lists into one search.
+
+import type { RequestOptions } from "@flashsale/client";
+import type { Page } from "./load";
+import { statusOf } from "./session";
+
+export type PageQuery = { after?: string; limit: number; consistent: boolean };
+
+export type Source<T> = (query: PageQuery, options: RequestOptions) => Promise<Page<T>>;
+
+/** Returns null if the object does not exist. */
+export async function orMissing<T>(request: Promise<T>): Promise<T | null> {
+    try {
+        return await request;
+    } catch (error) {
+        if (statusOf(error) === 404) return null;
+        throw error;
+    }
+}
+
+/** A source with at most one item. */
+export function lookup<T>(retrieve: (options: RequestOptions) => Promise<T | null>): Source<T> {
+    return async (_, options) => {
+        const item = await orMissing(retrieve(options));
+        return { data: item ? [item] : [], has_more: false };
+    };
+}
+
+/** Each page has the next page of every source. The cursor lists theirs, with null for one that has ended. */
+export function combine<T extends { id: string }>(sources: Source<T>[]): Source<T> {
+    return async (query, options) => {
+        const cursors = JSON.parse(query.after ?? "[]") as (string | null)[];
+        const pages = await Promise.all(
+            sources.map(async (source, index) => {
+                const after = cursors[index];
+                return after === null ? null : source({ ...query, after }, options);
+            }),
+        );
+        const items = new Map(pages.flatMap((page) => page?.data ?? []).map((item) => [item.id, item]));
+        const next = pages.map((page) => (page?.has_more ? page.next_cursor : null));
+        return { data: [...items.values()], has_more: next.some(Boolean), next_cursor: JSON.stringify(next) };
+    };
+}
+
+/** Reads a page that includes the operator's latest change. Without a quorum, it reads the node's replica. */
+export async function readPage<T>(
+    source: Source<T>,
+    after: string | undefined,
+    signal: AbortSignal,
+): Promise<Page<T>> {
+    const query = { after, limit: 25 };
+    try {
+        return await source({ ...query, consistent: true }, { signal, maxRetries: 0 });
+    } catch (error) {
+        if (signal.aborted || [400, 401, 403, 404].includes(statusOf(error))) throw error;
+        return source({ ...query, consistent: false }, { signal });
+    }
+}

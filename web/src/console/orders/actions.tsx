@@ -1,0 +1,158 @@
+// Refunds, returns and syncs of an order.
+
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { Order, Refund } from "@flashsale/client";
+import { Notice } from "../../shared/controls";
+import { money, plural } from "../../shared/format";
+import { client, FormDialog, toast } from "../kit";
+import { Checkbox, DialogButton, TextField, useForm } from "../kit/form";
+import { sendOnce } from "../kit/once";
+import { InputError, majorUnits, parseAmount, parseCount, tryParse } from "../kit/parse";
+
+type Props = { order: Order; refunds: Refund[]; onChange: () => void };
+type DialogProps = Props & { onClose: () => void };
+
+export function OrderActions(props: Props): JSX.Element {
+    const { order } = props;
+    const isFinal = order.status === "refunded" || order.status === "cancelled";
+    return (
+        <>
+            {(order.capture === "captured" || order.capture === "pending") && (
+                <DialogButton label="Sync">
+                    {(close) => <SyncDialog {...props} onClose={close} />}
+                </DialogButton>
+            )}
+            {order.returned_quantity < order.quantity && order.capture !== "pending" && (
+                <DialogButton label="Return">
+                    {(close) => <ReturnDialog {...props} onClose={close} />}
+                </DialogButton>
+            )}
+            {!isFinal && (refundable(props) > 0 || order.amount === 0) && (
+                <DialogButton label="Refund" variant="primary">
+                    {(close) => <RefundDialog {...props} onClose={close} />}
+                </DialogButton>
+            )}
+        </>
+    );
+}
+
+function refundable({ order, refunds }: Props): number {
+    const pending = refunds.reduce((sum, { status, amount }) => sum + (status === "pending" ? amount : 0), 0);
+    return (order.captured_amount ?? order.amount) - order.refunded_amount - pending;
+}
+
+function RefundDialog(props: DialogProps): JSX.Element {
+    const { order, onChange, onClose } = props;
+    const { currency } = order;
+    // Fixed while the dialog is open, so that a second submission repeats the first one exactly.
+    const [remaining] = useState(refundable(props));
+    const [units] = useState(order.quantity - order.returned_quantity);
+    const form = useForm({ amount: majorUnits(remaining, currency), restock: false });
+
+    function parseRefund(text: string): number {
+        const amount = parseAmount(text, currency);
+        if (amount <= remaining && (amount > 0 || remaining === 0)) return amount;
+        throw new InputError(
+            `Enter an amount from ${money(Math.min(1, remaining), currency)} to ${money(remaining, currency)}.`,
+        );
+    }
+
+    const amount = tryParse(() => parseRefund(form.values.amount));
+    const restock = form.values.restock && amount === remaining;
+    const isExternal = order.capture === "external";
+
+    async function submit(): Promise<void> {
+        const body = { ...form.parse({ amount: parseRefund }), restock };
+        const success = `Refund of ${money(body.amount, currency)} ${isExternal ? "recorded" : "started"}`;
+        await sendOnce(`refund:${order.id}`, success, (options) =>
+            client.refunds.create(order.id, body, options),
+        );
+        onChange();
+    }
+
+    return (
+        <FormDialog
+            title="Refund this order?"
+            submitLabel={`Refund ${amount === undefined ? "" : money(amount, currency)}`}
+            danger
+            onSubmit={submit}
+            onClose={onClose}
+        >
+            <TextField
+                label={`Amount (${currency.toUpperCase()})`}
+                inputMode="decimal"
+                hint={`Up to ${money(remaining, currency)}`}
+                {...form.inputs.amount}
+            />
+            {units > 0 && (
+                <Checkbox
+                    label={`Put ${plural(units, "unit")} back on sale`}
+                    hint="Only with a refund of the whole remaining amount."
+                    {...form.inputs.restock}
+                    value={restock}
+                    disabled={amount !== remaining}
+                />
+            )}
+            <Notice tone="warning">
+                {isExternal
+                    ? "This only records the refund. Your shop must send the money back."
+                    : "The provider sends the money back to the buyer."}{" "}
+                A refund cannot be undone.
+                {order.dispute?.open && " The provider can refuse it, because the payment is disputed."}
+            </Notice>
+        </FormDialog>
+    );
+}
+
+function ReturnDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
+    const [units] = useState(order.quantity - order.returned_quantity);
+    const form = useForm({ quantity: String(units) });
+    const parseQuantity = (text: string): number => parseCount(text, 1, units);
+
+    async function submit(): Promise<void> {
+        const body = form.parse({ quantity: parseQuantity });
+        await sendOnce(`return:${order.id}`, `Returned ${plural(body.quantity, "unit")}`, (options) =>
+            client.returns.create(order.id, body, options),
+        );
+        onChange();
+    }
+
+    const quantity = tryParse(() => parseQuantity(form.values.quantity));
+    return (
+        <FormDialog
+            title="Record a return?"
+            submitLabel={`Return ${quantity ? plural(quantity, "unit") : "units"}`}
+            danger
+            onSubmit={submit}
+            onClose={onClose}
+        >
+            <TextField
+                label="Units"
+                inputMode="numeric"
+                hint={`The buyer has ${plural(units, "unit")}.`}
+                {...form.inputs.quantity}
+            />
+            <Notice tone="warning">
+                The units go back on sale at once, and the buyer can buy again. A return moves no money, so
+                refund separately. It cannot be undone.
+            </Notice>
+        </FormDialog>
+    );
+}
+
+function SyncDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
+    async function submit(): Promise<void> {
+        await client.orders.sync(order.id);
+        toast("Sync started. Any changes appear here shortly.");
+        onChange();
+    }
+    return (
+        <FormDialog title="Sync with the provider" submitLabel="Sync" onSubmit={submit} onClose={onClose}>
+            <p>
+                The cluster reads this order's captured amount, refunds and disputes from the provider again.
+                A sync moves no money.
+            </p>
+        </FormDialog>
+    );
+}

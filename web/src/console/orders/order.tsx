@@ -1,0 +1,185 @@
+// One order: its amounts, payment, dispute, refunds and actions.
+
+import type { JSX } from "preact";
+import type { Dispute, Order, Refund } from "@flashsale/client";
+import { Badge, Notice } from "../../shared/controls";
+import { count, dateTime, label, money, plural } from "../../shared/format";
+import {
+    client,
+    type Column,
+    Details,
+    href,
+    Loaded,
+    PageHeader,
+    Section,
+    StatusBadge,
+    Table,
+    useLoad,
+    useSession,
+} from "../kit";
+import { OrderActions } from "./actions";
+
+const POLL_MS = 2000;
+const REFUNDS_MAX = 1000;
+
+export function OrderPage({ id }: { id: string }): JSX.Element {
+    const { canEdit } = useSession();
+    const load = useLoad(
+        id,
+        async (signal) => {
+            // In this order, a refund that succeeds between the reads cannot make its amount look refundable.
+            const refunds = await client.refunds.list(id, { limit: 100 }, { signal }).toArray(REFUNDS_MAX);
+            return { refunds, order: await client.orders.retrieve(id, { signal }) };
+        },
+        { pollMs: POLL_MS },
+    );
+    const order = load.data?.order;
+    return (
+        <>
+            <PageHeader
+                title={order ? `Order of ${money(order.amount, order.currency)}` : "Order"}
+                back={{ href: href(["orders"]), label: "Orders" }}
+                badge={order && <OrderBadges order={order} />}
+                description={order && dateTime(order.created_at)}
+            >
+                {canEdit && load.data && <OrderActions {...load.data} onChange={load.reload} />}
+            </PageHeader>
+            <Loaded load={load}>{(data) => <OrderDetails {...data} />}</Loaded>
+        </>
+    );
+}
+
+export function OrderBadges({ order }: { order: Order }): JSX.Element {
+    const { status, dispute } = order;
+    return (
+        <span>
+            <StatusBadge status={status} /> {dispute?.open && <Badge tone="danger">Disputed</Badge>}
+            {dispute?.status === "lost" && <Badge tone="danger">Dispute lost</Badge>}
+        </span>
+    );
+}
+
+const CAPTURES: Record<Order["capture"], string> = {
+    captured: "Captured by the provider",
+    pending: "Authorized, not yet captured",
+    failed: "The capture failed",
+    external: "Not through the provider",
+};
+
+const REFUND_COLUMNS: Column<Refund>[] = [
+    { header: "Amount", cell: (refund) => money(refund.amount, refund.currency) },
+    {
+        header: "Status",
+        cell: ({ status, failure_reason }) => (
+            <>
+                <StatusBadge status={status} />
+                {failure_reason && <span class="subtitle">{label(failure_reason)}</span>}
+            </>
+        ),
+    },
+    { header: "Restock", cell: (refund) => (refund.restock ? "Yes" : "No") },
+    { header: "Source", cell: (refund) => (refund.source === "provider" ? "Provider" : "Console or API") },
+    { header: "Id", cell: (refund) => <code>{refund.id}</code>, secondary: true },
+    { header: "Date", cell: (refund) => dateTime(refund.created_at), numeric: true },
+];
+
+function OrderDetails({ order, refunds }: { order: Order; refunds: Refund[] }): JSX.Element {
+    const { product_id, buyer_id, payment_id, returned_quantity } = order;
+    const metadata = Object.entries(order.metadata);
+    return (
+        <>
+            {order.capture === "failed" && (
+                <Notice tone="danger">
+                    The payment could not be captured, so the order is cancelled and its units are back on
+                    sale. Do not ship it.
+                </Notice>
+            )}
+            {order.dispute && <DisputeDetails dispute={order.dispute} />}
+            <div class="columns panels">
+                <Section title="Summary">
+                    <Amounts order={order} />
+                </Section>
+                <Section title="Details">
+                    <Details
+                        items={[
+                            ["Buyer", <a href={href(["orders"], { q: buyer_id })}>{buyer_id}</a>],
+                            ["Reference", order.reference],
+                            ["Product", <a href={href(["products", "items", product_id])}>{product_id}</a>],
+                            ["SKU", order.sku],
+                            returned_quantity > 0 && [
+                                "Returned",
+                                `${count(returned_quantity)} of ${plural(order.quantity, "unit")}`,
+                            ],
+                            ["Payment", CAPTURES[order.capture]],
+                            ["Payment id", payment_id && <code>{payment_id}</code>],
+                            ["Order id", <code>{order.id}</code>],
+                            ["Reservation id", <code>{order.reservation_id}</code>],
+                        ]}
+                    />
+                </Section>
+            </div>
+            <Section title="Refunds">
+                {refunds.length ? (
+                    <Table
+                        label="Refunds"
+                        columns={REFUND_COLUMNS}
+                        rows={refunds}
+                        rowKey={(refund) => refund.id}
+                    />
+                ) : (
+                    <p class="muted">No refunds</p>
+                )}
+            </Section>
+            <Section title="Metadata">
+                {metadata.length ? <Details items={metadata} /> : <p class="muted">No metadata</p>}
+            </Section>
+        </>
+    );
+}
+
+function Amounts({ order }: { order: Order }): JSX.Element {
+    const { amount, currency, quantity, refunded_amount, captured_amount } = order;
+    const charges = order.charges ?? [];
+    const subtotal = charges.reduce((rest, charge) => rest - charge.amount, amount);
+    const paid = order.capture === "failed" ? 0 : (captured_amount ?? amount);
+    const line = (term: string, value: number, isTotal = false): JSX.Element => (
+        <div class={isTotal ? "total" : undefined}>
+            <dt>{term}</dt>
+            <dd>{money(value, currency)}</dd>
+        </div>
+    );
+    return (
+        <dl class="amounts">
+            {line(`${count(quantity)} × ${order.product_id}`, subtotal)}
+            {charges.map((charge) => line(label(charge.type), charge.amount))}
+            {line("Total", amount, true)}
+            {paid !== amount && line("Not captured", paid - amount)}
+            {refunded_amount > 0 && line("Refunded", -refunded_amount)}
+            {paid - refunded_amount !== amount && line("Net", paid - refunded_amount, true)}
+        </dl>
+    );
+}
+
+function DisputeDetails({ dispute }: { dispute: Dispute }): JSX.Element {
+    const { open, evidence_due_by } = dispute;
+    return (
+        <Section title="Dispute">
+            {open && (
+                <Notice tone="danger">
+                    The buyer has disputed this payment. Hold the shipment, and respond in the provider's
+                    dashboard.
+                </Notice>
+            )}
+            <Details
+                items={[
+                    ["Status", <StatusBadge status={dispute.status} />],
+                    ["Reason", label(dispute.reason)],
+                    ["Amount", money(dispute.amount, dispute.currency)],
+                    ["Opened", dateTime(dispute.created_at)],
+                    open && ["Evidence due", evidence_due_by && dateTime(evidence_due_by)],
+                    ["Dispute id", <code>{dispute.id}</code>],
+                ]}
+            />
+        </Section>
+    );
+}

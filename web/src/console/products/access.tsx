@@ -1,0 +1,205 @@
+// Sets a group's mode and the settings of its queue or draw.
+
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { type Access, type AccessDescription, FlashsaleError, type QueuePatch } from "@flashsale/client";
+import { Notice } from "../../shared/controls";
+import { plural } from "../../shared/format";
+import { client, FormDialog, toast } from "../kit";
+import { ChoiceField, type Form, TextField, TimeField, useForm } from "../kit/form";
+import {
+    closingParser,
+    formatDuration,
+    localTime,
+    optional,
+    parseCount,
+    parseDuration,
+    parseText,
+    timeParser,
+} from "../kit/parse";
+
+export const MODES = {
+    open: { name: "Open", summary: "The first buyers to reserve get the units." },
+    queue: { name: "Queue", summary: "Buyers wait in line, and can reserve once they are admitted." },
+    draw: { name: "Draw", summary: "Buyers enter, and a verifiable random draw picks the winners." },
+};
+
+const LIST_MAX = 2_000_000;
+
+const QUEUE_PARSERS = {
+    max_active: (text: string) => parseCount(text, 1, LIST_MAX),
+    admit_per_minute: optional(parseCount),
+    admission_seconds: parseDuration,
+    max_waiting: (text: string) => parseCount(text, 1, LIST_MAX),
+    message: optional(parseText),
+};
+
+function toValues({ mode, queue, draw: latestDraw }: Access) {
+    const draw = mode === "draw" ? latestDraw : null;
+    return {
+        mode,
+        opens_at: localTime((queue ?? draw)?.opens_at),
+        message: (queue ?? draw)?.message ?? "",
+        max_active: String(queue?.max_active ?? ""),
+        admit_per_minute: String(queue?.admit_per_minute ?? ""),
+        admission_seconds: formatDuration(queue?.admission_seconds ?? 300),
+        max_waiting: String(queue?.max_waiting ?? LIST_MAX),
+        closes_at: localTime(draw?.closes_at),
+        draw_delay_seconds: formatDuration(draw?.draw_delay_seconds ?? 300),
+        offer_seconds: formatDuration(draw?.offer_seconds ?? 0),
+    };
+}
+
+type Values = ReturnType<typeof toValues>;
+
+function toBody(form: Form<Values>, base: Access, isPaused: boolean | undefined): AccessDescription {
+    const { mode } = form.values;
+    if (mode === "open") return { mode };
+    const opens_at = timeParser((base.queue ?? base.draw)?.opens_at);
+    if (mode === "queue") return { mode, paused: isPaused, ...form.parse({ ...QUEUE_PARSERS, opens_at }) };
+    const closing = closingParser(form.values.opens_at, base.draw?.closes_at);
+    const settings = form.parse({
+        opens_at,
+        closes_at: (text: string) => closing(parseText(text)),
+        draw_delay_seconds: parseDuration,
+        offer_seconds: optional(parseDuration),
+        message: optional(parseText),
+    });
+    return { mode, ...settings };
+}
+
+type Props = { access: Access; title?: string; onChange: () => void; onClose: () => void };
+
+export function AccessDialog({ access, title = "Change mode", onChange, onClose }: Props): JSX.Element {
+    const [base] = useState(access);
+    const initial = toValues(base);
+    const form = useForm(initial);
+    const [refused, setRefused] = useState<{ body: AccessDescription; waiting: number }>();
+    const { values, inputs } = form;
+
+    async function save(request: Promise<unknown>): Promise<void> {
+        await request;
+        toast("Access saved");
+        onChange();
+        onClose();
+    }
+
+    async function submit(): Promise<void> {
+        const body = toBody(form, base, access.queue?.paused);
+        if (base.queue && values.mode === "queue" && values.opens_at === initial.opens_at) {
+            // A patch keeps what another operator has changed meanwhile.
+            const names = Object.keys(QUEUE_PARSERS) as (keyof typeof QUEUE_PARSERS)[];
+            const changed = names.filter((name) => values[name] !== initial[name]);
+            const patch: QueuePatch = Object.fromEntries(changed.map((name) => [name, body[name]]));
+            return changed.length ? save(client.queue.update(base.group, patch)) : undefined;
+        }
+        try {
+            await save(client.groups.setAccess(base.group, body));
+        } catch (error) {
+            if (!(error instanceof FlashsaleError && error.code === "buyers_waiting")) throw error;
+            setRefused({ body, waiting: error.problem.waiting ?? 0 });
+            throw new Error("Nothing was changed, because buyers would lose their places.", { cause: error });
+        }
+    }
+
+    const message = (
+        <TextField label="Message to buyers" placeholder="Optional" rows={2} {...inputs.message} />
+    );
+    return (
+        <>
+            <FormDialog title={title} submitLabel="Save" wide onSubmit={submit} onClose={onClose}>
+                <ChoiceField
+                    label="Mode"
+                    options={{ open: "Open", queue: "Queue", draw: "Draw" }}
+                    {...inputs.mode}
+                />
+                <p class="muted">{MODES[values.mode].summary}</p>
+                {values.mode === "queue" && <QueueFields form={form} />}
+                {values.mode === "draw" && <DrawFields form={form} />}
+                {values.mode !== "open" && message}
+                {values.mode === "open" && base.mode !== "open" && (
+                    <Notice tone="warning">
+                        As soon as you save, any buyer can reserve the products that are on sale.
+                    </Notice>
+                )}
+                {values.mode === "draw" && base.draw && (
+                    <Notice tone="warning">
+                        {base.mode === "draw" ? "Another closing time or delay starts a new draw. " : ""}A new
+                        draw deletes the previous draw and its proof.
+                    </Notice>
+                )}
+            </FormDialog>
+            {refused && (
+                <FormDialog
+                    title={`Discard ${plural(refused.waiting, "waiting buyer")}?`}
+                    submitLabel="Discard and save"
+                    danger
+                    onSubmit={() =>
+                        save(client.groups.setAccess(base.group, { ...refused.body, force: true }))
+                    }
+                    onClose={() => setRefused(undefined)}
+                >
+                    <p>
+                        This change ends the current {discardedLists(access, refused.body)} of{" "}
+                        <strong>{base.group}</strong>. The waiting buyers lose their places, as does anyone
+                        who joins before you confirm. Holds and orders stay.
+                    </p>
+                    <Notice tone="warning">This cannot be undone.</Notice>
+                </FormDialog>
+            )}
+        </>
+    );
+}
+
+function discardedLists({ mode, waitlisted }: Access, wanted: AccessDescription): string {
+    const lists = [mode !== "open" && mode, waitlisted > 0 && wanted.mode !== "open" && "waitlists"];
+    return lists.filter(Boolean).join(" and ") || "lists";
+}
+
+function QueueFields({ form: { inputs } }: { form: Form<Values> }): JSX.Element {
+    return (
+        <>
+            <div class="columns">
+                <TextField label="Buyers admitted at once" inputMode="numeric" {...inputs.max_active} />
+                <TextField
+                    label="Admissions per minute"
+                    inputMode="numeric"
+                    placeholder="No limit"
+                    {...inputs.admit_per_minute}
+                />
+                <TextField label="Time to reserve" {...inputs.admission_seconds} />
+            </div>
+            <div class="columns times">
+                <TimeField
+                    label="Admission starts"
+                    hint="Buyers who join earlier are shuffled. Leave empty to start now."
+                    {...inputs.opens_at}
+                />
+                <TextField label="Most waiting buyers" inputMode="numeric" {...inputs.max_waiting} />
+            </div>
+        </>
+    );
+}
+
+function DrawFields({ form: { inputs } }: { form: Form<Values> }): JSX.Element {
+    return (
+        <>
+            <div class="columns times">
+                <TimeField label="Entries open" hint="Leave empty to open now." {...inputs.opens_at} />
+                <TimeField label="Entries close" {...inputs.closes_at} />
+            </div>
+            <div class="columns times">
+                <TextField
+                    label="Delay before the draw"
+                    hint="In this time, entrants can save the commitment."
+                    {...inputs.draw_delay_seconds}
+                />
+                <TextField
+                    label="Time for winners to pay"
+                    placeholder="Same as for a waitlist offer"
+                    {...inputs.offer_seconds}
+                />
+            </div>
+        </>
+    );
+}

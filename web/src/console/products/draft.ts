@@ -1,0 +1,147 @@
+// Converts between a product and the values of its form.
+
+import type { Product, ProductPatch } from "@flashsale/client";
+import { money } from "../../shared/format";
+import {
+    formatDuration,
+    InputError,
+    majorUnits,
+    optional,
+    parseAmount,
+    parseCount,
+    parseCurrency,
+    parseDuration,
+    parseText,
+    tryParse,
+} from "../kit/parse";
+
+export const LABELS = {
+    name: "Name",
+    price: "Price",
+    sku: "SKU",
+    description: "Description",
+    image_url: "Image URL",
+    payment: "Payment",
+    max_per_buyer: "Limit per buyer",
+    max_per_buyer_in_group: "Limit per buyer in the group",
+    hold_seconds: "Hold time",
+    offer_seconds: "Waitlist offer time",
+    waitlist: "Offer a waitlist",
+    buyer_can_edit: "Let buyers edit their holds",
+    require_charges: "Require charges before payment",
+    metadata: "Metadata",
+};
+
+const FIELDS = Object.keys(LABELS) as (keyof typeof LABELS)[];
+
+/** The fields that both the create and the edit form have. */
+export type Settings = Pick<Product, keyof typeof LABELS>;
+
+export type MetadataRow = [key: string, value: string];
+
+export type Draft = Record<Exclude<keyof Settings, "payment" | "metadata" | Flag> | "currency", string> &
+    Pick<Settings, "payment" | Flag> & { metadata: MetadataRow[] };
+
+type Flag = "waitlist" | "buyer_can_edit" | "require_charges";
+
+/** Returns the form's values for a product, or the defaults of a new one. */
+export function toDraft(product: Partial<Settings>): Draft {
+    const { price, offer_seconds } = product;
+    return {
+        name: product.name ?? "",
+        price: price ? majorUnits(price.amount, price.currency) : "",
+        currency: price?.currency.toUpperCase() ?? "",
+        sku: product.sku ?? "",
+        description: product.description ?? "",
+        image_url: product.image_url ?? "",
+        payment: product.payment ?? "provider",
+        max_per_buyer: String(product.max_per_buyer ?? 1),
+        max_per_buyer_in_group: String(product.max_per_buyer_in_group ?? ""),
+        hold_seconds: formatDuration(product.hold_seconds ?? 600),
+        offer_seconds: offer_seconds ? formatDuration(offer_seconds) : "",
+        waitlist: product.waitlist ?? false,
+        buyer_can_edit: product.buyer_can_edit ?? false,
+        require_charges: product.require_charges ?? false,
+        metadata: Object.entries(product.metadata ?? {}),
+    };
+}
+
+/** Returns the parsers of a draft. `storedCurrency` stays valid even if the browser does not know it. */
+export function draftParsers(draft: Draft, storedCurrency?: string) {
+    const currency = (text: string): string =>
+        text.toLowerCase() === storedCurrency ? storedCurrency : parseCurrency(text);
+    const code = tryParse(() => currency(draft.currency));
+    return {
+        name: parseText,
+        currency,
+        price: (text: string) => {
+            if (!code) throw new InputError("Enter the price and its currency.");
+            return parseAmount(text, code);
+        },
+        sku: optional(parseText),
+        description: optional(parseText),
+        image_url: optional(parseUrl),
+        payment: (mode: Draft["payment"]) => mode,
+        max_per_buyer: parseCount,
+        max_per_buyer_in_group: optional(parseCount),
+        hold_seconds: parseDuration,
+        offer_seconds: optional(parseDuration),
+        waitlist: Boolean,
+        buyer_can_edit: Boolean,
+        require_charges: Boolean,
+        metadata: parseMetadata,
+    };
+}
+
+function parseUrl(text: string): string {
+    if (/^https?:\/\/\S/i.test(text.trim())) return text.trim();
+    throw new InputError("Enter a URL that starts with https:// or http://.");
+}
+
+function parseMetadata(rows: MetadataRow[]): Record<string, string> {
+    const filled = rows
+        .filter(([, value]) => value !== "")
+        .map(([key, value]) => [key.trim(), value] as const);
+    const keys = filled.map(([key]) => key);
+    if (keys.includes("")) throw new InputError("Enter a key for each value.");
+    const repeated = keys.find((key, index) => keys.indexOf(key) !== index);
+    if (repeated) throw new InputError(`The key "${repeated}" occurs twice. Remove one.`);
+    return Object.fromEntries(filled);
+}
+
+/** Returns the fields whose form values differ. */
+export function changedFields(before: Draft, after: Draft): (keyof Settings)[] {
+    const text = (draft: Draft, name: keyof Settings): string =>
+        JSON.stringify([draft[name], name === "price" && draft.currency]);
+    return FIELDS.filter((name) => text(before, name) !== text(after, name));
+}
+
+/** Returns a patch with the named fields of `wanted`. Of the metadata, it has only the keys that changed. */
+export function toPatch(base: Settings, wanted: Settings, fields: (keyof Settings)[]): ProductPatch {
+    const patch: ProductPatch = Object.fromEntries(fields.map((name) => [name, wanted[name]]));
+    if (!patch.metadata) return patch;
+    const [before, after] = [
+        new Map(Object.entries(base.metadata)),
+        new Map(Object.entries(wanted.metadata)),
+    ];
+    const keys = [...before.keys(), ...after.keys()].filter((key) => before.get(key) !== after.get(key));
+    return { ...patch, metadata: Object.fromEntries(keys.map((key) => [key, after.get(key) ?? null])) };
+}
+
+/** Returns the form's values after `patch` is applied to a newer version of the product. */
+export function rebase(latest: Settings, patch: ProductPatch): Draft {
+    const entries = Object.entries({ ...latest.metadata, ...patch.metadata });
+    const metadata = entries.filter((entry): entry is MetadataRow => entry[1] !== null);
+    return { ...toDraft({ ...latest, ...(patch as Partial<Settings>) }), metadata };
+}
+
+/** Describes how `after` differs from `before`, one line per field. */
+export function describeChanges(before: Settings, after: Settings): string[] {
+    const draft = toDraft(after);
+    return changedFields(toDraft(before), draft).map((name) => {
+        const value = name === "price" ? money(after.price.amount, after.price.currency) : draft[name];
+        if (typeof value === "boolean") return `${LABELS[name]}: now ${value ? "on" : "off"}`;
+        if (typeof value !== "string" || value.length > 200) return `${LABELS[name]}: changed`;
+        return `${LABELS[name]}: now ${value || "empty"}`;
+    });
+}

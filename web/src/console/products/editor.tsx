@@ -1,0 +1,234 @@
+// Dialogs that create and edit a product.
+
+import type { ComponentChildren, JSX } from "preact";
+import { useRef, useState } from "preact/hooks";
+import { Button, Notice } from "../../shared/controls";
+import { money } from "../../shared/format";
+import { client, FormDialog, href, navigate, toast } from "../kit";
+import {
+    type Binding,
+    Checkbox,
+    type Form,
+    MoreOptions,
+    SelectField,
+    TextField,
+    TimeField,
+    useForm,
+} from "../kit/form";
+import { closingParser, parseCount, parseCurrency, parseProductId, timeParser, tryParse } from "../kit/parse";
+import type { ProductDialogProps } from "./actions";
+import {
+    changedFields,
+    describeChanges,
+    type Draft,
+    draftParsers,
+    LABELS,
+    type MetadataRow,
+    rebase,
+    toDraft,
+    toPatch,
+} from "./draft";
+import { confirmWrite, isOpenNow, isStale, PAYMENT_MODES } from "./model";
+
+type CreateProps = { currency: string | undefined; onCancel: () => void };
+
+export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Element {
+    const form = useForm({
+        ...toDraft({}),
+        currency: currency.toUpperCase(),
+        id: "",
+        stock: "",
+        opens_at: "",
+        closes_at: "",
+        paused: false,
+    });
+    const { values, inputs } = form;
+    const isCreated = useRef(false);
+
+    async function submit(): Promise<void> {
+        const { id, currency, price, ...fields } = form.parse({
+            ...draftParsers(values),
+            id: parseProductId,
+            stock: (text: string) => parseCount(text, 0),
+            opens_at: timeParser(),
+            closes_at: closingParser(values.opens_at),
+            paused: Boolean,
+        });
+        const body = { ...fields, price: { amount: price, currency } };
+        try {
+            await confirmWrite(id, body, client.products.put(id, body, { ifNoneMatch: "*" }));
+        } catch (error) {
+            if (!isStale(error)) throw error;
+            throw new Error(`The id ${id} is taken. Choose another, or edit that product.`, { cause: error });
+        }
+        toast("Product created");
+        isCreated.current = true;
+        navigate(href(["products", "items", id]), { replace: true });
+    }
+
+    const opensNow = !values.paused && tryParse(() => isOpenNow({ opens_at: timeParser()(values.opens_at) }));
+    return (
+        <FormDialog
+            title="Create a product"
+            submitLabel={opensNow ? "Create and open the sale" : "Create product"}
+            wide
+            onSubmit={submit}
+            onClose={() => isCreated.current || onCancel()}
+        >
+            <div class="columns">
+                <TextField
+                    label="Id"
+                    placeholder="sneaker.42"
+                    hint="Permanent. Variants share the part before the first dot, their group."
+                    {...inputs.id}
+                />
+                <TextField label="Stock" inputMode="numeric" {...inputs.stock} />
+            </div>
+            <Fields values={values} inputs={inputs}>
+                <div class="columns times">
+                    <TimeField label="Opens" hint="Leave empty to open now." {...inputs.opens_at} />
+                    <TimeField label="Closes" hint="Leave empty to stay open." {...inputs.closes_at} />
+                </div>
+                <Checkbox
+                    label="Create paused"
+                    hint="For example, to set up a queue or draw first."
+                    {...inputs.paused}
+                />
+                {opensNow && (
+                    <Notice tone="warning">The product goes on sale as soon as you create it.</Notice>
+                )}
+            </Fields>
+        </FormDialog>
+    );
+}
+
+export function EditDialog({ product, onChange, onClose }: ProductDialogProps): JSX.Element {
+    // The page polls the product, but the edit applies to the version that the operator saw.
+    const [base, setBase] = useState(product);
+    const form = useForm(toDraft(base));
+
+    async function submit(): Promise<void> {
+        const { currency, price, ...settings } = form.parse(draftParsers(form.values, base.price.currency));
+        const wanted = { ...settings, price: { amount: price, currency } };
+        const fields = changedFields(toDraft(base), form.values);
+        if (fields.length === 0) return;
+        const patch = toPatch(base, wanted, fields);
+        try {
+            await confirmWrite(
+                base.id,
+                patch,
+                client.products.update(base.id, patch, { ifMatch: base.revision }),
+            );
+        } catch (error) {
+            if (!isStale(error)) throw error;
+            const latest = await client.products.retrieve(base.id);
+            setBase(latest);
+            form.reset(rebase(latest, patch));
+            const changes = describeChanges(base, latest).join("; ") || "its schedule";
+            throw new Error(
+                `Nothing was saved, because the product changed while you were editing (${changes}). ` +
+                    "The form now has your edits on top of those changes. Check it and save again.",
+                { cause: error },
+            );
+        }
+        toast("Product saved");
+        onChange();
+    }
+
+    return (
+        <FormDialog title="Edit product" submitLabel="Save" wide onSubmit={submit} onClose={onClose}>
+            <Fields values={form.values} inputs={form.inputs} />
+        </FormDialog>
+    );
+}
+
+type FieldsProps = {
+    values: Draft;
+    inputs: Form<Draft>["inputs"];
+    /** Fields that precede the rare ones. */
+    children?: ComponentChildren;
+};
+
+function Fields({ values, inputs, children }: FieldsProps): JSX.Element {
+    const field = <K extends keyof typeof LABELS>(name: K) => ({ label: LABELS[name], ...inputs[name] });
+    const price = tryParse(() =>
+        money(draftParsers(values).price(values.price), parseCurrency(values.currency)),
+    );
+    return (
+        <>
+            <TextField {...field("name")} />
+            <div class="columns">
+                <TextField
+                    {...field("price")}
+                    inputMode="decimal"
+                    hint={price ? `${price} per unit` : "Such as 19.99 or 19,99"}
+                />
+                <TextField label="Currency" placeholder="EUR" {...inputs.currency} />
+                <TextField {...field("max_per_buyer")} inputMode="numeric" />
+            </div>
+            <div class="columns">
+                <SelectField {...field("payment")} options={PAYMENT_MODES} />
+                <TextField {...field("sku")} placeholder="Optional" />
+            </div>
+            {children}
+            <MoreOptions>
+                <TextField {...field("description")} rows={3} />
+                <TextField {...field("image_url")} inputMode="url" placeholder="https://" />
+                <div class="columns">
+                    <TextField
+                        {...field("max_per_buyer_in_group")}
+                        inputMode="numeric"
+                        placeholder="No limit"
+                    />
+                    <TextField {...field("hold_seconds")} hint="The time that a buyer has to pay." />
+                    <TextField {...field("offer_seconds")} placeholder="Same as the hold time" />
+                </div>
+                <Checkbox
+                    {...field("waitlist")}
+                    hint="Units that become free go to the buyers who waited longest."
+                />
+                <Checkbox
+                    {...field("buyer_can_edit")}
+                    hint="They can change the quantity and the metadata."
+                />
+                <Checkbox
+                    {...field("require_charges")}
+                    hint="Your shop must set shipping and tax on each hold."
+                />
+                <MetadataFields {...inputs.metadata} />
+            </MoreOptions>
+        </>
+    );
+}
+
+function MetadataFields({ value: rows, error, onChange }: Binding<MetadataRow[]>): JSX.Element {
+    return (
+        <div class="field" role="group" aria-label="Metadata">
+            <h3>Metadata</h3>
+            {rows.map(([key, value], index) => (
+                <div key={index} class="metadata-row">
+                    <input
+                        aria-label={`Key ${index + 1}`}
+                        aria-invalid={!!error}
+                        placeholder="Key"
+                        value={key}
+                        onInput={(event) => onChange(rows.with(index, [event.currentTarget.value, value]))}
+                    />
+                    <input
+                        aria-label={`Value ${index + 1}`}
+                        placeholder="Value"
+                        value={value}
+                        onInput={(event) => onChange(rows.with(index, [key, event.currentTarget.value]))}
+                    />
+                    <Button variant="plain" onClick={() => onChange(rows.toSpliced(index, 1))}>
+                        Remove<span class="visually-hidden"> entry {index + 1}</span>
+                    </Button>
+                </div>
+            ))}
+            <p class={error && "error"}>{error ?? "Buyers can read a product's metadata."}</p>
+            <div>
+                <Button onClick={() => onChange([...rows, ["", ""]])}>Add metadata</Button>
+            </div>
+        </div>
+    );
+}

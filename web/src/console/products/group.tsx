@@ -1,0 +1,210 @@
+// A group of products: who may buy, and actions on all its products.
+
+import type { JSX } from "preact";
+import type { Access, Product } from "@flashsale/client";
+import { Badge } from "../../shared/controls";
+import { count, plural } from "../../shared/format";
+import {
+    client,
+    Details,
+    FormDialog,
+    href,
+    Loaded,
+    PageHeader,
+    Section,
+    toast,
+    useLoad,
+    usePages,
+    useSession,
+} from "../kit";
+import { DialogButton, SelectField, useForm } from "../kit/form";
+import { orMissing, readPage, type Source } from "../kit/search";
+import { AccessDialog, MODES } from "./access";
+import { DrawPanel } from "./draw";
+import { LIST_POLL_MS, ProductTable } from "./list";
+import { QueuePanel } from "./queue";
+import { ScheduleDialog } from "./schedule";
+
+const POLL_MS = 1000;
+
+export function GroupPage({ group }: { group: string }): JSX.Element {
+    const { canEdit } = useSession();
+    const access = useLoad(group, (signal) => client.groups.retrieveAccess(group, { signal }), {
+        pollMs: POLL_MS,
+    });
+    const source: Source<Product> = (query, options) => client.products.list({ ...query, group }, options);
+    const pages = usePages(group, (after, signal) => readPage(source, after, signal), {
+        pollMs: LIST_POLL_MS,
+    });
+    const products = pages.data?.data ?? [];
+    const example = products.find((product) => product.status !== "archived");
+    function reload(): void {
+        access.reload();
+        pages.reload();
+    }
+    return (
+        <>
+            <PageHeader
+                title={group}
+                back={{ href: href(["products"]), label: "Products" }}
+                badge={<Badge>Group</Badge>}
+            >
+                {canEdit && example && <Actions group={group} example={example} onChange={reload} />}
+            </PageHeader>
+            <Loaded load={access}>
+                {(access) => (
+                    <>
+                        <AccessPanel access={access} products={products} onChange={reload} />
+                        {access.queue && (
+                            <QueuePanel access={access} queue={access.queue} onChange={reload} />
+                        )}
+                        {access.draw && (
+                            <DrawPanel
+                                draw={access.draw}
+                                isCurrent={access.mode === "draw"}
+                                onChange={reload}
+                            />
+                        )}
+                        <Section
+                            title="Products"
+                            actions={<a href={href(["orders"], { group })}>View orders</a>}
+                        >
+                            <ProductTable pages={pages} empty={<p class="muted">No products</p>} />
+                        </Section>
+                    </>
+                )}
+            </Loaded>
+        </>
+    );
+}
+
+type ActionsProps = { group: string; example: Product; onChange: () => void };
+
+function Actions({ group, example, onChange }: ActionsProps): JSX.Element {
+    const submit = (action: "pause" | "resume") => async (idempotencyKey: string) => {
+        const { changed } = await client.groups[action](group, { idempotencyKey });
+        toast(`${action === "pause" ? "Paused" : "Resumed"} ${plural(changed, "product")}`);
+        onChange();
+    };
+    return (
+        <>
+            <DialogButton label="Pause all">
+                {(close) => (
+                    <FormDialog
+                        title="Pause all products?"
+                        submitLabel="Pause all"
+                        danger
+                        onSubmit={submit("pause")}
+                        onClose={close}
+                    >
+                        <p>
+                            Buyers cannot reserve any product of <strong>{group}</strong> until you resume it.
+                            Existing holds and payments continue.
+                        </p>
+                    </FormDialog>
+                )}
+            </DialogButton>
+            <DialogButton label="Resume all">
+                {(close) => (
+                    <FormDialog
+                        title="Resume all products?"
+                        submitLabel="Resume all"
+                        onSubmit={submit("resume")}
+                        onClose={close}
+                    >
+                        <p>
+                            Every paused product of <strong>{group}</strong> goes on sale now, unless its
+                            schedule says otherwise. That includes products that were paused individually.
+                        </p>
+                    </FormDialog>
+                )}
+            </DialogButton>
+            <DialogButton label="Schedule">
+                {(close) => (
+                    <ScheduleDialog product={example} scope="group" onChange={onChange} onClose={close} />
+                )}
+            </DialogButton>
+        </>
+    );
+}
+
+type PanelProps = { access: Access; products: Product[]; onChange: () => void };
+
+function AccessPanel({ access, products, onChange }: PanelProps): JSX.Element {
+    const { canEdit } = useSession();
+    const { name, summary } = MODES[access.mode];
+    const actions = canEdit && (
+        <>
+            {access.waitlisted > 0 && (
+                <DialogButton label="Clear a waitlist">
+                    {(close) => <WaitlistDialog products={products} onChange={onChange} onClose={close} />}
+                </DialogButton>
+            )}
+            <DialogButton label="Change mode">
+                {(close) => <AccessDialog access={access} onChange={onChange} onClose={close} />}
+            </DialogButton>
+        </>
+    );
+    return (
+        <Section title="Access" actions={actions}>
+            <Details
+                items={[
+                    ["Mode", `${name}. ${summary}`],
+                    ["On waitlists", count(access.waitlisted)],
+                    ["Sale page", <SalePage group={access.group} />],
+                ]}
+            />
+        </Section>
+    );
+}
+
+/** Links to the sale page only if this listener serves it. */
+function SalePage({ group }: { group: string }): JSX.Element {
+    const { data } = useLoad(group, (signal) => orMissing(client.shop.retrieve(group, { signal })));
+    const path = `/shop/${group}`;
+    if (data) {
+        return (
+            <a href={path} target="_blank">
+                {path}
+            </a>
+        );
+    }
+    return (
+        <>
+            <code>{path}</code>
+            {data === null && (
+                <span class="subtitle">On the public address, if [shop] is enabled for this group</span>
+            )}
+        </>
+    );
+}
+
+type WaitlistProps = { products: Product[]; onChange: () => void; onClose: () => void };
+
+function WaitlistDialog({ products, onChange, onClose }: WaitlistProps): JSX.Element {
+    const form = useForm({ id: (products.find((product) => product.waitlist) ?? products[0])?.id ?? "" });
+    async function submit(): Promise<void> {
+        await client.waitlist.clear(form.values.id);
+        toast("Waitlist cleared");
+        onChange();
+    }
+    return (
+        <FormDialog
+            title="Clear a waitlist?"
+            submitLabel="Clear waitlist"
+            danger
+            onSubmit={submit}
+            onClose={onClose}
+        >
+            <SelectField
+                label="Product"
+                options={Object.fromEntries(products.map(({ id, name }) => [id, `${name} (${id})`]))}
+                {...form.inputs.id}
+            />
+            <p>
+                Every buyer on this product's waitlist loses their place. Holds that were already offered
+                stay.
+            </p>
+        </FormDialog>
+    );
+}

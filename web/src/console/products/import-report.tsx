@@ -1,0 +1,210 @@
+// Shows what an import would do, and what it did.
+
+import type { JSX } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import type { ImportPreview, ImportProduct } from "@flashsale/client";
+import { Badge, Button, Notice } from "../../shared/controls";
+import { count, dateTime, label, money, plural } from "../../shared/format";
+import { type Column, href, Section, Table, Tiles } from "../kit";
+import { Checkbox } from "../kit/form";
+import { type ImportRun, runImport, stopImport } from "./import-run";
+import { isOpenNow } from "./model";
+
+const PAGE_SIZE = 25;
+const LISTED_ROWS_MAX = 10;
+
+export function Preview({ preview, onBack }: { preview: ImportPreview; onBack: () => void }): JSX.Element {
+    const [skipsInvalid, setSkipsInvalid] = useState(false);
+    const { products, invalid, ignored_columns } = preview;
+    const changes = products.filter(({ action }) => action !== "unchanged");
+    const created = changes.filter(({ product }) => product).length;
+    const opening = changes.filter(({ product }) => product && !product.paused && isOpenNow(product)).length;
+    const invalidRows = new Set(invalid.map(({ row }) => row)).size;
+    const problems = useMemo(() => groupInvalid(invalid), [invalid]);
+    return (
+        <>
+            <Tiles
+                items={[
+                    { label: "To create", value: count(created) },
+                    { label: "To update", value: count(changes.length - created) },
+                    { label: "Unchanged", value: count(products.length - changes.length) },
+                    { label: "Invalid rows", value: count(invalidRows) },
+                ]}
+            />
+            {opening > 0 && (
+                <Notice tone="warning">
+                    <strong>{plural(opening, "new product")} will go on sale immediately.</strong> To prevent
+                    that, go back and set an opening time.
+                </Notice>
+            )}
+            {changes.length === 0 && (
+                <Notice tone={invalidRows ? "danger" : "info"}>
+                    There is nothing to import.{" "}
+                    {invalidRows
+                        ? "Correct the invalid rows or the options."
+                        : "The products already match the file."}
+                </Notice>
+            )}
+            {invalidRows > 0 && changes.length > 0 && (
+                <Checkbox
+                    label={`Skip ${plural(invalidRows, "invalid row")} and import the rest`}
+                    value={skipsInvalid}
+                    onChange={setSkipsInvalid}
+                />
+            )}
+            <div class="row">
+                <Button onClick={onBack}>Back</Button>
+                {changes.length > 0 && (
+                    <Button
+                        variant="primary"
+                        disabled={invalidRows > 0 && !skipsInvalid}
+                        onClick={() => runImport(products, invalidRows)}
+                    >
+                        Import {plural(changes.length, "product")}
+                    </Button>
+                )}
+            </div>
+            <Rows title="Invalid rows" rows={problems} columns={MESSAGE_COLUMNS} />
+            <Rows title="Warnings" rows={preview.warnings} columns={MESSAGE_COLUMNS} />
+            <Rows title="Changes" rows={changes} columns={CHANGE_COLUMNS} />
+            <p class="muted">
+                Layout: {label(preview.layout)} ({preview.encoding ?? "XLSX"}).{" "}
+                {ignored_columns.length > 0 && `Ignored columns: ${ignored_columns.join(", ")}.`}
+            </p>
+        </>
+    );
+}
+
+type Message = { message: string; rows: number[] };
+
+/** Lists each distinct message once. One mistake, such as a missing currency, can affect every row. */
+function groupInvalid(invalid: ImportPreview["invalid"]): Message[] {
+    const groups = new Map<string, number[]>();
+    for (const { row, column, message } of invalid) {
+        const text = column ? `${column}: ${message}` : message;
+        if (!groups.get(text)?.push(row)) groups.set(text, [row]);
+    }
+    return Array.from(groups, ([message, rows]) => ({ message, rows }));
+}
+
+const MESSAGE_COLUMNS: Column<Message>[] = [
+    {
+        header: "Rows",
+        cell: ({ rows }) => {
+            const rest = rows.length - LISTED_ROWS_MAX;
+            const listed = rows.slice(0, LISTED_ROWS_MAX).join(", ");
+            return `${rows.length > 1 ? "Rows" : "Row"} ${listed}${rest > 0 ? ` and ${count(rest)} more` : ""}`;
+        },
+    },
+    { header: "Message", cell: ({ message }) => message },
+];
+
+const CHANGE_COLUMNS: Column<ImportProduct>[] = [
+    { header: "Row", cell: ({ row }) => `Row ${row}` },
+    {
+        header: "Product",
+        cell: ({ id, product }) => (
+            <>
+                {product?.name ?? id} {product && <span class="subtitle">{id}</span>}
+            </>
+        ),
+    },
+    {
+        header: "Action",
+        cell: ({ action }) => <Badge tone={action === "create" ? "success" : "info"}>{label(action)}</Badge>,
+    },
+    { header: "Details", cell: (step) => describe(step).map((line) => <div key={line}>{line}</div>) },
+];
+
+function describe({ product, changes }: ImportProduct): string[] {
+    if (!product) return changes;
+    const { price, stock, paused, opens_at } = product;
+    let sale = "on sale immediately";
+    if (paused) sale = "paused";
+    else if (opens_at && Date.parse(opens_at) > Date.now()) sale = `opens ${dateTime(opens_at)}`;
+    else if (!isOpenNow(product)) sale = "closed";
+    return [`${plural(stock, "unit")} at ${money(price.amount, price.currency)}, ${sale}`];
+}
+
+export function Result({ run, onRestart }: { run: ImportRun; onRestart: () => void }): JSX.Element {
+    const { state, total, created, updated, skipped, failed } = run;
+    const written = created + updated;
+    if (state !== "ended") {
+        return (
+            <div class="card stack">
+                <div class="row spread">
+                    <h2>
+                        Importing: {count(written + failed.length)} of {count(total)}
+                    </h2>
+                    <Button busy={state === "stopping"} onClick={stopImport}>
+                        Stop
+                    </Button>
+                </div>
+                <progress class="progress" aria-label="Import" max={total} value={written + failed.length} />
+                <p class="muted">Keep this tab open. If you stop, the products written so far stay.</p>
+            </div>
+        );
+    }
+    return (
+        <>
+            <Notice tone={written === total ? "success" : "danger"}>
+                {written === total
+                    ? `Imported ${plural(total, "product")}.`
+                    : `The import is incomplete: ${count(written)} of ${plural(total, "product")} written. Import the file again to finish.`}
+            </Notice>
+            <Tiles
+                items={[
+                    { label: "Created", value: count(created) },
+                    { label: "Updated", value: count(updated) },
+                    { label: "Failed", value: count(failed.length) },
+                    { label: "Skipped", value: count(skipped + total - written - failed.length) },
+                ]}
+            />
+            <div class="row">
+                <Button onClick={onRestart}>Start another import</Button>
+                <a class="button primary" href={href(["products"])} onClick={onRestart}>
+                    View products
+                </a>
+            </div>
+            <Rows
+                title="Failed rows"
+                rows={failed}
+                columns={[
+                    { header: "Row", cell: ({ row }) => `Row ${row}` },
+                    { header: "Product", cell: ({ id }) => id },
+                    { header: "Message", cell: ({ message }) => message },
+                ]}
+            />
+        </>
+    );
+}
+
+type RowsProps<T> = { title: string; rows: T[]; columns: Column<T>[] };
+
+/** A section that pages through rows in memory. Without rows, it renders nothing. */
+function Rows<T>({ title, rows, columns }: RowsProps<T>): JSX.Element | null {
+    const [start, setStart] = useState(0);
+    if (rows.length === 0) return null;
+    const page = rows.slice(start, start + PAGE_SIZE);
+    const end = start + page.length;
+    return (
+        <div class="import-rows">
+            <Section title={title}>
+                <Table label={title} columns={columns} rows={page} rowKey={(row) => page.indexOf(row)} />
+                {rows.length > PAGE_SIZE && (
+                    <nav class="row pager" aria-label={`Pages of ${title}`}>
+                        <span class="muted">
+                            {count(start + 1)}–{count(end)} of {count(rows.length)}
+                        </span>
+                        <Button disabled={start === 0} onClick={() => setStart(start - PAGE_SIZE)}>
+                            Previous
+                        </Button>
+                        <Button disabled={end === rows.length} onClick={() => setStart(end)}>
+                            Next
+                        </Button>
+                    </nav>
+                )}
+            </Section>
+        </div>
+    );
+}

@@ -1,0 +1,78 @@
+// Sends the requests of an import preview. Each is conditional or has an idempotency key, so a retry cannot
+// apply twice.
+
+import type { ImportProduct } from "@flashsale/client";
+import { checkSession, client, errorMessage, statusOf, Store } from "../kit";
+import { confirmWrite, isStale } from "./model";
+
+/** Browsers open six connections per host, and the rest of the console needs one. */
+const CONCURRENCY = 5;
+/** These statuses concern one row. Any other error, such as a lost quorum, would repeat for every row. */
+const ROW_STATUSES = [400, 409, 412, 413, 422];
+
+export type Failure = { row: number; id: string; message: string };
+
+export type ImportRun = {
+    state: "running" | "stopping" | "ended";
+    /** The number of products to write. */
+    total: number;
+    created: number;
+    updated: number;
+    skipped: number;
+    failed: Failure[];
+};
+
+/** The current or latest import. It continues while the operator looks at other pages of the console. */
+export const importRun = new Store<ImportRun | null>(null);
+
+function update(change: (run: ImportRun) => Partial<ImportRun>): void {
+    if (importRun.value) importRun.set({ ...importRun.value, ...change(importRun.value) });
+}
+
+/** Starts no further writes. Those in flight finish, so that their outcome is known. */
+export function stopImport(): void {
+    update(() => ({ state: "stopping" }));
+}
+
+/** Writes the products that change. `skipped` is the number of invalid rows. */
+export async function runImport(products: ImportProduct[], skipped: number): Promise<void> {
+    if (importRun.value) return;
+    const steps = products.filter(({ action }) => action !== "unchanged");
+    const failed: Failure[] = [];
+    importRun.set({ state: "running", total: steps.length, created: 0, updated: 0, skipped, failed });
+    const remaining = steps.values();
+
+    async function work(): Promise<void> {
+        for (const step of remaining) {
+            if (importRun.value?.state !== "running") return;
+            try {
+                await write(step);
+                update(({ created, updated }) =>
+                    step.product ? { created: created + 1 } : { updated: updated + 1 },
+                );
+            } catch (error) {
+                const message = isStale(error)
+                    ? "The product or its sales changed after the preview."
+                    : errorMessage(error);
+                failed.push({ row: step.row, id: step.id, message });
+                update(({ state }) => ({
+                    state: ROW_STATUSES.includes(statusOf(error)) ? state : "stopping",
+                }));
+                checkSession(error);
+            }
+        }
+    }
+
+    const confirmLeaving = (event: Event): void => event.preventDefault();
+    addEventListener("beforeunload", confirmLeaving);
+    await Promise.all(Array.from({ length: CONCURRENCY }, work));
+    removeEventListener("beforeunload", confirmLeaving);
+    update(() => ({ state: "ended", failed: failed.toSorted((a, b) => a.row - b.row) }));
+}
+
+async function write({ id, product, revision, patch, adjustment }: ImportProduct): Promise<void> {
+    if (product) await confirmWrite(id, product, client.products.put(id, product, { ifNoneMatch: "*" }));
+    if (patch)
+        await confirmWrite(id, patch, client.products.update(id, patch, { ifMatch: revision ?? undefined }));
+    if (adjustment) await client.products.adjustStock(id, adjustment);
+}

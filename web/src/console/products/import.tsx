@@ -1,0 +1,197 @@
+// Imports a product file: its options, then a preview, then the result.
+
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { ImportPreview } from "@flashsale/client";
+import { Button, Field, Notice } from "../../shared/controls";
+import { client, Empty, href, PageHeader, useSession, useStore, useSubmission } from "../kit";
+import { type Form, MoreOptions, SelectField, TextField, TimeField, useForm } from "../kit/form";
+import {
+    InputError,
+    optional,
+    parseCount,
+    parseCurrency,
+    parseText,
+    TIME_ZONE,
+    timeParser,
+} from "../kit/parse";
+import { Preview, Result } from "./import-report";
+import { importRun } from "./import-run";
+import { PAYMENT_MODES } from "./model";
+
+const FILE_BYTES_MAX = 16 * 2 ** 20;
+
+const STOCK_MEANINGS = {
+    "": "Keep their stock",
+    total: "Set the total: available, held and sold",
+    on_hand: "Set the units on hand: available and held",
+};
+
+const DECIMAL_SEPARATORS = { "": "Detect", point: "Point: 1,299.00", comma: "Comma: 1.299,00" };
+
+const DEFAULTS = {
+    file: null as File | null,
+    currency: "",
+    payment: "provider" as keyof typeof PAYMENT_MODES,
+    opens_at: "",
+    stock_is: "" as keyof typeof STOCK_MEANINGS,
+    stock: "",
+    timezone: TIME_ZONE,
+    decimal_separator: "" as keyof typeof DECIMAL_SEPARATORS,
+    encoding: "",
+    sheet: "",
+};
+
+export function ImportPage(): JSX.Element {
+    const { canEdit } = useSession();
+    const form = useForm(DEFAULTS);
+    const [preview, setPreview] = useState<ImportPreview>();
+    const run = useStore(importRun);
+    function restart(): void {
+        setPreview(undefined);
+        importRun.set(null);
+    }
+    return (
+        <>
+            <PageHeader
+                title="Import products"
+                back={{ href: href(["products"]), label: "Products" }}
+                description={
+                    (preview ?? run)
+                        ? form.values.file?.name
+                        : "From a spreadsheet, or an export of Shopify, WooCommerce or Vendure."
+                }
+            />
+            {!canEdit && (
+                <Empty title="Only an admin can import products">Sign in with an admin token.</Empty>
+            )}
+            {canEdit && run && <Result run={run} onRestart={restart} />}
+            {canEdit && !run && preview && <Preview preview={preview} onBack={restart} />}
+            {canEdit && <Options form={form} hidden={!!(preview ?? run)} onPreview={setPreview} />}
+        </>
+    );
+}
+
+function parseFile(file: File | null): File {
+    if (!file) throw new InputError("Choose a file.");
+    if (file.size > FILE_BYTES_MAX)
+        throw new InputError("The file is larger than 16 MiB. Split it, or use flashsale product import.");
+    return file;
+}
+
+/** Reads the file now. `fetch` would report a file that has changed on disk as a network failure. */
+async function read(file: File): Promise<Blob> {
+    try {
+        return new Blob([await file.arrayBuffer()]);
+    } catch (cause) {
+        throw new Error("The file has changed or moved since you chose it. Choose it again.", { cause });
+    }
+}
+
+type OptionsProps = {
+    form: Form<typeof DEFAULTS>;
+    /** A file input loses its file when it is removed, so the form is only hidden. */
+    hidden: boolean;
+    onPreview: (preview: ImportPreview) => void;
+};
+
+function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
+    const { busy, error, run } = useSubmission();
+    const { inputs, values } = form;
+
+    async function submit(): Promise<void> {
+        const { file, ...parsed } = form.parse({
+            file: parseFile,
+            currency: optional(parseCurrency),
+            opens_at: timeParser(),
+            stock: optional((text) => parseCount(text, 0)),
+            timezone: optional(parseText),
+            encoding: optional(parseText),
+            sheet: optional(parseText),
+        });
+        const query = {
+            ...parsed,
+            payment: values.payment,
+            stock_is: values.stock_is || null,
+            decimal_separator: values.decimal_separator || null,
+        };
+        onPreview(await client.products.previewImport(await read(file), query));
+    }
+
+    const file = inputs.file;
+    return (
+        <form
+            class="stack import-options"
+            hidden={hidden}
+            onSubmit={(event) => {
+                event.preventDefault();
+                void run(submit);
+            }}
+        >
+            <Field
+                label="File"
+                hint="CSV, XLSX or JSON Lines, up to 16 MiB. A plain sheet needs the columns sku, name, price and stock."
+                error={file.error}
+            >
+                {(attributes) => (
+                    <input
+                        {...attributes}
+                        type="file"
+                        // Otherwise choosing the same file again, after correcting it, fires no event.
+                        onClick={(event) => {
+                            event.currentTarget.value = "";
+                            file.onChange(null);
+                        }}
+                        onChange={(event) => file.onChange(event.currentTarget.files?.[0] ?? null)}
+                    />
+                )}
+            </Field>
+            <div class="columns times">
+                <TextField
+                    label="Currency"
+                    hint="For prices that have none, such as EUR."
+                    {...inputs.currency}
+                />
+                <SelectField label="Payment of new products" options={PAYMENT_MODES} {...inputs.payment} />
+            </div>
+            <div class="columns times">
+                <TimeField
+                    label="New products open"
+                    hint="Without a time here or in the file, they go on sale immediately."
+                    {...inputs.opens_at}
+                />
+                <SelectField label="Existing products" options={STOCK_MEANINGS} {...inputs.stock_is} />
+            </div>
+            <MoreOptions>
+                <div class="columns">
+                    <TextField
+                        label="Default stock"
+                        inputMode="numeric"
+                        hint="For new products that have none."
+                        {...inputs.stock}
+                    />
+                    <TextField label="Time zone of the file" {...inputs.timezone} />
+                    <SelectField
+                        label="Decimal separator"
+                        options={DECIMAL_SEPARATORS}
+                        {...inputs.decimal_separator}
+                    />
+                    <TextField
+                        label="Encoding"
+                        placeholder="Detect"
+                        hint="Such as windows-1250."
+                        {...inputs.encoding}
+                    />
+                    <TextField label="Worksheet" hint="If several have products." {...inputs.sheet} />
+                </div>
+            </MoreOptions>
+            {error && <Notice tone="danger">{error}</Notice>}
+            <div class="row">
+                <Button type="submit" variant="primary" busy={busy}>
+                    Preview
+                </Button>
+                <span class="muted">The preview changes nothing.</span>
+            </div>
+        </form>
+    );
+}

@@ -1,0 +1,132 @@
+// The list of products, with its search.
+
+import type { ComponentChildren, JSX } from "preact";
+import type { Product } from "@flashsale/client";
+import { count, dateTime, money } from "../../shared/format";
+import {
+    client,
+    type Column,
+    Empty,
+    href,
+    navigate,
+    PagedTable,
+    PageHeader,
+    type Pages,
+    StatusBadge,
+    usePages,
+    useSession,
+} from "../kit";
+import { SearchBar, useDraft } from "../kit/form";
+import { combine, lookup, readPage, type Source } from "../kit/search";
+import { CreateDialog } from "./editor";
+import { groupOf } from "./model";
+
+export const LIST_POLL_MS = 5000;
+
+export function ProductList({ search, isCreating }: { search: string; isCreating: boolean }): JSX.Element {
+    const { canEdit } = useSession();
+    const text = useDraft(search);
+    const pages = usePages(search, (after, signal) => readPage(findProducts(search), after, signal), {
+        pollMs: LIST_POLL_MS,
+    });
+    const empty = search ? (
+        <Empty title="No products match" action={<a href={href(["products"])}>Show all products</a>}>
+            Enter a complete id, SKU or group. The search is case-sensitive.
+        </Empty>
+    ) : (
+        <Empty title="No products yet">
+            {canEdit ? "Create a product, or import a file from your shop." : "An admin can create products."}
+        </Empty>
+    );
+    return (
+        <>
+            <PageHeader title="Products">
+                {canEdit && (
+                    <>
+                        <a class="button" href={href(["products", "import"])}>
+                            Import
+                        </a>
+                        <a class="button primary" href={href(["products", "create"], { q: search })}>
+                            Create product
+                        </a>
+                    </>
+                )}
+            </PageHeader>
+            <SearchBar
+                label="Search products"
+                placeholder="Id, SKU or group"
+                {...text}
+                onSubmit={() => {
+                    navigate(href(["products"], { q: text.value.trim() }));
+                    pages.reload();
+                }}
+            />
+            <ProductTable pages={pages} empty={empty} showGroup />
+            {canEdit && isCreating && (
+                <CreateDialog
+                    currency={pages.data?.data[0]?.price.currency}
+                    onCancel={() => navigate(href(["products"], { q: search }), { replace: true })}
+                />
+            )}
+        </>
+    );
+}
+
+function findProducts(text: string): Source<Product> {
+    if (!text) return client.products.list;
+    const sources: Source<Product>[] = [
+        (query, options) => client.products.list({ ...query, sku: text }, options),
+    ];
+    if (/^[\w-]{1,64}$/.test(text)) {
+        sources.unshift((query, options) => client.products.list({ ...query, group: text }, options));
+    } else if (/^[\w-][\w.-]{0,63}$/.test(text)) {
+        sources.unshift(lookup((options) => client.products.retrieve(text, options)));
+    }
+    return combine(sources);
+}
+
+const COLUMNS: Column<Product>[] = [
+    {
+        header: "Product",
+        cell: (product) => (
+            <>
+                {product.name} <span class="subtitle">{product.id}</span>
+            </>
+        ),
+    },
+    {
+        header: "Status",
+        cell: ({ status, opens_at }) => (
+            <>
+                <StatusBadge status={status} />
+                {status === "scheduled" && opens_at && <span class="subtitle">{dateTime(opens_at)}</span>}
+            </>
+        ),
+    },
+    { header: "SKU", cell: (product) => product.sku, secondary: true },
+    { header: "Price", cell: ({ price }) => money(price.amount, price.currency), numeric: true },
+    { header: "Available", cell: (product) => count(product.current_stock.available), numeric: true },
+    { header: "Held", cell: (product) => count(product.current_stock.held), numeric: true, secondary: true },
+    { header: "Sold", cell: (product) => count(product.current_stock.sold), numeric: true },
+];
+
+const GROUP_COLUMN: Column<Product> = {
+    header: "Group",
+    cell: ({ id }) => <a href={href(["products", "groups", groupOf(id)])}>{groupOf(id)}</a>,
+    secondary: true,
+};
+
+type TableProps = { pages: Pages<Product>; empty: ComponentChildren; showGroup?: boolean };
+
+export function ProductTable({ pages, empty, showGroup }: TableProps): JSX.Element {
+    return (
+        <PagedTable
+            label="Products"
+            pages={pages}
+            empty={empty}
+            columns={showGroup ? COLUMNS.toSpliced(2, 0, GROUP_COLUMN) : COLUMNS}
+            rowKey={(product) => product.id}
+            rowHref={(product) => href(["products", "items", product.id])}
+        />
+    );
+}

@@ -1,0 +1,47 @@
+// Rules of the API about products that several pages need.
+
+import { FlashsaleError, type Product, type ProductPatch } from "@flashsale/client";
+import { client } from "../kit";
+
+export const PAYMENT_MODES: Record<Product["payment"], string> = {
+    provider: "By card, through the provider",
+    external: "Collected by the shop",
+    none: "No payment",
+};
+
+export function groupOf(productId: string): string {
+    return productId.replace(/\..*/, "");
+}
+
+type SaleTimes = { opens_at?: string | null; closes_at?: string | null };
+
+/** Returns whether the times allow a sale now. */
+export function isOpenNow({ opens_at, closes_at }: SaleTimes): boolean {
+    const now = Date.now();
+    return (!opens_at || Date.parse(opens_at) <= now) && (!closes_at || Date.parse(closes_at) > now);
+}
+
+/**
+ * Awaits a conditional write. If its response was lost, the retry fails the condition, so that failure counts
+ * as success if the product now has the wanted fields.
+ */
+export async function confirmWrite(id: string, wanted: ProductPatch, write: Promise<unknown>): Promise<void> {
+    try {
+        await write;
+    } catch (error) {
+        if (!isStale(error) || !error.outcomeUnknown) throw error;
+        const product = await client.products.retrieve(id);
+        if (!contains({ ...product, paused: product.status === "paused" }, wanted)) throw error;
+    }
+}
+
+/** Returns whether a write failed because the product exists or has another revision. */
+export function isStale(error: unknown): error is FlashsaleError {
+    return error instanceof FlashsaleError && error.code === "precondition_failed";
+}
+
+function contains(actual: unknown, wanted: unknown): boolean {
+    if (typeof wanted !== "object" || wanted === null) return (actual ?? "") === (wanted ?? "");
+    const fields = new Map(Object.entries(actual ?? {}));
+    return Object.entries(wanted).every(([name, value]) => contains(fields.get(name), value));
+}

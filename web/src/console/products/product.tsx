@@ -1,0 +1,158 @@
+// One product: its stock, settings and actions.
+
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { Product } from "@flashsale/client";
+import { Notice } from "../../shared/controls";
+import { count, dateTime, money } from "../../shared/format";
+import {
+    client,
+    Details,
+    href,
+    Loaded,
+    PageHeader,
+    Section,
+    StatusBadge,
+    Tiles,
+    useLoad,
+    useSession,
+} from "../kit";
+import { DialogButton } from "../kit/form";
+import { formatDuration, TIME_ZONE } from "../kit/parse";
+import { ArchiveDialog, PauseDialog, ResumeDialog, StockDialog } from "./actions";
+import { EditDialog } from "./editor";
+import { groupOf, PAYMENT_MODES } from "./model";
+import { ScheduleDialog } from "./schedule";
+
+const POLL_MS = 2000;
+
+export function ProductPage({ id }: { id: string }): JSX.Element {
+    const { canEdit } = useSession();
+    const load = useLoad(id, (signal) => client.products.retrieve(id, { signal }), { pollMs: POLL_MS });
+    const product = load.data;
+    return (
+        <>
+            <PageHeader
+                title={product?.name ?? id}
+                back={{ href: href(["products"]), label: "Products" }}
+                badge={product && <StatusBadge status={product.status} />}
+                description={product && money(product.price.amount, product.price.currency)}
+            >
+                {canEdit && product && product.status !== "archived" && (
+                    <Actions product={product} onChange={load.reload} />
+                )}
+            </PageHeader>
+            <Loaded load={load}>{(product) => <ProductDetails product={product} />}</Loaded>
+        </>
+    );
+}
+
+function Actions(props: { product: Product; onChange: () => void }): JSX.Element {
+    const { product, onChange } = props;
+    const archive = (
+        <DialogButton label="Archive">{(close) => <ArchiveDialog {...props} onClose={close} />}</DialogButton>
+    );
+    if (product.status === "frozen") return archive;
+    return (
+        <>
+            {archive}
+            {product.status === "paused" ? (
+                <DialogButton label="Resume">
+                    {(close) => <ResumeDialog {...props} onClose={close} />}
+                </DialogButton>
+            ) : (
+                <DialogButton label="Pause">
+                    {(close) => <PauseDialog {...props} onClose={close} />}
+                </DialogButton>
+            )}
+            <DialogButton label="Adjust stock">
+                {(close) => <StockDialog {...props} onClose={close} />}
+            </DialogButton>
+            <DialogButton label="Schedule">
+                {(close) => (
+                    <ScheduleDialog product={product} scope="product" onChange={onChange} onClose={close} />
+                )}
+            </DialogButton>
+            <DialogButton label="Edit" variant="primary">
+                {(close) => <EditDialog {...props} onClose={close} />}
+            </DialogButton>
+        </>
+    );
+}
+
+function ProductDetails({ product }: { product: Product }): JSX.Element {
+    const { available, held, sold, total } = product.current_stock;
+    const { opens_at, closes_at, max_per_buyer_in_group, offer_seconds, hold_seconds } = product;
+    const group = groupOf(product.id);
+    const metadata = Object.entries(product.metadata);
+    return (
+        <>
+            {product.status === "frozen" && (
+                <Notice tone="danger">
+                    This product is frozen because its stock counts are inconsistent. Run the audit on the
+                    Cluster page.
+                </Notice>
+            )}
+            <Tiles
+                items={[
+                    { label: "Available", value: count(available) },
+                    { label: "Held", value: count(held) },
+                    { label: "Sold", value: count(sold) },
+                    { label: "Total", value: count(total) },
+                ]}
+            />
+            <div class="columns panels">
+                <Section title="Details">
+                    <Details
+                        items={[
+                            ["Id", <code>{product.id}</code>],
+                            ["SKU", product.sku],
+                            ["Group", <a href={href(["products", "groups", group])}>{group}</a>],
+                            ["Orders", <a href={href(["orders"], { product: product.id })}>View orders</a>],
+                            ["Created", dateTime(product.created_at)],
+                            ["Description", product.description],
+                            [
+                                "Image",
+                                product.image_url && (
+                                    <Picture key={product.image_url} url={product.image_url} />
+                                ),
+                            ],
+                        ]}
+                    />
+                </Section>
+                <Section title="Sale">
+                    <Details
+                        items={[
+                            ["Opens", opens_at ? `${dateTime(opens_at)} (${TIME_ZONE})` : "Immediately"],
+                            ["Closes", closes_at ? `${dateTime(closes_at)} (${TIME_ZONE})` : "Never"],
+                            ["Payment", PAYMENT_MODES[product.payment]],
+                            ["Limit per buyer", count(product.max_per_buyer)],
+                            [
+                                "Limit in the group",
+                                max_per_buyer_in_group ? count(max_per_buyer_in_group) : "None",
+                            ],
+                            ["Hold time", formatDuration(hold_seconds)],
+                            [
+                                "Waitlist",
+                                product.waitlist
+                                    ? `On, with offers of ${formatDuration(offer_seconds ?? hold_seconds)}`
+                                    : "Off",
+                            ],
+                            ["Buyers can edit holds", product.buyer_can_edit ? "Yes" : "No"],
+                            ["Charges required", product.require_charges ? "Yes" : "No"],
+                        ]}
+                    />
+                </Section>
+            </div>
+            <Section title="Metadata">
+                {metadata.length ? <Details items={metadata} /> : <p class="muted">No metadata</p>}
+            </Section>
+        </>
+    );
+}
+
+function Picture({ url }: { url: string }): JSX.Element {
+    const [failed, setFailed] = useState(false);
+    if (failed) return <span class="muted">Could not load {url}</span>;
+    return <img class="product-image" src={url} alt="The product" onError={() => setFailed(true)} />;
+}

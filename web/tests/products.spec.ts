@@ -1,0 +1,301 @@
+import { fileURLToPath } from "node:url";
+import type { Page } from "@playwright/test";
+import {
+    parseAmount,
+    parseBuyerIds,
+    parseCount,
+    parseDuration,
+    parseLocalTime,
+} from "../src/console/kit/parse";
+import { fill, loseResponses, open, signIn, submit } from "./console";
+import { expect, inspect, MARKUP, test } from "./fixtures";
+
+const SHOPIFY_EXPORT = fileURLToPath(new URL("../../examples/shopify-products.csv", import.meta.url));
+
+const figure = (page: Page, term: string) => page.locator(`dt:text-is("${term}") + dd`);
+const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
+
+test("amounts, counts and durations are converted exactly or refused", () => {
+    const amounts = {
+        "19,99": 1999,
+        "1,299.00": 129900,
+        "€1.299,00": 129900,
+        "1 299,5 EUR": 129950,
+        "1,29,900": 12990000,
+        "19,-": 1900,
+        ".29": 29,
+        "1.1": 110,
+    };
+    for (const [text, amount] of Object.entries(amounts)) expect(parseAmount(text, "eur"), text).toBe(amount);
+    expect([parseAmount("1,299", "jpy"), parseAmount("1.299", "kwd")]).toEqual([1299, 1299]);
+    const refusals = {
+        "1,299": "Write 1299 or 1.29",
+        "0.999": "at most 2 decimals",
+        $5: 'Remove "$"',
+        "-5": "not negative",
+        "1,2,3": "Enter a number",
+        "1.299.00": "Enter a number",
+        "1e3": "Enter a number",
+        "": "Enter an amount",
+    };
+    for (const [text, remedy] of Object.entries(refusals))
+        expect(() => parseAmount(text, "eur"), text).toThrow(remedy);
+
+    expect(parseCount("1.000")).toBe(1000);
+    expect(() => parseCount("1.5")).toThrow("whole number");
+    expect(["1h 30m", "1.5 hours", "2 Days"].map(parseDuration)).toEqual([5400, 5400, 172800]);
+    for (const text of ["10", "1 month", "-5m"])
+        expect(() => parseDuration(text), text).toThrow("with a unit");
+    expect([parseBuyerIds("a, b;a"), parseBuyerIds("a,1\r\nb,\n")]).toEqual([
+        ["a", "b"],
+        ["a,1", "b"],
+    ]);
+});
+
+test("a local time must occur exactly once", () => {
+    expect(parseLocalTime("2030-03-31T03:00", "Europe/Berlin")).toBe("2030-03-31T01:00:00.000Z");
+    expect(parseLocalTime("2030-01-01T00:00:30", "Asia/Kathmandu")).toBe("2029-12-31T18:15:30.000Z");
+    expect(() => parseLocalTime("2030-03-31T02:30", "Europe/Berlin")).toThrow("skip this time");
+    expect(() => parseLocalTime("2030-11-03T01:30", "America/New_York")).toThrow("occurs twice");
+    expect(() => parseLocalTime("2030-04-07T01:45", "Australia/Lord_Howe")).toThrow("occurs twice");
+    expect(() => parseLocalTime("0030-01-01T10:00", "UTC")).toThrow("four-digit year");
+});
+
+test("imports a shop's export and schedules a group in local time", async ({ page, cluster }) => {
+    await signIn(page, cluster, "#/products/import");
+    await page.getByLabel("File", { exact: true }).setInputFiles(SHOPIFY_EXPORT);
+    await page.getByLabel("Currency").fill("eur");
+    await inspect(page, "import-options");
+    await button(page, "Preview").click();
+    await expect(page.getByText("6 new products will go on sale immediately")).toBeVisible();
+    await expect(page.getByRole("table", { name: "Invalid rows" })).toContainText("negative");
+    await expect(button(page, "Import 7 products")).toBeDisabled();
+    await inspect(page, "import-preview");
+
+    await button(page, "Back").click();
+    await page.getByLabel("New products open (Europe/Berlin)").fill("2030-11-27T10:00");
+    await button(page, "Preview").click();
+    await page.getByLabel("Skip 1 invalid row").check();
+    await expect(page.getByText("will go on sale immediately")).toBeHidden();
+    // A product that appears after the preview is kept, and a write whose response is lost still counts.
+    await cluster.product("camp-mug", { name: MARKUP });
+    await loseResponses(page, "**/v1/products/winter-tent", 1);
+    await button(page, "Import 7 products").click();
+    await expect(page.getByRole("alert")).toContainText("6 of 7 products written");
+    await expect(page.getByRole("table", { name: "Failed rows" })).toContainText("camp-mug");
+    await inspect(page, "import-result");
+    expect((await cluster.call("GET", "/v1/products/camp-mug")).name).toBe(MARKUP);
+    expect(await cluster.call("GET", "/v1/products/trail-runner.43")).toMatchObject({
+        price: { amount: 13450, currency: "eur" },
+        opens_at: "2030-11-27T09:00:00.000Z",
+    });
+
+    await button(page, "Start another import").click();
+    const rows = Array.from({ length: 30 }, (_, index) => `CAP-${index},Cap,9,5,cap`);
+    const sheet = ["sku,name,price,stock,group", "Trail Runner - 41,,99,12,", ...rows].join("\n");
+    await page
+        .getByLabel("File", { exact: true })
+        .setInputFiles({ name: "update.csv", mimeType: "text/csv", buffer: Buffer.from(sheet) });
+    await page.getByLabel("Existing products").selectOption("total");
+    await button(page, "Preview").click();
+    await expect(page.getByRole("table", { name: "Changes" })).toContainText("99.00 EUR");
+    await button(page, "Next").click();
+    await expect(page.getByText("26–31 of 31")).toBeVisible();
+    await button(page, "Import 31 products").click();
+    await expect(page.getByText("Imported 31 products.")).toBeVisible();
+    expect(await cluster.call("GET", "/v1/products/trail-runner.41")).toMatchObject({
+        price: { amount: 9900 },
+        current_stock: { total: 12 },
+    });
+
+    await page.getByRole("link", { name: "View products" }).click();
+    const products = page.getByRole("table", { name: "Products" }).locator("tbody tr");
+    await expect(products).toHaveCount(25);
+    await button(page, "Next").click();
+    await expect(products.filter({ hasText: "merino-shirt" })).toHaveCount(2);
+    await inspect(page, "products");
+    const matches = { cap: 25, "TENT/2P": 1, "no such thing": 0, "trail-runner.42": 1, "trail-runner": 3 };
+    for (const [text, count] of Object.entries(matches)) {
+        await page.getByRole("searchbox").fill(text);
+        await page.keyboard.press("Enter");
+        if (count) await expect(products).toHaveCount(count);
+        else await expect(page.getByText("No products match")).toBeVisible();
+    }
+
+    await page.getByRole("link", { name: "trail-runner", exact: true }).first().click();
+    const dialog = await open(page, "Schedule");
+    await button(page, "Clear").click();
+    await expect(button(page, "Open the sale now")).toBeVisible();
+    await inspect(page, "schedule");
+    await fill(page, { "Opens (Europe/Berlin)": "2030-10-27T02:30" });
+    await button(page, "Save schedule").click();
+    await expect(dialog).toContainText("occurs twice in Europe/Berlin");
+    await submit(page, "Save schedule", { "Opens (Europe/Berlin)": "2030-07-01T18:00" });
+    await expect(products.filter({ hasText: "Jul 1, 2030, 6:00 PM" })).toHaveCount(3);
+    expect((await cluster.call("GET", "/v1/products/trail-runner.42")).opens_at).toBe(
+        "2030-07-01T16:00:00.000Z",
+    );
+});
+
+test("creates, edits, pauses, restocks and archives a product", async ({ page, cluster }) => {
+    const stored = () => cluster.call("GET", "/v1/products/lamp.red");
+    const dialog = page.getByRole("dialog");
+    await signIn(page, cluster, "#/products/create");
+    await fill(page, { Id: "sample", Stock: "1,000", Name: MARKUP, Price: "1,299", Currency: "EUR" });
+    await button(page, "Create and open the sale").click();
+    await expect(dialog.getByLabel("Price")).toBeFocused();
+    await expect(dialog).toContainText("1,299 is ambiguous");
+    await inspect(page, "product-create");
+    await fill(page, { Price: "1.299,50" });
+    await button(page, "Create and open the sale").click();
+    await expect(dialog.getByRole("alert")).toContainText("The id sample is taken");
+    await dialog.getByText("More options").click();
+    await button(page, "Add metadata").click();
+    await submit(page, "Create and open the sale", {
+        Id: "lamp.red",
+        "Hold time": "1h 30m",
+        "Key 1": "note",
+        "Value 1": MARKUP,
+    });
+    await expect(page.getByRole("heading", { level: 1 })).toHaveText(MARKUP);
+    await expect(figure(page, "note")).toHaveText(MARKUP);
+    expect(await stored()).toMatchObject({ price: { amount: 129950 }, stock: 1000, hold_seconds: 5400 });
+    await inspect(page, "product");
+
+    await open(page, "Edit");
+    await dialog.getByText("More options").click();
+    await fill(page, { Price: "19,99" });
+    await button(page, "Remove entry 1").click();
+    await cluster.call("PATCH", "/v1/products/lamp.red", { name: "Red lamp", metadata: { color: "red" } });
+    await button(page, "Save").click();
+    await expect(dialog.getByRole("alert")).toContainText("Name: now Red lamp");
+    await inspect(page, "product-conflict");
+    const patch = page.waitForRequest((request) => request.method() === "PATCH");
+    await submit(page, "Save");
+    expect((await patch).postDataJSON()).toEqual({
+        price: { amount: 1999, currency: "eur" },
+        metadata: { note: null },
+    });
+    expect(await stored()).toMatchObject({
+        name: "Red lamp",
+        price: { amount: 1999 },
+        metadata: { color: "red" },
+    });
+
+    await open(page, "Schedule");
+    await submit(page, "Save schedule", { "Opens (Europe/Berlin)": "2030-01-01T00:30" });
+    expect((await stored()).opens_at).toBe("2029-12-31T23:30:00.000Z");
+    await open(page, "Pause");
+    await submit(page, "Pause");
+    await open(page, "Resume");
+    expect((await stored()).status).toBe("paused");
+    await submit(page, "Resume");
+    await expect(button(page, "Pause")).toBeVisible();
+
+    await loseResponses(page, "**/stock-adjustments", 1);
+    await open(page, "Adjust stock");
+    await submit(page, "Add 50 units", { Units: "50" });
+    await expect(figure(page, "Available")).toHaveText("1,050");
+    await open(page, "Adjust stock");
+    await dialog.getByLabel("Remove units").check();
+    await fill(page, { Units: "8" });
+    await expect(dialog).toContainText("leaves 1,042 available");
+    await inspect(page, "product-stock");
+    await submit(page, "Remove 8 units");
+    await open(page, "Archive");
+    await submit(page, "Archive");
+    await expect(page.getByRole("main").getByRole("button")).toHaveCount(0);
+    expect(await stored()).toMatchObject({ status: "archived", current_stock: { total: 1042 } });
+});
+
+test("runs a queue and a draw", async ({ page, cluster }) => {
+    const access = () => cluster.call("GET", "/v1/groups/poster/access");
+    const dialog = page.getByRole("dialog");
+    await cluster.product("poster.a1", { name: MARKUP, stock: 1, waitlist: true });
+    await signIn(page, cluster, "#/products/groups/poster");
+    await expect(page.getByRole("link", { name: "/shop/poster" })).toBeVisible();
+    await open(page, "Change mode");
+    await dialog.getByLabel("Queue", { exact: true }).check();
+    await fill(page, { "Buyers admitted at once": "1", "Message to buyers": MARKUP });
+    await inspect(page, "group-mode");
+    await submit(page, "Save");
+    await open(page, "Pause queue");
+    await submit(page, "Pause");
+    for (const buyer of ["ann", "ben", "cy/1", "di"])
+        await cluster.call("POST", "/v1/groups/poster/queue", undefined, { buyer });
+    await expect(figure(page, "Waiting")).toHaveText("4");
+    await open(page, "Edit queue");
+    await submit(page, "Save", { "Admissions per minute": "600" });
+    await open(page, "Admit buyers");
+    await submit(page, "Admit", { "Buyer ids": "di\neve\n" });
+    await open(page, "Remove a buyer");
+    await submit(page, "Remove", { "Buyer id": "cy/1" });
+    await expect(figure(page, "Waiting")).toHaveText("2");
+    expect((await access()).queue).toMatchObject({ paused: true, admit_per_minute: 600, message: MARKUP });
+    await inspect(page, "group-queue");
+
+    await open(page, "Change mode");
+    await dialog.getByLabel("Draw", { exact: true }).check();
+    await fill(page, { "Entries close (Europe/Berlin)": "2030-11-27T10:00" });
+    await button(page, "Save").click();
+    await expect(page.getByRole("heading", { name: "Discard 4 waiting buyers?" })).toBeVisible();
+    expect((await access()).mode).toBe("queue");
+    await inspect(page, "group-discard");
+    await submit(page, "Discard and save");
+    expect((await access()).draw).toMatchObject({ closes_at: "2030-11-27T09:00:00.000Z" });
+
+    const closes_at = new Date(Date.now() + 2500).toISOString();
+    await cluster.call("PUT", "/v1/groups/poster/access", { mode: "draw", closes_at, draw_delay_seconds: 3 });
+    const enter = (buyer: string) =>
+        cluster.call("POST", "/v1/groups/poster/draw/entries", { product_id: "poster.a1" }, { buyer });
+    await Promise.all([enter("ann"), enter("ben")]);
+    await expect(figure(page, "Winners")).toHaveText("1");
+    await expect(figure(page, "On waitlists")).toHaveText("1");
+    const decided = await access();
+    await expect(figure(page, "Commitment")).toHaveText(decided.draw.commitment);
+    const proof = await page.getByRole("link", { name: "Download proof" }).getAttribute("href");
+    expect(JSON.stringify(await cluster.call("GET", proof!))).toContain(decided.draw.commitment);
+    await inspect(page, "group-draw");
+    await open(page, "Clear a waitlist");
+    await submit(page, "Clear waitlist");
+    await expect(figure(page, "On waitlists")).toHaveText("0");
+
+    // The local beacon is never late, so the page is shown the earlier state. The node verifies the signature.
+    const json = { ...decided, draw: { ...decided.draw, status: "committed" } };
+    await page.route("**/v1/groups/poster/access", (route) => route.fulfill({ json }));
+    await open(page, "Submit beacon");
+    await fill(page, { "Response or signature": "a".repeat(96) });
+    await button(page, "Submit").click();
+    await expect(dialog.getByRole("alert")).toContainText("signature");
+    await inspect(page, "group-beacon");
+    const { round, signature } = decided.draw;
+    await submit(page, "Submit", { "Response or signature": JSON.stringify({ round, signature }) });
+
+    await open(page, "Pause all");
+    await submit(page, "Pause all");
+    await expect(page.getByRole("table", { name: "Products" })).toContainText("Paused");
+});
+
+test("a viewer can change nothing", async ({ page, cluster }) => {
+    await cluster.product("vase", { payment: "none" });
+    const { order_id } = await cluster.call(
+        "POST",
+        "/v1/products/vase/reservations",
+        { quantity: 1 },
+        { buyer: "ann" },
+    );
+    await cluster.call("PUT", "/v1/groups/vase/access", { mode: "queue", max_active: 5 });
+    await signIn(page, cluster, "", "viewer");
+    const pages = {
+        "products/create?q=vase": "Trail runner",
+        "products/items/vase": "Hold time",
+        "products/groups/vase": "Trail runner",
+        "products/import": "Only an admin",
+        [`orders/${order_id}`]: "No refunds",
+    };
+    for (const [route, text] of Object.entries(pages)) {
+        await page.goto(`${cluster.adminUrl}/console#/${route}`);
+        await expect(page.getByRole("main")).toContainText(text);
+        await expect(page.locator("main .button", { hasNotText: "Search" })).toHaveCount(0);
+    }
+});
