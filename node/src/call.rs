@@ -31,6 +31,8 @@ pub const ARCHIVE: CallKind = CallKind(11);
 pub const MEMORY_SHORTAGE: CallKind = CallKind(12);
 /// Fetches the errors of the deliveries that the node makes as a leader.
 pub const DELIVERY_STATUS: CallKind = CallKind(13);
+/// Fetches the counters of the node's reservation and purchase requests. Not specific to a shard.
+pub const ATTEMPT_COUNTS: CallKind = CallKind(14);
 /// Fetches the node's status and group memberships. Not specific to a shard.
 pub const NODE_STATUS: CallKind = CallKind(16);
 /// Requests the next step of a node replacement from a shard's leader.

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::archive::Archive;
+use crate::attempt_counts::AttemptSource;
 use crate::audit::{consistency_check, log_loss_check, report};
 use crate::call;
 use crate::delivery::DeliveryStatus;
@@ -40,6 +41,7 @@ pub(crate) struct NodeHandler {
     pub(crate) snapshots: SnapshotStore,
     pub(crate) archive: Archive,
     pub(crate) delivery_status: DeliveryStatus,
+    pub(crate) attempt_source: AttemptSource,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
     pub(crate) disk_shortage: DiskShortage,
     /// Cancelled when a graceful shutdown starts.
@@ -110,6 +112,7 @@ impl Handler for NodeHandler {
         match kind {
             call::NODE_STATUS => return self.handle_status(&body).await,
             call::RULES_VERSION => return Ok(codec::encode(&self.max_rules).into()),
+            call::ATTEMPT_COUNTS => return self.attempt_source.handle_call(),
             call::MEMORY_SHORTAGE => {
                 return Ok(codec::encode(&self.is_short_of_memory.load(Ordering::Relaxed)).into());
             }

@@ -12,6 +12,7 @@
 pub mod access;
 pub mod actors;
 pub mod archive;
+pub mod attempt_counts;
 mod audit;
 mod backup;
 pub mod call;

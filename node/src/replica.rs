@@ -16,6 +16,7 @@ use tokio::task::spawn_local;
 
 use crate::access::local_reads::LocalReads;
 use crate::access::published::{AccessPublisher, PublishedAccess};
+use crate::access::views::AccessViews;
 use crate::actors::expiry::ExpiryActor;
 use crate::actors::inventory::{InventoryActor, InventoryDeps};
 use crate::audit::pages::AuditPageCache;
@@ -48,6 +49,7 @@ pub(crate) struct Replica {
     pub(crate) membership: SharedMembership,
     pub(crate) leadership_check: Arc<LeadershipCheck>,
     pub(crate) access: PublishedAccess,
+    pub(crate) access_views: AccessViews,
     pub(crate) local_reads: LocalReads,
 }
 
@@ -150,6 +152,7 @@ impl Replica {
             membership,
             leadership_check,
             access,
+            access_views: AccessViews::default(),
             local_reads: LocalReads::default(),
         })
     }

@@ -21,8 +21,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::access::driver::Driver;
-use crate::access::{Beacon, FetchStats};
+use crate::access::{Beacon, FetchStats, views};
 use crate::archive::Archive;
+use crate::attempt_counts::AttemptSource;
 use crate::audit::report::{self, ReplicaReport, ReportRequest};
 use crate::audit::{consistency_check, log_loss_check};
 use crate::delivery::DeliveryStatus;
@@ -62,6 +63,7 @@ pub struct Node {
     pub(crate) snapshots: SnapshotStore,
     pub(crate) archive: Archive,
     pub(crate) delivery_status: DeliveryStatus,
+    pub(crate) attempt_source: AttemptSource,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
     pub(crate) beacon: Beacon,
     pub(crate) beacon_fetch_stats: Arc<FetchStats>,
@@ -138,6 +140,7 @@ impl Node {
         let archive = Archive::open(disk.clone(), data_dir.path(), config.shards, archive_index)
             .map_err(Error::State)?;
         let delivery_status = DeliveryStatus::default();
+        let attempt_source = AttemptSource::default();
         let is_short_of_memory = Arc::new(AtomicBool::new(false));
         let product_cache = Arc::new(ProductCache::default());
         let payment_tasks = Arc::new(PaymentTaskQueue::default());
@@ -188,6 +191,7 @@ impl Node {
             snapshots: snapshots.clone(),
             archive: archive.clone(),
             delivery_status: delivery_status.clone(),
+            attempt_source: attempt_source.clone(),
             is_short_of_memory: Arc::clone(&is_short_of_memory),
             disk_shortage: disk_monitor.published.subscribe(),
             draining: draining.clone(),
@@ -209,6 +213,7 @@ impl Node {
             snapshots,
             archive,
             delivery_status,
+            attempt_source,
             is_short_of_memory,
             beacon,
             beacon_fetch_stats: Arc::default(),
@@ -265,6 +270,12 @@ impl Node {
             self.stop.clone(),
         )));
         self.tasks.spawn(abort_on_panic(Driver::new(self, allocation_entries).run(self.stop.clone())));
+        self.tasks.spawn(abort_on_panic(views::run(
+            Arc::clone(&self.replicas),
+            Arc::clone(&self.product_cache),
+            self.config.shards,
+            self.stop.clone(),
+        )));
         let configured = Arc::new(self.config.members.clone());
         for shard in 0..self.replicas.len() {
             let (replicas, stop) = (Arc::clone(&self.replicas), self.stop.clone());

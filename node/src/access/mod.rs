@@ -1,17 +1,19 @@
 //! The parts of fair access that the engine cannot do, because they need randomness, the network or another
 //! thread.
 //!
-//! - `published`: the tasks and views that a leader's inventory actor publishes.
+//! - `published`: the tasks that a leader's inventory actor publishes.
 //! - `driver`: performs the tasks, which are shuffles and the steps of draws.
 //! - `beacon`: fetches and verifies the randomness of a draw.
 //! - `proof`: converts a draw's state to its commitment, ranking and proof.
 //! - `local_reads`: answers polls from the local replica.
+//! - `views`: the state of all queues, draws and waitlists, for metrics and statistics.
 
 mod beacon;
 pub(crate) mod driver;
 pub(crate) mod local_reads;
 mod proof;
 pub(crate) mod published;
+pub(crate) mod views;
 
 pub use beacon::{Beacon, FetchStats, Relay};
 pub use proof::{manifest, proof};

@@ -188,7 +188,7 @@ impl InventoryActor {
         self.core.flush(reading, &mut self.actions);
         // Publish state before replying. Otherwise a caller could get `NotLeader` and still see this node as
         // leader, or fail to read its own write.
-        self.publish_state(reading);
+        self.publish_state();
         let mut actions = std::mem::take(&mut self.actions);
         actions.drain(..).for_each(|action| self.perform(ctx, action));
         // Reuse the buffer, but release the excess from a burst.
@@ -239,7 +239,7 @@ impl InventoryActor {
     }
 
     /// Publishes changed products, sales statistics, payment and access tasks, leader info and deadlines.
-    fn publish_state(&mut self, reading: ClockReading) {
+    fn publish_state(&mut self) {
         let products = self.core.engine_mut().take_changed_products();
         self.deps.product_cache.update(self.deps.shard, products).iter().for_each(log_frozen);
         self.deps.product_cache.update_sales_stats(self.core.engine_mut().take_changed_stats());
@@ -258,7 +258,7 @@ impl InventoryActor {
             }
             is_changed
         });
-        self.deps.access.publish(self.core.engine(), applied_as_leader, reading);
+        self.deps.access.publish(self.core.engine(), applied_as_leader);
     }
 
     /// Updates the payment task queue. `leader_term` is `None` unless this node leads and is ready to serve.

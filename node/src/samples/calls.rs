@@ -12,6 +12,7 @@ use raft::peer::FrameKind;
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use raft::samples::Sample;
 
+use crate::attempt_counts::AttemptCounts;
 use crate::audit::pages::{AuditContinuation, PageRequest};
 use crate::audit::report::{ReportRequest, ReportResponse};
 use crate::membership::change::{MembershipChangeRequest, PriorState};
@@ -80,7 +81,14 @@ pub(super) fn samples() -> Vec<Sample> {
             NodeTime { estimate: Some(LEADER_TIME), wall: LogTime(NOW.0 + 3) },
         ),
         Sample::response("answer to an estimate: unled", NodeTime { estimate: None, wall: NOW }),
+        Sample::raw(FrameKind::Call, "call: attempt counts", &[call::ATTEMPT_COUNTS.0]),
+        Sample::response("answer with attempt counts", attempt_counts()),
     ]
+}
+
+fn attempt_counts() -> AttemptCounts {
+    let outcomes = [("granted".to_owned(), 300)].into();
+    AttemptCounts { started_at: NOW, outcomes, latency_buckets: vec![0, 300] }
 }
 
 fn node_status() -> PeerStatus {

@@ -1,0 +1,123 @@
+//! The state of a shard's queues, draws and waitlists, for metrics and statistics. It is read from the local
+//! replica in short steps, so that many groups do not block the shard.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::GroupId;
+use engine::access::{AccessView, ModeKind};
+use futures_util::future::join_all;
+use raft::types::LogId;
+use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use crate::Node;
+use crate::product_cache::ProductCache;
+use crate::replica::Replica;
+
+/// Maximum groups that the inventory actor reads in one turn, which then takes under a millisecond.
+const GROUPS_PER_STEP: usize = 1_024;
+/// Bounds on the interval between updates. Each group that an update reads adds a millisecond to it.
+const INTERVAL_MIN: Duration = Duration::from_millis(500);
+const INTERVAL_MAX: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A replica's groups that have a queue, a draw or a waitlist.
+#[derive(Default)]
+pub(crate) struct AccessViews {
+    views: watch::Sender<Arc<[AccessView]>>,
+    /// Locked during an update.
+    last_update: Mutex<Option<Update>>,
+}
+
+#[derive(Clone, Copy)]
+struct Update {
+    applied: Option<LogId>,
+    fresh_until: Instant,
+}
+
+impl Node {
+    /// Returns, for each shard in order, the groups that have a queue, a draw or a waitlist. The views can be
+    /// seconds behind the state, and far more for a shard that this node does not lead.
+    pub fn access_views(&self) -> impl Iterator<Item = Arc<[AccessView]>> {
+        self.replicas.iter().map(|replica| Arc::clone(&replica.access_views.views.borrow()))
+    }
+
+    /// Brings [`Node::access_views`] up to date for all shards, including those that this node does not lead.
+    pub async fn update_access_views(&self) {
+        let shard_count = self.config.shards;
+        join_all(self.replicas.iter().map(|replica| update(replica, self.product_cache(), shard_count)))
+            .await;
+    }
+}
+
+/// Updates the views of the shards that this node leads, until `stop` is cancelled.
+pub(crate) async fn run(
+    replicas: Arc<[Replica]>,
+    cache: Arc<ProductCache>,
+    shard_count: u16,
+    stop: CancellationToken,
+) {
+    let updates = async {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            for replica in replicas.iter() {
+                if replica.leader_info.borrow().is_some() {
+                    update(replica, &cache, shard_count).await;
+                }
+            }
+        }
+    };
+    stop.run_until_cancelled(updates).await;
+}
+
+/// Reads the views again, unless they are recent or the shard has not changed. Returns `None` during shutdown.
+async fn update(replica: &Replica, cache: &ProductCache, shard_count: u16) -> Option<()> {
+    let AccessViews { views: published, last_update } = &replica.access_views;
+    let mut last_update = last_update.lock().await;
+    let applied = replica.inbox.inspect(|core| core.applied()).await?;
+    if last_update.is_some_and(|last| last.applied == applied || Instant::now() < last.fresh_until) {
+        return Some(());
+    }
+    // The engine finds these groups without visiting the others, but only all at once.
+    let (views, groups_read) = if last_update.is_some() && published.borrow().len() <= GROUPS_PER_STEP {
+        let views = replica.inbox.inspect(|core| core.engine().access_views()).await?;
+        let groups_read = views.len();
+        (views, groups_read)
+    } else {
+        read_in_steps(replica, cache, shard_count).await?
+    };
+    let interval = (INTERVAL_MIN + Duration::from_millis(groups_read as u64)).min(INTERVAL_MAX);
+    *last_update = Some(Update { applied, fresh_until: Instant::now() + interval });
+    published.send_replace(views.into());
+    Some(())
+}
+
+/// Visits every group of the shard. Returns the views, and the number of groups visited.
+async fn read_in_steps(
+    replica: &Replica,
+    cache: &ProductCache,
+    shard_count: u16,
+) -> Option<(Vec<AccessView>, usize)> {
+    let (mut views, mut groups_read, mut after) = (BTreeMap::new(), 0, None);
+    loop {
+        let page = cache.products(after.as_ref(), GROUPS_PER_STEP);
+        let Some(last) = page.last() else { return Some((views.into_values().collect(), groups_read)) };
+        after = Some(last.id.clone());
+        let of_shard = page.iter().filter(|product| product.id.shard(shard_count) == replica.shard);
+        let mut groups: Vec<GroupId> =
+            of_shard.filter_map(|product| product.id.group().parse().ok()).collect();
+        groups.dedup();
+        groups_read += groups.len();
+        let step = replica.inbox.inspect(move |core| {
+            let views = groups.iter().filter_map(|group| core.engine().access(group).ok());
+            let is_in_use =
+                |view: &AccessView| view.mode != ModeKind::Open || view.draw.is_some() || view.waitlisted > 0;
+            views.filter(is_in_use).collect::<Vec<_>>()
+        });
+        // Keyed by group, because a group's products can be on several pages.
+        views.extend(step.await?.into_iter().map(|view| (view.group.clone(), view)));
+    }
+}

@@ -1,0 +1,69 @@
+//! The attempt counters of the whole cluster, as any node can report them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::{LogTime, codec};
+use futures_util::future::join_all;
+use raft::peer::Refusal;
+use raft::types::NodeId;
+use tokio::time::Instant;
+
+use crate::{Node, call};
+
+/// Short, because clients poll the counters every second and must not fall behind because of a hung peer.
+const PEER_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// The reservation and purchase requests that one node has answered since it started.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AttemptCounts {
+    pub started_at: LogTime,
+    pub outcomes: BTreeMap<String, u64>,
+    /// Requests per latency bucket. The bounds are not sent, so changing them requires a new call kind.
+    pub latency_buckets: Vec<u64>,
+}
+
+/// Reads this node's counters, which the HTTP layer keeps. Clones share the function.
+#[derive(Clone, Default)]
+pub(crate) struct AttemptSource(Arc<OnceLock<Box<dyn Fn() -> AttemptCounts + Send + Sync>>>);
+
+impl AttemptSource {
+    fn read(&self) -> Option<AttemptCounts> {
+        self.0.get().map(|read| read())
+    }
+
+    /// Handles [`call::ATTEMPT_COUNTS`].
+    pub(crate) fn handle_call(&self) -> Result<Bytes, Refusal> {
+        let counts = self.read().ok_or_else(|| Refusal::failed("the node does not serve HTTP yet"))?;
+        Ok(codec::encode(&counts).into())
+    }
+}
+
+impl Node {
+    /// Sets the function that reads this node's counters. Only the first call has an effect.
+    pub fn set_attempt_source(&self, read: impl Fn() -> AttemptCounts + Send + Sync + 'static) {
+        self.attempt_source.0.get_or_init(|| Box::new(read));
+    }
+
+    /// Returns the counters of every member, or `None` for one that is down, slow, or of a release that
+    /// refuses the call as unknown. Needs no quorum.
+    pub async fn attempt_counts(&self) -> BTreeMap<NodeId, Option<AttemptCounts>> {
+        let mut counts = BTreeMap::new();
+        for replica in self.replicas.iter() {
+            counts.extend(replica.membership.get().nodes().map(|node| (node, None)));
+        }
+        counts.insert(self.config.node, self.attempt_source.read());
+        let deadline = Instant::now() + PEER_TIMEOUT;
+        let fetch = |peer| async move {
+            let response = self.peers.call(peer, 0, call::ATTEMPT_COUNTS, Bytes::new(), deadline).await;
+            (peer, response.ok().and_then(|response| codec::decode(&response).ok()))
+        };
+        let connected = self.peers.connected_nodes().into_iter().filter(|peer| counts.contains_key(peer));
+        let of_peers = join_all(connected.map(fetch)).await;
+        counts.extend(of_peers);
+        counts
+    }
+}
