@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use engine::LogTime;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -15,12 +16,17 @@ use telemetry::traces::Span;
 
 use crate::problem::Code;
 use crate::streams::StreamMetrics;
+use crate::time;
 
 type LatencyFamily = Family<RequestLabels, Histogram, fn() -> Histogram>;
+
+const STATUS_CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
 
 /// The gateway's metrics. All label values come from fixed sets, which bounds cardinality.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
+    /// When all counters were zero.
+    pub(crate) started_at: LogTime,
     reservations: OutcomeCounters,
     webhooks: Family<OutcomeLabels, Counter>,
     challenges: Family<OutcomeLabels, Counter>,
@@ -90,6 +96,7 @@ impl Metrics {
         let help = "Time from receiving a request's headers to its response";
         http.register_with_unit("request_duration", help, Unit::Seconds, latency.clone());
         let metrics = Metrics {
+            started_at: time::now(),
             reservations: OutcomeCounters::new(&reservations),
             webhooks,
             challenges,
@@ -170,6 +177,27 @@ impl Metrics {
     /// Returns the counter of requests refused by `limit`.
     pub(crate) fn refused_by(&self, limit: &'static str) -> Counter {
         self.refused_by_limit.get_or_create_owned(&LimitLabels { limit })
+    }
+
+    /// Returns the number of requests that `limit` has refused, without creating its series.
+    pub(crate) fn refusal_count(&self, limit: &'static str) -> u64 {
+        self.refused_by_limit.get(&LimitLabels { limit }).map_or(0, |counter| counter.get())
+    }
+
+    /// Returns the number of reservation and purchase requests with each outcome.
+    pub(crate) fn attempt_outcomes(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let counters = &self.reservations;
+        let refused = Code::ALL.into_iter().map(|code| (code.as_str(), counters.refused(code).get()));
+        [("granted", counters.granted.get()), ("replayed", counters.replayed.get())]
+            .into_iter()
+            .chain(refused)
+    }
+
+    /// Returns a route's latency histogram for each status class that has occurred.
+    pub(crate) fn latencies(&self, method: &'static str, route: &'static str) -> Vec<Histogram> {
+        let histogram =
+            |status| self.latency.get(&RequestLabels { method, route, status }).as_deref().cloned();
+        STATUS_CLASSES.into_iter().filter_map(histogram).collect()
     }
 
     /// Returns the gauge of requests in flight on `listener`.

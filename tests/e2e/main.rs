@@ -10,4 +10,5 @@ mod memory;
 mod metrics;
 mod observability;
 mod payments;
+mod stats;
 mod streams;

@@ -132,15 +132,20 @@ impl PaymentAudit {
 impl From<&PaymentStats> for PaymentCounts {
     fn from(stats: &PaymentStats) -> PaymentCounts {
         let &PaymentStats { pending, captured, failed, paying, refunds_pending, refunds_failed, .. } = stats;
-        let view::Alarms { unsettled, compensating, capture_failed, refund_returned, disputed } =
-            stats.alarms;
         PaymentCounts {
             orders: ChargedOrders { pending, captured, failed },
             paying,
             refunds: OpenRefunds { pending: refunds_pending, failed: refunds_failed },
             takings: stats.totals.iter().map(Takings::from).collect(),
-            alarms: Alarms { unsettled, compensating, capture_failed, refund_returned, disputed: *disputed },
+            alarms: stats.alarms.into(),
         }
+    }
+}
+
+impl From<view::Alarms> for Alarms {
+    fn from(alarms: view::Alarms) -> Alarms {
+        let view::Alarms { unsettled, compensating, capture_failed, refund_returned, disputed } = alarms;
+        Alarms { unsettled, compensating, capture_failed, refund_returned, disputed: *disputed }
     }
 }
 

@@ -21,7 +21,7 @@ use crate::port::{Inventory, Payments};
 use crate::problem::{Code, Problem};
 use crate::view::ReservationJson;
 
-const CREATE_PATH: &str = "/v1/products/{id}/purchases";
+pub(super) const CREATE_PATH: &str = "/v1/products/{id}/purchases";
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
     attempts::operation(CREATE_PATH, "purchase", "Reserve and pay in one request")

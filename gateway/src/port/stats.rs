@@ -1,0 +1,111 @@
+//! The figures that show a sale while it runs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use engine::access::{AccessView, DrawPhase, ModeKind};
+use engine::view::Alarms;
+use engine::{GroupId, LogTime, Name, ProductStatus, SalesStats, Stock};
+use futures_util::future::BoxFuture;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// Live statistics. They need no quorum, and many callers must cost little more than one.
+pub trait Statistics: Send + Sync + 'static {
+    /// Returns the statistics, with the sale figures of `group` or of all products. Returns `None` if the group
+    /// has no products.
+    fn read<'a>(&'a self, group: Option<&'a GroupId>) -> BoxFuture<'a, Option<Stats>>;
+}
+
+#[derive(Clone, Debug)]
+pub struct Stats {
+    pub answered_by: u64,
+    pub attempts: Arc<ClusterAttempts>,
+    pub sale: SaleTotals,
+    /// The most active groups, whichever group `sale` is about.
+    pub groups: Arc<[GroupTotals]>,
+    pub alarms: Alarms,
+}
+
+#[derive(Clone, Debug)]
+pub struct ClusterAttempts {
+    pub read_at: LogTime,
+    /// The counters of every member by id, or `None` for one that did not respond.
+    pub nodes: BTreeMap<u64, Option<AttemptCounts>>,
+}
+
+/// The reservation and purchase requests that one node has answered since it started.
+#[derive(Clone, Debug)]
+pub struct AttemptCounts {
+    pub started_at: LogTime,
+    /// Has only the outcomes that have occurred.
+    pub outcomes: BTreeMap<String, u64>,
+    /// Requests per latency bucket, not cumulative.
+    pub latency_buckets: Vec<u64>,
+}
+
+/// The sum over a set of products and their groups.
+#[derive(Clone, Debug, Default)]
+pub struct SaleTotals {
+    pub read_at: LogTime,
+    pub products: u64,
+    pub stock: Stock,
+    pub sales: SalesStats,
+    /// `None` unless a group has a queue.
+    pub queue: Option<QueueTotals>,
+    pub waitlisted: u64,
+    /// `None` unless a group has a draw.
+    pub draw: Option<DrawTotals>,
+}
+
+/// The state of a queue, or the sum over several.
+#[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
+pub struct QueueTotals {
+    /// The number of waiting buyers.
+    pub waiting: u64,
+    /// The number of slots in use.
+    pub active: u64,
+    /// The number of admissions so far, not counting those by an operator.
+    pub admitted_total: u64,
+    /// The number of those that ended without a hold or an order although units were free.
+    pub no_show_total: u64,
+}
+
+/// The state of a group's latest draw, or the sum over several groups.
+#[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
+pub struct DrawTotals {
+    /// The number of entries.
+    pub entries: u64,
+    /// The number of entries that have won so far.
+    pub winners: u64,
+}
+
+#[derive(Clone, Debug)]
+pub struct GroupTotals {
+    pub group: GroupId,
+    /// The name of the group's first product.
+    pub name: Name,
+    pub mode: ModeKind,
+    pub status: ProductStatus,
+    pub products: u64,
+    pub stock: Stock,
+}
+
+impl SaleTotals {
+    /// Adds a group's queue, draw and waitlists.
+    pub fn add_access(&mut self, access: &AccessView) {
+        self.waitlisted += access.waitlisted;
+        if let Some(queue) = &access.queue {
+            let sum = self.queue.get_or_insert_default();
+            sum.waiting += u64::from(queue.waiting);
+            sum.active += u64::from(queue.active);
+            sum.admitted_total += queue.admitted_total;
+            sum.no_show_total += queue.no_show_total;
+        }
+        if let Some(draw) = access.draw.as_ref().filter(|draw| draw.progress.phase != DrawPhase::Purged) {
+            let sum = self.draw.get_or_insert_default();
+            sum.entries += u64::from(draw.entries);
+            sum.winners += u64::from(draw.progress.winners);
+        }
+    }
+}

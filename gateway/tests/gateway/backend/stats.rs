@@ -1,0 +1,34 @@
+//! Statistics of a cluster whose node 1 has made two attempts and whose node 2 is down.
+
+use std::sync::Arc;
+
+use engine::view::Alarms;
+use engine::{GroupId, LogTime};
+use futures_util::future::BoxFuture;
+use gateway::port::{AttemptCounts, ClusterAttempts, SaleTotals, Statistics, Stats};
+
+use super::FakeBackend;
+
+impl Statistics for FakeBackend {
+    fn read<'a>(&'a self, group: Option<&'a GroupId>) -> BoxFuture<'a, Option<Stats>> {
+        let mut sale = SaleTotals::default();
+        for shard in &self.state().shards {
+            let in_group = |id: &str| group.is_none_or(|group| id == &**group);
+            sale.products += shard.products().filter(|product| in_group(product.id.group())).count() as u64;
+            let views = shard.access_views();
+            views.iter().filter(|view| in_group(&view.group)).for_each(|view| sale.add_access(view));
+        }
+        let outcomes = [("granted".to_owned(), 2)].into();
+        let counts = AttemptCounts { started_at: LogTime(1_000), outcomes, latency_buckets: vec![2, 0] };
+        let attempts =
+            ClusterAttempts { read_at: LogTime(2_000), nodes: [(1, Some(counts)), (2, None)].into() };
+        let stats = (group.is_none() || sale.products > 0).then(|| Stats {
+            answered_by: 1,
+            attempts: Arc::new(attempts),
+            sale,
+            groups: Arc::new([]),
+            alarms: Alarms { unsettled: 3, ..Alarms::default() },
+        });
+        Box::pin(async move { stats })
+    }
+}

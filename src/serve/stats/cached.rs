@@ -1,0 +1,53 @@
+//! A value that is expensive to read, shared among callers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, timeout};
+
+/// How long a caller waits for a read before it accepts the previous value.
+const READ_WAIT_MAX: Duration = Duration::from_millis(350);
+/// How long after its expiry the previous value is acceptable.
+const STALE_FOR: Duration = Duration::from_secs(10);
+
+/// Reads happen only on demand, and one at a time.
+pub(super) struct Cached<T> {
+    latest: watch::Sender<Option<Entry<T>>>,
+    reader: Arc<Semaphore>,
+}
+
+struct Entry<T> {
+    value: T,
+    expires_at: Instant,
+}
+
+impl<T> Default for Cached<T> {
+    fn default() -> Cached<T> {
+        Cached { latest: watch::Sender::new(None), reader: Arc::new(Semaphore::new(1)) }
+    }
+}
+
+impl<T: Clone + Send + Sync + 'static> Cached<T> {
+    /// Returns the value. If it has expired, runs `read`, which returns a new value and the time to keep it.
+    pub(super) async fn get(&self, read: impl Future<Output = (T, Duration)> + Send + 'static) -> T {
+        let mut latest = self.latest.subscribe();
+        let has_expired =
+            latest.borrow_and_update().as_ref().is_none_or(|entry| entry.expires_at <= Instant::now());
+        if has_expired {
+            if let Ok(permit) = Arc::clone(&self.reader).try_acquire_owned() {
+                let sender = self.latest.clone();
+                // A task, so that the read is not lost if its caller stops waiting.
+                tokio::spawn(async move {
+                    let (value, lifetime) = read.await;
+                    sender.send_replace(Some(Entry { value, expires_at: Instant::now() + lifetime }));
+                    drop(permit);
+                });
+            }
+            let _timed_out = timeout(READ_WAIT_MAX, latest.changed()).await;
+        }
+        let is_acceptable = |entry: &Entry<T>| entry.expires_at.elapsed() < STALE_FOR;
+        let entry = latest.wait_for(|entry| entry.as_ref().is_some_and(is_acceptable)).await;
+        entry.expect("`self` has a sender").as_ref().expect("the wait ends with an entry").value.clone()
+    }
+}

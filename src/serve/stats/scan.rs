@@ -1,0 +1,116 @@
+//! Sums the product cache. A scan takes time in proportion to the products, so it needs a blocking thread.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use engine::access::{AccessView, ModeKind};
+use engine::view::ProductView;
+use engine::{GroupId, ProductFilter, ProductStatus, Stock};
+use gateway::port::{GroupTotals, SaleTotals};
+use node::product_cache::ProductCache;
+
+const GROUPS_MAX: usize = 100;
+/// Products read from the cache at a time. Each read holds a lock that blocks the shards.
+const PAGE_SIZE: usize = 256;
+/// A group has the first of these that one of its products has.
+const STATUS_ORDER: [ProductStatus; 7] = [
+    ProductStatus::Open,
+    ProductStatus::Paused,
+    ProductStatus::Frozen,
+    ProductStatus::SoldOut,
+    ProductStatus::Scheduled,
+    ProductStatus::Closed,
+    ProductStatus::Archived,
+];
+
+/// Sums one group's products.
+pub(super) fn group(cache: &ProductCache, group: GroupId, access: Option<&AccessView>) -> SaleTotals {
+    let mut totals = sum_products(cache, Some(group), |_| {});
+    access.into_iter().for_each(|access| totals.add_access(access));
+    totals
+}
+
+/// Sums all products, and lists the most active groups. `access` has the views of each shard.
+pub(super) fn all(cache: &ProductCache, access: &[Arc<[AccessView]>]) -> (SaleTotals, Vec<GroupTotals>) {
+    let mut groups = HashMap::new();
+    let mut totals = sum_products(cache, None, |product| add_to_group(&mut groups, product));
+    for view in access.iter().flat_map(|views| views.iter()) {
+        totals.add_access(view);
+        if let Some(group) = groups.get_mut(&view.group) {
+            group.mode = view.mode;
+        }
+    }
+    (totals, most_active(groups.into_values().collect()))
+}
+
+/// Sums the products of `group`, or all products, and passes each to `visit`.
+fn sum_products(
+    cache: &ProductCache,
+    group: Option<GroupId>,
+    mut visit: impl FnMut(&ProductView),
+) -> SaleTotals {
+    let mut totals = SaleTotals { read_at: super::now(), ..SaleTotals::default() };
+    let (filter, mut after) = (ProductFilter { sku: None, group }, None);
+    loop {
+        let page = cache.search(&filter, after.as_ref(), PAGE_SIZE);
+        let Some(last) = page.last() else { return totals };
+        after = Some(last.id.clone());
+        for product in page {
+            totals.products += 1;
+            add_stock(&mut totals.stock, product.stock);
+            if let Some(sales) = cache.sales_stats(&product.id) {
+                totals.sales.add(&sales);
+            }
+            visit(&product);
+        }
+    }
+}
+
+fn add_to_group(groups: &mut HashMap<GroupId, GroupTotals>, product: &ProductView) {
+    // An id that starts with a dot has no group.
+    let Ok(id) = GroupId::new(product.id.group()) else { return };
+    let group = groups.entry(id).or_insert_with_key(|id| GroupTotals {
+        group: id.clone(),
+        name: product.terms.name.clone(),
+        mode: ModeKind::Open,
+        status: product.status,
+        products: 0,
+        stock: Stock::default(),
+    });
+    group.products += 1;
+    add_stock(&mut group.stock, product.stock);
+    if status_rank(product.status) < status_rank(group.status) {
+        group.status = product.status;
+    }
+}
+
+fn add_stock(sum: &mut Stock, stock: Stock) {
+    sum.total = sum.total.saturating_add(stock.total);
+    sum.available = sum.available.saturating_add(stock.available);
+    sum.held = sum.held.saturating_add(stock.held);
+    sum.sold = sum.sold.saturating_add(stock.sold);
+    sum.version = sum.version.saturating_add(stock.version);
+}
+
+fn status_rank(status: ProductStatus) -> Option<usize> {
+    STATUS_ORDER.iter().position(|listed| *listed == status)
+}
+
+/// Returns the groups on sale, then the scheduled and the ended ones, each by their number of stock changes.
+fn most_active(mut groups: Vec<GroupTotals>) -> Vec<GroupTotals> {
+    let rank = |group: &GroupTotals| {
+        // The statuses up to `SoldOut` rank alike, so that a group keeps its place when it sells out or pauses.
+        let stage = status_rank(group.status).max(status_rank(ProductStatus::SoldOut));
+        // A new product has version 1, which must not count as activity.
+        (stage, Reverse(group.stock.version.saturating_sub(group.products)))
+    };
+    let order =
+        |one: &GroupTotals, other: &GroupTotals| (rank(one), &one.group).cmp(&(rank(other), &other.group));
+    if groups.len() > GROUPS_MAX {
+        groups.select_nth_unstable_by(GROUPS_MAX, order);
+        groups.truncate(GROUPS_MAX);
+    }
+    groups.sort_unstable_by(order);
+    groups
+}

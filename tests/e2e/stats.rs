@@ -1,0 +1,111 @@
+//! `GET /v1/stats` reports the whole cluster from any node, also when other nodes fail.
+
+use std::time::Duration;
+
+use cluster::{ApiRequest, Cluster, PRICE, Product, ReserveAttempt, Settings, confirm, until_some};
+use http::Method;
+use serde_json::{Value, json};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Polls `node` until its statistics satisfy `condition`. Every poll must succeed.
+async fn stats_when(cluster: &Cluster, node: u64, query: &str, condition: impl Fn(&Value) -> bool) -> Value {
+    let request = ApiRequest::get(format!("/v1/stats{query}")).admin();
+    until_some("the statistics have the expected values", TIMEOUT, async || {
+        let response = cluster.api.client.send(node, &request).await.expect("the node responds");
+        assert_eq!(response.status, 200, "{response:?}");
+        Some(response.body).filter(&condition)
+    })
+    .await
+}
+
+/// Returns the value at `pointer` in each item of `list`.
+fn column(list: &Value, pointer: &str) -> Value {
+    list.as_array().expect("an array").iter().map(|item| json!(item.pointer(pointer))).collect()
+}
+
+/// Creates a queue with one waiting buyer, a draw with one entry, and an archived product.
+async fn add_other_groups(cluster: &Cluster) {
+    for id in ["bag", "cap", "hat"] {
+        cluster.api.put_product(&Product::new(id, 1)).await;
+    }
+    let set_access = |group| ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).admin();
+    for request in [
+        set_access("hat").body(json!({ "mode": "queue", "max_active": 1, "paused": true })),
+        ApiRequest::post("/v1/groups/hat/queue").buyer("ann"),
+        set_access("cap").body(json!({ "mode": "draw", "closes_at": "2100-01-01T00:00:00Z" })),
+        ApiRequest::post("/v1/groups/cap/draw/entries").buyer("ann").body(json!({ "product_id": "cap" })),
+        ApiRequest::post("/v1/products/bag/archive").admin().key("archive"),
+    ] {
+        let response = cluster.api.call(1, &request).await;
+        assert!(response.is_success(), "{response:?}");
+    }
+}
+
+/// Sends `node` as many successful attempts as its id, pays for one on each node, and sends node 3 one too many.
+async fn sell_shoes(cluster: &Cluster) {
+    cluster.api.put_product(&Product::new("shoe.41", 6)).await;
+    cluster.api.put_product(&Product::new("shoe.42", 4)).await;
+    for (node, number) in [(1, 0), (2, 0), (2, 1), (3, 0), (3, 1), (3, 2), (3, 3)] {
+        let buyer = format!("buyer-{node}-{number}");
+        let request = ReserveAttempt::new("shoe.41", &buyer, "key").request();
+        let response = cluster.api.client.send(node, &request).await.expect("the node responds");
+        assert_eq!(response.status, if number < 3 { 201 } else { 409 }, "{response:?}");
+        if number == 0 {
+            assert!(cluster.api.call(node, &confirm(response.text("id"), &buyer)).await.is_success());
+        }
+    }
+}
+
+#[tokio::test]
+async fn any_node_reports_the_cluster() {
+    let mut cluster = Cluster::start(Settings::light()).await;
+    add_other_groups(&cluster).await;
+    sell_shoes(&cluster).await;
+
+    for node in 1..=3 {
+        let is_complete = |stats: &Value| {
+            stats["not_reached"] == json!([])
+                && stats["sale"]["stock"] == json!({ "total": 13, "available": 7, "held": 3, "sold": 3 })
+                && stats["sale"]["queue"]["waiting"] == 1
+                && stats["sale"]["draw"] == json!({ "entries": 1, "winners": 0 })
+        };
+        let stats = stats_when(&cluster, node, "", is_complete).await;
+        assert_eq!(stats["answered_by"], node);
+        let attempts = json!([{ "granted": 1 }, { "granted": 2 }, { "granted": 3, "sold_out": 1 }]);
+        assert_eq!(column(&stats["nodes"], "/attempts"), attempts);
+        let buckets: Vec<Vec<u64>> =
+            serde_json::from_value(column(&stats["nodes"], "/latency_buckets")).expect("counts");
+        assert_eq!(Vec::from_iter(buckets.iter().map(|counts| counts.iter().sum::<u64>())), [1, 2, 4]);
+        let groups = ["/group", "/mode", "/status", "/products"].map(|field| column(&stats["groups"], field));
+        let expected = json!([
+            ["shoe", "cap", "hat", "bag"],
+            ["open", "draw", "queue", "open"],
+            ["open", "open", "open", "archived"],
+            [2, 1, 1, 1],
+        ]);
+        assert_eq!(json!(groups), expected);
+    }
+    let unknown = cluster.api.call(1, &ApiRequest::get("/v1/stats?group=sock").admin()).await;
+    assert_eq!(unknown.status, 404);
+
+    // Node 2 hangs with its connections open, which leaves node 1 without a quorum.
+    cluster.kill(&[3]);
+    cluster.pause(2);
+    let is_alone = |stats: &Value| stats["not_reached"] == json!([2, 3]);
+    let mut stats = stats_when(&cluster, 1, "?group=shoe", is_alone).await;
+    assert_eq!(column(&stats["nodes"], "/id"), json!([1]));
+    stats["sale"].as_object_mut().expect("an object").remove("read_at");
+    let shoes = json!({
+        "products": 2,
+        "stock": { "total": 10, "available": 4, "held": 3, "sold": 3 },
+        "reservations": { "held": 3, "paying": 0, "paid": 3, "expired": 0, "cancelled": 0 },
+        "orders": { "confirmed": 3, "partially_refunded": 0, "refunded": 0, "cancelled": 0 },
+        "revenue": [{ "currency": "usd", "amount": 3 * PRICE, "refunded": 0 }],
+        "queue": null, "waitlisted": 0, "draw": null,
+    });
+    assert_eq!(stats["sale"], shoes);
+    stats_when(&cluster, 1, "?group=hat", |stats| stats["sale"]["queue"]["waiting"] == 1).await;
+    cluster.resume(2);
+    stats_when(&cluster, 1, "", |stats| stats["not_reached"] == json!([3])).await;
+}
