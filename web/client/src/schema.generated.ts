@@ -1,6 +1,22 @@
 // @generated from /openapi.json by web/client/generate.mjs. Do not edit.
 
 export interface paths {
+    "/assets/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["get_asset"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/audit": {
         parameters: {
             query?: never;
@@ -193,11 +209,50 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/stats": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["get_stats"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
 }
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
-        /** @description The way in which buyers get a group's units. */
+        /**
+         * @description The way in which buyers get a group's units.
+         * @example {
+         *       "draw": null,
+         *       "group": "sneaker",
+         *       "mode": "queue",
+         *       "queue": {
+         *         "active": 200,
+         *         "admission_seconds": 120,
+         *         "admit_per_minute": null,
+         *         "admitted_total": 360,
+         *         "max_active": 200,
+         *         "max_waiting": 2000000,
+         *         "message": null,
+         *         "no_show_total": 12,
+         *         "opens_at": null,
+         *         "paused": false,
+         *         "seed": null,
+         *         "state": "admitting",
+         *         "waiting": 1840
+         *       },
+         *       "waitlisted": 0
+         *     }
+         */
         Access: {
             draw: components["schemas"]["Draw"] | null;
             /** @example sneaker */
@@ -214,6 +269,11 @@ export interface components {
         /**
          * @description A group's mode and its settings. A queue requires `max_active`, and a draw requires `closes_at`. A field of
          *     another mode is an error.
+         * @example {
+         *       "admission_seconds": 120,
+         *       "max_active": 200,
+         *       "mode": "queue"
+         *     }
          */
         AccessDescription: {
             /**
@@ -273,9 +333,13 @@ export interface components {
             /** @example alice */
             buyer_id: string;
             /** Format: date-time */
+            created_at: string;
+            /** Format: date-time */
             expires_at: string | null;
             /** @example sneaker */
             group: string;
+            /** Format: uuid */
+            id: string;
             /** @description The product of a waitlist or draw entry. */
             product_id: string | null;
             /**
@@ -288,7 +352,36 @@ export interface components {
             /** @description The ticket of a draw entry, in hexadecimal. */
             ticket: string | null;
         };
-        /** @description A stock adjustment and the resulting stock. */
+        /** @description The new node is being added to the shard. */
+        AddingReplacementShard: {
+            /**
+             * Format: int32
+             * @description The shard number.
+             */
+            id: number;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            stage: "adding";
+        };
+        /**
+         * @description A stock adjustment and the resulting stock.
+         * @example {
+         *       "created_at": "2026-11-27T18:20:00.000Z",
+         *       "delta": 100,
+         *       "id": "01a2b246-f692-7001-8410-6415a216478b",
+         *       "product_id": "sneaker.42",
+         *       "reason": "Second delivery",
+         *       "stock": {
+         *         "available": 100,
+         *         "held": 12,
+         *         "sold": 488,
+         *         "total": 600,
+         *         "version": 1043
+         *       }
+         *     }
+         */
         Adjustment: {
             /** Format: date-time */
             created_at: string;
@@ -300,7 +393,39 @@ export interface components {
             reason: string;
             stock: components["schemas"]["Stock"];
         };
-        /** @description The buyers to admit without waiting. */
+        AdjustmentEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["Adjustment"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "adjustment";
+        };
+        AdmissionEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["AccessResult"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "admission";
+        };
+        /**
+         * @description The buyers to admit without waiting.
+         * @example {
+         *       "buyer_ids": [
+         *         "alice",
+         *         "bob"
+         *       ]
+         *     }
+         */
         AdmissionRequest: {
             buyer_ids: string[];
             /**
@@ -342,7 +467,13 @@ export interface components {
              */
             unsettled: number;
         };
-        /** @description Parameters for creating a reservation. */
+        /**
+         * @description Parameters for creating a reservation.
+         * @example {
+         *       "quantity": 1,
+         *       "reference": "cart-77"
+         *     }
+         */
         Attempt: {
             /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers). */
             metadata?: {
@@ -390,9 +521,20 @@ export interface components {
             /** @description Must be the beacon's signature of the draw's round, as 96 hexadecimal digits. */
             signature: string;
         };
+        /** @description The CAPTCHA widget that solves challenges. */
+        CaptchaWidget: {
+            /** @description The action that the widget must report. */
+            action: string | null;
+            /** @enum {string} */
+            service: "turnstile" | "hcaptcha" | "recaptcha";
+        };
         /**
          * @description Parameters for paying for a reservation. Exactly one of `payment_method` and `confirmation_token` is
          *     required. `customer` and `account` require a `service` token.
+         * @example {
+         *       "expected_amount": 12900,
+         *       "payment_method": "pm_card_visa"
+         *     }
          */
         Card: {
             /** @description Must be the name of the configured provider account that owns `customer`, or null for the buyer's. */
@@ -421,6 +563,24 @@ export interface components {
              * @example https://shop.example/back
              */
             return_url?: string | null;
+        };
+        /** @description The new node is catching up with the log. */
+        CatchingUpReplacementShard: {
+            /**
+             * Format: int64
+             * @description The number of entries that the new node is missing. Null until it has received any.
+             */
+            behind?: number | null;
+            /**
+             * Format: int32
+             * @description The shard number.
+             */
+            id: number;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            stage: "catching_up";
         };
         /** @description An amount added to the price of the units, such as shipping. */
         Charge: {
@@ -474,7 +634,14 @@ export interface components {
             /** @description The shards of the cluster. */
             shards: components["schemas"]["ShardStatus"][];
         };
-        /** @description Parameters for confirming a payment that the shop collected itself. */
+        /**
+         * @description Parameters for confirming a payment that the shop collected itself.
+         * @example {
+         *       "amount": 12900,
+         *       "currency": "usd",
+         *       "payment_reference": "txn_8841"
+         *     }
+         */
         Confirmation: {
             /**
              * Format: int64
@@ -488,6 +655,30 @@ export interface components {
             currency: string;
             /** @description Must be 1 to 255 visible ASCII characters. */
             payment_reference: string;
+        };
+        /** @description A buyer's contact details. A field that is omitted, null or empty is deleted. */
+        ContactRequest: {
+            /** @description Must be up to 255 characters of text without control characters, or null. */
+            city?: string | null;
+            /** @description Must be up to 255 characters of text without control characters, or null. */
+            country?: string | null;
+            /**
+             * @description Must be an email address of at most 254 characters, or null.
+             * @example alice@shop.example
+             */
+            email?: string | null;
+            /** @description Must be up to 255 characters of text without control characters, or null. */
+            line1?: string | null;
+            /** @description Must be up to 255 characters of text without control characters, or null. */
+            line2?: string | null;
+            /** @description Must be up to 255 characters of text without control characters, or null. */
+            name?: string | null;
+            /** @description Must be up to 255 characters of text without control characters, or null. */
+            phone?: string | null;
+            /** @description Must be up to 255 characters of text without control characters, or null. */
+            postal_code?: string | null;
+            /** @description Must be up to 255 characters of text without control characters, or null. */
+            state?: string | null;
         };
         /** @description A buyer's claim, through their bank, against the payment of an order. */
         Dispute: {
@@ -512,6 +703,31 @@ export interface components {
             reason: string;
             /** @description The provider's status, such as `needs_response`, `won` or `lost`. */
             status: string;
+        };
+        DisputeEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["Dispute"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "dispute";
+        };
+        /** @description The new node has replaced the old one. */
+        DoneReplacementShard: {
+            /**
+             * Format: int32
+             * @description The shard number.
+             */
+            id: number;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            stage: "done";
         };
         /** @description A draw for the units of a group. */
         Draw: {
@@ -563,7 +779,18 @@ export interface components {
              */
             winners: number;
         };
-        /** @description A buyer's entry in a draw. */
+        /**
+         * @description A buyer's entry in a draw.
+         * @example {
+         *       "expires_at": null,
+         *       "group": "sneaker",
+         *       "product_id": "sneaker.42",
+         *       "quantity": 1,
+         *       "reservation_id": null,
+         *       "status": "entered",
+         *       "ticket": "5d006adcc68dd2546194c39053cd60f20260715ce8416ae1fdea1363dd48afe9"
+         *     }
+         */
         DrawEntry: {
             /** Format: date-time */
             expires_at: string | null;
@@ -579,7 +806,13 @@ export interface components {
             /** @description The entry's identifier in the draw's proof: 32 random bytes in hexadecimal. */
             ticket: string;
         };
-        /** @description Parameters for entering a draw. */
+        /**
+         * @description Parameters for entering a draw.
+         * @example {
+         *       "product_id": "sneaker.42",
+         *       "quantity": 1
+         *     }
+         */
         DrawEntryRequest: {
             /**
              * @description Must be the id of a product of the group in the path.
@@ -591,6 +824,43 @@ export interface components {
              * @description Must be an integer from 1 to 1000000, or null for the default of 1.
              */
             quantity?: number | null;
+        };
+        DrawLossEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["AccessResult"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "draw_loss";
+        };
+        /** @description The state of a group's latest draw, or the sum over several groups. */
+        DrawTotals: {
+            /**
+             * Format: int64
+             * @description The number of entries.
+             */
+            entries: number;
+            /**
+             * Format: int64
+             * @description The number of entries that have won so far.
+             */
+            winners: number;
+        };
+        DrawWinEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["AccessResult"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "draw_win";
         };
         /** @description A completed erasure. */
         Erasure: {
@@ -610,13 +880,80 @@ export interface components {
         /**
          * @description A change to a product, its stock, a reservation, an order, a refund or a dispute, a return of units, or a
          *     buyer's result in a queue, a waitlist or a draw.
+         * @example {
+         *       "created_at": "2026-11-27T18:01:15.630Z",
+         *       "data": {
+         *         "amount": 12900,
+         *         "buyer_id": "alice",
+         *         "capture": "captured",
+         *         "captured_amount": 12900,
+         *         "charges": null,
+         *         "created_at": "2026-11-27T18:01:15.204Z",
+         *         "currency": "usd",
+         *         "dispute": null,
+         *         "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *         "metadata": {},
+         *         "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
+         *         "product_id": "sneaker.42",
+         *         "quantity": 1,
+         *         "reference": "cart-77",
+         *         "refunded_amount": 0,
+         *         "reservation_id": "01a2b246-ee57-7001-b742-9993a652a0b3",
+         *         "returned_quantity": 0,
+         *         "sku": "SNK-42",
+         *         "status": "confirmed"
+         *       },
+         *       "id": "01a2b246-e6da-7001-8000-000000000412",
+         *       "type": "order"
+         *     }
          */
-        Event: components["schemas"]["Fact"] & {
-            /** Format: date-time */
-            created_at: string;
-            /** Format: uuid */
-            id: string;
-        };
+        Event:
+            | components["schemas"]["ProductEvent"]
+            | components["schemas"]["AdjustmentEvent"]
+            | components["schemas"]["ReservationEvent"]
+            | components["schemas"]["OrderEvent"]
+            | components["schemas"]["RefundEvent"]
+            | components["schemas"]["DisputeEvent"]
+            | components["schemas"]["ReturnEvent"]
+            | components["schemas"]["AdmissionEvent"]
+            | components["schemas"]["OfferEvent"]
+            | components["schemas"]["DrawWinEvent"]
+            | components["schemas"]["DrawLossEvent"];
+        /**
+         * @description A page of `Event` objects.
+         * @example {
+         *       "data": [
+         *         {
+         *           "created_at": "2026-11-27T18:01:15.630Z",
+         *           "data": {
+         *             "amount": 12900,
+         *             "buyer_id": "alice",
+         *             "capture": "captured",
+         *             "captured_amount": 12900,
+         *             "charges": null,
+         *             "created_at": "2026-11-27T18:01:15.204Z",
+         *             "currency": "usd",
+         *             "dispute": null,
+         *             "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *             "metadata": {},
+         *             "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
+         *             "product_id": "sneaker.42",
+         *             "quantity": 1,
+         *             "reference": "cart-77",
+         *             "refunded_amount": 0,
+         *             "reservation_id": "01a2b246-ee57-7001-b742-9993a652a0b3",
+         *             "returned_quantity": 0,
+         *             "sku": "SNK-42",
+         *             "status": "confirmed"
+         *           },
+         *           "id": "01a2b246-e6da-7001-8000-000000000412",
+         *           "type": "order"
+         *         }
+         *       ],
+         *       "has_more": false,
+         *       "next_cursor": "AQgYQS02zSmIAwABAA"
+         *     }
+         */
         EventList: {
             data: components["schemas"]["Event"][];
             has_more: boolean;
@@ -625,62 +962,26 @@ export interface components {
         };
         /** @description The affected object, as it was immediately after the event. */
         Fact:
-            | {
-                  data: components["schemas"]["Product"];
-                  /** @enum {string} */
-                  type: "product";
-              }
-            | {
-                  data: components["schemas"]["Adjustment"];
-                  /** @enum {string} */
-                  type: "adjustment";
-              }
-            | {
-                  data: components["schemas"]["Reservation"];
-                  /** @enum {string} */
-                  type: "reservation";
-              }
-            | {
-                  data: components["schemas"]["Order"];
-                  /** @enum {string} */
-                  type: "order";
-              }
-            | {
-                  data: components["schemas"]["Refund"];
-                  /** @enum {string} */
-                  type: "refund";
-              }
-            | {
-                  data: components["schemas"]["Dispute"];
-                  /** @enum {string} */
-                  type: "dispute";
-              }
-            | {
-                  data: components["schemas"]["Return"];
-                  /** @enum {string} */
-                  type: "return";
-              }
-            | {
-                  data: components["schemas"]["AccessResult"];
-                  /** @enum {string} */
-                  type: "admission";
-              }
-            | {
-                  data: components["schemas"]["AccessResult"];
-                  /** @enum {string} */
-                  type: "offer";
-              }
-            | {
-                  data: components["schemas"]["AccessResult"];
-                  /** @enum {string} */
-                  type: "draw_win";
-              }
-            | {
-                  data: components["schemas"]["AccessResult"];
-                  /** @enum {string} */
-                  type: "draw_loss";
-              };
-        /** @description The result of a change to a group. */
+            | components["schemas"]["ProductEvent"]
+            | components["schemas"]["AdjustmentEvent"]
+            | components["schemas"]["ReservationEvent"]
+            | components["schemas"]["OrderEvent"]
+            | components["schemas"]["RefundEvent"]
+            | components["schemas"]["DisputeEvent"]
+            | components["schemas"]["ReturnEvent"]
+            | components["schemas"]["AdmissionEvent"]
+            | components["schemas"]["OfferEvent"]
+            | components["schemas"]["DrawWinEvent"]
+            | components["schemas"]["DrawLossEvent"];
+        /**
+         * @description The result of a change to a group.
+         * @example {
+         *       "changed": 8,
+         *       "group": "sneaker",
+         *       "products": 8,
+         *       "skipped": 0
+         *     }
+         */
         GroupChange: {
             /**
              * Format: int32
@@ -699,6 +1000,36 @@ export interface components {
              */
             skipped: number;
         };
+        /** @description The sum over a group's products. */
+        GroupStats: {
+            /** @example sneaker */
+            group: string;
+            /** @enum {string} */
+            mode: "open" | "queue" | "draw";
+            /** @description The name of the group's first product. */
+            name: string;
+            /**
+             * Format: int64
+             * @description The number of products.
+             */
+            products: number;
+            /** @enum {string} */
+            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived";
+            stock: components["schemas"]["StockTotals"];
+        };
+        /** @description The old node is transferring leadership. */
+        HandingOverReplacementShard: {
+            /**
+             * Format: int32
+             * @description The shard number.
+             */
+            id: number;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            stage: "handing_over";
+        };
         /**
          * @description The role of a member in a shard's Raft group.
          * @enum {string}
@@ -713,6 +1044,25 @@ export interface components {
             node: number;
             /** @description The member's role in the group. */
             role: components["schemas"]["MemberRole"];
+        };
+        /** @description The reservation and purchase requests that a node has answered since it started. */
+        NodeStats: {
+            /**
+             * @description The count of each outcome that has occurred: `granted`, `replayed` or an error code.
+             *     `shed_before_routing` and `limited_before_routing` count refused requests of any route.
+             */
+            attempts: {
+                [key: string]: number;
+            };
+            /**
+             * Format: int64
+             * @description The node's ID.
+             */
+            id: number;
+            /** @description The number of requests in each latency bucket, not cumulative. The last is above the last bound. */
+            latency_buckets: number[];
+            /** Format: date-time */
+            started_at: string;
         };
         /** @description The status of a node. */
         NodeStatus: {
@@ -732,6 +1082,18 @@ export interface components {
             pid?: number | null;
             /** @description Whether the responding node could reach this node. */
             reachable: boolean;
+        };
+        OfferEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["AccessResult"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "offer";
         };
         /** @description A payment that needs an operator's attention. */
         OpenAlarm: {
@@ -762,7 +1124,30 @@ export interface components {
              */
             pending: number;
         };
-        /** @description A completed purchase. */
+        /**
+         * @description A completed purchase.
+         * @example {
+         *       "amount": 12900,
+         *       "buyer_id": "alice",
+         *       "capture": "captured",
+         *       "captured_amount": 12900,
+         *       "charges": null,
+         *       "created_at": "2026-11-27T18:01:15.204Z",
+         *       "currency": "usd",
+         *       "dispute": null,
+         *       "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *       "metadata": {},
+         *       "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
+         *       "product_id": "sneaker.42",
+         *       "quantity": 1,
+         *       "reference": "cart-77",
+         *       "refunded_amount": 0,
+         *       "reservation_id": "01a2b246-ee57-7001-b742-9993a652a0b3",
+         *       "returned_quantity": 0,
+         *       "sku": "SNK-42",
+         *       "status": "confirmed"
+         *     }
+         */
         Order: {
             /**
              * Format: int64
@@ -810,6 +1195,59 @@ export interface components {
             /** @enum {string} */
             status: "confirmed" | "partially_refunded" | "refunded" | "cancelled";
         };
+        /** @description The number of orders in each status, including archived ones. */
+        OrderCounts: {
+            /** Format: int64 */
+            cancelled: number;
+            /** Format: int64 */
+            confirmed: number;
+            /** Format: int64 */
+            partially_refunded: number;
+            /** Format: int64 */
+            refunded: number;
+        };
+        OrderEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["Order"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "order";
+        };
+        /**
+         * @description A page of `Order` objects.
+         * @example {
+         *       "data": [
+         *         {
+         *           "amount": 12900,
+         *           "buyer_id": "alice",
+         *           "capture": "captured",
+         *           "captured_amount": 12900,
+         *           "charges": null,
+         *           "created_at": "2026-11-27T18:01:15.204Z",
+         *           "currency": "usd",
+         *           "dispute": null,
+         *           "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *           "metadata": {},
+         *           "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
+         *           "product_id": "sneaker.42",
+         *           "quantity": 1,
+         *           "reference": "cart-77",
+         *           "refunded_amount": 0,
+         *           "reservation_id": "01a2b246-ee57-7001-b742-9993a652a0b3",
+         *           "returned_quantity": 0,
+         *           "sku": "SNK-42",
+         *           "status": "confirmed"
+         *         }
+         *       ],
+         *       "has_more": false,
+         *       "next_cursor": null
+         *     }
+         */
         OrderList: {
             data: components["schemas"]["Order"][];
             has_more: boolean;
@@ -824,11 +1262,23 @@ export interface components {
              */
             amount: number;
             error?: components["schemas"]["PaymentProblem"] | null;
-            /**
-             * @description The action that the buyer must take to continue, in the payment provider's format. Callers that are
-             *     not acting for the buyer see only its `type`.
-             */
-            next_action?: Record<string, unknown> | null;
+            /** @description The action that the buyer must take to continue, in the payment provider's format. Callers that are not acting for the buyer see only its `type`. */
+            next_action?:
+                | ({
+                      /** @description For `use_stripe_sdk`, the argument of `stripe.handleNextAction`. */
+                      client_secret?: string;
+                      redirect_to_url?: {
+                          /** @description The page to send the buyer to. */
+                          url?: string;
+                      } & {
+                          [key: string]: unknown;
+                      };
+                      /** @description `redirect_to_url` or `use_stripe_sdk`. */
+                      type?: string;
+                  } & {
+                      [key: string]: unknown;
+                  })
+                | null;
             /** Format: date-time */
             pay_by: string;
             /** @enum {string} */
@@ -877,7 +1327,21 @@ export interface components {
             code: string;
             decline_code?: string | null;
         };
-        /** @description A buyer's place in a queue. */
+        /**
+         * @description A buyer's place in a queue.
+         * @example {
+         *       "ahead": 411,
+         *       "estimated_wait_seconds": 180,
+         *       "expires_at": null,
+         *       "group": "sneaker",
+         *       "message": null,
+         *       "opens_at": null,
+         *       "poll_after_seconds": 30,
+         *       "position": 412,
+         *       "state": "admitting",
+         *       "status": "waiting"
+         *     }
+         */
         Place: {
             /**
              * Format: int32
@@ -941,8 +1405,10 @@ export interface components {
             amount?: number;
             /** @description The number of units currently available. */
             available?: number;
-            /** @description The challenge to solve before retrying the request. */
-            challenge?: Record<string, unknown>;
+            /** @description The challenge to solve before retrying the request: an ALTCHA proof of work, or the `site_key` of a CAPTCHA service. */
+            challenge?: {
+                [key: string]: unknown;
+            };
             /** @enum {string} */
             code:
                 | "rate_limited"
@@ -1004,7 +1470,44 @@ export interface components {
             /** @description The number of places and entries that the change would discard. */
             waiting?: number;
         };
-        /** @description An item for sale. */
+        /**
+         * @description An item for sale.
+         * @example {
+         *       "buyer_can_edit": false,
+         *       "closes_at": null,
+         *       "created_at": "2026-11-20T09:30:00.000Z",
+         *       "current_stock": {
+         *         "available": 500,
+         *         "held": 0,
+         *         "sold": 0,
+         *         "total": 500,
+         *         "version": 1
+         *       },
+         *       "description": null,
+         *       "hold_seconds": 600,
+         *       "id": "sneaker.42",
+         *       "image_url": null,
+         *       "lanes": 1,
+         *       "max_per_buyer": 2,
+         *       "max_per_buyer_in_group": null,
+         *       "metadata": {},
+         *       "name": "Sneaker, size 42",
+         *       "offer_seconds": null,
+         *       "opens_at": null,
+         *       "payment": "provider",
+         *       "price": {
+         *         "amount": 12900,
+         *         "currency": "usd"
+         *       },
+         *       "require_charges": false,
+         *       "revision": 1,
+         *       "sku": "SNK-42",
+         *       "status": "open",
+         *       "stock": 500,
+         *       "stream_url": "/v1/products/sneaker.42/stock/stream?ticket=AAAAAaKyR9ib4CUloSxKGNaOSnFTYT70Ow",
+         *       "waitlist": true
+         *     }
+         */
         Product: {
             /** @description Whether buyers can change the quantity and metadata of their own reservations. */
             buyer_can_edit: boolean;
@@ -1116,7 +1619,21 @@ export interface components {
              */
             total: number;
         };
-        /** @description Parameters for creating or replacing a product. */
+        /**
+         * @description Parameters for creating or replacing a product.
+         * @example {
+         *       "hold_seconds": 600,
+         *       "max_per_buyer": 2,
+         *       "name": "Sneaker, size 42",
+         *       "price": {
+         *         "amount": 12900,
+         *         "currency": "usd"
+         *       },
+         *       "sku": "SNK-42",
+         *       "stock": 500,
+         *       "waitlist": true
+         *     }
+         */
         ProductDescription: {
             /** @description Must be true to let buyers change their own reservations, or false. */
             buyer_can_edit?: boolean | null;
@@ -1167,11 +1684,8 @@ export interface components {
             opens_at?: string | null;
             /** @description Must be true to pause the sale or false to resume it. */
             paused?: boolean | null;
-            /**
-             * @description Must be one of "provider", "external", "none", or null for the default of "provider".
-             * @enum {string|null}
-             */
-            payment?: "provider" | "external" | "none" | null;
+            /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
+            payment?: ("provider" | "external" | "none") | null;
             price: components["schemas"]["PriceDescription"];
             /** @description Must be true to refuse payment until a reservation's `charges` are set, or false. */
             require_charges?: boolean | null;
@@ -1185,13 +1699,74 @@ export interface components {
             /** @description Must be true to let buyers join a waitlist, or false. */
             waitlist?: boolean | null;
         };
+        ProductEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["Product"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "product";
+        };
+        /**
+         * @description A page of `Product` objects.
+         * @example {
+         *       "data": [
+         *         {
+         *           "buyer_can_edit": false,
+         *           "closes_at": null,
+         *           "created_at": "2026-11-20T09:30:00.000Z",
+         *           "current_stock": {
+         *             "available": 500,
+         *             "held": 0,
+         *             "sold": 0,
+         *             "total": 500,
+         *             "version": 1
+         *           },
+         *           "description": null,
+         *           "hold_seconds": 600,
+         *           "id": "sneaker.42",
+         *           "image_url": null,
+         *           "lanes": 1,
+         *           "max_per_buyer": 2,
+         *           "max_per_buyer_in_group": null,
+         *           "metadata": {},
+         *           "name": "Sneaker, size 42",
+         *           "offer_seconds": null,
+         *           "opens_at": null,
+         *           "payment": "provider",
+         *           "price": {
+         *             "amount": 12900,
+         *             "currency": "usd"
+         *           },
+         *           "require_charges": false,
+         *           "revision": 1,
+         *           "sku": "SNK-42",
+         *           "status": "open",
+         *           "stock": 500,
+         *           "stream_url": "/v1/products/sneaker.42/stock/stream?ticket=AAAAAaKyR9ib4CUloSxKGNaOSnFTYT70Ow",
+         *           "waitlist": true
+         *         }
+         *       ],
+         *       "has_more": false,
+         *       "next_cursor": null
+         *     }
+         */
         ProductList: {
             data: components["schemas"]["Product"][];
             has_more: boolean;
             /** @description Pass this value as `after` to retrieve the next page. */
             next_cursor: string | null;
         };
-        /** @description The fields to change. `price` and `metadata` are merged by key. */
+        /**
+         * @description The fields to change. `price` and `metadata` are merged by key.
+         * @example {
+         *       "max_per_buyer": 1
+         *     }
+         */
         ProductPatch: {
             /** @description Must be true to let buyers change their own reservations, or false. */
             buyer_can_edit?: boolean | null;
@@ -1237,11 +1812,8 @@ export interface components {
             opens_at?: string | null;
             /** @description Must be true to pause the sale or false to resume it. */
             paused?: boolean | null;
-            /**
-             * @description Must be one of "provider", "external", "none", or null for the default of "provider".
-             * @enum {string|null}
-             */
-            payment?: "provider" | "external" | "none" | null;
+            /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
+            payment?: ("provider" | "external" | "none") | null;
             /** @description Must be an object with `amount` and `currency`. */
             price?: {
                 /** Format: int64 */
@@ -1256,7 +1828,14 @@ export interface components {
             /** @description Must be true to let buyers join a waitlist, or false. */
             waitlist?: boolean | null;
         };
-        /** @description Parameters for reserving and paying in one request. */
+        /**
+         * @description Parameters for reserving and paying in one request.
+         * @example {
+         *       "payment_method": "pm_card_visa",
+         *       "quantity": 1,
+         *       "reference": "cart-77"
+         *     }
+         */
         Purchase: {
             /** @description Must be the name of the configured provider account that owns `customer`, or null for the buyer's. */
             account?: string | null;
@@ -1345,7 +1924,12 @@ export interface components {
              */
             waiting: number;
         };
-        /** @description The queue settings to change. An omitted field keeps its value, and null restores the default. */
+        /**
+         * @description The queue settings to change. An omitted field keeps its value, and null restores the default.
+         * @example {
+         *       "max_active": 400
+         *     }
+         */
         QueuePatch: {
             /**
              * Format: int64
@@ -1372,7 +1956,19 @@ export interface components {
             /** @description Must be true to stop admissions, or false. */
             paused?: boolean | null;
         };
-        /** @description The state of a group's queue. In the other modes, every field after `mode` is null. */
+        /**
+         * @description The state of a group's queue. In the other modes, every field after `mode` is null.
+         * @example {
+         *       "admitted_total": 360,
+         *       "estimated_wait_seconds": 810,
+         *       "group": "sneaker",
+         *       "message": null,
+         *       "mode": "queue",
+         *       "opens_at": null,
+         *       "state": "admitting",
+         *       "waiting": 1840
+         *     }
+         */
         QueueStatus: {
             /**
              * Format: int64
@@ -1392,15 +1988,16 @@ export interface components {
             mode: "open" | "queue" | "draw";
             /** Format: date-time */
             opens_at: string | null;
-            /** @enum {string|null} */
             state:
-                | "scheduled"
-                | "shuffling"
-                | "admitting"
-                | "waiting_for_stock"
-                | "paused"
-                | "sold_out"
-                | "ended"
+                | (
+                      | "scheduled"
+                      | "shuffling"
+                      | "admitting"
+                      | "waiting_for_stock"
+                      | "paused"
+                      | "sold_out"
+                      | "ended"
+                  )
                 | null;
             /**
              * Format: int32
@@ -1408,7 +2005,43 @@ export interface components {
              */
             waiting: number | null;
         };
-        /** @description A full or partial refund of an order. */
+        /** @description The state of a queue, or the sum over several. */
+        QueueTotals: {
+            /**
+             * Format: int64
+             * @description The number of slots in use.
+             */
+            active: number;
+            /**
+             * Format: int64
+             * @description The number of admissions so far, not counting those by an operator.
+             */
+            admitted_total: number;
+            /**
+             * Format: int64
+             * @description The number of those that ended without a hold or an order although units were free.
+             */
+            no_show_total: number;
+            /**
+             * Format: int64
+             * @description The number of waiting buyers.
+             */
+            waiting: number;
+        };
+        /**
+         * @description A full or partial refund of an order.
+         * @example {
+         *       "amount": 2000,
+         *       "created_at": "2026-12-04T10:12:44.766Z",
+         *       "currency": "usd",
+         *       "failure_reason": null,
+         *       "id": "01a2b246-f65e-7001-85ba-8db68b4f09af",
+         *       "order_id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *       "restock": false,
+         *       "source": "api",
+         *       "status": "pending"
+         *     }
+         */
         Refund: {
             /** Format: int64 */
             amount: number;
@@ -1431,13 +2064,51 @@ export interface components {
             /** @enum {string} */
             status: "pending" | "succeeded" | "failed";
         };
+        RefundEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["Refund"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "refund";
+        };
+        /**
+         * @description A page of `Refund` objects.
+         * @example {
+         *       "data": [
+         *         {
+         *           "amount": 2000,
+         *           "created_at": "2026-12-04T10:12:44.766Z",
+         *           "currency": "usd",
+         *           "failure_reason": null,
+         *           "id": "01a2b246-f65e-7001-85ba-8db68b4f09af",
+         *           "order_id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *           "restock": false,
+         *           "source": "api",
+         *           "status": "pending"
+         *         }
+         *       ],
+         *       "has_more": false,
+         *       "next_cursor": null
+         *     }
+         */
         RefundList: {
             data: components["schemas"]["Refund"][];
             has_more: boolean;
             /** @description Pass this value as `after` to retrieve the next page. */
             next_cursor: string | null;
         };
-        /** @description Parameters for creating a refund. */
+        /**
+         * @description Parameters for creating a refund.
+         * @example {
+         *       "amount": 2000,
+         *       "restock": false
+         *     }
+         */
         RefundRequest: {
             /**
              * Format: int64
@@ -1461,46 +2132,21 @@ export interface components {
             peer: string;
         };
         /** @description The progress of a node replacement on one shard. */
-        ReplacementShard: components["schemas"]["ReplacementStage"] & {
-            /**
-             * Format: int32
-             * @description The shard number.
-             */
-            id: number;
-        };
+        ReplacementShard:
+            | components["schemas"]["DoneReplacementShard"]
+            | components["schemas"]["AddingReplacementShard"]
+            | components["schemas"]["CatchingUpReplacementShard"]
+            | components["schemas"]["HandingOverReplacementShard"]
+            | components["schemas"]["SwappingReplacementShard"]
+            | components["schemas"]["WaitingReplacementShard"];
         /** @description The stage of a node replacement on one shard. */
         ReplacementStage:
-            | {
-                  /** @enum {string} */
-                  stage: "done";
-              }
-            | {
-                  /** @enum {string} */
-                  stage: "adding";
-              }
-            | {
-                  /**
-                   * Format: int64
-                   * @description The number of entries that the new node is missing. Null until it has received any.
-                   */
-                  behind?: number | null;
-                  /** @enum {string} */
-                  stage: "catching_up";
-              }
-            | {
-                  /** @enum {string} */
-                  stage: "handing_over";
-              }
-            | {
-                  /** @enum {string} */
-                  stage: "swapping";
-              }
-            | {
-                  /** @description A human-readable description of the condition. */
-                  reason: string;
-                  /** @enum {string} */
-                  stage: "waiting";
-              };
+            | components["schemas"]["DoneReplacementShard"]
+            | components["schemas"]["AddingReplacementShard"]
+            | components["schemas"]["CatchingUpReplacementShard"]
+            | components["schemas"]["HandingOverReplacementShard"]
+            | components["schemas"]["SwappingReplacementShard"]
+            | components["schemas"]["WaitingReplacementShard"];
         /** @description The progress of a node replacement. */
         ReplacementStatus: {
             /** @description Whether the replacement is complete. */
@@ -1576,7 +2222,26 @@ export interface components {
              */
             snapshot_index: number;
         };
-        /** @description A temporary hold on units of a product for one buyer. */
+        /**
+         * @description A temporary hold on units of a product for one buyer.
+         * @example {
+         *       "amount": 12900,
+         *       "buyer_id": "alice",
+         *       "charges": null,
+         *       "created_at": "2026-11-27T18:00:02.711Z",
+         *       "currency": "usd",
+         *       "expires_at": "2026-11-27T18:10:02.711Z",
+         *       "id": "01a2b246-ee57-7001-b742-9993a652a0b3",
+         *       "metadata": {},
+         *       "order_id": null,
+         *       "payment": null,
+         *       "product_id": "sneaker.42",
+         *       "quantity": 1,
+         *       "reference": "cart-77",
+         *       "status": "held",
+         *       "stream_url": "/v1/reservations/01a2b246-ee57-7001-b742-9993a652a0b3/stream?ticket=AQAAAaKyR9i3tOudyFmVHHut6zdVDB9kSA"
+         *     }
+         */
         Reservation: {
             /**
              * Format: int64
@@ -1610,13 +2275,74 @@ export interface components {
             /** @description URL of a server-sent event stream of changes to this object, for use with `new EventSource(stream_url)`. Open it within one minute. Null in events, or if the node cannot sign the URL yet. */
             stream_url?: string | null;
         };
+        /** @description The number of reservations in each status. Finished ones are counted for one day. */
+        ReservationCounts: {
+            /** Format: int64 */
+            cancelled: number;
+            /** Format: int64 */
+            expired: number;
+            /** Format: int64 */
+            held: number;
+            /** Format: int64 */
+            paid: number;
+            /** Format: int64 */
+            paying: number;
+        };
+        ReservationEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["Reservation"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "reservation";
+        };
+        /**
+         * @description A page of `Reservation` objects.
+         * @example {
+         *       "data": [
+         *         {
+         *           "amount": 12900,
+         *           "buyer_id": "alice",
+         *           "charges": null,
+         *           "created_at": "2026-11-27T18:00:02.711Z",
+         *           "currency": "usd",
+         *           "expires_at": "2026-11-27T18:10:02.711Z",
+         *           "id": "01a2b246-ee57-7001-b742-9993a652a0b3",
+         *           "metadata": {},
+         *           "order_id": null,
+         *           "payment": null,
+         *           "product_id": "sneaker.42",
+         *           "quantity": 1,
+         *           "reference": "cart-77",
+         *           "status": "held",
+         *           "stream_url": "/v1/reservations/01a2b246-ee57-7001-b742-9993a652a0b3/stream?ticket=AQAAAaKyR9i3tOudyFmVHHut6zdVDB9kSA"
+         *         }
+         *       ],
+         *       "has_more": false,
+         *       "next_cursor": null
+         *     }
+         */
         ReservationList: {
             data: components["schemas"]["Reservation"][];
             has_more: boolean;
             /** @description Pass this value as `after` to retrieve the next page. */
             next_cursor: string | null;
         };
-        /** @description The fields of a reservation to change. `metadata` is merged by key, and `charges` replaces the whole list. */
+        /**
+         * @description The fields of a reservation to change. `metadata` is merged by key, and `charges` replaces the whole list.
+         * @example {
+         *       "charges": [
+         *         {
+         *           "amount": 500,
+         *           "type": "shipping"
+         *         }
+         *       ]
+         *     }
+         */
         ReservationPatch: {
             /** @description Amounts to add to the price of the units, or null to unset them. */
             charges?: components["schemas"]["ChargeRequest"][] | null;
@@ -1635,7 +2361,17 @@ export interface components {
              */
             quantity?: number | null;
         };
-        /** @description Units of an order that were put back on sale. */
+        /**
+         * @description Units of an order that were put back on sale.
+         * @example {
+         *       "created_at": "2026-12-04T10:15:09.796Z",
+         *       "id": "01a2b246-f67c-7001-bc50-929cfa9fada1",
+         *       "order_id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *       "product_id": "sneaker.42",
+         *       "quantity": 1,
+         *       "returned_quantity": 1
+         *     }
+         */
         Return: {
             /** Format: date-time */
             created_at: string;
@@ -1655,7 +2391,24 @@ export interface components {
              */
             returned_quantity: number;
         };
-        /** @description Parameters for returning units of an order. */
+        ReturnEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["Return"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "return";
+        };
+        /**
+         * @description Parameters for returning units of an order.
+         * @example {
+         *       "quantity": 1
+         *     }
+         */
         ReturnRequest: {
             /**
              * Format: int32
@@ -1663,7 +2416,108 @@ export interface components {
              */
             quantity: number;
         };
-        /** @description A sale window. An omitted field keeps each product's value. */
+        /** @description The revenue in one currency, in its smallest unit. */
+        Revenue: {
+            /**
+             * Format: int64
+             * @description The total of all orders that were not cancelled.
+             */
+            amount: number;
+            /** @example usd */
+            currency: string;
+            /**
+             * Format: int64
+             * @description The refunded part of `amount`.
+             */
+            refunded: number;
+        };
+        /** @description The settings and products of a group's sale page. */
+        SalePage: {
+            captcha: components["schemas"]["CaptchaWidget"] | null;
+            /** @example sneaker */
+            group: string;
+            /**
+             * @description The way that a buyer is identified: by a JWT, or by an unverified `Buyer-Id` header.
+             * @enum {string}
+             */
+            identity: "jwt" | "test";
+            payment_form: ("stripe" | "test_cards") | null;
+            products: components["schemas"]["SalePageProduct"][];
+            shop: components["schemas"]["ShopProfile"];
+        };
+        /** @description The public fields of a product. */
+        SalePageProduct: {
+            /** Format: date-time */
+            closes_at: string | null;
+            description: string | null;
+            /** Format: int64 */
+            hold_seconds: number;
+            id: string;
+            image_url: string | null;
+            /** Format: int32 */
+            max_per_buyer: number;
+            /** Format: int32 */
+            max_per_buyer_in_group: number | null;
+            name: string;
+            /** Format: date-time */
+            opens_at: string | null;
+            /** @enum {string} */
+            payment: "provider" | "external" | "none";
+            price: components["schemas"]["Price"];
+            require_charges: boolean;
+            /** Format: int64 */
+            revision: number;
+            waitlist: boolean;
+        };
+        /** @description A product's status and stock. */
+        SalePageProductStock: {
+            /** Format: int64 */
+            available: number;
+            /** Format: int64 */
+            held: number;
+            id: string;
+            /** Format: int64 */
+            revision: number;
+            /** @enum {string} */
+            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived";
+        };
+        /** @description The parts of a sale page that change during the sale. */
+        SalePageStock: {
+            /** @enum {string} */
+            mode: "open" | "queue" | "draw";
+            /** Format: date-time */
+            now: string;
+            products: components["schemas"]["SalePageProductStock"][];
+        };
+        /** @description The sum over the products of a group, or over all products, as the answering node has applied them. */
+        SaleStats: {
+            draw: components["schemas"]["DrawTotals"] | null;
+            orders: components["schemas"]["OrderCounts"];
+            /**
+             * Format: int64
+             * @description The number of products, including archived ones.
+             */
+            products: number;
+            queue: components["schemas"]["QueueTotals"] | null;
+            /** Format: date-time */
+            read_at: string;
+            reservations: components["schemas"]["ReservationCounts"];
+            /** @description The revenue in each currency that has orders. */
+            revenue: components["schemas"]["Revenue"][];
+            stock: components["schemas"]["StockTotals"];
+            /**
+             * Format: int64
+             * @description The number of entries that wait on waitlists.
+             */
+            waitlisted: number;
+        };
+        /**
+         * @description A sale window. An omitted field keeps each product's value.
+         * @example {
+         *       "closes_at": "2026-11-29T18:00:00Z",
+         *       "opens_at": "2026-11-27T18:00:00Z"
+         *     }
+         */
         Schedule: {
             /**
              * @description Must be an RFC 3339 time with `Z` or an offset, after `opens_at`, or null to never close.
@@ -1675,6 +2529,23 @@ export interface components {
              * @example 2026-11-27T18:00:00Z
              */
             opens_at?: string | null;
+        };
+        /** @description A browser's session. */
+        Session: {
+            /** @description The name of the cluster. */
+            cluster: string;
+            /** Format: date-time */
+            expires_at: string;
+            /**
+             * @description The role of the token that started the session.
+             * @enum {string}
+             */
+            role: "viewer" | "service" | "admin";
+        };
+        /** @description Parameters for signing in. */
+        SessionInput: {
+            /** @description Must be a `viewer`, `service` or `admin` token of this cluster. */
+            token: string;
         };
         /** @description The state hashes of a shard's replicas at one log index. */
         ShardAudit: {
@@ -1713,6 +2584,25 @@ export interface components {
              * @description The leader's Raft term.
              */
             term: number;
+        };
+        /** @description The shop's branding and links. */
+        ShopProfile: {
+            /**
+             * @description The page that collects an `external` payment. It gets the query parameters `reservation_id` and
+             *     `return_to`.
+             */
+            checkout_url: string | null;
+            /** @description The accent color, as `#rrggbb`. */
+            color: string | null;
+            /**
+             * @description The contact details that a buyer enters.
+             * @enum {string}
+             */
+            contact: "shipping" | "email" | "none";
+            /** @description The page that signs a buyer in. It gets the query parameter `return_to`. */
+            login_url: string | null;
+            logo_url: string | null;
+            name: string | null;
         };
         /** @description The configured webhooks and sinks. */
         SinkList: {
@@ -1783,7 +2673,42 @@ export interface components {
          * @enum {string}
          */
         SinkType: "webhook" | "postgres" | "kafka";
-        /** @description A product's stock levels. `available + held + sold` always equals `total`. */
+        /**
+         * @description The cluster's request counters and the figures of a sale. Compute rates from the difference between two
+         *     responses.
+         */
+        Stats: {
+            alarms: components["schemas"]["Alarms"];
+            /**
+             * Format: int64
+             * @description The ID of the node that answered.
+             */
+            answered_by: number;
+            /**
+             * @description Up to 100 groups, whatever the `group` parameter: first those on sale, then the scheduled ones, each by
+             *     their number of stock changes.
+             */
+            groups: components["schemas"]["GroupStats"][];
+            /** @description The inclusive upper bound of each latency bucket except the last, in milliseconds. */
+            latency_bounds_ms: number[];
+            /** @description The counters of each node, for all products. */
+            nodes: components["schemas"]["NodeStats"][];
+            /** @description The IDs of the members that are missing from `nodes`, because they are down, slow or of an older release. */
+            not_reached: number[];
+            /** Format: date-time */
+            now: string;
+            sale: components["schemas"]["SaleStats"];
+        };
+        /**
+         * @description A product's stock levels. `available + held + sold` always equals `total`.
+         * @example {
+         *       "available": 137,
+         *       "held": 41,
+         *       "sold": 322,
+         *       "total": 500,
+         *       "version": 712
+         *     }
+         */
         Stock: {
             /** Format: int64 */
             available: number;
@@ -1799,7 +2724,13 @@ export interface components {
              */
             version: number;
         };
-        /** @description A stock change. Provide exactly one of `delta`, `total` and `on_hand`. */
+        /**
+         * @description A stock change. Provide exactly one of `delta`, `total` and `on_hand`.
+         * @example {
+         *       "delta": 100,
+         *       "reason": "Second delivery"
+         *     }
+         */
         StockAdjustment: {
             delta?: number | null;
             /**
@@ -1819,6 +2750,30 @@ export interface components {
              * @description Must be an integer from 0 to 1000000000 (available + held + sold).
              */
             total?: number | null;
+        };
+        /** @description The units of several products. `available + held + sold` equals `total`. */
+        StockTotals: {
+            /** Format: int64 */
+            available: number;
+            /** Format: int64 */
+            held: number;
+            /** Format: int64 */
+            sold: number;
+            /** Format: int64 */
+            total: number;
+        };
+        /** @description The new node is replacing the old one as a voter. */
+        SwappingReplacementShard: {
+            /**
+             * Format: int32
+             * @description The shard number.
+             */
+            id: number;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            stage: "swapping";
         };
         /** @description Payment totals in one currency. Amounts are in the smallest currency unit. */
         Takings: {
@@ -1845,7 +2800,33 @@ export interface components {
              */
             refunding: number;
         };
-        /** @description A buyer's entry in a product's waitlist. */
+        /** @description The replacement is blocked until a condition is met. */
+        WaitingReplacementShard: {
+            /**
+             * Format: int32
+             * @description The shard number.
+             */
+            id: number;
+            /** @description A human-readable description of the condition. */
+            reason: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            stage: "waiting";
+        };
+        /**
+         * @description A buyer's entry in a product's waitlist.
+         * @example {
+         *       "ahead": 2,
+         *       "expires_at": null,
+         *       "position": 3,
+         *       "product_id": "sneaker.42",
+         *       "quantity": 1,
+         *       "reservation_id": null,
+         *       "status": "waiting"
+         *     }
+         */
         WaitlistEntry: {
             /**
              * Format: int32
@@ -1868,7 +2849,12 @@ export interface components {
             status:
                 "waiting" | "offered" | "purchased" | "declined" | "expired" | "limit_reached" | "sale_ended";
         };
-        /** @description Parameters for joining a waitlist. */
+        /**
+         * @description Parameters for joining a waitlist.
+         * @example {
+         *       "quantity": 1
+         *     }
+         */
         WaitlistRequest: {
             /**
              * Format: int32
@@ -1885,6 +2871,19 @@ export interface components {
 }
 export type $defs = Record<string, never>;
 export interface operations {
+    get_asset: {
+        parameters: {
+            query?: {
+                /** @description The file's version. If it is current, caches keep the file. */
+                v?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
     audit: {
         parameters: {
             query?: {
@@ -2091,6 +3090,19 @@ export interface operations {
             query?: {
                 /** @description The ticket from a `stream_url`. Use it instead of other credentials. */
                 ticket?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    get_stats: {
+        parameters: {
+            query?: {
+                /** @description Limit `sale` to this group's products. */
+                group?: string;
             };
             header?: never;
             path?: never;

@@ -18,6 +18,7 @@ export type Card = Schemas["Card"];
 export type Charge = Schemas["Charge"];
 export type ClusterStatus = Schemas["ClusterStatus"];
 export type Confirmation = Schemas["Confirmation"];
+export type Contact = Schemas["ContactRequest"];
 export type Dispute = Schemas["Dispute"];
 export type Draw = Schemas["Draw"];
 export type DrawEntry = Schemas["DrawEntry"];
@@ -25,6 +26,8 @@ export type DrawEntryRequest = Schemas["DrawEntryRequest"];
 export type Erasure = Schemas["Erasure"];
 export type Event = Schemas["Event"];
 export type GroupChange = Schemas["GroupChange"];
+export type GroupStats = Schemas["GroupStats"];
+export type NodeStats = Schemas["NodeStats"];
 export type NodeStatus = Schemas["NodeStatus"];
 export type OpenAlarm = Schemas["OpenAlarm"];
 export type Order = Schemas["Order"];
@@ -51,10 +54,17 @@ export type Reservation = Schemas["Reservation"];
 export type ReservationPatch = Schemas["ReservationPatch"];
 export type Return = Schemas["Return"];
 export type ReturnRequest = Schemas["ReturnRequest"];
+export type SaleStats = Schemas["SaleStats"];
 export type Schedule = Schemas["Schedule"];
+export type Session = Schemas["Session"];
 export type ShardStatus = Schemas["ShardStatus"];
+export type Shop = Schemas["SalePage"];
+export type ShopProduct = Schemas["SalePageProduct"];
+export type ShopProductStock = Schemas["SalePageProductStock"];
+export type ShopStock = Schemas["SalePageStock"];
 export type SinkList = Schemas["SinkList"];
 export type SinkStatus = Schemas["SinkStatus"];
+export type Stats = Schemas["Stats"];
 export type Stock = Schemas["Stock"];
 export type StockAdjustment = Schemas["StockAdjustment"];
 export type WaitlistEntry = Schemas["WaitlistEntry"];
@@ -73,6 +83,7 @@ export type ProductQuery = Query<"list_products">;
 export type ProductReservationQuery = Query<"list_reservations_of_product">;
 export type RefundQuery = Query<"list_refunds">;
 export type ReservationQuery = Query<"list_reservations">;
+export type StatsQuery = Query<"get_stats">;
 
 /** The `challenge` of a cluster that uses a CAPTCHA service. */
 export interface CaptchaChallenge {
@@ -81,12 +92,6 @@ export interface CaptchaChallenge {
 
 /** The proof of a draw, in the format that `flashsale draw verify` reads. */
 export type DrawProof = Record<string, unknown>;
-
-export interface Session {
-    role: "viewer" | "service" | "admin";
-    cluster: string;
-    expires_at: string;
-}
 
 export type ImportQuery = Partial<
     Record<
@@ -98,9 +103,9 @@ export type ImportQuery = Partial<
         | "decimal_separator"
         | "encoding"
         | "sheet",
-        string | undefined
+        string | null | undefined
     >
-> & { stock?: number | undefined };
+> & { stock?: number | null | undefined };
 
 export interface ImportPreview {
     layout: string;
@@ -121,86 +126,3 @@ export interface ImportPreview {
     }[];
 }
 export type ImportProduct = ImportPreview["products"][number];
-
-export interface StatsQuery {
-    group?: string | undefined;
-}
-
-export interface Stats {
-    now: string;
-    answered_by: number;
-    not_reached: number[];
-    nodes: { id: number; started_at: string; attempts: Record<string, number>; latency_buckets: number[] }[];
-    latency_bounds_ms: number[];
-    sale: {
-        products: number;
-        stock: Omit<Stock, "version">;
-        reservations: Record<Reservation["status"], number>;
-        orders: Record<Order["status"], number>;
-        revenue: { currency: string; amount: number; refunded: number }[];
-        queue: { waiting: number; active: number; admitted_total: number; no_show_total: number } | null;
-        waitlisted: number;
-        draw: { entries: number; winners: number } | null;
-    };
-    groups: {
-        group: string;
-        name: string;
-        mode: Access["mode"];
-        status: Product["status"];
-        products: number;
-        stock: Omit<Stock, "version">;
-    }[];
-    alarms: Alarms;
-}
-export type SaleStats = Stats["sale"];
-export type NodeStats = Stats["nodes"][number];
-export type GroupStats = Stats["groups"][number];
-
-export interface Shop {
-    group: string;
-    shop: {
-        name: string | null;
-        logo_url: string | null;
-        color: string | null;
-        login_url: string | null;
-        checkout_url: string | null;
-        contact: "shipping" | "email" | "none";
-    };
-    identity: "jwt" | "test";
-    payment_form: "stripe" | "test_cards" | null;
-    captcha: { service: "turnstile" | "hcaptcha" | "recaptcha"; action: string | null } | null;
-    products: Required<
-        Pick<
-            Product,
-            | "id"
-            | "name"
-            | "description"
-            | "image_url"
-            | "price"
-            | "max_per_buyer"
-            | "max_per_buyer_in_group"
-            | "hold_seconds"
-            | "payment"
-            | "waitlist"
-            | "require_charges"
-            | "opens_at"
-            | "closes_at"
-            | "revision"
-        >
-    >[];
-}
-export type ShopProduct = Shop["products"][number];
-
-export interface ShopStock {
-    now: string;
-    mode: Access["mode"];
-    products: { id: string; status: Product["status"]; available: number; held: number; revision: number }[];
-}
-export type ShopProductStock = ShopStock["products"][number];
-
-export type Contact = Partial<
-    Record<
-        "name" | "email" | "phone" | "line1" | "line2" | "city" | "postal_code" | "state" | "country",
-        string
-    >
->;

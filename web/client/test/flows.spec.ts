@@ -78,6 +78,21 @@ test("lists give a page or every item, and edits can be conditional", async ({ c
     expect((await failure(admin.products.put("paged.1", product, { ifNoneMatch: "*" }))).status).toBe(412);
 });
 
+test("the sale page's stock has the server's time, also from a cache", async ({ cluster }) => {
+    await cluster.product("cached");
+    const { shop } = new Flashsale({
+        baseUrl: cluster.url,
+        fetch: async (url, init) => {
+            const response = await fetch(url, init);
+            return new Response(response.body, { status: response.status, headers: { Age: "3600" } });
+        },
+    });
+    await expect(async () => {
+        const { now } = await shop.stock("cached");
+        expect(Math.round((Date.parse(now) - Date.now()) / 60_000)).toBe(60);
+    }).toPass({ timeout: 30_000 });
+});
+
 test("a stream and a purchase continue after their node is killed", async ({ cluster, admin }) => {
     await cluster.product("streamed");
     const controller = new AbortController();
