@@ -63,11 +63,11 @@ test("a page on another origin cannot use the session", async ({ page, cluster }
     await signIn(page, cluster);
     const url = `${cluster.url}/v1/products/origin/pause`;
     const headers = { "Flashsale-Session": "1", "Idempotency-Key": "pause" };
-    const pause = (from: Page, init: RequestInit) =>
+    const pause = (from: Page) =>
         from.evaluate(
-            ([url, init]) =>
-                fetch(url, { method: "POST", credentials: "include", ...init }).then((r) => r.status, String),
-            [url, init] as const,
+            ([url, headers]) =>
+                fetch(url, { method: "POST", credentials: "include", headers }).then((r) => r.status, String),
+            [url, headers] as const,
         );
 
     // Another port of the host is the same site, so the browser sends the cookie despite SameSite.
@@ -76,11 +76,11 @@ test("a page on another origin cannot use the session", async ({ page, cluster }
     try {
         const other = await page.context().newPage();
         await other.goto(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
-        await pause(other, { headers });
-        await pause(other, { headers, mode: "no-cors" });
+        await pause(other);
+        await other.setContent(`<form method="post" action="${cluster.url}/v1/buyers/nobody/erase"><button>`);
         const [response] = await Promise.all([
-            other.waitForResponse(/audit/),
-            other.goto(`${cluster.url}/v1/audit`),
+            other.waitForResponse(/erase/),
+            other.getByRole("button").click(),
         ]);
         expect(await response.request().headerValue("cookie")).toContain("flashsale_session");
         expect(response.status()).toBe(401);
@@ -88,7 +88,7 @@ test("a page on another origin cannot use the session", async ({ page, cluster }
         server.close();
     }
     expect((await cluster.call("GET", "/v1/products/origin")).status).toBe("open");
-    expect(await pause(page, { headers })).toBe(200);
+    expect(await pause(page)).toBe(200);
 });
 
 test("the live page adds up the purchases of all nodes", async ({ page, context, cluster }) => {

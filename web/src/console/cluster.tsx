@@ -30,14 +30,14 @@ export function ClusterPage(): JSX.Element {
                     <>
                         <Nodes status={status} />
                         <Shards status={status} />
+                        <Section title="Webhooks and sinks">
+                            <Loaded load={cluster.error ? { ...sinks, error: undefined } : sinks} rows={1}>
+                                {(list) => <Sinks sinks={list.sinks} />}
+                            </Loaded>
+                        </Section>
                     </>
                 )}
             </Loaded>
-            <Section title="Webhooks and sinks">
-                <Loaded load={sinks} rows={1}>
-                    {(list) => <Sinks sinks={list.sinks} />}
-                </Loaded>
-            </Section>
             <AuditSection />
         </>
     );

@@ -7,7 +7,6 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 
 const HEIGHT = 190;
-const AXIS = { stroke: "#596171", font: "11px system-ui, sans-serif", ticks: { show: false } };
 const TIME_STEPS = [10, 15, 30, 60, 120, 300, 600, 900];
 const VALUE_STEPS = Array.from({ length: 13 }, (_, power) =>
     [1, 2, 5].map((step) => step * 10 ** power),
@@ -89,6 +88,8 @@ export function Chart({ title, scope, summary, timeline, series, format }: Chart
 }
 
 function options(width: number, colors: string[], onPoint: (index: number | null) => void): uPlot.Options {
+    const font = `11px ${getComputedStyle(document.body).fontFamily}`;
+    const axis = { stroke: "#596171", font, ticks: { show: false } };
     return {
         width,
         height: HEIGHT,
@@ -99,9 +100,9 @@ function options(width: number, colors: string[], onPoint: (index: number | null
         scales: { x: { time: false }, y: { range: (_chart, _min, max) => [0, Math.max(max * 1.1, 4)] } },
         axes: [
             {
-                ...AXIS,
+                ...axis,
                 size: 24,
-                space: 90,
+                space: 76,
                 incrs: TIME_STEPS,
                 grid: { show: false },
                 // A label at the right edge would be cut off.
@@ -113,7 +114,7 @@ function options(width: number, colors: string[], onPoint: (index: number | null
                     ),
             },
             {
-                ...AXIS,
+                ...axis,
                 size: 42,
                 space: 32,
                 incrs: VALUE_STEPS,

@@ -6,9 +6,9 @@ import { count, money } from "../../shared/format";
 import { Tiles } from "../kit";
 import { sum } from "./history";
 
-export function percent(part: number, whole: number): string {
-    // Rounding down keeps "100%" for a sale that has really sold everything.
-    const share = Math.floor((part * 1000) / whole) / 1000;
+function percent(part: number, whole: number): string {
+    // Rounding must not show "100%" while a unit is left.
+    const share = part < whole ? Math.min(part / whole, 0.999) : 1;
     return whole ? share.toLocaleString(undefined, { style: "percent", maximumFractionDigits: 1 }) : "—";
 }
 
