@@ -14,6 +14,7 @@ mod loadgen;
 mod logging;
 mod outbound;
 mod output;
+mod product_input;
 mod rehearse;
 mod serve;
 mod signals;

@@ -35,12 +35,24 @@ pub use report::{Action, Error, Issue, Plan, Report, Step};
 
 /// The largest file accepted.
 pub const FILE_BYTES_MAX: usize = 128 << 20;
-/// The most rows accepted below the header.
-pub const ROWS_MAX: usize = 250_000;
-/// The most filled cells accepted.
-const CELLS_MAX: usize = 10_000_000;
-/// Maximum size of a file once it is decompressed and shared text is copied to every cell that uses it.
-const EXPANDED_BYTES_MAX: usize = 512 << 20;
+
+/// The largest input accepted. These bound the memory that parsing uses.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    pub file_bytes: usize,
+    /// The size of a file once it is decompressed and shared text is copied to every cell that uses it.
+    pub expanded_bytes: usize,
+    /// Rows below the header.
+    pub rows: usize,
+    /// Filled cells.
+    pub cells: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits { file_bytes: FILE_BYTES_MAX, expanded_bytes: 512 << 20, rows: 250_000, cells: 10_000_000 }
+    }
+}
 
 /// How a file's stock column is interpreted for products that already exist. Held units are reserved but not
 /// yet sold.
@@ -73,6 +85,7 @@ pub struct Options {
     pub encoding: Option<String>,
     /// The worksheet to read; needed only if several hold products.
     pub sheet: Option<String>,
+    pub limits: Limits,
 }
 
 /// A parsed file.

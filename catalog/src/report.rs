@@ -6,16 +6,16 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::product::Change;
-use crate::{CELLS_MAX, EXPANDED_BYTES_MAX, FILE_BYTES_MAX, Layout, ROWS_MAX};
+use crate::{Layout, Limits};
 
 /// Why a whole file was rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(
-        "the file exceeds a limit ({} MiB, {} MiB when expanded, {ROWS_MAX} rows, {} filled cells); split it",
-        FILE_BYTES_MAX >> 20, EXPANDED_BYTES_MAX >> 20, CELLS_MAX
+        "the file exceeds a limit ({} MiB, {} MiB when expanded, {} rows, {} filled cells); split it",
+        .0.file_bytes >> 20, .0.expanded_bytes >> 20, .0.rows, .0.cells
     )]
-    TooLarge,
+    TooLarge(Limits),
     #[error(
         "no header row found; expected a Shopify, WooCommerce or Vendure export with English headers, or the columns sku, name, price and stock"
     )]

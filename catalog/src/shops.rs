@@ -10,7 +10,7 @@ use crate::number::{self, Separator};
 use crate::record::{Columns, Record};
 use crate::report::FieldError;
 use crate::row::{CellKind, Sheet};
-use crate::{EXPANDED_BYTES_MAX, Error, Issue, Layout, Options, Report, id, money, time};
+use crate::{Error, Issue, Layout, Limits, Options, Report, id, money, time};
 
 /// Returns the valid items, and records all other rows in `report`.
 pub(crate) fn read(
@@ -35,7 +35,7 @@ pub(crate) fn read(
         .map(|row| Record { row, options, layout, article: None, columns, separator })
         .collect();
     link_articles(&mut records);
-    check_inherited_size(&records)?;
+    check_inherited_size(&records, options.limits)?;
 
     // Count the SKUs of invalid rows too, so that fixing such a row later cannot change which product a SKU
     // refers to.
@@ -79,12 +79,12 @@ pub(crate) fn read(
 }
 
 /// Limits the memory used for inherited text, because every variant gets a copy of its article's cells.
-fn check_inherited_size(records: &[Record<'_>]) -> Result<(), Error> {
+fn check_inherited_size(records: &[Record<'_>], limits: Limits) -> Result<(), Error> {
     let mut cells = records.iter().filter_map(|record| record.article).flat_map(|row| &row.cells);
     cells
-        .try_fold(EXPANDED_BYTES_MAX, |budget, cell| budget.checked_sub(cell.text.len()))
+        .try_fold(limits.expanded_bytes, |budget, cell| budget.checked_sub(cell.text.len()))
         .map(drop)
-        .ok_or(Error::TooLarge)
+        .ok_or(Error::TooLarge(limits))
 }
 
 /// Points each variant at the row that describes its article.

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
-use axum::http::header::LOCATION;
+use axum::http::header::{COOKIE, LOCATION};
 use axum::response::{IntoResponse, Response};
 use axum::{Router, http};
 use futures_util::FutureExt;
@@ -50,6 +50,9 @@ pub(crate) struct AppState {
     pub(crate) backoff: AdaptiveBackoff,
     pub(crate) drain_flag: DrainFlag,
     pub(crate) cors: Cors,
+    /// Set on the public listener if there is an admin listener. Browsers send a host's cookies to all of its
+    /// ports, so a script on the sale page could otherwise use an operator's session.
+    pub(crate) ignores_cookies: bool,
     pub(crate) connection_config: ConnectionConfig,
     pub(crate) stream_publisher: Arc<dyn StreamPublisher>,
 }
@@ -124,6 +127,9 @@ impl App {
     ) -> impl Future<Output = Response> {
         let (mut request, unread) = UnreadBody::wrap(request);
         trim_trailing_slash(request.uri_mut());
+        if self.0.ignores_cookies {
+            request.headers_mut().remove(COOKIE);
+        }
         let request_id = RequestId::from_headers(request.headers());
         let origin = self.0.cors.allowed_origin(request.headers());
         let early_response =

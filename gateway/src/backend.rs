@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::port::{ClusterAdmin, FairAccess, Inventory, Lists, Payments, Sinks};
+use crate::port::{ClusterAdmin, FairAccess, ImportPlanner, Inventory, Lists, Payments, Sinks, Statistics};
 
 /// Access to each backend trait implementation.
 pub(crate) trait Ports: Send + Sync + 'static {
@@ -17,6 +17,8 @@ pub(crate) trait Ports: Send + Sync + 'static {
     fn payments(&self) -> &Self::Payments;
     fn sinks(&self) -> &dyn Sinks;
     fn access(&self) -> &dyn FairAccess;
+    fn imports(&self) -> &dyn ImportPlanner;
+    fn statistics(&self) -> &dyn Statistics;
 }
 
 /// The backend implementations that a gateway calls.
@@ -30,6 +32,8 @@ pub struct Backend<I, L, C, P> {
     pub payments: Arc<P>,
     pub sinks: Arc<dyn Sinks>,
     pub access: Arc<dyn FairAccess>,
+    pub imports: Arc<dyn ImportPlanner>,
+    pub statistics: Arc<dyn Statistics>,
 }
 
 impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Ports for Backend<I, L, C, P> {
@@ -60,5 +64,13 @@ impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Ports for Backend<I, 
 
     fn access(&self) -> &dyn FairAccess {
         &*self.access
+    }
+
+    fn imports(&self) -> &dyn ImportPlanner {
+        &*self.imports
+    }
+
+    fn statistics(&self) -> &dyn Statistics {
+        &*self.statistics
     }
 }

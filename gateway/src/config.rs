@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use crate::assets::Assets;
 use crate::challenge::ChallengeConfig;
 use crate::cors::Cors;
 use crate::identity::{BuyerAuth, Tokens};
 use crate::limits::Limits;
 use crate::server::ConnectionConfig;
+use crate::shop::ShopConfig;
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -30,6 +32,10 @@ pub struct Config {
     pub operator_routes: OperatorRoutes,
     /// Origins allowed to call the public listener from a browser.
     pub cors: Cors,
+    /// Scripts, stylesheets and images of the web pages.
+    pub assets: Assets,
+    /// The hosted sale page, or `None` if it is off.
+    pub shop: Option<ShopConfig>,
     pub connection_config: ConnectionConfig,
 }
 
@@ -47,6 +53,8 @@ impl Default for Config {
             challenges: ChallengeConfig::default(),
             operator_routes: OperatorRoutes::PublicListener,
             cors: Cors::default(),
+            assets: Assets::default(),
+            shop: None,
             connection_config: ConnectionConfig::default(),
         }
     }

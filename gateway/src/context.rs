@@ -13,6 +13,7 @@ use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
 use crate::access_cache::AccessCache;
+use crate::assets::Assets;
 use crate::backend::Ports;
 use crate::challenge::Challenger;
 use crate::identity::{Authenticator, Role};
@@ -20,6 +21,7 @@ use crate::limits::Limiter;
 use crate::metrics::Metrics;
 use crate::port::{CommandResult, Inventory, Submission, SubmitError};
 use crate::problem::Problem;
+use crate::shop::Shop;
 use crate::streams::StreamHub;
 use crate::ticket::{TicketKeys, UrlSigner};
 use crate::time;
@@ -35,6 +37,9 @@ pub(crate) struct Context<P>(Arc<Shared<P>>);
 pub(crate) struct Shared<P> {
     pub(crate) cluster_name: String,
     pub(crate) ports: P,
+    pub(crate) assets: Assets,
+    /// Whether the listeners serve HTTPS.
+    pub(crate) is_tls: bool,
     pub(crate) authenticator: Authenticator,
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) challenger: Challenger,
@@ -43,12 +48,15 @@ pub(crate) struct Shared<P> {
     pub(crate) drain_flag: DrainFlag,
     pub(crate) streams: StreamHub,
     pub(crate) access_cache: AccessCache,
+    pub(crate) shop: Shop,
     pub(crate) ticket_keys: TicketKeys,
     pub(crate) request_timeout: Duration,
     pub(crate) body_bytes_max: usize,
     /// Limits concurrent payment provider webhooks, whose bodies are large and are read before the sender is
     /// authenticated.
     pub(crate) webhook_permits: Semaphore,
+    /// Allows one import preview at a time, because each can take much memory and a whole CPU.
+    pub(crate) import_permit: Arc<Semaphore>,
 }
 
 /// The result of a successful command, and whether it was replayed from an idempotency record.

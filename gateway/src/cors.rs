@@ -10,7 +10,8 @@ use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, heade
 use axum::response::Response;
 
 const ALLOWED_METHODS: HeaderValue = HeaderValue::from_static("GET, POST, PUT, PATCH, DELETE");
-/// Request headers allowed in addition to the CORS-safelisted ones.
+/// Request headers allowed in addition to the CORS-safelisted ones. Never add `flashsale-session`, which
+/// protects sessions from other origins.
 const ALLOWED_HEADERS: HeaderValue = HeaderValue::from_static(
     "authorization, buyer-id, challenge-solution, content-type, idempotency-key, if-match, if-none-match, \
      last-event-id, traceparent, tracestate, x-request-id",

@@ -7,6 +7,7 @@ use tokio::sync::Semaphore;
 
 use crate::access_cache::AccessCache;
 use crate::app::{App, AppState};
+use crate::attempt_counters::AttemptCounters;
 use crate::backend::Backend;
 use crate::challenge::Challenger;
 use crate::config::{Config, OperatorRoutes};
@@ -18,6 +19,7 @@ use crate::metrics::Metrics;
 use crate::port::{ClusterAdmin, Inventory, Lists, Payments};
 use crate::routes::{CONCURRENT_WEBHOOKS_MAX, RouteSet, fast_path, router};
 use crate::server::ConnectionConfig;
+use crate::shop::Shop;
 use crate::streams::StreamHub;
 use crate::ticket::TicketKeys;
 
@@ -39,10 +41,11 @@ impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Gateway<I, L, C, P> {
         registry: Arc<Mutex<Registry>>,
     ) -> Gateway<I, L, C, P> {
         let metrics = Metrics::register(&mut registry.lock().unwrap_or_else(PoisonError::into_inner));
+        let tokens = config.tokens.for_cluster(&config.cluster_name);
         let limiter = Arc::new(Limiter::new(
             config.limits,
             config.challenges.suspicious_rate,
-            config.tokens.clone(),
+            tokens.clone(),
             backend.inventory.shard_count(),
             &metrics,
         ));
@@ -51,16 +54,20 @@ impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Gateway<I, L, C, P> {
             ticket_keys: TicketKeys::new(backend.inventory.shard_count()),
             streams: StreamHub::new(config.streams_max, metrics.streams.clone()),
             access_cache: AccessCache::default(),
+            shop: Shop::new(config.shop, &config.assets),
             ports: backend,
+            assets: config.assets,
+            is_tls: config.connection_config.tls.is_some(),
             limiter,
             challenger: Challenger::new(config.challenges, metrics.clone()),
-            authenticator: Authenticator::new(config.buyer_auth, config.tokens),
+            authenticator: Authenticator::new(config.buyer_auth, tokens),
             metrics,
             registry,
             drain_flag: DrainFlag::default(),
             request_timeout: config.request_timeout,
             body_bytes_max: config.body_bytes_max,
             webhook_permits: Semaphore::new(CONCURRENT_WEBHOOKS_MAX),
+            import_permit: Arc::new(Semaphore::new(1)),
         });
         let Config { operator_routes, in_flight_max, cors, connection_config, .. } = config;
         Gateway { context, operator_routes, in_flight_max, cors, connection_config }
@@ -85,6 +92,11 @@ impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Gateway<I, L, C, P> {
         self.context.drain_flag.clone()
     }
 
+    /// Returns a handle to the counters of reservation and purchase requests.
+    pub fn attempt_counters(&self) -> AttemptCounters {
+        AttemptCounters(self.context.metrics.clone())
+    }
+
     /// Returns the buyer authentication mode, including the JWT verifier if one is configured.
     pub fn buyer_auth(&self) -> &BuyerAuth {
         self.context.authenticator.buyer_auth()
@@ -102,6 +114,7 @@ impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Gateway<I, L, C, P> {
             backoff: AdaptiveBackoff::strict(),
             drain_flag: self.context.drain_flag.clone(),
             cors,
+            ignores_cookies: route_set == RouteSet::Public,
             connection_config: self.connection_config.clone(),
             stream_publisher: Arc::new(self.context.clone()),
         })

@@ -1,13 +1,113 @@
-//! Minimal HTML rendering.
+//! Renders HTML pages and their security headers. Pages have no inline scripts or styles, so their content
+//! security policy can forbid both.
+
+use std::fmt;
+
+use axum::http::{HeaderValue, header};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+
+use crate::assets::Assets;
+
+/// A rendered page. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Page {
+    html: Bytes,
+    csp: HeaderValue,
+}
+
+/// A content security policy. The default allows only this node's own assets and API.
+#[derive(Clone)]
+pub(crate) struct Csp(Vec<(&'static str, Vec<&'static str>)>);
+
+impl Default for Csp {
+    fn default() -> Csp {
+        Csp(Vec::new())
+            .allow("default-src", &["'none'"])
+            .allow("script-src", &["'self'"])
+            .allow("style-src", &["'self'"])
+            .allow("connect-src", &["'self'"])
+            .allow("img-src", &["'self'", "data:"])
+            .allow("base-uri", &["'none'"])
+            .allow("form-action", &["'none'"])
+            .allow("frame-ancestors", &["'none'"])
+    }
+}
+
+impl Csp {
+    /// Adds `sources` to a directive, and the directive to the policy if it is new.
+    pub(crate) fn allow(mut self, directive: &'static str, sources: &[&'static str]) -> Csp {
+        match self.0.iter_mut().find(|(name, _)| *name == directive) {
+            Some((_, allowed)) => allowed.extend(sources),
+            None => self.0.push((directive, sources.to_vec())),
+        }
+        self
+    }
+
+    /// Allows images from any host, for pages that show product images.
+    pub(crate) fn allow_remote_images(self) -> Csp {
+        self.allow("img-src", &["https:", "http:"])
+    }
+}
+
+impl fmt::Display for Csp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let directives = self.0.iter().map(|(name, sources)| format!("{name} {}", sources.join(" ")));
+        f.write_str(&directives.collect::<Vec<_>>().join("; "))
+    }
+}
 
 /// Escapes text for use in HTML content or a double-quoted attribute.
 pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
-pub(crate) fn page(title: &str, content: &str) -> String {
-    format!(
-        "<!DOCTYPE html>\n<html lang=\"en\">\n<head><meta charset=\"utf-8\"><title>{title}</title></head>\n\
-         <body>\n{content}</body>\n</html>\n"
-    )
+/// Renders the page of a script: it loads the assets `{bundle}.css` and `{bundle}.js`, and the script draws
+/// into `#app`. `title` is plain text.
+pub(crate) fn shell(assets: &Assets, title: &str, bundle: &str, csp: &Csp) -> Page {
+    let script =
+        format!("<script type=\"module\" src=\"{}\"></script>\n", assets.url(&format!("{bundle}.js")));
+    let body = "<div id=\"app\"></div>\n<noscript>This page requires JavaScript. Enable it and reload the \
+                page.</noscript>\n";
+    render(assets, title, bundle, &script, body, csp)
+}
+
+/// Renders a page without scripts. `title` is plain text, and `content` is HTML.
+pub(crate) fn page(assets: &Assets, title: &str, content: &str) -> Page {
+    let body = format!(
+        "<header>\n<a class=\"brand\" href=\"/\"><img src=\"{}\" alt=\"\" width=\"24\" \
+         height=\"24\">flashsale</a>\n<nav aria-label=\"Documentation\"><a href=\"/docs\">API reference</a> <a \
+         href=\"/problems\">Error codes</a></nav>\n</header>\n<main>\n{content}</main>\n",
+        assets.url("icon.svg")
+    );
+    render(assets, title, "page", "", &body, &Csp::default())
+}
+
+fn render(assets: &Assets, title: &str, bundle: &str, script: &str, body: &str, csp: &Csp) -> Page {
+    let html = format!(
+        "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
+         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<title>{}</title>\n\
+         <link rel=\"icon\" href=\"{}\" type=\"image/svg+xml\">\n<link rel=\"stylesheet\" href=\"{}\">\n\
+         {script}</head>\n<body>\n{body}</body>\n</html>\n",
+        escape(title),
+        assets.url("icon.svg"),
+        assets.url(&format!("{bundle}.css")),
+    );
+    let csp = csp.to_string().try_into().expect("a policy is built from ASCII constants");
+    Page { html: html.into(), csp }
+}
+
+impl IntoResponse for Page {
+    fn into_response(self) -> Response {
+        let headers = [
+            (header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8")),
+            (header::CONTENT_SECURITY_POLICY, self.csp),
+            // Not `no-referrer`: payment and CAPTCHA services check the page's origin.
+            (header::REFERRER_POLICY, HeaderValue::from_static("strict-origin")),
+            (header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
+            // A page names the versions of its assets, which change when the node is upgraded.
+            (header::CACHE_CONTROL, HeaderValue::from_static("no-cache")),
+        ];
+        (headers, self.html).into_response()
+    }
 }

@@ -9,7 +9,7 @@ use gateway::{
 };
 use tokio::runtime::Handle;
 
-use super::{jwt_keys, open_files};
+use super::{assets, jwt_keys, open_files};
 use crate::config::{self, Config};
 
 /// Builds the gateway's configuration.
@@ -48,6 +48,8 @@ pub(super) fn build(
             OperatorRoutes::PublicListener
         },
         cors: config.cors.clone(),
+        assets: assets::embedded(),
+        shop: config.shop.clone(),
         connection_config: ConnectionConfig {
             tls,
             workers,

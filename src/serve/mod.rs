@@ -1,12 +1,14 @@
 //! `flashsale serve`: wires up one node, runs it and shuts it down.
 
 mod access;
+mod assets;
 mod audit;
 mod beacon_relay;
 mod cluster_admin;
 mod error;
 mod events;
 mod gateway_config;
+mod imports;
 mod inventory;
 mod jwt_fetcher;
 mod jwt_keys;
@@ -17,6 +19,7 @@ mod metrics;
 mod node_config;
 mod open_files;
 mod payments;
+mod stats;
 #[cfg(test)]
 mod test_node;
 mod threads;
@@ -120,6 +123,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let gateway_settings = gateway_config::build(config, has_admin_listener, tls, workers, verifier);
     let backend = build_backend(config, &node, lists, &is_draining, payment_worker.as_ref(), &feed);
     let gateway = Gateway::new(gateway_settings, backend, Arc::new(Mutex::new(registry)));
+    stats::share_counters(&node, gateway.attempt_counters());
     let peer = settings.peer.as_ref().map(|peer| tracing::field::display(peer.listen));
     info!(node = id, http = %settings.http.listen, peer, "serving requests");
 
@@ -222,7 +226,9 @@ fn build_backend(
             provider_handle: payment_worker.map(|worker| worker.provider_handle.clone()),
         }),
         sinks: feed.sinks(),
+        imports: Arc::new(imports::CatalogPlanner),
         access: Arc::new(access::NodeFairAccess::new(node)),
+        statistics: Arc::new(stats::NodeStatistics::new(node)),
     }
 }
 

@@ -1,15 +1,15 @@
 //! Reads CSV separated by commas, semicolons, tabs or pipes.
 
 use super::{Builder, HEADER_SEARCH_ROWS};
-use crate::Error;
 use crate::row::{CellKind, Sheet};
+use crate::{Error, Limits};
 
 /// Tries each separator, and uses the first with which a header row is recognized.
-pub(super) fn read(text: &str) -> Result<Sheet, Error> {
+pub(super) fn read(text: &str, limits: Limits) -> Result<Sheet, Error> {
     let text = unify_line_breaks(text);
     for separator in *b",;\t|" {
         let (bytes, unclosed_row) = normalize(&text, separator);
-        let Some(sheet) = parse(&bytes, separator)? else { continue };
+        let Some(sheet) = parse(&bytes, separator, limits)? else { continue };
         return match unclosed_row {
             None => Ok(sheet),
             Some(row) => Err(Error::Unreadable(format!(
@@ -29,8 +29,8 @@ pub(crate) fn reader(bytes: &[u8], separator: u8) -> csv::Reader<&[u8]> {
     csv::ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(bytes)
 }
 
-fn parse(bytes: &[u8], separator: u8) -> Result<Option<Sheet>, Error> {
-    let mut builder = Builder::default();
+fn parse(bytes: &[u8], separator: u8, limits: Limits) -> Result<Option<Sheet>, Error> {
+    let mut builder = Builder::new(limits);
     let mut widths = std::collections::HashMap::new();
     for (number, record) in (1..).zip(reader(bytes, separator).into_records()) {
         let record = record.map_err(|error| Error::Unreadable(error.to_string()))?;

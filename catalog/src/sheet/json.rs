@@ -8,14 +8,15 @@ use serde_json::{Map, Value};
 use super::{Builder, COLUMNS_MAX, is_padding};
 use crate::product::Price;
 use crate::row::{Cell, CellKind, Row, Sheet};
-use crate::{Error, money};
+use crate::{Error, Limits, money};
 
 type Object = Map<String, Value>;
 
-pub(super) fn read(text: &str) -> Result<Sheet, Error> {
-    let mut builder = Builder::default();
+pub(super) fn read(text: &str, limits: Limits) -> Result<Sheet, Error> {
+    let mut builder = Builder::new(limits);
     let mut columns = HashMap::new();
     if text.trim_start().starts_with('[') {
+        check_size(text, limits)?;
         let objects: Vec<Object> = serde_json::from_str(text)
             .map_err(|error| Error::Unreadable(format!("invalid JSON: {error}")))?;
         (1..)
@@ -26,6 +27,7 @@ pub(super) fn read(text: &str) -> Result<Sheet, Error> {
             .split(if text.contains('\n') { '\n' } else { '\r' })
             .map(|line| line.trim_matches(is_padding));
         for (number, line) in (1..).zip(lines).filter(|(_, line)| !line.is_empty()) {
+            check_size(line, limits)?;
             match serde_json::from_str(line) {
                 Ok(object) => add_row(&mut builder, &mut columns, number, object)?,
                 Err(error) => {
@@ -47,6 +49,17 @@ pub(super) fn read(text: &str) -> Result<Sheet, Error> {
         .collect();
     cells.sort_by_key(|cell| cell.column);
     Ok(Sheet { header: Row { cells, ..Row::default() }, rows: builder.rows })
+}
+
+/// Estimates the values in a JSON document before it is parsed. Parsed, it can take a hundred times its size,
+/// and an object or array takes several times as much as a plain value.
+fn check_size(document: &str, limits: Limits) -> Result<(), Error> {
+    let weights = document.bytes().map(|byte| match byte {
+        b'{' | b'[' => 8,
+        b',' => 1,
+        _ => 0,
+    });
+    if weights.sum::<usize>() > 2 * limits.cells { Err(Error::TooLarge(limits)) } else { Ok(()) }
 }
 
 fn add_row(

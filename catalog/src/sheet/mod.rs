@@ -10,7 +10,7 @@ use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 use crate::row::{Cell, CellKind, Row, Sheet};
-use crate::{CELLS_MAX, EXPANDED_BYTES_MAX, Error, FILE_BYTES_MAX, Options, ROWS_MAX, Report, layout, text};
+use crate::{Error, Limits, Options, Report, layout, text};
 
 /// Excel's column limit.
 const COLUMNS_MAX: usize = 16_384;
@@ -20,11 +20,12 @@ pub(crate) const HEADER_SEARCH_ROWS: usize = 100;
 /// Decodes a file. The format is detected from the content, because uploads and pipes have no reliable file
 /// name.
 pub(crate) fn read(bytes: &[u8], options: &Options, report: &mut Report) -> Result<Sheet, Error> {
-    if bytes.len() > FILE_BYTES_MAX {
-        return Err(Error::TooLarge);
+    let limits = options.limits;
+    if bytes.len() > limits.file_bytes {
+        return Err(Error::TooLarge(limits));
     }
     let sheet = if bytes.starts_with(b"PK\x03\x04") {
-        xlsx::read(bytes, options.sheet.as_deref())?
+        xlsx::read(bytes, options.sheet.as_deref(), limits)?
     } else if bytes.starts_with(b"\xD0\xCF\x11\xE0") {
         return Err(Error::Unreadable(
             "this is an XLS or password-protected workbook; save it as XLSX without a password".to_owned(),
@@ -35,12 +36,12 @@ pub(crate) fn read(bytes: &[u8], options: &Options, report: &mut Report) -> Resu
         let mut lines = text.lines().map(|line| line.trim_start_matches(|c| is_padding(c) || c == '['));
         let first_line = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '/', '`']));
         let is_json = first_line.is_some_and(|line| line.starts_with('{'));
-        if is_json { json::read(&text)? } else { delimited::read(&text)? }
+        if is_json { json::read(&text, limits)? } else { delimited::read(&text, limits)? }
     };
     match sheet.rows.len() {
         0 => Err(Error::Empty),
-        1..=ROWS_MAX => Ok(sheet),
-        _ => Err(Error::TooLarge),
+        count if count <= limits.rows => Ok(sheet),
+        _ => Err(Error::TooLarge(limits)),
     }
 }
 
@@ -50,27 +51,31 @@ pub(crate) fn is_padding(c: char) -> bool {
 }
 
 /// Collects cells in row order and enforces the size limits.
-#[derive(Default)]
 struct Builder {
+    limits: Limits,
     rows: Vec<Row>,
     cell_count: usize,
     byte_count: usize,
 }
 
 impl Builder {
+    fn new(limits: Limits) -> Builder {
+        Builder { limits, rows: Vec::new(), cell_count: 0, byte_count: 0 }
+    }
+
     fn row(&mut self, number: usize) -> Result<&mut Row, Error> {
         if self.rows.last().is_none_or(|row| row.number != number) {
             self.rows.push(Row { number, ..Row::default() });
         }
-        let fits = self.rows.len() <= ROWS_MAX + HEADER_SEARCH_ROWS;
-        self.rows.last_mut().filter(|_| fits).ok_or(Error::TooLarge)
+        let fits = self.rows.len() <= self.limits.rows + HEADER_SEARCH_ROWS;
+        self.rows.last_mut().filter(|_| fits).ok_or(Error::TooLarge(self.limits))
     }
 
     fn push(&mut self, row: usize, column: usize, kind: CellKind, text: &str) -> Result<(), Error> {
         self.byte_count += text.len();
         let text = text.trim_matches(is_padding);
-        if self.byte_count > EXPANDED_BYTES_MAX || self.cell_count >= CELLS_MAX {
-            return Err(Error::TooLarge);
+        if self.byte_count > self.limits.expanded_bytes || self.cell_count >= self.limits.cells {
+            return Err(Error::TooLarge(self.limits));
         }
         if !text.is_empty() || kind != CellKind::Text {
             self.cell_count += 1;

@@ -7,11 +7,11 @@ use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
 use super::Builder;
 use crate::row::{CellKind, Sheet};
-use crate::{EXPANDED_BYTES_MAX, Error};
+use crate::{Error, Limits};
 
 /// Reads the worksheet named `wanted`, or the only visible one that has products.
-pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>) -> Result<Sheet, Error> {
-    check_size(bytes, EXPANDED_BYTES_MAX as u64)?;
+pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: Limits) -> Result<Sheet, Error> {
+    check_size(bytes, limits)?;
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(unreadable)?;
     let mut candidates = workbook.sheets_metadata().to_vec();
     candidates.retain(|sheet| match sheet_name {
@@ -24,12 +24,14 @@ pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>) -> Result<Sheet, Erro
             workbook.sheet_names()
         )));
     }
-    let mut builder = Builder::default();
+    let mut builder = Builder::new(limits);
     let mut selected = None;
     for name in candidates.iter().map(|sheet| &sheet.name) {
         // `worksheet_range` would allocate the whole rectangle, which one stray cell can make huge.
         let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
         while let Some(cell) = cells.next_cell_with_formula().map_err(unreadable)? {
+            // A shared formula is stored once, but expanded for every cell that uses it.
+            builder.byte_count += cell.formula.as_ref().map_or(0, String::len);
             let (kind, text) = match (cell.value, cell.formula) {
                 (DataRef::Empty, Some(formula)) => (CellKind::Error, format!("={formula}")),
                 (value, _) => kind_and_text(value),
@@ -47,14 +49,15 @@ pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>) -> Result<Sheet, Erro
     selected.map(|(_, sheet)| sheet).ok_or(Error::NoHeader)
 }
 
-/// Fails if the decompressed entries exceed `budget` bytes. Decompresses each one, because the sizes that an
+/// Fails if the decompressed entries exceed the limit. Decompresses each one, because the sizes that an
 /// archive declares can be false.
-fn check_size(bytes: &[u8], mut budget: u64) -> Result<(), Error> {
+fn check_size(bytes: &[u8], limits: Limits) -> Result<(), Error> {
+    let mut budget = limits.expanded_bytes as u64;
     let mut archive = zip::ZipArchive::new(Cursor::new(bytes)).map_err(unreadable)?;
     for index in 0..archive.len() {
         let mut entry = archive.by_index(index).map_err(unreadable)?.take(budget + 1);
         let size = io::copy(&mut entry, &mut io::sink()).map_err(unreadable)?;
-        budget = budget.checked_sub(size).ok_or(Error::TooLarge)?;
+        budget = budget.checked_sub(size).ok_or(Error::TooLarge(limits))?;
     }
     Ok(())
 }
@@ -106,7 +109,8 @@ mod tests {
     fn the_size_limit_applies_to_the_sum_of_decompressed_entries() {
         let padding = " ".repeat(50_000);
         let bytes = crate::tests::workbook(&[&padding, &padding]);
-        assert!(bytes.len() < 5_000 && check_size(&bytes, 110_000).is_ok());
-        assert!(matches!(check_size(&bytes, 90_000), Err(Error::TooLarge)));
+        let check = |expanded_bytes| check_size(&bytes, Limits { expanded_bytes, ..Limits::default() });
+        assert!(bytes.len() < 5_000 && check(110_000).is_ok());
+        assert!(matches!(check(90_000), Err(Error::TooLarge(_))));
     }
 }

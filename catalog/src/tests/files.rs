@@ -211,7 +211,7 @@ fn damaged_files_are_not_misread() {
         (file("a,\"A,1,1\nb,\"B\",1,1\n"), "row 2 has a quote"),
         ([file("a,Größe,1,1\n"), vec![0xff]].concat(), "line 3 is not valid UTF-8"),
         (file(""), "no product rows"),
-        (file(&"a\n".repeat(crate::ROWS_MAX + 1)), "exceeds a limit"),
+        (file(&"a\n".repeat(crate::Limits::default().rows + 1)), "exceeds a limit"),
         (b"sku,price,Price\na,1,2".to_vec(), "same field"),
         (b"a,b\n1,2".to_vec(), "no header"),
     ] {

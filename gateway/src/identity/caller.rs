@@ -60,6 +60,10 @@ impl Authenticator {
         &self.buyer_auth
     }
 
+    pub(crate) fn tokens(&self) -> &Tokens {
+        &self.tokens
+    }
+
     /// Returns the buyer that a request is for: the caller, or the buyer named in `Buyer-Id` by a caller with
     /// a service token.
     pub(crate) fn authorize_buyer(&self, headers: &HeaderMap) -> Result<BuyerId, Problem> {
@@ -163,6 +167,9 @@ impl Authenticator {
         // Parse `Buyer-Id` first: a malformed header takes precedence over bad credentials.
         let claimed_buyer = buyer_id(headers)?;
         let Some(value) = single(headers, &header::AUTHORIZATION, "Bearer and one token")? else {
+            if let Some(session) = self.tokens.sessions().verify(headers) {
+                return Ok(Caller { role: Some(session.role), buyer: claimed_buyer });
+            }
             // Only `BuyerAuth::Open` trusts a `Buyer-Id` without a token.
             let buyer = claimed_buyer.filter(|_| matches!(self.buyer_auth, BuyerAuth::Open));
             return Ok(Caller { role: None, buyer });

@@ -3,7 +3,9 @@
 mod caller;
 pub use caller::BuyerAuth;
 pub mod jwt;
+mod session;
 mod token;
 
 pub(crate) use caller::{Authenticator, Operator, Reader, presented_token};
+pub(crate) use session::{Session, SetCookie, is_same_origin_script};
 pub use token::{Role, TokenError, Tokens};

@@ -7,6 +7,8 @@ use axum::http::header::AUTHORIZATION;
 use siphasher::sip128::SipHasher24;
 use subtle::ConstantTimeEq;
 
+use super::session::{Session, Sessions, SetCookie};
+
 const TOKEN_BYTES_MAX: usize = 256;
 
 /// Permission level of an API token. Each role includes the permissions of the previous one.
@@ -46,6 +48,7 @@ impl Role {
 pub struct Tokens {
     entries: Vec<(Role, [u8; 16])>,
     hash_key: [u8; 16],
+    sessions: Sessions,
 }
 
 /// Reason for rejecting a configured token. Never contains the token.
@@ -72,12 +75,35 @@ impl Tokens {
             return Err(TokenError::Duplicate);
         }
         self.entries.push((role, self.hash(token.as_bytes())));
+        self.sessions.add(role, token);
         Ok(())
     }
 
-    /// Returns the role of the request's bearer token, if the token is known.
+    /// Limits session cookies to the cluster `name`, in case another cluster has the same tokens.
+    pub(crate) fn for_cluster(mut self, name: &str) -> Tokens {
+        self.sessions.set_cluster(name);
+        self
+    }
+
+    pub(crate) fn sessions(&self) -> &Sessions {
+        &self.sessions
+    }
+
+    /// Starts a session, if `token` is known.
+    pub(crate) fn start_session(
+        &self,
+        token: &str,
+        headers: &HeaderMap,
+    ) -> Option<(Session, Vec<SetCookie>)> {
+        Some(self.sessions.start(self.role_of(token.as_bytes())?, token, headers))
+    }
+
+    /// Returns the role of the request's bearer token or session, if it has a valid one.
     pub(crate) fn role_from_headers(&self, headers: &HeaderMap) -> Option<Role> {
-        self.role_of(bearer_token(headers.get(AUTHORIZATION)?.as_bytes())?)
+        match headers.get(AUTHORIZATION) {
+            Some(value) => self.role_of(bearer_token(value.as_bytes())?),
+            None => self.sessions.verify(headers).map(|session| session.role),
+        }
     }
 
     /// Returns the role of `presented`. Always compares against every token, unless `presented` is too long
@@ -106,7 +132,7 @@ impl Tokens {
 
 impl Default for Tokens {
     fn default() -> Tokens {
-        Tokens { entries: Vec::new(), hash_key: rand::random() }
+        Tokens { entries: Vec::new(), hash_key: rand::random(), sessions: Sessions::default() }
     }
 }
 

@@ -151,6 +151,15 @@ impl Operation {
         Operation { body: Some(body.build()), ..self }.errors(&[Code::InvalidRequest])
     }
 
+    /// Declares that the body is a file.
+    pub(crate) fn binary_body(self) -> Operation {
+        let format = utoipa::openapi::SchemaFormat::KnownFormat(utoipa::openapi::KnownFormat::Binary);
+        let file = utoipa::openapi::ObjectBuilder::new().schema_type(Type::String).format(Some(format));
+        let body = RequestBodyBuilder::new().required(Some(Required::True));
+        let body = body.content("application/octet-stream", Content::new(Some(file.build())));
+        Operation { body: Some(body.build()), ..self }.errors(&[Code::InvalidRequest])
+    }
+
     /// Declares that the body must be absent or an empty object.
     pub(crate) fn empty_body(self) -> Operation {
         Operation { requires_empty_body: true, ..self }.errors(&[Code::InvalidRequest])

@@ -4,12 +4,14 @@
 mod access;
 mod audit;
 mod cluster_admin;
+mod imports;
 mod inventory;
 mod lists;
 mod payment_audit;
 mod payments;
 mod replacement;
 mod sinks;
+mod stats;
 mod verifier;
 
 pub use access::{BeaconError, FairAccess};
@@ -19,6 +21,9 @@ pub use cluster_admin::{
     ShardStatus, SnapshotExportError,
 };
 pub use engine::{CommandResult, SubmitError};
+pub use imports::{
+    ImportOptions, ImportPlanner, ImportPreview, ImportRow, ImportTarget, ImportWarning, InvalidImportRow,
+};
 pub use inventory::{EventPage, EventPosition, Inventory, ReadEventsError, StateChanges, Submission};
 pub use lists::{Filter, Lists, ListsUnavailable, Page};
 pub use payment_audit::{
@@ -27,4 +32,7 @@ pub use payment_audit::{
 pub use payments::{PaymentAccount, Payments, ProviderWebhookError, ProviderWebhookOutcome};
 pub use replacement::{Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus};
 pub use sinks::{ReplayError, ReplayFrom, SinkShardStatus, SinkStatus, SinkType, Sinks};
+pub use stats::{
+    AttemptCounts, ClusterAttempts, DrawTotals, GroupTotals, QueueTotals, SaleTotals, Statistics, Stats,
+};
 pub use verifier::{CaptchaVerifier, VerifyFuture};

@@ -1,22 +1,19 @@
 //! HTML pages that document the error codes.
 
 use super::code::Code;
-use crate::html::page;
+use super::explanation::Explanation;
+use crate::assets::Assets;
+use crate::html::{Page, page};
 
-pub(crate) fn for_code(code: Code) -> String {
-    let explanation = code.explanation();
-    page(
-        code.as_str(),
-        &format!(
-            "<h1><code>{}</code>: {}</h1>\n<p>HTTP status {}.</p>\n<h2>Cause</h2>\n<p>{}</p>\n<h2>What to \
-             do</h2>\n<p>{}</p>\n<p><a href=\"/problems\">All error codes</a></p>\n",
-            code.as_str(),
-            explanation.title,
-            statuses(code),
-            explanation.cause,
-            explanation.remedy
-        ),
-    )
+pub(crate) fn for_code(assets: &Assets, code: Code) -> Page {
+    let Explanation { title, cause, remedy } = code.explanation();
+    let (name, statuses) = (code.as_str(), statuses(code));
+    let content = format!(
+        "<h1>{title}</h1>\n<p class=\"lead\"><code>{name}</code> · HTTP status {statuses}</p>\n\
+         <h2>Cause</h2>\n<p>{cause}</p>\n<h2>What to do</h2>\n<p>{remedy}</p>\n\
+         <p><a href=\"/problems\">All error codes</a></p>\n"
+    );
+    page(assets, &format!("{name} · flashsale"), &content)
 }
 
 /// Formats a code's HTTP statuses, the default first.
@@ -31,7 +28,7 @@ fn statuses(code: Code) -> String {
 }
 
 /// Renders the list of all codes, in order of precedence.
-pub(crate) fn index() -> String {
+pub(crate) fn index(assets: &Assets) -> Page {
     let rows: String = Code::ALL
         .into_iter()
         .map(|code| {
@@ -44,5 +41,10 @@ pub(crate) fn index() -> String {
             )
         })
         .collect();
-    page("Error codes", &format!("<h1>Error codes, in order of precedence</h1>\n<table>\n{rows}</table>\n"))
+    let content = format!(
+        "<h1>Error codes</h1>\n<p class=\"lead\">Every error response has one of these codes. If several apply, \
+         the response has the first in this list.</p>\n<table class=\"codes\">\n<thead><tr><th>Status</th>\
+         <th>Code</th><th>Meaning</th></tr></thead>\n<tbody>\n{rows}</tbody>\n</table>\n"
+    );
+    page(assets, "Error codes · flashsale", &content)
 }

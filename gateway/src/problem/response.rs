@@ -142,6 +142,10 @@ impl Problem {
         self
     }
 
+    pub(crate) fn http_status(&self) -> StatusCode {
+        self.status
+    }
+
     pub(crate) fn code(&self) -> Code {
         self.code
     }

@@ -2,12 +2,12 @@
 
 use axum::extract::State;
 use axum::http::header;
-use axum::response::Html;
 use axum::routing::{self, MethodRouter};
 use bytes::Bytes;
 use utoipa::openapi::OpenApi;
 
-use crate::html;
+use crate::assets::Assets;
+use crate::html::{self, Csp, Page, escape};
 use crate::openapi::{self, Operation, get};
 
 /// The rendered pages. They are the router's state, because they can be rendered only after all routes are
@@ -15,17 +15,34 @@ use crate::openapi::{self, Operation, get};
 #[derive(Clone)]
 pub(super) struct Docs {
     openapi_json: Bytes,
-    reference_html: Bytes,
-    home_html: Bytes,
+    reference: Page,
+    home: Page,
 }
 
+/// A route in the list on the home page.
+pub(super) struct HomeRow {
+    pub(super) section: String,
+    pub(super) method: &'static str,
+    pub(super) path: &'static str,
+    pub(super) summary: &'static str,
+}
+
+/// The path, name and description of each page that the home page links to, if the listener serves it.
+const DESTINATIONS: [(&str, &str, &str); 3] = [
+    ("/console", "Console", "Watch a sale, and manage products, orders and the cluster."),
+    ("/docs", "API reference", "Authentication, parameters and examples for every endpoint."),
+    ("/problems", "Error codes", "The cause of each error, and what to do about it."),
+];
+
 impl Docs {
-    /// Renders the pages. `routes` has the method and path of each row of the home page.
-    pub(super) fn render(document: &OpenApi, routes: &[(&str, &str)]) -> Docs {
+    /// Renders the pages. The routes of a section must be adjacent.
+    pub(super) fn render(assets: &Assets, document: &OpenApi, routes: &[HomeRow]) -> Docs {
+        // The OpenAPI viewer's markup has `style` attributes.
+        let viewer_csp = Csp::default().allow("style-src-attr", &["'unsafe-inline'"]);
         Docs {
-            openapi_json: serde_json::to_vec(document).unwrap_or_default().into(),
-            reference_html: openapi::page(document).into(),
-            home_html: home_page(routes).into(),
+            openapi_json: openapi::to_json(document).into(),
+            reference: html::shell(assets, "API reference · flashsale", "docs", &viewer_csp),
+            home: home_page(assets, routes),
         }
     }
 }
@@ -45,34 +62,45 @@ pub(super) fn routes() -> [(Operation, MethodRouter<Docs>); 3] {
         (
             get("/docs", "get_docs", "View the API reference")
                 .raw_response(HTML, "Returns this document as an HTML page."),
-            routing::get(async |State(docs): State<Docs>| Html(docs.reference_html)),
+            routing::get(async |State(docs): State<Docs>| docs.reference),
         ),
         (
             get("/", "get_home", "List this listener's endpoints")
                 .raw_response(HTML, "Returns an HTML page."),
-            routing::get(async |State(docs): State<Docs>| Html(docs.home_html)),
+            routing::get(async |State(docs): State<Docs>| docs.home),
         ),
     ]
 }
 
-/// Renders the listener's routes, with links to those that a browser can open.
-fn home_page(routes: &[(&str, &str)]) -> String {
-    let rows: String = routes.iter().map(|(method, path)| row(method, path)).collect();
+fn home_page(assets: &Assets, routes: &[HomeRow]) -> Page {
+    let links: String = DESTINATIONS
+        .iter()
+        .filter(|(path, ..)| routes.iter().any(|route| route.path == *path))
+        .map(|(path, name, description)| {
+            format!("<li><a class=\"card\" href=\"{path}\"><strong>{name}</strong> {description}</a></li>\n")
+        })
+        .collect();
+    let sections: String = routes.chunk_by(|a, b| a.section == b.section).map(section).collect();
     let content = format!(
-        "<h1>flashsale {}</h1>\n<p>A server that sells limited stock under high demand. See the <a \
-         href=\"/docs\">API reference</a> and the list of <a href=\"/problems\">error \
-         codes</a>.</p>\n<table>\n{rows}</table>\n",
+        "<h1>flashsale <span class=\"badge\">{}</span></h1>\n<p class=\"lead\">A server that sells limited \
+         stock under high demand.</p>\n<ul class=\"destinations\">\n{links}</ul>\n<h2>Endpoints on this \
+         listener</h2>\n{sections}",
         env!("CARGO_PKG_VERSION")
     );
-    html::page("flashsale", &content)
+    html::page(assets, "flashsale", &content)
 }
 
-fn row(method: &str, path: &str) -> String {
+fn section(routes: &[HomeRow]) -> String {
+    let rows: String = routes.iter().map(row).collect();
+    format!("<table class=\"routes\">\n<caption>{}</caption>\n{rows}</table>\n", escape(&routes[0].section))
+}
+
+fn row(&HomeRow { method, path, summary, .. }: &HomeRow) -> String {
     // Paths with a parameter cannot be linked, and `/v1` paths need credentials.
     let is_linkable = method == "GET" && !path.contains('{') && !path.starts_with("/v1/");
     let cell = match is_linkable {
         true => format!("<a href=\"{path}\"><code>{path}</code></a>"),
         false => format!("<code>{path}</code>"),
     };
-    format!("<tr><td>{method}</td><td>{cell}</td></tr>\n")
+    format!("<tr><td>{method}</td><td>{cell}</td><td>{}</td></tr>\n", escape(summary))
 }

@@ -2,6 +2,7 @@
 //! together, so the router and the OpenAPI document cannot disagree.
 
 mod access;
+mod assets;
 mod attempts;
 mod buyers;
 mod cluster;
@@ -13,6 +14,7 @@ mod events;
 mod external_payments;
 mod fast_path;
 mod groups;
+mod imports;
 mod lists;
 mod orders;
 mod pages;
@@ -26,7 +28,10 @@ mod queue_status;
 mod requester;
 mod reservation_edits;
 mod reservations;
+mod session;
+mod shop;
 mod sinks;
+mod stats;
 mod stock;
 mod streams;
 mod table;
@@ -43,6 +48,9 @@ pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};
 use crate::backend::Ports;
 use crate::context::Context;
 
+/// The routes whose requests count as attempts.
+pub(crate) const ATTEMPT_PATHS: [&str; 2] = [reservations::CREATE_PATH, purchases::CREATE_PATH];
+
 /// Builds the router for a set of routes. The sections are in the order of `docs/api.md`.
 pub(crate) fn router<P: Ports>(context: &Context<P>, route_set: RouteSet) -> Router {
     let mut table = RouteTable::new(context.clone(), route_set);
@@ -56,6 +64,7 @@ pub(crate) fn router<P: Ports>(context: &Context<P>, route_set: RouteSet) -> Rou
     stock::declare(&mut table);
     lists::declare(&mut table);
     groups::declare(&mut table);
+    imports::declare(&mut table);
 
     table.section(
         "Reservations",
@@ -77,6 +86,13 @@ pub(crate) fn router<P: Ports>(context: &Context<P>, route_set: RouteSet) -> Rou
     waitlist::declare(&mut table);
     draw_entries::declare(&mut table);
     draw::declare(&mut table);
+
+    table.section(
+        "Sale page",
+        "A hosted page on which buyers can buy the products of a group. These routes return 404 unless \
+         `shop.enabled` is true.",
+    );
+    shop::declare(&mut table);
 
     table.section(
         "Payments",
@@ -106,8 +122,11 @@ pub(crate) fn router<P: Ports>(context: &Context<P>, route_set: RouteSet) -> Rou
 
     table.section("Operation", "Monitor and administer the cluster.");
     cluster::declare(&mut table);
+    stats::declare(&mut table);
+    session::declare(&mut table);
 
     table.section("Pages", "Health checks and documentation.");
     pages::declare(&mut table);
+    assets::declare(&mut table);
     table.into_router()
 }

@@ -2,11 +2,12 @@
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{IntoResponse, Response};
 
 use super::table::{RouteGroup, RouteTable};
 use crate::backend::Ports;
 use crate::context::Context;
+use crate::html::Page;
 use crate::openapi::get;
 use crate::port::ClusterAdmin;
 use crate::problem::{Code, Problem, page};
@@ -46,11 +47,14 @@ async fn readiness_probe<P: Ports>(State(context): State<Context<P>>) -> Respons
     }
 }
 
-async fn list_problems() -> Html<String> {
-    Html(page::index())
+async fn list_problems<P: Ports>(State(context): State<Context<P>>) -> Page {
+    page::index(&context.assets)
 }
 
-async fn show_problem(code: Result<Path<String>, PathRejection>) -> Result<Html<String>, Problem> {
+async fn show_problem<P: Ports>(
+    State(context): State<Context<P>>,
+    code: Result<Path<String>, PathRejection>,
+) -> Result<Page, Problem> {
     let code = code.ok().and_then(|Path(code)| code.parse::<Code>().ok());
-    code.map(|code| Html(page::for_code(code))).ok_or_else(Problem::not_found)
+    code.map(|code| page::for_code(&context.assets, code)).ok_or_else(Problem::not_found)
 }

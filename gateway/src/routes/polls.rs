@@ -9,6 +9,7 @@ use axum::http::{Method, Request};
 use engine::access::{EntryView, ListName};
 use engine::{BuyerId, GroupId, ProductId, Query, Refusal, ShardId, ShardResponse};
 
+use super::assets::is_sale_page_asset;
 use super::entries::{entry_not_found, shard_of_list};
 use crate::backend::Ports;
 use crate::call::Call;
@@ -31,13 +32,17 @@ pub(crate) fn is_proof<B>(request: &Request<B>) -> bool {
 /// Returns whether waiting buyers poll `path`. Malformed ids do not match, so they stay under the ordinary
 /// limits.
 pub(crate) fn is_polled_path(path: &str) -> bool {
+    let shop_data = || path.strip_prefix("/v1/shop/").map(|rest| rest.strip_suffix("/stock").unwrap_or(rest));
+    if let Some(group) = path.strip_prefix("/shop/").or_else(shop_data) {
+        return group.parse::<GroupId>().is_ok();
+    }
     let split = |prefix| path.strip_prefix(prefix).and_then(|rest| rest.split_once('/'));
     match (split("/v1/groups/"), split("/v1/products/")) {
         (Some((group, "queue" | "queue/status" | "draw" | "draw/entries")), _) => {
             group.parse::<GroupId>().is_ok()
         }
         (_, Some((product, "waitlist"))) => product.parse::<ProductId>().is_ok(),
-        _ => false,
+        _ => is_sale_page_asset(path),
     }
 }
 

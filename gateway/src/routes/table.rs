@@ -16,7 +16,8 @@ use utoipa::openapi::tag::TagBuilder;
 use utoipa::openapi::{HttpMethod, Tag};
 use utoipa_axum::router::OpenApiRouter;
 
-use super::docs::{self, Docs};
+use super::docs::{self, Docs, HomeRow};
+use crate::assets::Assets;
 use crate::backend::Ports;
 use crate::context::Context;
 use crate::identity::BuyerAuth;
@@ -34,7 +35,7 @@ pub(crate) enum RouteSet {
     Admin,
 }
 
-/// Determines the listeners that serve a route. The home page lists the groups in this order.
+/// Determines the listeners that serve a route.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum RouteGroup {
     /// Reads that buyers and operators share, on every listener.
@@ -113,11 +114,16 @@ impl<P> RouteTable<P> {
         for (operation, handler) in docs::routes() {
             self.add(operation, RouteGroup::Docs, handler);
         }
-        build_router(self.routes, self.route_set, self.context.authenticator.buyer_auth())
+        build_router(
+            self.routes,
+            self.route_set,
+            self.context.authenticator.buyer_auth(),
+            &self.context.assets,
+        )
     }
 }
 
-fn build_router(routes: Vec<Route>, route_set: RouteSet, buyer_auth: &BuyerAuth) -> Router {
+fn build_router(routes: Vec<Route>, route_set: RouteSet, buyer_auth: &BuyerAuth, assets: &Assets) -> Router {
     let (mut served, mut elsewhere) = (Vec::new(), Vec::new());
     for route in routes {
         match route_set.served_elsewhere(route.group) {
@@ -127,11 +133,10 @@ fn build_router(routes: Vec<Route>, route_set: RouteSet, buyer_auth: &BuyerAuth)
     }
     let mut tags: Vec<Tag> = served.iter().map(|route| route.tag.clone()).collect();
     tags.dedup();
+    let home_rows: Vec<HomeRow> = served.iter().map(home_row).collect();
     served.sort_by_key(|route| route.group);
     let operations: Vec<&Operation> = served.iter().map(|route| &route.operation).collect();
     let served_ids: BTreeSet<&str> = operations.iter().map(|operation| operation.id).collect();
-    let home_rows: Vec<_> =
-        operations.iter().map(|operation| (filter_and_name(&operation.method).1, operation.path)).collect();
 
     let mut router = OpenApiRouter::with_openapi(openapi::base_document(&operations, tags, buyer_auth));
     for Route { operation, tag, handler, .. } in served {
@@ -143,7 +148,12 @@ fn build_router(routes: Vec<Route>, route_set: RouteSet, buyer_auth: &BuyerAuth)
     }
     let (router, document) = router.split_for_parts();
     let router = router.method_not_allowed_fallback(method_not_allowed).fallback(route_not_found);
-    router.with_state(Docs::render(&document, &home_rows))
+    router.with_state(Docs::render(assets, &document, &home_rows))
+}
+
+fn home_row(Route { operation, tag, .. }: &Route) -> HomeRow {
+    let (_, method) = filter_and_name(&operation.method);
+    HomeRow { section: tag.name.clone(), method, path: operation.path, summary: operation.summary }
 }
 
 /// Returns the filter and name of a method that the API uses.

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use gateway::{BuyerAuth, Code, Config, OperatorRoutes};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::api_reference::{routes, sections};
 use crate::client::TestRequest;
-use crate::fixture::{Fixture, config, open_mode};
+use crate::fixture::{ADMIN, Fixture, config, open_mode};
 
 async fn document(shop: &Fixture) -> Value {
     let response = shop.get("/openapi.json").await;
@@ -83,9 +83,35 @@ fn error_codes(document: &Value, operation: &Value) -> BTreeSet<String> {
     let responses = operation["responses"].as_object().expect("`responses` is an object").values();
     let problems = responses.filter_map(|response| {
         let shared = document.pointer(response["$ref"].as_str()?.strip_prefix('#')?)?;
-        shared.pointer("/content/application~1problem+json/schema/allOf/1/properties/code/enum")?.as_array()
+        shared.pointer("/content/application~1problem+json/schema/properties/code/enum")?.as_array()
     });
     problems.flatten().filter_map(|code| code.as_str().map(str::to_owned)).collect()
+}
+
+/// Validation precedes everything else, so a 404 or 409 also shows that the body is valid.
+#[tokio::test]
+async fn request_examples_are_accepted() {
+    let (shop, mut checked) = (open_mode(), 0);
+    let document = document(&shop).await;
+    shop.create_product("sneaker.42", json!({"waitlist": true})).await;
+    let order = shop.buy("sneaker.42", "bob").await;
+    let reservation = shop.reserve("sneaker.42", "alice").await;
+    for (route, operation) in operations(&document) {
+        let schema = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str();
+        let example = schema.and_then(|schema| document.pointer(&format!("{}/examples/0", &schema[1..])));
+        let Some(example) = example else { continue };
+        let (method, path) = route.split_once(' ').expect("route has a method and a path");
+        let path = path
+            .replace("products/{id}", "products/sneaker.42")
+            .replace("orders/{id}", &format!("orders/{order}"))
+            .replace("{id}", &reservation)
+            .replace("{group}", "sneaker");
+        let request = TestRequest::new(&shop.app, method.parse().expect("valid method"), &path);
+        let response = request.token(ADMIN).buyer("alice").key(&route).json(example).await;
+        assert!(![400, 415].contains(&response.status), "{route}: {}", response.text());
+        checked += 1;
+    }
+    assert!(checked >= 16, "{checked}");
 }
 
 #[tokio::test]
@@ -109,28 +135,4 @@ async fn document_lists_error_codes_from_api_reference() {
         }
     }
     assert!(checked > 25, "{checked}");
-}
-
-#[tokio::test]
-async fn docs_page_is_complete_and_self_contained() {
-    let shop = open_mode();
-    let page = shop.get("/docs").await;
-    assert_eq!((page.status, page.header("content-type")), (200, Some("text/html; charset=utf-8")));
-    let document = document(&shop).await;
-    for (route, operation) in operations(&document) {
-        let (method, path) = route.split_once(' ').expect("route has a method and a path");
-        assert!(page.text().contains(&format!("<b>{method}</b> {path}")), "{route}");
-        assert!(
-            page.text().contains(operation["summary"].as_str().expect("operation has a summary")),
-            "{route}"
-        );
-    }
-    for external in ["http://", "https://", "//cdn", "<script", "<link"] {
-        let context =
-            page.text().split(external).nth(1).map(|rest| rest.chars().take(60).collect::<String>());
-        assert!(
-            context.as_ref().is_none_or(|rest| rest.starts_with("shop.example")),
-            "{external}{context:?}"
-        );
-    }
 }

@@ -2,11 +2,11 @@
 
 use clap::ValueEnum;
 use clap::builder::BoolishValueParser;
-use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use crate::client::Error;
+pub(in crate::client) use crate::product_input::{now, parse_time};
 
 /// A product's editable fields.
 #[derive(Debug, clap::Args)]
@@ -150,18 +150,6 @@ impl Schedule {
         }
         Ok(())
     }
-}
-
-/// Parses a time on the command line.
-pub(in crate::client) fn parse_time(
-    text: &str,
-    zone: Option<&TimeZone>,
-) -> Result<Timestamp, catalog::time::Error> {
-    if text.eq_ignore_ascii_case("now") { Ok(now()) } else { catalog::time::parse(text, zone) }
-}
-
-pub(in crate::client) fn now() -> Timestamp {
-    Timestamp::UNIX_EPOCH + telemetry::wall_clock::now()
 }
 
 /// Builds an object from the members that are neither null nor an empty object.

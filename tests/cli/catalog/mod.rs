@@ -2,6 +2,7 @@
 
 mod editing;
 mod importing;
+mod previewing;
 mod selling;
 
 use cluster::{ADMIN_TOKEN, Cluster, Settings};

@@ -3,10 +3,12 @@
 mod access;
 mod cluster_admin;
 mod fault;
+mod imports;
 mod inventory;
 mod lists;
 mod payments;
 mod sinks;
+mod stats;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -94,6 +96,8 @@ impl FakeBackend {
             cluster_admin: self.clone(),
             payments: self.clone(),
             sinks: self.clone(),
+            imports: self.clone(),
+            statistics: self.clone(),
             access: self,
         };
         Gateway::new(config, backend, Arc::default())

@@ -6,12 +6,12 @@ mod summary;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 
-use catalog::{Catalog, ChargeLimits, Cluster, Options, StockMeaning};
+use catalog::{Catalog, Cluster, Limits, Options, StockMeaning};
 use jiff::tz::TimeZone;
 
-use super::fields;
 use crate::client::{Api, Call, ClusterStatus, Error, List, Product, Target, input};
 use crate::output;
+use crate::product_input::{charge_limits, now, parse_decimal_separator, parse_stock_meaning, parse_time};
 
 /// Arguments of `product import`.
 #[derive(Debug, clap::Args)]
@@ -56,24 +56,8 @@ pub(crate) struct Args {
     target: Target,
 }
 
-fn parse_stock_meaning(text: &str) -> Result<StockMeaning, &'static str> {
-    match text {
-        "total" => Ok(StockMeaning::Total),
-        "on-hand" | "on_hand" => Ok(StockMeaning::OnHand),
-        _ => Err("expected total or on-hand"),
-    }
-}
-
-fn parse_decimal_separator(text: &str) -> Result<char, &'static str> {
-    match text {
-        "point" | "." => Ok('.'),
-        "comma" | "," => Ok(','),
-        _ => Err("expected point or comma"),
-    }
-}
-
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let opens_at = args.opens_at.map(|text| fields::parse_time(&text, args.timezone.as_ref())).transpose();
+    let opens_at = args.opens_at.map(|text| parse_time(&text, args.timezone.as_ref())).transpose();
     let options = Options {
         currency: args.currency,
         payment: args.payment,
@@ -84,13 +68,14 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         decimal_separator: args.decimal_separator,
         encoding: args.encoding,
         sheet: args.sheet,
+        limits: Limits::default(),
     };
     let file = args.file;
     let import_error =
         |reason: &dyn std::fmt::Display| Error::Usage(format!("cannot import {}: {reason}", file.display()));
     let catalog = {
         let bytes = input::read(&file, catalog::FILE_BYTES_MAX).map_err(|error| import_error(&error))?;
-        Catalog::parse(&bytes, options, fields::now()).map_err(|error| import_error(&error))?
+        Catalog::parse(&bytes, options, now()).map_err(|error| import_error(&error))?
     };
 
     let api = args.target.api()?;
@@ -133,11 +118,6 @@ async fn has_provider(api: &Api) -> Result<bool, Error> {
         Err(Error::Refused { status: 404, .. }) => Ok(false),
         other => other.map(|_| true),
     }
-}
-
-fn charge_limits(currency: &str) -> Option<ChargeLimits> {
-    let amounts = payment::amount_limits(currency.parse().ok()?)?;
-    Some(ChargeLimits { min: amounts.min, max: amounts.max, step: amounts.step })
 }
 
 /// Lists all products with consistent reads. A stale list could miss a SKU, and the import would then create

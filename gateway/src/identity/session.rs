@@ -1,0 +1,127 @@
+//! Browser sessions: a cookie that stands in for an API token, so that page scripts need not keep the token.
+//!
+//! The cookie is `EXPIRY.MAC`, where the MAC is keyed with the token and covers the cluster name and the
+//! expiry. Nodes store nothing, so every node that has the token accepts the cookie, even without a quorum.
+//! Removing the token from the configuration revokes its sessions.
+
+use axum::http::{HeaderMap, HeaderName, header};
+use engine::LogTime;
+use ring::hmac;
+use subtle::ConstantTimeEq;
+
+use super::token::Role;
+use crate::time;
+
+/// Must be `1` on every request that uses a session. Only a same-origin script can send it, because CORS
+/// never allows it.
+const SESSION_HEADER: HeaderName = HeaderName::from_static("flashsale-session");
+const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+const COOKIE_PREFIX: &str = "flashsale_session_";
+const LIFETIME_SECS: u64 = 12 * 60 * 60;
+
+/// Issues and verifies the session cookies of a cluster's tokens.
+#[derive(Clone, Default)]
+pub(crate) struct Sessions {
+    cluster: String,
+    keys: Vec<(Role, hmac::Key)>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Session {
+    pub(crate) role: Role,
+    pub(crate) expires_at: LogTime,
+}
+
+/// A change to a cookie in the browser.
+pub(crate) struct SetCookie {
+    name: String,
+    value: String,
+    max_age_secs: u64,
+}
+
+impl SetCookie {
+    pub(crate) fn header_value(&self, is_https: bool) -> String {
+        let SetCookie { name, value, max_age_secs } = self;
+        let secure = if is_https { "; Secure" } else { "" };
+        format!("{name}={value}; Max-Age={max_age_secs}; Path=/v1; HttpOnly; SameSite=Strict{secure}")
+    }
+}
+
+impl Sessions {
+    pub(super) fn add(&mut self, role: Role, token: &str) {
+        self.keys.push((role, key_of(token)));
+    }
+
+    pub(super) fn set_cluster(&mut self, name: &str) {
+        name.clone_into(&mut self.cluster);
+    }
+
+    /// Starts a session for `token`, which the caller has found to have `role`. The cookies replace any
+    /// session that the request has.
+    pub(super) fn start(&self, role: Role, token: &str, headers: &HeaderMap) -> (Session, Vec<SetCookie>) {
+        let (key, expires_at) = (key_of(token), LogTime(time::now().0 + LIFETIME_SECS * 1_000));
+        let (name, value) = (self.cookie_name(&key), self.cookie_value(&key, expires_at));
+        let mut cookies = self.end(headers);
+        cookies.retain(|cookie| cookie.name != name);
+        cookies.push(SetCookie { name, value, max_age_secs: LIFETIME_SECS });
+        (Session { role, expires_at }, cookies)
+    }
+
+    /// Returns the changes that delete the request's cookies for this cluster.
+    pub(crate) fn end(&self, headers: &HeaderMap) -> Vec<SetCookie> {
+        let names = self.keys.iter().map(|(_, key)| self.cookie_name(key));
+        let present = names.filter(|name| cookie(headers, name).is_some());
+        present.map(|name| SetCookie { name, value: String::new(), max_age_secs: 0 }).collect()
+    }
+
+    /// Returns the request's session, if it is valid and the request may use it.
+    pub(crate) fn verify(&self, headers: &HeaderMap) -> Option<Session> {
+        if !headers.contains_key(header::COOKIE)
+            || headers.contains_key(header::AUTHORIZATION)
+            || !is_same_origin_script(headers)
+        {
+            return None;
+        }
+        self.keys.iter().find_map(|(role, key)| {
+            let value = cookie(headers, &self.cookie_name(key))?;
+            let expires_at = LogTime(value.split_once('.')?.0.parse().ok()?);
+            let is_authentic = self.cookie_value(key, expires_at).as_bytes().ct_eq(value.as_bytes());
+            (bool::from(is_authentic) && time::now() < expires_at)
+                .then_some(Session { role: *role, expires_at })
+        })
+    }
+
+    /// Cookies ignore ports, so clusters on one host need different names. The name also depends on the token,
+    /// because all local clusters have the same cluster name.
+    fn cookie_name(&self, key: &hmac::Key) -> String {
+        format!("{COOKIE_PREFIX}{}", &self.sign(key, "name")[..8])
+    }
+
+    fn cookie_value(&self, key: &hmac::Key, expires_at: LogTime) -> String {
+        let expiry = expires_at.0.to_string();
+        format!("{expiry}.{}", self.sign(key, &expiry))
+    }
+
+    fn sign(&self, key: &hmac::Key, subject: &str) -> String {
+        hex::encode(hmac::sign(key, format!("flashsale session {subject} {}", self.cluster).as_bytes()))
+    }
+}
+
+/// Returns whether a script on one of this listener's own pages, or a client other than a browser, sent the
+/// request. This is the defense against cross-site request forgery.
+pub(crate) fn is_same_origin_script(headers: &HeaderMap) -> bool {
+    headers.get(SESSION_HEADER).is_some_and(|value| value == "1")
+        && headers.get(FETCH_SITE).is_none_or(|site| site == "same-origin")
+}
+
+fn key_of(token: &str) -> hmac::Key {
+    hmac::Key::new(hmac::HMAC_SHA256, token.as_bytes())
+}
+
+/// Splits bytes and not text, because another application on the host may have set a cookie that is not
+/// ASCII. HTTP/2 clients send several `Cookie` headers.
+fn cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
+    let lines = headers.get_all(header::COOKIE).iter();
+    let mut pairs = lines.flat_map(|line| line.as_bytes().split(|&byte| byte == b';'));
+    pairs.find_map(|pair| str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
+}

@@ -1,0 +1,148 @@
+//! The preview of a product import.
+
+use std::num::NonZeroU16;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::{ProductFilter, limits};
+use serde_json::json;
+use utoipa::openapi::path::Parameter;
+use utoipa::openapi::{Object, ObjectBuilder, Type};
+
+use super::table::{RouteGroup, RouteTable};
+use crate::backend::Ports;
+use crate::call::Call;
+use crate::context::{Context, with_deadline};
+use crate::identity::Role;
+use crate::openapi::{Access, ResponseObject, parameters, post};
+use crate::port::{ImportOptions, ImportPreview, ImportTarget, Inventory, Payments, SubmitError};
+use crate::problem::Problem;
+use crate::view::ProductJson;
+use crate::{responses, schemas};
+
+const FILE_BYTES_MAX: usize = 16 << 20;
+/// Replaces the request timeout for the body. The largest file arrives in time at about 1 Mbit/s.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
+/// The product cache is locked while it is read, so it is read in pages.
+const PAGE_SIZE: usize = 1_000;
+
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    post("/v1/product-imports/preview", "preview_product_import", "Preview the import of a product file")
+        .access(Access::Role(Role::Admin))
+        .description(
+            "Compares a CSV, XLSX or JSON Lines file of up to 16 MiB and 20,000 rows with the existing \
+             products, and returns the requests that would import it. Changes nothing.",
+        )
+        .parameters(query_parameters())
+        .binary_body()
+        .json_response::<ImportPreview>(200, "Returns the planned action for each row.")
+        .serve(table, RouteGroup::Operator, preview);
+}
+
+impl ResponseObject for ImportPreview {}
+
+fn query_parameters() -> [Parameter; 9] {
+    let text = || Object::with_type(Type::String);
+    let one_of = |values: &[&str]| ObjectBuilder::from(text()).enum_values(Some(values.to_vec())).build();
+    [
+        ("currency", text(), "The currency of prices, if the file has none."),
+        (
+            "payment",
+            one_of(&["provider", "external", "none"]),
+            "The payment mode of new products, if the file has none.",
+        ),
+        ("stock", schemas::integer(0, limits::STOCK_MAX), "The stock of new products, if the file has none."),
+        ("opens_at", text(), "When new products go on sale, if the file has no time. The default is now."),
+        ("timezone", text(), "The time zone of times without a UTC offset, such as `Europe/Berlin`."),
+        (
+            "stock_is",
+            one_of(&["total", "on_hand"]),
+            "Also sets the stock of existing products. `total` includes sold units, and `on_hand` does not.",
+        ),
+        (
+            "decimal_separator",
+            one_of(&["point", "comma"]),
+            "Needed only for ambiguous numbers such as 1.299.",
+        ),
+        ("encoding", text(), "The text encoding, such as `windows-1250`, if the detected one is wrong."),
+        ("sheet", text(), "The worksheet to read, if several have products."),
+    ]
+    .map(|(name, schema, description)| parameters::query(name, schema, description))
+}
+
+fn parse_options(call: &Call) -> Result<ImportOptions, Problem> {
+    let query = call.query(&[
+        "currency",
+        "payment",
+        "stock",
+        "opens_at",
+        "timezone",
+        "stock_is",
+        "decimal_separator",
+        "encoding",
+        "sheet",
+    ])?;
+    // A form sends the fields that were left blank.
+    let text = |name| query.get(name).filter(|value| !value.trim().is_empty()).map(str::to_owned);
+    let stock = text("stock").map(|stock| stock.trim().parse()).transpose();
+    Ok(ImportOptions {
+        currency: text("currency"),
+        payment: text("payment"),
+        stock: stock.map_err(|_| Problem::invalid_field("stock", "a whole number of units"))?,
+        opens_at: text("opens_at"),
+        timezone: text("timezone"),
+        stock_is: text("stock_is"),
+        decimal_separator: text("decimal_separator"),
+        encoding: text("encoding"),
+        sheet: text("sheet"),
+    })
+}
+
+async fn preview<P: Ports>(State(context): State<Context<P>>, mut call: Call) -> Result<Response, Problem> {
+    let options = parse_options(&call)?;
+    // Unlike other routes, this one authorizes before reading the body, because the body is large.
+    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    let permit = with_deadline(call.deadline, Arc::clone(&context.import_permit).acquire_owned()).await;
+    let permit = permit.and_then(Result::ok).ok_or_else(|| {
+        Problem::from(SubmitError::Overloaded)
+            .detail("this node is previewing another file; try again shortly")
+    })?;
+    call.deadline = Instant::now() + UPLOAD_TIMEOUT;
+    let file = call.raw_body(FILE_BYTES_MAX).await.map_err(|problem| match problem.http_status() {
+        StatusCode::PAYLOAD_TOO_LARGE => {
+            problem.detail("the file is larger than 16 MiB; split it, or use `flashsale product import`")
+        }
+        _ => problem,
+    })?;
+    // A stale cache could miss a SKU, and the import would then create a duplicate.
+    context.catch_up(&call.headers, None, Instant::now() + context.request_timeout).await?;
+    let planning = tokio::task::spawn_blocking(move || {
+        // Planning continues if the client disconnects, so the thread holds the permit.
+        let _permit = permit;
+        plan(&context, &file, options).map(|preview| responses::json(StatusCode::OK, &preview))
+    });
+    planning.await.map_err(|error| {
+        tracing::error!(%error, "failed to plan a product import");
+        Problem::internal()
+    })?
+}
+
+fn plan<P: Ports>(
+    context: &Context<P>,
+    file: &[u8],
+    options: ImportOptions,
+) -> Result<ImportPreview, Problem> {
+    let (inventory, signer, all) = (context.ports.inventory(), context.signer(), ProductFilter::default());
+    let pages = std::iter::successors(Some(inventory.products(&all, None, PAGE_SIZE)), |page| {
+        Some(inventory.products(&all, Some(&page.last()?.id), PAGE_SIZE))
+    });
+    let target = ImportTarget {
+        products: &mut pages.flatten().map(|product| json!(ProductJson::new(&product, &signer))),
+        shards: NonZeroU16::new(inventory.shard_count()).unwrap_or(NonZeroU16::MIN),
+        has_payment_provider: context.ports.payments().is_configured(),
+    };
+    context.ports.imports().plan(file, options, target).map_err(Problem::invalid)
+}

@@ -1,0 +1,123 @@
+//! Signing in to and out of the console.
+
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{AppendHeaders, IntoResponse, Response};
+use serde::Serialize;
+use utoipa::ToSchema;
+use utoipa::openapi::{self, Object, ObjectBuilder, Type};
+
+use super::table::{RouteGroup, RouteTable};
+use crate::backend::Ports;
+use crate::body::SessionForm;
+use crate::call::Call;
+use crate::context::Context;
+use crate::identity::{Role, Session, SetCookie, is_same_origin_script};
+use crate::json::Timestamp;
+use crate::openapi::{ResponseObject, delete, get, parameters, post};
+use crate::problem::{Code, Problem};
+use crate::responses::{json, no_content};
+use crate::schemas;
+
+const PATH: &str = "/v1/session";
+
+pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+    let session_header = || {
+        let one = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["1"])).build();
+        let description = "Prevents cross-site request forgery. Without it, a session cookie is ignored.";
+        [parameters::required(parameters::header("Flashsale-Session", one, description))]
+    };
+    post(PATH, "create_session", "Sign in")
+        .description(
+            "Exchanges an API token for a cookie that every node accepts for 12 hours. A request with the \
+             cookie, the `Flashsale-Session` header and no `Authorization` header has the token's role.",
+        )
+        .parameters(session_header())
+        .request_body::<SessionForm>()
+        .json_response::<SessionJson<'_>>(200, "Returns the session.")
+        .response_headers(&[("Set-Cookie", "The session cookie. Scripts cannot read it.")])
+        .errors(&[Code::Unauthenticated, Code::Forbidden])
+        .serve(table, RouteGroup::Operator, sign_in);
+    get(PATH, "get_session", "Retrieve the current session")
+        .parameters(session_header())
+        .json_response::<SessionJson<'_>>(200, "Returns the session of the request's cookie.")
+        .errors(&[Code::Unauthenticated])
+        .serve(table, RouteGroup::Operator, show);
+    delete(PATH, "delete_session", "Sign out")
+        .description(
+            "Deletes the cookie from the browser. To revoke a copy of the cookie, remove its token from the \
+             configuration.",
+        )
+        .parameters(session_header())
+        .response(204, openapi::Response::new("The browser has no session."))
+        .errors(&[Code::Forbidden])
+        .serve(table, RouteGroup::Operator, sign_out);
+}
+
+/// A browser's session.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Session)]
+struct SessionJson<'a> {
+    #[schema(schema_with = role_schema)]
+    role: &'static str,
+    /// The name of the cluster.
+    cluster: &'a str,
+    #[schema(schema_with = schemas::time)]
+    expires_at: Timestamp,
+}
+
+impl ResponseObject for SessionJson<'_> {}
+
+fn role_schema() -> Object {
+    ObjectBuilder::new()
+        .schema_type(Type::String)
+        .enum_values(Some([Role::Viewer, Role::Service, Role::Admin].map(Role::as_str)))
+        .description(Some("The role of the token that started the session."))
+        .build()
+}
+
+async fn sign_in<P: Ports>(State(context): State<Context<P>>, mut call: Call) -> Result<Response, Problem> {
+    check_origin(&call.headers)?;
+    let form = call.parse_body::<SessionForm>().await?;
+    let Some((session, cookies)) = context.authenticator.tokens().start_session(form.token(), &call.headers)
+    else {
+        let detail = "unknown token; use a viewer, service or admin token from the cluster's configuration";
+        return Err(Problem::new(Code::Unauthenticated, detail));
+    };
+    Ok(with_cookies(render(&context, session), &cookies, context.is_tls, &call.headers))
+}
+
+async fn show<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
+    let session = context.authenticator.tokens().sessions().verify(&call.headers);
+    session.map(|session| render(&context, session)).ok_or_else(|| {
+        let detail = "the request has no valid session; sign in, then send the cookie with \
+                      `Flashsale-Session: 1` and without an `Authorization` header";
+        Problem::new(Code::Unauthenticated, detail)
+    })
+}
+
+async fn sign_out<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
+    check_origin(&call.headers)?;
+    let cookies = context.authenticator.tokens().sessions().end(&call.headers);
+    Ok(with_cookies(no_content(), &cookies, context.is_tls, &call.headers))
+}
+
+fn check_origin(headers: &HeaderMap) -> Result<(), Problem> {
+    let detail = "sessions are only for this listener's own pages; send `Flashsale-Session: 1` from the same \
+                  origin, or use a token in the `Authorization` header";
+    if is_same_origin_script(headers) { Ok(()) } else { Err(Problem::new(Code::Forbidden, detail)) }
+}
+
+fn render<P>(context: &Context<P>, Session { role, expires_at }: Session) -> Response {
+    let cluster = &context.cluster_name;
+    json(StatusCode::OK, &SessionJson { role: role.as_str(), cluster, expires_at: Timestamp(expires_at) })
+}
+
+fn with_cookies(response: Response, cookies: &[SetCookie], is_tls: bool, headers: &HeaderMap) -> Response {
+    // A browser's `Origin` reveals a TLS proxy even if the proxy adds no header. Neither header needs to be
+    // trusted: a false value only restricts the sender's own cookie.
+    let says_https = |name| headers.get(name).is_some_and(|value| value.as_bytes().starts_with(b"https"));
+    let is_https = is_tls || says_https("origin") || says_https("x-forwarded-proto");
+    let cookies = cookies.iter().map(|cookie| (header::SET_COOKIE, cookie.header_value(is_https)));
+    (AppendHeaders(cookies), response).into_response()
+}

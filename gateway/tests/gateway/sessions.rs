@@ -1,0 +1,188 @@
+//! Session cookies: which nodes accept them, and which requests may use them.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use axum::http::Method;
+use gateway::{App, BuyerAuth, Config, Cors, Limits, OperatorRoutes, Role, Tokens};
+use ring::hmac;
+use serde_json::json;
+
+use crate::client::{TestRequest, TestResponse};
+use crate::fixture::{ADMIN, Fixture, VIEWER, config};
+
+const HEADER: &str = "Flashsale-Session";
+
+fn cluster(name: &str) -> Config {
+    Config { cluster_name: name.to_owned(), ..config(BuyerAuth::Service) }
+}
+
+fn sign_in(app: &App, token: &str) -> TestRequest {
+    TestRequest::new(app, Method::POST, "/v1/session").header(HEADER, "1").json(&json!({ "token": token }))
+}
+
+/// Returns the `name=value` pair that a response sets.
+fn cookie_of(response: &TestResponse) -> String {
+    let header = response.header("set-cookie").expect("a cookie");
+    header.split(';').next().unwrap_or_default().to_owned()
+}
+
+fn with_session(request: TestRequest, cookie: &str) -> TestRequest {
+    request.header("Cookie", &format!("theme=dünkel; {cookie}; other=1")).header(HEADER, "1")
+}
+
+/// Returns the status of a request that needs the viewer role.
+async fn read_status(node: &Fixture, cookie: &str) -> u16 {
+    with_session(node.get("/v1/cluster"), cookie).await.status
+}
+
+fn now_ms() -> u128 {
+    SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is after 1970").as_millis()
+}
+
+#[tokio::test]
+async fn only_nodes_with_the_token_and_cluster_name_accept_a_cookie() {
+    let node = Fixture::new(cluster("shop"));
+    sign_in(&node.app, "wrong").await.assert_detail(401, "unauthenticated", &["unknown token"]);
+    let response = sign_in(&node.app, &format!(" Bearer {ADMIN}\n")).await;
+    let (session, cookie) = (response.assert_status(200), cookie_of(&response));
+    assert_eq!((&session["role"], &session["cluster"]), (&json!("admin"), &json!("shop")));
+    assert!(!cookie.contains(ADMIN));
+
+    let with_only = |token| {
+        let mut tokens = Tokens::default();
+        tokens.add(Role::Admin, token).expect("valid token");
+        Fixture::new(Config { tokens, ..cluster("shop") })
+    };
+    let peer = with_only(ADMIN);
+    assert_eq!(with_session(peer.get("/v1/session"), &cookie).await.assert_status(200), session);
+    assert_eq!(read_status(&peer, &cookie).await, 200);
+    assert_eq!(with_session(peer.get("/metrics"), &cookie).await.status, 200);
+
+    let name = |cookie: &str| cookie.split('=').next().map(str::to_owned);
+    for (other, token) in [(with_only("rotated"), "rotated"), (Fixture::new(cluster("staging")), ADMIN)] {
+        assert_eq!(read_status(&other, &cookie).await, 401);
+        with_session(other.get("/v1/session"), &cookie).await.assert_problem(401, "unauthenticated");
+        assert_ne!(name(&cookie_of(&sign_in(&other.app, token).await)), name(&cookie));
+    }
+}
+
+#[tokio::test]
+async fn altered_and_expired_cookies_are_rejected() {
+    let node = Fixture::new(cluster("shop"));
+    let (admin, viewer) =
+        (cookie_of(&sign_in(&node.app, ADMIN).await), cookie_of(&sign_in(&node.app, VIEWER).await));
+    let (name, value) = admin.split_once('=').expect("a name and a value");
+    let (expiry, mac) = value.split_once('.').expect("an expiry and a MAC");
+    let expiry: u128 = expiry.parse().expect("milliseconds");
+    assert_eq!((expiry - now_ms()).div_ceil(3_600_000), 12);
+    // This also pins the format, which nodes of different releases must share.
+    let signed = |expiry: u128| {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, ADMIN.as_bytes());
+        let mac = hmac::sign(&key, format!("flashsale session {expiry} shop").as_bytes());
+        format!("{expiry}.{}", hex::encode(mac))
+    };
+    assert_eq!(read_status(&node, &format!("{name}={}", signed(now_ms() + 60_000))).await, 200);
+    for invalid in [
+        signed(now_ms() - 1),
+        format!("{}.{mac}", expiry + 1),
+        format!("{expiry}.{}", &mac[..63]),
+        format!("{expiry}."),
+        viewer.split_once('=').expect("a name and a value").1.to_owned(),
+        ADMIN.to_owned(),
+        String::new(),
+    ] {
+        assert_eq!(read_status(&node, &format!("{name}={invalid}")).await, 401, "{invalid}");
+    }
+}
+
+#[tokio::test]
+async fn only_same_origin_scripts_can_use_a_session() {
+    let mut cors = Cors::default();
+    cors.allow("*").expect("valid origin");
+    let node = Fixture::new(Config { cors, ..cluster("shop") });
+    let cookie = cookie_of(&sign_in(&node.app, ADMIN).await);
+    let read = || with_session(node.get("/v1/cluster"), &cookie);
+    assert_eq!(read().header("Sec-Fetch-Site", "same-origin").await.status, 200);
+    for site in ["same-site", "cross-site", "none"] {
+        assert_eq!(read().header("Sec-Fetch-Site", site).await.status, 401, "{site}");
+        sign_in(&node.app, ADMIN).header("Sec-Fetch-Site", site).await.assert_problem(403, "forbidden");
+    }
+    assert_eq!(read().token("wrong").await.status, 401);
+    assert_eq!(node.get("/v1/cluster").header("Cookie", &cookie).await.status, 401);
+    node.post("/v1/session").json(&json!({ "token": ADMIN })).await.assert_detail(
+        403,
+        "forbidden",
+        &[HEADER],
+    );
+    node.delete("/v1/session").header("Cookie", &cookie).await.assert_problem(403, "forbidden");
+
+    let preflight = TestRequest::new(&node.app, Method::OPTIONS, "/v1/session")
+        .header("Origin", "https://other.example")
+        .header("Access-Control-Request-Method", "POST")
+        .header("Access-Control-Request-Headers", "flashsale-session")
+        .await;
+    let allowed = preflight.header("access-control-allow-headers").expect("the origin is allowed");
+    assert!(!allowed.contains("session") && !allowed.contains('*'), "{allowed}");
+    assert_eq!(preflight.header("access-control-allow-credentials"), None);
+}
+
+#[tokio::test]
+async fn a_session_has_the_permissions_and_limits_of_its_role() {
+    let limits = Limits { per_ip: "1/h burst 1".parse().ok(), ..Limits::default() };
+    let node = Fixture::new(Config { limits, ..cluster("shop") }).with_phone().await;
+    let (admin, viewer) =
+        (cookie_of(&sign_in(&node.app, ADMIN).await), cookie_of(&sign_in(&node.app, VIEWER).await));
+    let pause = |cookie| with_session(node.post("/v1/products/phone/pause"), cookie).client_ip("203.0.113.1");
+    pause(&viewer).await.assert_detail(403, "forbidden", &["admin"]);
+    pause(&viewer).await.assert_problem(429, "rate_limited");
+    assert_eq!(pause(&admin).await.assert_status(200)["status"], "paused");
+    assert_eq!(read_status(&node, &viewer).await, 200);
+    with_session(node.attempt("phone", "b-1", "k", 1), &viewer).await.assert_problem(403, "forbidden");
+}
+
+#[tokio::test]
+async fn the_public_listener_ignores_sessions_if_there_is_an_admin_listener() {
+    let node = Fixture::new(Config { operator_routes: OperatorRoutes::AdminListener, ..cluster("shop") });
+    let admin_app = node.gateway.admin_app();
+    sign_in(&node.app, ADMIN).await.assert_detail(404, "not_found", &["admin listener"]);
+    node.get("/console").await.assert_detail(404, "not_found", &["admin listener"]);
+    assert!(!node.get("/").await.text().contains("/console"));
+    let cookie = cookie_of(&sign_in(&admin_app, ADMIN).await);
+    let list = |app| with_session(TestRequest::new(app, Method::GET, "/v1/orders"), &cookie);
+    assert_eq!((list(&admin_app).await.status, list(&node.app).await.status), (200, 401));
+    with_session(node.attempt("phone", "b-1", "k", 1), &cookie).await.assert_problem(401, "unauthenticated");
+}
+
+#[tokio::test]
+async fn cookies_are_protected_replaced_and_deleted() {
+    let node = Fixture::new(cluster("shop"));
+    let attributes = "; Max-Age=43200; Path=/v1; HttpOnly; SameSite=Strict";
+    for (name, value, secure) in [
+        ("Origin", "http://127.0.0.1:8080", ""),
+        ("Origin", "https://admin.example", "; Secure"),
+        ("X-Forwarded-Proto", "https", "; Secure"),
+    ] {
+        let response = sign_in(&node.app, ADMIN).header(name, value).await;
+        assert_eq!(
+            response.header("set-cookie"),
+            Some(&*format!("{}{attributes}{secure}", cookie_of(&response)))
+        );
+        assert_eq!(response.header("cache-control"), Some("no-store"));
+    }
+
+    let admin = cookie_of(&sign_in(&node.app, ADMIN).await);
+    let deletion = format!("{}=; Max-Age=0; Path=/v1;", admin.split('=').next().unwrap_or_default());
+    for (response, status, cookie_count) in [
+        (sign_in(&node.app, VIEWER).header("Cookie", &admin).await, 200, 2),
+        (with_session(node.delete("/v1/session"), &admin).await, 204, 1),
+    ] {
+        assert_eq!(
+            (response.status, response.headers.get_all("set-cookie").iter().count()),
+            (status, cookie_count)
+        );
+        assert!(
+            response.header("set-cookie").is_some_and(|header| header.starts_with(&deletion)),
+            "{response:?}"
+        );
+    }
+}

@@ -1,0 +1,23 @@
+//! Embeds the built web pages. They are committed in `web/dist`, so building the binary does not need Node.
+
+use gateway::Assets;
+
+macro_rules! embed {
+    ($($name:literal),*) => {
+        [$(($name, include_bytes!(concat!("../../web/dist/", $name, ".gz")).as_slice())),*]
+    };
+}
+
+pub(super) fn embedded() -> Assets {
+    Assets::new(embed!(
+        "console.css",
+        "console.js",
+        "docs.css",
+        "docs.js",
+        "icon.svg",
+        "licenses.txt",
+        "page.css",
+        "shop.css",
+        "shop.js"
+    ))
+}

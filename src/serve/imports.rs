@@ -1,0 +1,121 @@
+//! Plans product imports for the console, with the same code as `flashsale product import`.
+
+use std::fmt::Display;
+
+use catalog::{Action, Catalog, Cluster, Limits, Options, Plan, Step};
+use gateway::port::{
+    ImportOptions, ImportPlanner, ImportPreview, ImportRow, ImportTarget, ImportWarning, InvalidImportRow,
+};
+
+use crate::product_input::{charge_limits, now, parse_decimal_separator, parse_stock_meaning, parse_time};
+
+/// Far below the command's limits, because a node shares its memory with a running sale.
+const LIMITS: Limits =
+    Limits { file_bytes: 16 << 20, expanded_bytes: 32 << 20, rows: 20_000, cells: 1_000_000 };
+
+/// Replacements, applied in order, for the remedies in `catalog`'s messages that name a flag or a command.
+const REMEDIES: [(&str, &str); 20] = [
+    ("pass --", "set --"),
+    ("--stock-is total or --stock-is on-hand to set it", "--stock-is to total or on_hand to change it"),
+    ("use --payment external or --payment none", "set --payment to external or none"),
+    ("use --payment external", "set --payment to external"),
+    ("--decimal-separator point", "the `decimal_separator` option to point"),
+    ("--sheet with", "--sheet to"),
+    ("--currency", "the `currency` option"),
+    ("--encoding", "the `encoding` option"),
+    ("--opens-at", "the `opens_at` option"),
+    ("--payment", "the `payment` option"),
+    ("--sheet", "the `sheet` option"),
+    ("--stock-is", "the `stock_is` option"),
+    ("--stock", "the `stock` option"),
+    ("--timezone", "the `timezone` option"),
+    ("run `product update ", "set the SKU of "),
+    (" --sku` first", " first"),
+    ("use `product schedule` for existing ones", "edit the schedule of existing ones"),
+    ("use `product schedule`", "edit the product's schedule"),
+    ("use `product resume`", "resume it to sell it"),
+    ("filled cells); split it", "filled cells); split it, or use `flashsale product import`"),
+];
+
+pub(super) struct CatalogPlanner;
+
+impl ImportPlanner for CatalogPlanner {
+    fn plan(
+        &self,
+        file: &[u8],
+        options: ImportOptions,
+        target: ImportTarget<'_>,
+    ) -> Result<ImportPreview, String> {
+        let catalog = Catalog::parse(file, parse_options(options)?, now()).map_err(reword)?;
+        let products: Vec<_> = target
+            .products
+            .map(|product| serde_json::from_value(product).expect("`catalog` reads the API's products"))
+            .collect();
+        Ok(preview(catalog.plan(Cluster {
+            products: &products,
+            shards: target.shards,
+            charge_limits: target.has_payment_provider.then_some(charge_limits as fn(&str) -> _),
+        })))
+    }
+}
+
+fn parse_options(options: ImportOptions) -> Result<Options, String> {
+    let timezone = parse_option("timezone", options.timezone, catalog::time::parse_zone)?;
+    Ok(Options {
+        currency: options.currency,
+        payment: options.payment,
+        stock: options.stock,
+        opens_at: parse_option("opens_at", options.opens_at, |text| parse_time(text, timezone.as_ref()))?,
+        timezone,
+        stock_meaning: parse_option("stock_is", options.stock_is, parse_stock_meaning)?,
+        decimal_separator: parse_option(
+            "decimal_separator",
+            options.decimal_separator,
+            parse_decimal_separator,
+        )?,
+        encoding: options.encoding,
+        sheet: options.sheet,
+        limits: LIMITS,
+    })
+}
+
+fn parse_option<T, E: Display>(
+    name: &str,
+    text: Option<String>,
+    parse: impl FnOnce(&str) -> Result<T, E>,
+) -> Result<Option<T>, String> {
+    text.map(|text| parse(text.trim())).transpose().map_err(|error| format!("`{name}`: {}", reword(error)))
+}
+
+fn reword(message: impl Display) -> String {
+    REMEDIES.iter().fold(message.to_string(), |message, (from, to)| message.replace(from, to))
+}
+
+fn preview(Plan { report, products }: Plan) -> ImportPreview {
+    let warnings = report.warnings.into_iter();
+    let invalid = report.invalid.into_iter().map(|issue| InvalidImportRow {
+        row: issue.row,
+        column: issue.column,
+        message: reword(issue.message),
+    });
+    ImportPreview {
+        layout: format!("{:?}", report.layout).to_lowercase(),
+        encoding: report.encoding.map(str::to_owned),
+        ignored_columns: report.ignored_columns,
+        warnings: warnings.map(|(message, rows)| ImportWarning { message: reword(message), rows }).collect(),
+        invalid: invalid.collect(),
+        products: products.into_iter().map(preview_row).collect(),
+    }
+}
+
+fn preview_row(Step { row, id, sku, action }: Step) -> ImportRow {
+    let unchanged = ImportRow { row, id, sku, action: "unchanged", ..ImportRow::default() };
+    match action {
+        Action::Unchanged => unchanged,
+        Action::Create { product } => ImportRow { action: "create", product: Some(product), ..unchanged },
+        Action::Update { changes, revision, patch, adjustment } => {
+            let changes = changes.iter().map(ToString::to_string).collect();
+            ImportRow { action: "update", revision: Some(revision), patch, adjustment, changes, ..unchanged }
+        }
+    }
+}
