@@ -132,7 +132,9 @@ async fn a_session_has_the_permissions_and_limits_of_its_role() {
     let node = Fixture::new(Config { limits, ..cluster("shop") }).with_phone().await;
     let (admin, viewer) =
         (cookie_of(&sign_in(&node.app, ADMIN).await), cookie_of(&sign_in(&node.app, VIEWER).await));
-    let pause = |cookie| with_session(node.post("/v1/products/phone/pause"), cookie).client_ip("203.0.113.1");
+    let pause = |cookie| {
+        with_session(node.post("/v1/products/phone/pause").key("k"), cookie).client_ip("203.0.113.1")
+    };
     pause(&viewer).await.assert_detail(403, "forbidden", &["admin"]);
     pause(&viewer).await.assert_problem(429, "rate_limited");
     assert_eq!(pause(&admin).await.assert_status(200)["status"], "paused");
