@@ -68,6 +68,7 @@ async fn any_node_reports_the_cluster() {
             stats["not_reached"] == json!([])
                 && stats["sale"]["stock"] == json!({ "total": 13, "available": 7, "held": 3, "sold": 3 })
                 && stats["sale"]["queue"]["waiting"] == 1
+                && stats["groups"][3]["status"] == "archived"
                 && stats["sale"]["draw"] == json!({ "entries": 1, "winners": 0 })
         };
         let stats = stats_when(&cluster, node, "", is_complete).await;

@@ -18,5 +18,5 @@ pub use measurement::{LoadResult, min_median_max, ratio, sync_micros};
 pub use options::{AnalysisOptions, HttpOptions, RunOptions};
 pub use peer_client::{AfterHold, PeerClient};
 pub use profile::Profile;
-pub use server::{Database, Server, binary_under_test, product_id_on_shard};
+pub use server::{Database, Server, binary_under_test, http_client, product_id_on_shard};
 pub use target::BenchTarget;

@@ -46,7 +46,7 @@ pub fn product_id_on_shard(shard: u16, shards: u16, number: usize) -> String {
     ids.find(is_on_shard).unwrap()
 }
 
-fn http_client() -> reqwest::blocking::Client {
+pub fn http_client() -> reqwest::blocking::Client {
     // Fails only if it is already installed.
     drop(rustls::crypto::ring::default_provider().install_default());
     reqwest::blocking::Client::builder().tls_certs_only([]).no_proxy().build().unwrap()
@@ -108,7 +108,7 @@ impl Server {
         self.pids.iter().map(|&pid| cpu_time::total(pid)).sum()
     }
 
-    fn admin_token(&self) -> String {
+    pub fn admin_token(&self) -> String {
         let token = std::fs::read_to_string(self.dir.path().join("cluster/admin.token")).unwrap();
         token.trim().to_owned()
     }

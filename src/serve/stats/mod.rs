@@ -18,7 +18,7 @@ use tokio::task::spawn_blocking;
 
 /// The time for which a result is shared. It is below the usual poll interval of a second.
 const LIFETIME_MIN: Duration = Duration::from_millis(400);
-/// A scan takes under a microsecond per product, so this keeps scans below 1% of a CPU.
+/// At a microsecond per product, scans then take 1% of a CPU however large the catalog is.
 const LIFETIME_PER_PRODUCT: Duration = Duration::from_micros(100);
 const CACHED_GROUPS_MAX: usize = 256;
 
