@@ -34,7 +34,7 @@ test("a shop signs the buyer in, brands the page and collects the payment", asyn
         buyers = "jwt"
         jwt = { secrets = ["${SECRET}"] }
         [limits]
-        challenge_always = ["tent"]
+        challenge_always = ["tent.green"]
         [shop]
         enabled = true
         name = '${MARKUP}'
@@ -43,7 +43,7 @@ test("a shop signs the buyer in, brands the page and collects the payment", asyn
         login_url = "https://shop.example/login?lang=en"
         checkout_url = "https://shop.example/checkout"
         contact = "email"`));
-    await shop.product("tent", {
+    await shop.product("tent.green", {
         name: "Ridge tent",
         payment: "external",
         image_url: "https://shop.example/tent.svg",
@@ -73,9 +73,7 @@ test("a shop signs the buyer in, brands the page and collects the payment", asyn
     await page.goto(`${url}#token=${jwt(3600)}`);
     await expect(page.getByText("Signed in as zoë@example.com")).toBeVisible();
     expect(page.url()).toBe(url);
-    const solved = page.waitForRequest((request) => "challenge-solution" in request.headers());
     await button(page, "Join the queue").click();
-    await solved;
     await reach(page, "You are in the queue");
     const other = await context.newPage();
     await other.goto(url);
@@ -89,7 +87,9 @@ test("a shop signs the buyer in, brands the page and collects the payment", asyn
     await shop.call("PATCH", "/v1/groups/tent/access", { paused: false });
     await handOver("Sign in");
     await page.goto(`${url}#token=${jwt(3600)}`);
+    const solved = page.waitForRequest((request) => "challenge-solution" in request.headers());
     await button(page, "Buy now").click();
+    await solved;
     await page.getByLabel("Email").fill("zoe@example.com");
     await button(page, "Continue to payment").click();
     await reach(page, "Payment");
@@ -197,6 +197,7 @@ test("a buyer passes a CAPTCHA and pays through Stripe.js", async ({ page, clust
     await button(page, "I am human").click();
     await reach(page, "Payment");
     await expect(page.getByRole("alert")).toContainText("The payment form did not load");
+    await expect(button(page, "Pay €129.00")).toBeDisabled();
     await inspect(page, "stripe-failed");
     await button(page, "Load the form again").click();
 

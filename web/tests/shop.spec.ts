@@ -143,7 +143,10 @@ test("the page follows the sale by the server's clock, up to a waitlist offer", 
         stock: 1,
         opens_at: inSeconds(7200),
     });
-    await page.addInitScript("{ const { now } = Date; Date.now = () => now() + 86400000; }");
+    // The device's clock is a day ahead.
+    await page.addInitScript(`
+        Object.defineProperty(performance, "timeOrigin", { value: performance.timeOrigin + 86400000 });
+        Date.now = () => performance.timeOrigin + performance.now();`);
     let fail!: () => void;
     const failing = new Promise<void>((resolve) => (fail = resolve));
     await page.route("**/v1/shop/**", (route) => failing.then(() => route.abort()));
@@ -217,7 +220,7 @@ test("a draw has a winner and a loser, who gets the declined unit", async ({ pag
     const [{ ticket }] = await Promise.all(
         ["ann", "ben"].map((buyer) => cluster.call("POST", entries, { product_id: "print" }, { buyer })),
     );
-    // The commitment is on the page for only a second, so the test delays the result.
+    // The result follows the commitment within a second, so the test delays it.
     const committed = async () => (await cluster.call("GET", "/v1/groups/print/draw")).commitment;
     const entered = await cluster.call("GET", entries, undefined, { buyer: "ann" });
     await page.route(`**${entries}`, (route) => route.fulfill({ json: { ...entered, status: "entered" } }));
@@ -254,7 +257,14 @@ for (const hasStorage of [true, false]) {
     const name = "a lost response, a reload, a second tab and a double click make one order";
     test(`${name} ${hasStorage ? "with" : "without"} storage`, async ({ page, context, cluster }) => {
         const group = hasStorage ? "once" : "blocked";
-        await cluster.product(group, { name: "Launch ticket", payment: "none", max_per_buyer: 5 });
+        for (const day of ["Friday", "Saturday"]) {
+            await cluster.product(`${group}.${day}`, {
+                name: `Ticket: ${day}`,
+                payment: "none",
+                max_per_buyer: 5,
+                max_per_buyer_in_group: 5,
+            });
+        }
         if (!hasStorage) {
             await context.addInitScript(
                 `Object.defineProperty(window, "localStorage", { get() { throw new Error("blocked"); } })`,
@@ -266,12 +276,19 @@ for (const hasStorage of [true, false]) {
             await fillAddress(tab);
         };
         const other = await context.newPage();
-        // This tab misses every notification, as a suspended tab or another device does.
-        await other.addInitScript(`for (const type of ["storage", "visibilitychange"]) {
-            addEventListener(type, (event) => event.stopImmediatePropagation(), true);
+        // This tab misses every event and timer while it is suspended, so it does not see the order.
+        await other.addInitScript(`{
+            for (const type of ["storage", "visibilitychange"]) {
+                addEventListener(type, (event) => window.suspended && event.stopImmediatePropagation(), true);
+            }
+            const schedule = setTimeout;
+            window.setTimeout = (task, delay) => schedule(() => window.suspended || task(), delay);
         }`);
         await open(page);
         await open(other);
+        // Only shared storage can connect the purchases of two variants.
+        if (hasStorage) await other.getByLabel("Saturday").check();
+        await other.evaluate("window.suspended = true");
         // Lists can be stale. These never show the order.
         await context.route(/\/v1\/(orders|reservations)\?/, (route) =>
             route.fulfill({ json: { data: [] } }),
@@ -293,6 +310,7 @@ for (const hasStorage of [true, false]) {
 
         await button(other, "Place order").click();
         await reach(other, "Thank you for your order");
+        await other.evaluate("window.suspended = false");
         expect(await listAll(cluster, "orders", group)).toMatchObject([
             { quantity: 1, metadata: { city: "Berlin" } },
         ]);
@@ -300,6 +318,7 @@ for (const hasStorage of [true, false]) {
         // A second order is still possible on purpose, within the limit.
         await button(other, "Buy more").click();
         await expect(other.getByLabel("Quantity").getByRole("option")).toHaveCount(4);
+        if (hasStorage) await inspect(other, "buy-more");
         await button(other, "Place order").click();
         await reach(other, "Thank you for your order");
         const orders = await listAll(cluster, "orders", group);

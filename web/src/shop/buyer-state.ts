@@ -102,6 +102,12 @@ export class BuyerState {
         return `shop-after-${this.newestFirst[0]?.id ?? "none"}`;
     }
 
+    /** The reservation that another tab has saved, if this tab has not read it yet. */
+    protected get unseenId(): string | undefined {
+        const id = this.saved.reservation;
+        return id && !this.reservations.has(id) ? id : undefined;
+    }
+
     get pending(): Saved["pending"] {
         const { pending } = this.saved;
         return pending && now() - pending.sentAt < PENDING_MS ? pending : undefined;
@@ -147,8 +153,7 @@ export class BuyerState {
             next = all.find((other) => other.status === "paid" || isActive(other));
         }
         this.reservation = next ?? null;
-        // Another tab has saved a reservation that the next poll will read.
-        if (shownId && !this.reservations.has(shownId)) return;
+        if (this.unseenId) return;
 
         const attempt =
             next?.payment?.error?.code === "payment_request_failed" && `${next.id} ${next.payment.try}`;
@@ -218,6 +223,9 @@ export class BuyerState {
         Object.assign(this, { place, entry, isLoaded: true, orders: orders?.data ?? this.orders });
         productIds.forEach((id, index) => {
             const found = entries[index];
+            // An entry for a product without payment turns into an order, which only the lists show.
+            if (found?.status === "purchased" && waiting.some((entry) => entry.product_id === id))
+                this.refresh();
             if (found) this.waitlists.set(id, found);
             else this.waitlists.delete(id);
         });

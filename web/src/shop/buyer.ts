@@ -1,7 +1,7 @@
 // The buyer's actions. Each is safe to repeat, from any tab.
 
 import { type Attempt, type Card, type Contact, FlashsaleError, type Reservation } from "@flashsale/client";
-import { BuyerState, REPLICA_LAG_MS, SAVED_IDS_MAX } from "./buyer-state";
+import { BuyerState, isActive, REPLICA_LAG_MS, SAVED_IDS_MAX } from "./buyer-state";
 import { now } from "./clock";
 import { explain, hasCode, optional } from "./errors";
 import { sale } from "./sale";
@@ -50,9 +50,16 @@ export class Buyer extends BuyerState {
     }
 
     reserve(productId: string, body: Attempt): Promise<boolean> {
-        return this.act("continue", () => {
+        return this.act("continue", async () => {
+            // Keys apply per product, so they do not cover another tab's purchase of a different variant.
+            const unseen =
+                this.unseenId && (await optional(this.client.reservations.retrieve(this.unseenId)));
+            if (unseen) {
+                this.learn(unseen);
+                if (unseen.status === "paid" || isActive(unseen)) return;
+            }
             if (!this.pending) this.save({ pending: { key: this.nextKey, productId, body, sentAt: now() } });
-            return this.sendPending();
+            await this.sendPending();
         });
     }
 

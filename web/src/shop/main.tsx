@@ -76,7 +76,7 @@ function Browse({ buyer, item }: { buyer: Buyer | null; item: Item | undefined }
             <Step
                 icon="spinner"
                 title="Checking your order"
-                lead="This can take a moment. You will not be ordering twice."
+                lead="This can take a moment. Your order will not be placed twice."
             />
         );
     }
@@ -154,16 +154,22 @@ function App(): JSX.Element {
     );
 }
 
-// The second click of a double click would land on the next step, which can have "Pay" in the same place.
-addEventListener(
-    "click",
-    (event) => {
-        if (event.detail < 2 || !(event.target as Element).closest(".button")) return;
-        event.preventDefault();
-        event.stopPropagation();
-    },
-    { capture: true },
-);
+/** The second click of a double click on a button would land on the next step, which can have "Pay" there. */
+function ignoreRepeatedClicks(): void {
+    let startedOnButton = false;
+    const listener = (event: MouseEvent) => {
+        if (event.detail < 2) {
+            startedOnButton = (event.target as Element).closest(".button") !== null;
+        } else if (startedOnButton) {
+            event.preventDefault();
+            event.stopPropagation();
+        }
+    };
+    addEventListener("mousedown", listener, true);
+    addEventListener("click", listener, true);
+}
+
+ignoreRepeatedClicks();
 watchIdentity();
 sale.start();
 render(<App />, document.getElementById("app") ?? document.body);

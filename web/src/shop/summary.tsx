@@ -12,23 +12,26 @@ const LOW_STOCK = 10;
 const SHORT_DESCRIPTION = 240;
 
 /** An image that is replaced if it is missing or does not load. */
-function Picture(props: { url?: string | null; class: string; fallback?: JSX.Element }): JSX.Element | null {
+function Picture(props: { url?: string | null; class: string; fallback: JSX.Element }): JSX.Element {
     const [failedUrl, setFailedUrl] = useState<string | null>();
-    if (!props.url || props.url === failedUrl) return props.fallback ?? null;
+    if (!props.url || props.url === failedUrl) return props.fallback;
     return <img class={props.class} src={props.url} alt="" onError={() => setFailedUrl(props.url)} />;
+}
+
+function Bag(props: { class: string }): JSX.Element {
+    return (
+        <span class={props.class}>
+            <Icon name="bag" />
+        </span>
+    );
 }
 
 export function Brand(): JSX.Element {
     const { name, logo_url } = sale.page?.shop ?? {};
-    const mark = (
-        <span class="mark">
-            <Icon name="bag" />
-        </span>
-    );
     return (
         <p class="brand">
-            <Picture class="logo" url={logo_url} fallback={mark} />
-            <span>{name}</span>
+            <Picture class="logo" url={logo_url} fallback={<Bag class="mark" />} />
+            <span>{name ?? (logo_url ? "" : "Sale")}</span>
             {sale.page?.payment_form === "test_cards" && <Badge tone="warning">Test mode</Badge>}
         </p>
     );
@@ -73,7 +76,7 @@ export function Product({ item }: { item: Item }): JSX.Element {
                     {notes.filter(Boolean).join(" · ")}
                 </p>
             </div>
-            <Picture class="photo" url={item.image_url} />
+            <Picture class="photo" url={item.image_url} fallback={<Bag class="placeholder" />} />
             {item.description && <Description text={item.description} />}
         </div>
     );
@@ -92,11 +95,6 @@ export function Order({ reservation }: { reservation: Reservation }): JSX.Elemen
             <dd>{value}</dd>
         </div>
     );
-    const thumbnail = (
-        <span class="thumbnail">
-            <Icon name="bag" />
-        </span>
-    );
     return (
         <div class="order stack">
             <div>
@@ -104,7 +102,7 @@ export function Order({ reservation }: { reservation: Reservation }): JSX.Elemen
                 <p class="amount number">{money(amount, currency)}</p>
             </div>
             <div class="line">
-                <Picture class="thumbnail" url={item?.image_url} fallback={thumbnail} />
+                <Picture class="thumbnail" url={item?.image_url} fallback={<Bag class="thumbnail" />} />
                 <p>
                     <b>{item?.name ?? product_id}</b>
                     <span class="muted">

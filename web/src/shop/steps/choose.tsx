@@ -154,6 +154,7 @@ function describe({ status, held, payment, hold_seconds }: Item): Heading {
     const hold = minutes > 1 && minutes < 120 ? `for ${minutes} minutes ` : "";
     const headings: Record<Item["status"], Heading> = {
         open: {
+            icon: "bag",
             title: "On sale now",
             lead:
                 payment === "none"
@@ -161,12 +162,18 @@ function describe({ status, held, payment, hold_seconds }: Item): Heading {
                     : `We hold your order ${hold}while you check out.`,
         },
         scheduled: {
+            icon: "clock",
             title: "The sale starts soon",
             lead: "This page updates by itself when the sale starts.",
         },
-        paused: { title: "The sale is paused", lead: "This page updates by itself when the sale continues." },
-        closed: { title: "The sale has ended", lead: "Thank you for your interest." },
+        paused: {
+            icon: "clock",
+            title: "The sale is paused",
+            lead: "This page updates by itself when the sale continues.",
+        },
+        closed: { icon: "info", title: "The sale has ended", lead: "Thank you for your interest." },
         sold_out: {
+            icon: "info",
             title: "Sold out",
             lead: held
                 ? "Other people are checking out the last items. If they do not pay, those items go back on sale."
@@ -195,7 +202,8 @@ export function Choose({ buyer, item, heading, canBuy = true, above, children }:
 
     const entry = buyer?.waitlists.get(item.id);
     const isWaiting = buyer && entry?.status === "waiting" && item.status !== "closed";
-    const waiting = {
+    const waiting: Heading = {
+        icon: "people",
         title: "You are on the waitlist",
         lead: "If an item becomes available for you, we hold it and show it on this page.",
     };

@@ -24,6 +24,7 @@ function Ticket({ entry, draw }: { entry: DrawEntry; draw: DrawState }): JSX.Ele
     return (
         <Facts
             rows={{
+                Option: sale.items.length > 1 && sale.item(entry.product_id)?.label,
                 Quantity: entry.quantity > 1 && count(entry.quantity),
                 "Your ticket": <code>{entry.ticket}</code>,
                 Commitment: draw.commitment && <code>{draw.commitment}</code>,

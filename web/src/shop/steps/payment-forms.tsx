@@ -2,8 +2,8 @@
 
 import type { Card, Reservation } from "@flashsale/client";
 import type { Stripe, StripeElements } from "@stripe/stripe-js";
-import type { JSX, RefObject } from "preact";
-import { useEffect, useImperativeHandle, useRef, useState } from "preact/hooks";
+import type { JSX } from "preact";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Button, Notice } from "../../shared/controls";
 import type { Buyer } from "../buyer";
 import { BuyerError } from "../errors";
@@ -20,7 +20,12 @@ export type PaymentMethod = {
     authenticate?(clientSecret: string): Promise<boolean>;
 };
 
-type FormProps = { buyer: Buyer; reservation: Reservation; method: RefObject<PaymentMethod | null> };
+type FormProps = {
+    buyer: Buyer;
+    reservation: Reservation;
+    /** Receives the form once it can be used. */
+    onReady: (method: PaymentMethod) => void;
+};
 
 const TEST_CARDS = [
     ["pm_card_visa", "Payment succeeds", "4242"],
@@ -29,11 +34,11 @@ const TEST_CARDS = [
     ["pm_card_authenticationRequired", "3-D Secure is required", "3184"],
 ] as const;
 
-export function TestCards({ method }: FormProps): JSX.Element {
+export function TestCards({ onReady }: FormProps): JSX.Element {
     const [card, setCard] = useState<string>(TEST_CARDS[0][0]);
-    useImperativeHandle(method, () => ({
-        collect: () => Promise.resolve({ payment_method: card, return_url: PAGE_URL }),
-    }));
+    useLayoutEffect(() => {
+        onReady({ collect: () => Promise.resolve({ payment_method: card, return_url: PAGE_URL }) });
+    }, [card, onReady]);
     return (
         <fieldset>
             <legend>Test card</legend>
@@ -69,7 +74,7 @@ async function collect(stripe: Stripe, elements: StripeElements): Promise<Card |
     return { confirmation_token: confirmationToken.id, return_url: isCard ? null : PAGE_URL };
 }
 
-export function PaymentElement({ buyer, reservation, method }: FormProps): JSX.Element {
+export function PaymentElement({ buyer, reservation, onReady }: FormProps): JSX.Element {
     const container = useRef<HTMLDivElement>(null);
     const [attempt, setAttempt] = useState(0);
     const [status, setStatus] = useState<"loading" | "ready" | "failed">("loading");
@@ -95,21 +100,18 @@ export function PaymentElement({ buyer, reservation, method }: FormProps): JSX.E
             element.mount(container.current);
             unmounted.signal.onabort = () => element.destroy();
             setElements(elements);
-            method.current = {
+            onReady({
                 collect: () => collect(stripe, elements),
                 authenticate: async (clientSecret) =>
                     !(await stripe.handleNextAction({ clientSecret })).error,
-            };
+            });
         };
         setStatus("loading");
         loadStripe(buyer)
             .then(mount)
             .catch(() => setStatus("failed"));
-        return () => {
-            method.current = null;
-            unmounted.abort();
-        };
-    }, [buyer, currency, method, attempt]);
+        return () => unmounted.abort();
+    }, [buyer, currency, onReady, attempt]);
     // Wallets show this amount.
     useEffect(() => void elements?.update({ amount }), [elements, amount]);
 

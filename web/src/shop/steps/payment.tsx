@@ -7,7 +7,7 @@ import { Button, Notice } from "../../shared/controls";
 import { money } from "../../shared/format";
 import type { Buyer } from "../buyer";
 import { now } from "../clock";
-import { BuyerError, explainPayment } from "../errors";
+import { explainPayment } from "../errors";
 import { Form, Icon, Step, type Heading, Timer } from "../parts";
 import { sale } from "../sale";
 import { PaymentElement, type PaymentMethod, TestCards } from "./payment-forms";
@@ -15,8 +15,6 @@ import { PaymentElement, type PaymentMethod, TestCards } from "./payment-forms";
 const ATTEMPTS_MAX = 3;
 /** After the bank's check, the server needs a moment to learn its result from the provider. */
 const BANK_RESULT_MS = 15_000;
-
-type NextAction = { client_secret?: string; redirect_to_url?: { url?: string } };
 
 // The provider appends the payment's client secret to the return URL. It must not stay in the address bar.
 let isBackFromBank = new URLSearchParams(location.search).has("payment_intent");
@@ -38,7 +36,7 @@ type PaymentProps = {
 
 export function Payment({ buyer, reservation, heading, above, children }: PaymentProps): JSX.Element {
     const { payment } = reservation;
-    const method = useRef<PaymentMethod | null>(null);
+    const [method, setMethod] = useState<PaymentMethod>();
     /** The attempt that this tab started. Other tabs, and this one after a reload, wait for a click. */
     const ownAttempt = useRef<number | null>(null);
     const [bank, setBank] = useState({
@@ -48,15 +46,14 @@ export function Payment({ buyer, reservation, heading, above, children }: Paymen
     isBackFromBank = false;
 
     const isPaying = reservation.status === "paying";
-    const action =
-        isPaying && payment?.status === "requires_action" ? (payment.next_action as NextAction) : null;
+    const action = isPaying && payment?.status === "requires_action" ? payment.next_action : null;
     const authenticate = async () => {
         const url = action?.redirect_to_url?.url;
         if (url && /^https?:/.test(url)) return location.assign(url);
-        if (!action?.client_secret || !method.current?.authenticate) return;
+        if (!action?.client_secret || !method?.authenticate) return;
         setBank({ attempt: payment?.try, until: Infinity });
         // It throws if the payment no longer waits for the buyer. The next poll then has the result.
-        const isCompleted = await method.current.authenticate(action.client_secret).catch(() => true);
+        const isCompleted = await method.authenticate(action.client_secret).catch(() => true);
         if (!isCompleted) await buyer.abandonPayment(reservation);
         setBank({ attempt: payment?.try, until: now() + BANK_RESULT_MS });
     };
@@ -68,9 +65,8 @@ export function Payment({ buyer, reservation, heading, above, children }: Paymen
 
     const pay = () =>
         buyer.pay(reservation, async () => {
-            if (!method.current) throw new BuyerError("The payment form has not loaded yet.");
             ownAttempt.current = (payment?.try ?? 0) + 1;
-            return method.current.collect();
+            return (await method?.collect()) ?? null;
         });
 
     const left = attemptsLeft(buyer, reservation);
@@ -100,7 +96,7 @@ export function Payment({ buyer, reservation, heading, above, children }: Paymen
         shown = {
             icon: "info",
             title: "Your payment did not go through",
-            lead: "Cancel this order to start again.",
+            lead: "You have no attempts left for this order.",
         };
 
     const Method = sale.page?.payment_form === "stripe" ? PaymentElement : TestCards;
@@ -109,7 +105,11 @@ export function Payment({ buyer, reservation, heading, above, children }: Paymen
             {needsBuyer && payment && (
                 <>
                     <Timer label="Time left to confirm" to={payment.pay_by} />
-                    <Button variant="primary" onClick={authenticate}>
+                    <Button
+                        variant="primary"
+                        busy={!method && !action.redirect_to_url}
+                        onClick={authenticate}
+                    >
                         Continue to your bank
                     </Button>
                     <Button busy={buyer.busy === "give-up"} onClick={() => buyer.abandonPayment(reservation)}>
@@ -127,8 +127,13 @@ export function Payment({ buyer, reservation, heading, above, children }: Paymen
             {/* Hidden rather than removed, so that the details are still there after a decline. */}
             <div hidden={isPaying || isExhausted}>
                 <Form onSubmit={pay}>
-                    <Method buyer={buyer} reservation={reservation} method={method} />
-                    <Button type="submit" variant="primary" busy={buyer.busy === "continue"}>
+                    <Method buyer={buyer} reservation={reservation} onReady={setMethod} />
+                    <Button
+                        type="submit"
+                        variant="primary"
+                        disabled={!method}
+                        busy={buyer.busy === "continue"}
+                    >
                         Pay {money(reservation.amount, reservation.currency)}
                     </Button>
                     <p class="footnote">

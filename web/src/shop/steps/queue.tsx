@@ -67,7 +67,7 @@ export function Queue({ buyer, item }: ChoiceProps): JSX.Element {
                 buyer={buyer}
                 item={item}
                 canBuy={false}
-                heading={{ title: "Sold out", lead }}
+                heading={{ icon: "info", title: "Sold out", lead }}
                 above={<Message text={message} />}
             >
                 {isWaiting && <Leave buyer={buyer} />}
