@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use engine::access::{AccessView, DrawView};
+use engine::access::{AccessView, DrawView, ModeKind};
 use engine::{GroupId, ProductFilter, ProductId, Query};
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use tokio::time::timeout_at;
@@ -32,6 +32,7 @@ const CONFIRMATIONS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is n
 
 /// A group's public response bodies.
 pub(crate) struct PublicAccess {
+    pub(crate) mode: ModeKind,
     pub(crate) queue_status: Bytes,
     pub(crate) draw: Option<(DrawView, Bytes)>,
 }
@@ -100,7 +101,8 @@ impl PublicAccess {
     fn render(view: AccessView) -> Reading {
         let queue_status = to_json_bytes(&QueueStatusJson::from(&view)).map_err(|_| Problem::internal())?;
         let draw = view.draw.map(|draw| to_json_bytes(&DrawJson::from(&draw)).map(|body| (draw, body)));
-        Ok(Arc::new(PublicAccess { queue_status, draw: draw.transpose().map_err(|_| Problem::internal())? }))
+        let draw = draw.transpose().map_err(|_| Problem::internal())?;
+        Ok(Arc::new(PublicAccess { mode: view.mode, queue_status, draw }))
     }
 }
 

@@ -4,6 +4,8 @@ use engine::access::{DrawPhase, ModeKind, QueueState};
 use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{ChargeKind, PaymentMode, ProductStatus};
 
+use crate::shop::PaymentForm;
+
 /// An enum whose variants appear as strings in the API.
 pub(crate) trait ApiEnum: Copy + 'static {
     /// All variants.
@@ -92,6 +94,11 @@ api_enum!(PaymentMode {
     Provider => "provider",
     External => "external",
     None => "none",
+});
+
+api_enum!(PaymentForm {
+    Stripe => "stripe",
+    TestCards => "test_cards",
 });
 
 api_enum!(ChargeKind {

@@ -16,8 +16,8 @@ use super::{sources, warnings};
 use crate::tls::inspect::{self, CertificateSummary};
 
 /// Key prefixes of the settings that must be the same on all nodes.
-const CLUSTER_SCOPE: [&str; 7] =
-    ["cluster.", "history.", "auth.", "draw.chain_file", "payment.", "webhook.", "sink."];
+const CLUSTER_SCOPE: [&str; 8] =
+    ["cluster.", "history.", "auth.", "shop.", "draw.chain_file", "payment.", "webhook.", "sink."];
 
 /// Output of `flashsale config check`.
 #[derive(Debug, Serialize)]

@@ -6,7 +6,7 @@ use super::error::Error;
 use super::model::{ClusterSection, Config, StorageConfig, Topology};
 use super::settings::Settings;
 use super::{
-    auth, draw, limits, nodes, outbound, provider, retention, sink, sources, tls, validate, webhook,
+    auth, draw, limits, nodes, outbound, provider, retention, shop, sink, sources, tls, validate, webhook,
 };
 
 impl Config {
@@ -18,12 +18,13 @@ impl Config {
     /// Builds and validates the configuration.
     pub(super) fn from_settings(settings: &Settings) -> Result<Config, Error> {
         let cluster: ClusterSection = settings.section("cluster")?;
-        let config = Config {
+        let mut config = Config {
             nodes: nodes::read(settings)?,
             tls: tls::read(settings)?,
             storage: settings.section("storage")?,
             auth: auth::read(settings)?,
             cors: auth::read_cors(settings)?,
+            shop: None,
             limits: limits::read(settings)?,
             traces: outbound::read_traces(settings)?,
             outbound: outbound::read(settings)?,
@@ -35,6 +36,7 @@ impl Config {
             archive_after: retention::read_archive_after(settings)?,
             cluster,
         };
+        config.shop = shop::read(settings, &config)?;
         validate::check(&config, settings)?;
         Ok(config)
     }

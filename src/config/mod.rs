@@ -21,6 +21,7 @@ mod retention;
 mod schema;
 mod secret;
 mod settings;
+mod shop;
 mod sink;
 mod sources;
 mod tls;

@@ -27,6 +27,8 @@ pub(crate) struct Config {
     pub(crate) auth: AuthConfig,
     /// Origins that may call a node from a browser.
     pub(crate) cors: gateway::Cors,
+    /// The hosted sale page, if enabled.
+    pub(crate) shop: Option<gateway::ShopConfig>,
     pub(crate) limits: LimitsConfig,
     /// Trace export, if enabled.
     pub(crate) traces: Option<TracesConfig>,

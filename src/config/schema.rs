@@ -155,6 +155,7 @@ const EXPECTED_TOKENS: &str = "a list of secrets, each plain, \"file:PATH\" or \
 
 const EXPECTED_RATE: &str =
     "a rate like \"10/s\", \"100/m\" or \"10/s burst 20\", each number from 1 to 1000000, or \"off\"";
+const EXPECTED_WEB_URL: &str = "a full https:// or http:// URL without credentials";
 const EXPECTED_NETWORKS: &str = "a list of IP addresses or networks like \"10.0.0.0/8\"";
 
 const fn setting(key: &'static str, kind: Kind, default: DefaultValue, expected: &'static str) -> Setting {
@@ -208,6 +209,15 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("auth.jwt.required_claims", Texts, EMPTY, "a list of rules like \"is_anonymous != true\" or \"token_use == access\""),
     setting("auth.jwt.leeway", Text, Value("30s"), "a duration from \"0s\" to \"5m\""),
     setting("cors.origins", Texts, EMPTY, "a list of origins like \"https://shop.example\", or \"*\" for all"),
+    setting("shop.enabled", Flag, Value("false"), "true or false"),
+    setting("shop.groups", Texts, Derived("all groups"), "a list of one or more groups like \"sneaker\" (the part of a product id before the first dot)"),
+    setting("shop.name", Text, Derived("none"), "up to 200 characters on one line"),
+    setting("shop.logo_url", Url, Derived("none"), EXPECTED_WEB_URL),
+    setting("shop.color", Text, Derived("the page's own color"), "a color like \"#0a7d55\", \"#0a5\" or \"rgb(10, 125, 85)\""),
+    setting("shop.login_url", Url, Derived("none"), EXPECTED_WEB_URL),
+    setting("shop.checkout_url", Url, Derived("none"), EXPECTED_WEB_URL),
+    setting("shop.contact", Text, Value("shipping"), "\"shipping\", \"email\" or \"none\""),
+    setting("shop.captcha", Text, Derived("the service at `limits.verifier.url`"), "\"turnstile\", \"hcaptcha\" or \"recaptcha\""),
     setting("limits.body_bytes", Size, Value("16384"), "a number of bytes from 1024 to 1048576"),
     setting("limits.in_flight", Integer, Value("20000"), "a number from 1 to 1000000"),
     setting("limits.request_timeout", Text, Value("5s"), "a duration from \"100ms\" to \"60s\""),

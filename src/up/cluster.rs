@@ -15,6 +15,7 @@ use super::{
 };
 use crate::client::{Api, Call, ClusterStatus};
 use crate::config::{Config, Secret, env_var};
+use crate::output;
 
 /// Startup timeout, which allows for crash recovery and replaying long logs.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -28,10 +29,13 @@ pub(crate) struct LocalCluster {
     pub(crate) ports: Ports,
     pub(crate) nodes: Vec<NodeProcess>,
     pub(crate) admin_token: Secret,
+    pub(crate) viewer_token: Secret,
     pub(crate) provider: RunningSimulator,
     _beacon_relay: LocalRelay,
     /// The path of the CA certificate, if TLS is enabled.
     pub(crate) ca: Option<PathBuf>,
+    /// Whether the nodes serve the sale page.
+    pub(super) has_shop: bool,
 }
 
 impl LocalCluster {
@@ -43,7 +47,11 @@ impl LocalCluster {
         options: &LocalClusterOptions,
     ) -> Result<LocalCluster, Error> {
         let relay = beacon::start(&directory)?;
-        directory.write("cluster.toml", &settings::render(ports, &provider_options, &relay, options))?;
+        let write_config = |has_shop| {
+            directory
+                .write("cluster.toml", &settings::render(ports, &provider_options, &relay, options, has_shop))
+        };
+        write_config(true)?;
         if options.webhook.is_some() {
             settings::ensure_webhook_key(&directory)?;
         }
@@ -52,13 +60,31 @@ impl LocalCluster {
         let provider = provider::start(&directory, ports, &provider_options, ca.clone()).await?;
         let admin_token = directory.ensure_token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
         directory.ensure_token("service.token", None)?;
+        let viewer_token = directory.ensure_token("viewer.token", None)?;
         // Report invalid environment overrides once here, instead of in every node's log.
-        Config::load(&directory.config_path()).map_err(Box::new)?;
+        let config = Config::load(&directory.config_path()).or_else(|shop_error| {
+            // An override can rule out the sale page, as `auth.buyers = "service"` does.
+            write_config(false)?;
+            let config = Config::load(&directory.config_path()).map_err(Box::new)?;
+            output::note(format_args!("warning: the sale page is off: {shop_error}"));
+            Ok::<_, Error>(config)
+        })?;
+        let has_shop = config.shop.is_some();
         scheduling::use_batch_policy();
         let nodes =
             (1..=ports.node_count).map(|id| NodeProcess::start(&directory, id, ports.http(id), uses_tls));
         let nodes = nodes.collect::<Result<_, _>>()?;
-        Ok(LocalCluster { directory, ports, nodes, admin_token, provider, _beacon_relay: relay, ca })
+        Ok(LocalCluster {
+            directory,
+            ports,
+            nodes,
+            admin_token,
+            viewer_token,
+            provider,
+            _beacon_relay: relay,
+            ca,
+            has_shop,
+        })
     }
 
     /// Restarts a node that has exited.

@@ -17,10 +17,11 @@ const DIRS: [&str; 9] =
     ["node-1", "node-2", "node-3", "node-4", "node-5", "node-6", "node-7", "provider", CERTIFICATES_DIR];
 const LOGS: [&str; 7] =
     ["node-1.log", "node-2.log", "node-3.log", "node-4.log", "node-5.log", "node-6.log", "node-7.log"];
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     "cluster.toml",
     "admin.token",
     "service.token",
+    "viewer.token",
     "webhook-1.secret",
     "webhook-2.secret",
     "webhook-3.secret",

@@ -42,6 +42,7 @@ pub(super) fn render(
     provider_options: &SimulatorOptions,
     relay: &LocalRelay,
     options: &LocalClusterOptions,
+    has_shop: bool,
 ) -> String {
     let limits = if options.applies_limits { "" } else { RELAXED_LIMITS };
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
@@ -58,7 +59,9 @@ pub(super) fn render(
          [cluster]\nname = \"local\"\n\n\
          [storage]\ndata = \".\"\n\n\
          [auth]\nbuyers = \"open\"\n\n\
-         [auth.tokens]\nservice = [\"file:service.token\"]\nadmin = [\"file:admin.token\"]\n\n\
+         [auth.tokens]\nviewer = [\"file:viewer.token\"]\nservice = [\"file:service.token\"]\n\
+         admin = [\"file:admin.token\"]\n\n\
+         [shop]\nenabled = {has_shop}\n\n\
          [limits]\n# The nodes share one machine.\nthreads = {threads}\n{limits}{tls}{}{}{webhook}{nodes}",
         beacon::config_section(relay),
         provider::config_section(ports, provider_options)

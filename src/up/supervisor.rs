@@ -17,8 +17,11 @@ const SAMPLE_ID: &str = "sample";
 /// Runs a cluster of 1, 3, 5 or 7 nodes on this machine until Ctrl-C.
 ///
 /// Node i serves HTTP on port HTTP_PORT + i - 1. Once all nodes are ready, the command prints a line for
-/// each, a curl command that reserves a sample product, and finally `ready`. Acknowledged writes persist
-/// across runs with the same --data.
+/// each, a curl command that reserves a sample product, links to the console and to the product's sale page,
+/// and finally `ready`. Acknowledged writes persist across runs with the same --data.
+///
+/// Environment variables configure the sale page, such as FLASHSALE__SHOP__NAME, FLASHSALE__SHOP__COLOR and
+/// FLASHSALE__SHOP__CHECKOUT_URL.
 ///
 /// Payments go to a provider simulator, which stores its ledger in DIR/provider and accepts the provider's
 /// test cards, such as `pm_card_visa`.
@@ -26,8 +29,8 @@ const SAMPLE_ID: &str = "sample";
 /// Draws use a local beacon. To verify one, pass `--chain DIR/beacon.json` to `flashsale draw verify`.
 ///
 /// Buyers are not authenticated (`auth.buyers = "open"`), so the nodes listen on loopback only. The admin
-/// token is read from FLASHSALE_ADMIN_TOKEN or generated, and stored in DIR/admin.token. Each node logs to
-/// DIR/node-i.log.
+/// token is read from FLASHSALE_ADMIN_TOKEN or generated, and stored in DIR/admin.token. DIR/viewer.token has
+/// a read-only token. Each node logs to DIR/node-i.log.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Number of nodes: 1 (no failover), 3, 5 or 7 [default: as many as DIR has, or 3].
@@ -120,16 +123,21 @@ fn sample_curl(cluster: &LocalCluster) -> String {
     )
 }
 
-/// Prints the nodes, token and sample product, followed by the `ready` line.
+/// Prints the nodes, token, sample product and links, followed by the `ready` line.
 fn print_ready(cluster: &LocalCluster, as_json: bool) {
     let (token_path, curl) = (cluster.directory.file_path("admin.token"), sample_curl(cluster));
     let chain_path = cluster.directory.beacon_chain_path();
+    let viewer_token_path = cluster.directory.file_path("viewer.token");
+    let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();
+    let console_url = format!("{url}/console");
+    let shop_url = cluster.has_shop.then(|| format!("{url}/shop/{SAMPLE_ID}"));
     if as_json {
         let node = |node: &NodeProcess| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log_path});
         let nodes: Vec<_> = cluster.nodes.iter().map(node).collect();
         return output::json(&json!({
             "nodes": nodes, "product": SAMPLE_ID, "curl": curl, "admin_token": token_path, "ca": cluster.ca,
-            "beacon_chain": chain_path, "ready": true,
+            "beacon_chain": chain_path, "viewer_token": viewer_token_path, "console_url": console_url,
+            "shop_url": shop_url, "ready": true,
         }));
     }
     for node in &cluster.nodes {
@@ -147,6 +155,13 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
     }
     output::line(format_args!("draws use a local beacon; verify them with --chain {}", chain_path.display()));
     output::line(format_args!("product `{SAMPLE_ID}`, 100 units; reserve one:\n  {curl}"));
+    if let Some(shop_url) = shop_url {
+        output::line(format_args!("sale page  {shop_url}"));
+    }
+    output::line(format_args!(
+        "console    {console_url}  (sign in with the admin token, or read-only with the one in {})",
+        viewer_token_path.display()
+    ));
     output::line("ready");
 }
 

@@ -6,6 +6,7 @@ use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
 
 use crate::runner::{assert_usage_error, flashsale, path_str};
 
@@ -20,18 +21,25 @@ struct UpProcess {
     node_pids: Vec<Pid>,
     /// The URL of the first node.
     url: String,
+    /// The lines before `ready`.
+    startup: String,
 }
 
 impl UpProcess {
     fn start(data: &Path, options: &[&str]) -> UpProcess {
+        UpProcess::start_with_env(data, options, &[])
+    }
+
+    fn start_with_env(data: &Path, options: &[&str], env: &[(&str, &str)]) -> UpProcess {
         let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
         command.args(["up", "--http-port", "0", "--data"]).arg(data).args(options);
         // Segments are written in full when created, so small ones speed up startup.
-        command.env_clear().env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576");
+        command.env_clear().env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576").envs(env.iter().copied());
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("run flashsale");
         let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
-        let mut up = UpProcess { child, output, node_pids: Vec::new(), url: String::new() };
+        let mut up =
+            UpProcess { child, output, node_pids: Vec::new(), url: String::new(), startup: String::new() };
         while !up.read_startup_line() {}
         up
     }
@@ -47,6 +55,7 @@ impl UpProcess {
         if let Some(url) = line.strip_prefix("node 1  ").and_then(|rest| rest.split_whitespace().next()) {
             url.clone_into(&mut self.url);
         }
+        self.startup += &line;
         line == "ready\n"
     }
 
@@ -199,6 +208,40 @@ fn cluster_size_changes_only_with_fresh() {
         assert_usage_error(&resize("3"), &[&format!("a {size}-node cluster"), "--fresh", "flashsale backup"]);
         assert_usage_error(&resize("2"), &["1, 3, 5 or 7"]);
     }
+}
+
+#[tokio::test]
+async fn links_open_the_console_and_the_configured_sale_page() {
+    let directory = tempfile::tempdir().expect("create temp dir");
+    let data = directory.path().join("data");
+    let env =
+        [("FLASHSALE__SHOP__COLOR", "#0A5"), ("FLASHSALE__SHOP__CHECKOUT_URL", "https://shop.example/pay")];
+    let up = UpProcess::start_with_env(&data, &["--nodes", "1"], &env);
+    let http = cluster::http_client_builder().build().expect("a client");
+    let token = std::fs::read_to_string(data.join("viewer.token")).expect("read viewer token");
+    let get = async |path: &str| {
+        let response = http.get(format!("{}{path}", up.url)).bearer_auth(token.trim()).send().await;
+        response
+            .and_then(|response| response.error_for_status())
+            .expect("a success")
+            .text()
+            .await
+            .expect("a body")
+    };
+    for path in ["/console", "/shop/sample"] {
+        assert!(up.startup.contains(&format!("{}{path}", up.url)), "{}", up.startup);
+        assert!(get(path).await.contains("<script"));
+    }
+    let sale: Value = serde_json::from_str(&get("/v1/shop/sample").await).expect("valid JSON");
+    assert_eq!(
+        json!([sale["identity"], sale["payment_form"], sale["shop"]["color"], sale["shop"]["checkout_url"]]),
+        json!(["test", "test_cards", "#00aa55", "https://shop.example/pay"])
+    );
+
+    let env = [("FLASHSALE__AUTH__BUYERS", "service")];
+    let mut up = UpProcess::start_with_env(&directory.path().join("service"), &["--nodes", "1"], &env);
+    up.wait_for_stderr("the sale page is off");
+    assert!(!up.startup.contains("/shop/"), "{}", up.startup);
 }
 
 #[tokio::test]

@@ -131,7 +131,7 @@ fn check_method(method: &str, is_token_field: bool) -> Result<(), Problem> {
 
 /// Returns whether `text` has the form `name@host.domain`. The provider would refuse the whole payment
 /// otherwise.
-fn is_email_address(text: &str) -> bool {
+pub(super) fn is_email_address(text: &str) -> bool {
     text.split_once('@').is_some_and(|(name, domain)| {
         let is_label =
             |label: &str| !label.is_empty() && label.chars().all(|c| c.is_alphanumeric() || c == '-');

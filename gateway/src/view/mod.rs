@@ -7,6 +7,8 @@ mod event;
 mod order;
 mod product;
 mod reservation;
+mod shop;
+mod stats;
 
 pub(crate) use access::{AccessJson, DrawEntryJson, PlaceJson, WaitlistEntryJson};
 pub(crate) use access_public::{DrawJson, QueueStatusJson};
@@ -15,3 +17,5 @@ pub use event::{EventType, UnknownEventType, event_body, webhook_body};
 pub(crate) use order::{OrderJson, RefundJson, ReturnJson};
 pub(crate) use product::{AdjustmentJson, GroupJson, ProductJson, StockJson};
 pub(crate) use reservation::ReservationJson;
+pub(crate) use shop::{SaleJson, SaleStockJson};
+pub(crate) use stats::StatsJson;

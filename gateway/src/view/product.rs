@@ -71,11 +71,11 @@ pub(crate) struct GroupJson<'a> {
 /// The gross price of one unit.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Price)]
-struct PriceJson<'a> {
+pub(super) struct PriceJson<'a> {
     /// The amount in the smallest currency unit, such as cents.
-    amount: u64,
+    pub(super) amount: u64,
     #[schema(schema_with = schemas::currency)]
-    currency: AsString<'a, Currency>,
+    pub(super) currency: AsString<'a, Currency>,
 }
 
 impl<'a> ProductJson<'a> {
@@ -113,7 +113,7 @@ impl<'a> ProductJson<'a> {
 
 /// Maps the epoch, which stands for an omitted `opens_at`, back to null. A client can then `PUT` the response
 /// without changing the product.
-fn opens_at(time: LogTime) -> Option<Timestamp> {
+pub(super) fn opens_at(time: LogTime) -> Option<Timestamp> {
     (time != LogTime::default()).then_some(Timestamp(time))
 }
 

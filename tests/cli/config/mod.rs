@@ -7,6 +7,7 @@ mod environment;
 mod jwt;
 mod outbound;
 mod payment;
+mod shop;
 mod single_node;
 mod sinks;
 mod webhooks;

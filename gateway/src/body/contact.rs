@@ -1,0 +1,86 @@
+//! The body of `PUT /v1/reservations/{id}/contact`.
+
+use engine::{EmailAddress, MetadataPatch};
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use super::card::is_email_address;
+use super::fields::validate_metadata;
+use super::form::{Field, Form};
+use crate::problem::Problem;
+use crate::schemas;
+use crate::shop::ContactDetails;
+
+const EXPECTED_TEXT: &str = "up to 255 characters of text without control characters, or null";
+const CHARACTERS_MAX: usize = 255;
+
+/// A buyer's contact details. A field that is omitted, null or empty is deleted.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = ContactRequest)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ContactForm {
+    #[schema(schema_with = schemas::contact_text)]
+    name: Option<String>,
+    #[schema(schema_with = schemas::email_or_null)]
+    email: Option<String>,
+    #[schema(schema_with = schemas::contact_text)]
+    phone: Option<String>,
+    #[schema(schema_with = schemas::contact_text)]
+    line1: Option<String>,
+    #[schema(schema_with = schemas::contact_text)]
+    line2: Option<String>,
+    #[schema(schema_with = schemas::contact_text)]
+    city: Option<String>,
+    #[schema(schema_with = schemas::contact_text)]
+    postal_code: Option<String>,
+    #[schema(schema_with = schemas::contact_text)]
+    state: Option<String>,
+    #[schema(schema_with = schemas::contact_text)]
+    country: Option<String>,
+}
+
+impl Form for ContactForm {
+    const FIELDS: &'static [Field] = &[
+        ("name", EXPECTED_TEXT),
+        ("email", "an email address of at most 254 characters, or null"),
+        ("phone", EXPECTED_TEXT),
+        ("line1", EXPECTED_TEXT),
+        ("line2", EXPECTED_TEXT),
+        ("city", EXPECTED_TEXT),
+        ("postal_code", EXPECTED_TEXT),
+        ("state", EXPECTED_TEXT),
+        ("country", EXPECTED_TEXT),
+    ];
+}
+
+impl ContactForm {
+    /// Returns a change to the metadata keys of the `collected` details. The other keys belong to the shop.
+    pub(crate) fn validate(self, collected: ContactDetails) -> Result<MetadataPatch, Problem> {
+        let ContactForm { name, email, phone, line1, line2, city, postal_code, state, country } = self;
+        let values = [name, email, phone, line1, line2, city, postal_code, state, country];
+        let mut changes = Vec::new();
+        for (&(key, _), value) in Self::FIELDS.iter().zip(&values) {
+            let text = value.as_deref().unwrap_or_default();
+            Self::check(key, text.chars().count() <= CHARACTERS_MAX && !text.contains(char::is_control))?;
+            let text = text.trim();
+            if key == "email" && !text.is_empty() {
+                // The page also sends the address as the payment's `receipt_email`.
+                Self::check(key, text.parse::<EmailAddress>().is_ok() && is_email_address(text))?;
+            }
+            match (collected, key) {
+                // In the command, an empty value deletes its key.
+                (ContactDetails::Shipping, _) | (ContactDetails::Email, "email") => {
+                    changes.push((key.to_owned(), Some(text.to_owned())));
+                }
+                _ if text.is_empty() => {}
+                _ => {
+                    return Err(Problem::invalid(format!(
+                        "the sale page does not collect `{key}`; omit it, or change `shop.contact` in the \
+                         configuration"
+                    )));
+                }
+            }
+        }
+        validate_metadata(Some(changes.into_iter().collect())).map(MetadataPatch::Merge)
+    }
+}

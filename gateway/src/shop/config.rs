@@ -1,0 +1,126 @@
+//! The settings of the hosted sale page, and the content security policy that follows from them.
+
+use std::collections::BTreeSet;
+
+use engine::GroupId;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::html::Csp;
+
+/// Settings of the hosted sale page.
+#[derive(Clone, Debug, Default)]
+pub struct ShopConfig {
+    /// The groups that have a page, or `None` for all.
+    pub groups: Option<BTreeSet<GroupId>>,
+    pub profile: ShopProfile,
+    /// `None` without a payment provider.
+    pub payment_form: Option<PaymentForm>,
+    /// `None` if challenges are proofs of work.
+    pub captcha: Option<CaptchaWidget>,
+}
+
+/// The shop's branding and links.
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+pub struct ShopProfile {
+    #[schema(required)]
+    pub name: Option<String>,
+    #[schema(required)]
+    pub logo_url: Option<String>,
+    /// The accent color, as `#rrggbb`.
+    #[schema(required)]
+    pub color: Option<String>,
+    /// The page that signs a buyer in. It gets the query parameter `return_to`.
+    #[schema(required)]
+    pub login_url: Option<String>,
+    /// The page that collects an `external` payment. It gets the query parameters `reservation_id` and
+    /// `return_to`.
+    #[schema(required)]
+    pub checkout_url: Option<String>,
+    #[schema(inline)]
+    pub contact: ContactDetails,
+}
+
+/// The contact details that a buyer enters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ContactDetails {
+    /// A name, an email address and a postal address.
+    #[default]
+    Shipping,
+    Email,
+    None,
+}
+
+/// The form in which a buyer enters a card.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PaymentForm {
+    /// Stripe's Payment Element.
+    Stripe,
+    /// A list of the provider simulator's test cards.
+    TestCards,
+}
+
+/// The CAPTCHA widget that solves challenges.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct CaptchaWidget {
+    #[schema(inline)]
+    pub service: CaptchaService,
+    /// The action that the widget must report.
+    #[schema(required)]
+    pub action: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum CaptchaService {
+    Turnstile,
+    Hcaptcha,
+    Recaptcha,
+}
+
+/// Directives and the sources that a service requires in them.
+type Sources = &'static [(&'static str, &'static [&'static str])];
+
+/// For Stripe.js, 3-D Secure and Link. The page does not use the Address Element, which needs Google Maps.
+const STRIPE_SOURCES: Sources = &[
+    ("script-src", &["https://js.stripe.com", "https://*.js.stripe.com"]),
+    ("frame-src", &["https://js.stripe.com", "https://*.js.stripe.com", "https://hooks.stripe.com"]),
+    ("connect-src", &["https://api.stripe.com"]),
+    ("frame-src", LINK),
+    ("connect-src", LINK),
+];
+const LINK: &[&str] = &["https://link.com", "https://*.link.com"];
+const TURNSTILE: &[&str] = &["https://challenges.cloudflare.com"];
+const HCAPTCHA: &[&str] = &["https://hcaptcha.com", "https://*.hcaptcha.com"];
+const RECAPTCHA: &str = "https://www.google.com/recaptcha/";
+
+impl CaptchaService {
+    fn sources(self) -> Sources {
+        match self {
+            CaptchaService::Turnstile => &[("script-src", TURNSTILE), ("frame-src", TURNSTILE)],
+            CaptchaService::Hcaptcha => &[
+                ("script-src", HCAPTCHA),
+                ("frame-src", HCAPTCHA),
+                ("style-src", HCAPTCHA),
+                ("connect-src", HCAPTCHA),
+            ],
+            CaptchaService::Recaptcha => &[
+                ("script-src", &[RECAPTCHA, "https://www.gstatic.com/recaptcha/"]),
+                ("frame-src", &[RECAPTCHA, "https://recaptcha.google.com/recaptcha/"]),
+                ("connect-src", &[RECAPTCHA]),
+            ],
+        }
+    }
+}
+
+impl ShopConfig {
+    /// Returns the page's policy, which allows only the outside services that are in use.
+    pub(super) fn csp(&self) -> Csp {
+        let payment = (self.payment_form == Some(PaymentForm::Stripe)).then_some(STRIPE_SOURCES);
+        let captcha = self.captcha.as_ref().map(|widget| widget.service.sources());
+        let sources = payment.into_iter().chain(captcha).flatten();
+        sources
+            .fold(Csp::default().allow_remote_images(), |csp, (directive, hosts)| csp.allow(directive, hosts))
+    }
+}

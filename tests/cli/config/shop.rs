@@ -1,0 +1,44 @@
+//! Tests the sale page's settings. `tests/cli/up.rs` checks the values that the page gets.
+
+use super::*;
+
+const VERIFIER: &str = "[limits.verifier]\nsite_key = \"k\"\nsecret = \"s\"\nurl = ";
+
+#[test]
+fn invalid_shop_settings_are_rejected() {
+    let shop = |line: &str| with_section("[shop]", line);
+    let invalid_color: &[&str] = &["cluster.toml:4", "`shop.color` cannot be", "like \"#0a7d55\""];
+    let cases: &[(String, &[&str])] = &[
+        (shop("color = \"teal\""), invalid_color),
+        (shop("color = \"#12345678\""), invalid_color),
+        (shop("color = \"rgb(1, 2, 256)\""), invalid_color),
+        (shop("login_url = \"javascript:alert(1)\""), &["`shop.login_url`", "https:// or http://"]),
+        (shop("logo_url = \"shop.example/logo.png\""), &["`shop.logo_url`", "https:// or http://"]),
+        (shop("checkout_url = \"https://me:hidden@shop.example\""), &["`shop.checkout_url`", "credentials"]),
+        (shop("groups = [\"shoe.42\"]"), &["`shop.groups`", "before the first dot"]),
+        (shop("groups = []"), &["`shop.groups`", "one or more"]),
+        (shop("contact = \"phone\""), &["`shop.contact`", "\"shipping\", \"email\" or \"none\""]),
+        (
+            shop("enabled = true").replace("\"open\"", "\"service\""),
+            &["cluster.toml:4", "a browser cannot buy", "\"jwt\""],
+        ),
+        (shop("enabled = true\ncaptcha = \"hcaptcha\""), &["`limits.verifier.url` is missing"]),
+        (
+            shop(&format!("enabled = true\n{VERIFIER}\"https://captcha.example/siteverify\"")),
+            &["`shop.captcha` is missing", "\"turnstile\""],
+        ),
+    ];
+    assert_rejected(cases, &["hidden"]);
+}
+
+#[test]
+fn usual_notations_are_accepted() {
+    for (color, verifier) in [
+        ("#0A7D55", "https://challenges.cloudflare.com/turnstile/v0/siteverify"),
+        ("0a7d55", "https://api.hcaptcha.com/siteverify"),
+        (" RGB(10, 125, 85) ", "https://www.google.com/recaptcha/api/siteverify"),
+    ] {
+        let lines = format!("enabled = true\ncolor = \"{color}\"\n{VERIFIER}\"{verifier}\"");
+        assert_eq!(setting(&report(&with_section("[shop]", &lines), &[]), "shop.color")["scope"], "cluster");
+    }
+}
