@@ -39,6 +39,7 @@ fn name_variants(schemas: &mut Map<String, Value>, name: &str) -> Option<()> {
         let value = variant["properties"][tag]["enum"][0].as_str()?;
         let variant_name = format!("{}{name}", pascal_case(value));
         let mut object = variant.clone();
+        object["title"] = variant_name.as_str().into();
         object["properties"].as_object_mut()?.extend(common["properties"].as_object()?.clone());
         object["required"].as_array_mut()?.extend(common["required"].as_array()?.clone());
         references.push(json!({"$ref": format!("{SCHEMAS}{variant_name}")}));

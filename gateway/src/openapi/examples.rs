@@ -7,8 +7,9 @@ use super::codegen::referenced_name;
 use super::responses::JSON;
 
 const PRODUCT: &str = "sneaker.42";
-const RESERVATION: &str = "01a2b246-ee57-7001-b742-9993a652a0b3";
-const ORDER: &str = "01a2b246-ee72-7001-9893-dd1f1ec90792";
+pub(super) const RESERVATION: &str = "01a2b246-ee57-7001-b742-9993a652a0b3";
+pub(super) const ORDER: &str = "01a2b246-ee72-7001-9893-dd1f1ec90792";
+pub(super) const REFUND: &str = "01a2b246-f65e-7001-85ba-8db68b4f09af";
 const CREATED_AT: &str = "2026-11-27T18:00:02.711Z";
 
 /// Adds the examples of the schemas and operations that the document has.
@@ -60,6 +61,7 @@ fn requests() -> Vec<(&'static str, Value)> {
         ("Attempt", json!({"quantity": 1, "reference": "cart-77"})),
         ("Purchase", json!({"quantity": 1, "reference": "cart-77", "payment_method": "pm_card_visa"})),
         ("ReservationPatch", json!({"charges": [{"type": "shipping", "amount": 500}]})),
+        ("ContactRequest", json!({"name": "Alice", "email": "alice@shop.example", "country": "US"})),
         ("Card", json!({"payment_method": "pm_card_visa", "expected_amount": 12900})),
         ("Confirmation", json!({"amount": 12900, "currency": "usd", "payment_reference": "txn_8841"})),
         ("RefundRequest", json!({"amount": 2000, "restock": false})),
@@ -106,7 +108,7 @@ fn objects() -> Vec<(&'static str, Value)> {
         "created_at": "2026-11-27T18:01:15.630Z",
     });
     let refund = json!({
-        "id": "01a2b246-f65e-7001-85ba-8db68b4f09af", "order_id": ORDER, "amount": 2000, "currency": "usd",
+        "id": REFUND, "order_id": ORDER, "amount": 2000, "currency": "usd",
         "restock": false, "status": "pending", "failure_reason": null, "source": "api",
         "created_at": "2026-12-04T10:12:44.766Z",
     });

@@ -4,6 +4,7 @@ use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{ObjectBuilder, Type};
 use utoipa::openapi::{Object, Required};
 
+use super::examples;
 use crate::api_enum::ApiEnum;
 use crate::schemas;
 
@@ -84,12 +85,13 @@ pub(super) fn in_path(path: &str) -> Vec<Parameter> {
 /// If `segment` is a parameter, returns its description, chosen by the segment that precedes it.
 fn path_parameter(collection: &str, segment: &str) -> Option<Parameter> {
     let name = segment.strip_prefix('{')?.strip_suffix('}')?;
+    let id = |example: &str| ObjectBuilder::from(schemas::id()).examples([example]).build();
     let (schema, description) = match collection {
         "products" => (schemas::product_id(), "The ID of the product."),
         "groups" => (schemas::group(), "The product group: the part of a product ID before the first dot."),
-        "reservations" => (schemas::id(), "The ID of the reservation."),
-        "orders" => (schemas::id(), "The ID of the order."),
-        "refunds" => (schemas::id(), "The ID of the refund."),
+        "reservations" => (id(examples::RESERVATION), "The ID of the reservation."),
+        "orders" => (id(examples::ORDER), "The ID of the order."),
+        "refunds" => (id(examples::REFUND), "The ID of the refund."),
         "buyers" => (schemas::buyer_id_in_path(), "The ID of the buyer, percent-encoded."),
         "sinks" => (schemas::sink_name(), "The name of the webhook or sink."),
         "assets" => (Object::with_type(Type::String), "The name of the file, such as `console.js`."),

@@ -30,6 +30,10 @@ pub(super) const CREATE_PATH: &str = "/v1/products/{id}/reservations";
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
     attempts::operation(CREATE_PATH, "reserve", "Create a reservation")
+        .description(
+            "Holds units for the buyer for the product's `hold_seconds`. If the buyer does not pay in time, \
+             the units return to stock.",
+        )
         .request_body::<ReservationForm>()
         .json_response::<ReservationJson<'_>>(
             201,

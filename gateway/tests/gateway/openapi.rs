@@ -93,13 +93,16 @@ fn error_codes(document: &Value, operation: &Value) -> BTreeSet<String> {
 async fn request_examples_are_accepted() {
     let (shop, mut checked) = (open_mode(), 0);
     let document = document(&shop).await;
+    shop.create_product("phone", json!({})).await;
+    shop.create_product("boot", json!({"price": {"amount": 12900, "currency": "usd"}, "stock": 100})).await;
     shop.create_product("sneaker.42", json!({"waitlist": true})).await;
-    let order = shop.buy("sneaker.42", "bob").await;
-    let reservation = shop.reserve("sneaker.42", "alice").await;
+    let order = shop.buy("phone", "bob").await;
     for (route, operation) in operations(&document) {
         let schema = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str();
         let example = schema.and_then(|schema| document.pointer(&format!("{}/examples/0", &schema[1..])));
         let Some(example) = example else { continue };
+        let buyer = format!("buyer-{checked}");
+        let reservation = shop.reserve("boot", &buyer).await;
         let (method, path) = route.split_once(' ').expect("route has a method and a path");
         let path = path
             .replace("products/{id}", "products/sneaker.42")
@@ -107,7 +110,7 @@ async fn request_examples_are_accepted() {
             .replace("{id}", &reservation)
             .replace("{group}", "sneaker");
         let request = TestRequest::new(&shop.app, method.parse().expect("valid method"), &path);
-        let response = request.token(ADMIN).buyer("alice").key(&route).json(example).await;
+        let response = request.token(ADMIN).buyer(&buyer).key(&route).json(example).await;
         assert!(![400, 415].contains(&response.status), "{route}: {}", response.text());
         checked += 1;
     }
