@@ -49,7 +49,9 @@ export async function bundle(names) {
  * @returns {string}
  */
 function notices(directory) {
-    const names = readdirSync(join(root, directory)).filter((name) => /licen[sc]e|notice/i.test(name));
+    // A package that is itself a bundle keeps the licenses of its dependencies beside its scripts.
+    const files = readdirSync(join(root, directory), { recursive: true, encoding: "utf8" });
+    const names = files.filter((name) => /licen[sc]e|notice/i.test(name));
     if (names.length === 0) throw new Error(`${directory} has no license file`);
     const texts = names.sort().map((name) => readFileSync(join(root, directory, name), "utf8"));
     return `=== ${directory.replace(/.*node_modules\//, "")}\n\n${texts.join("\n")}\n`;
