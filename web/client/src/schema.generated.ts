@@ -113,6 +113,22 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/product-imports/preview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: operations["preview_product_import"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/products": {
         parameters: {
             query?: never;
@@ -1029,6 +1045,58 @@ export interface components {
              * @enum {string}
              */
             stage: "handing_over";
+        };
+        /** @description The changes that importing a file would make. */
+        ImportPreview: {
+            /** @description The detected text encoding. Null for a workbook. */
+            encoding?: string | null;
+            /** @description The columns that have values but are not imported. */
+            ignored_columns: string[];
+            /** @description The rows that cannot be imported, in order. */
+            invalid: components["schemas"]["InvalidImportRow"][];
+            /** @description The detected set of columns: `plain`, `shopify`, `woocommerce` or `vendure`. */
+            layout: string;
+            /** @description One item for each valid row. Their requests can be sent in any order. */
+            products: components["schemas"]["ImportRow"][];
+            /** @description The warnings about rows that can be imported. */
+            warnings: components["schemas"]["ImportWarning"][];
+        };
+        /** @description The requests that import a valid row. */
+        ImportRow: {
+            /** @enum {string} */
+            action: "create" | "update" | "unchanged";
+            /** @description For `update`, the body of a stock adjustment to send after `patch`. */
+            adjustment?: components["schemas"]["StockAdjustment"] | null;
+            /** @description For `update`, a description of each changed field, with its old and new value. */
+            changes: string[];
+            /** @description The ID of the product. */
+            id: string;
+            /** @description For `update`, the body of a `PATCH`. Null if only the stock changes. */
+            patch?: components["schemas"]["ProductPatch"] | null;
+            /** @description For `create`, the body to `PUT` with `If-None-Match: *`. */
+            product?: components["schemas"]["ProductDescription"] | null;
+            /**
+             * Format: int64
+             * @description For `update`, the revision to send in `If-Match` with `patch`.
+             */
+            revision?: number | null;
+            /** @description The row as a spreadsheet numbers it, or the line of a JSON Lines file. */
+            row: number;
+            sku?: string | null;
+        };
+        /** @description A warning and the rows that it applies to. */
+        ImportWarning: {
+            message: string;
+            rows: number[];
+        };
+        /** @description A row that cannot be imported. */
+        InvalidImportRow: {
+            /** @description The column's header, or the field's name if the file has no such column. */
+            column?: string | null;
+            /** @description The cause and the remedy. */
+            message: string;
+            /** @description The row as a spreadsheet numbers it, or the line of a JSON Lines file. */
+            row: number;
         };
         /**
          * @description The role of a member in a shard's Raft group.
@@ -2974,6 +3042,35 @@ export interface operations {
                 limit?: number;
                 /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
                 after?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    preview_product_import: {
+        parameters: {
+            query?: {
+                /** @description The currency of prices, if the file has none. */
+                currency?: string;
+                /** @description The payment mode of new products, if the file has none. */
+                payment?: "provider" | "external" | "none";
+                /** @description The stock of new products, if the file has none. */
+                stock?: number;
+                /** @description When new products go on sale, if the file has no time. The default is now. */
+                opens_at?: string;
+                /** @description The time zone of times without a UTC offset, such as `Europe/Berlin`. */
+                timezone?: string;
+                /** @description Also sets the stock of existing products. `total` includes sold units, and `on_hand` does not. */
+                stock_is?: "total" | "on_hand";
+                /** @description Needed only for ambiguous numbers such as 1.299. */
+                decimal_separator?: "point" | "comma";
+                /** @description The text encoding, such as `windows-1250`, if the detected one is wrong. */
+                encoding?: string;
+                /** @description The worksheet to read, if several have products. */
+                sheet?: string;
             };
             header?: never;
             path?: never;

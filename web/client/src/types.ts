@@ -27,6 +27,8 @@ export type Erasure = Schemas["Erasure"];
 export type Event = Schemas["Event"];
 export type GroupChange = Schemas["GroupChange"];
 export type GroupStats = Schemas["GroupStats"];
+export type ImportPreview = Schemas["ImportPreview"];
+export type ImportProduct = Schemas["ImportRow"];
 export type NodeStats = Schemas["NodeStats"];
 export type NodeStatus = Schemas["NodeStatus"];
 export type OpenAlarm = Schemas["OpenAlarm"];
@@ -77,6 +79,7 @@ type Query<Id extends keyof operations, Given = NonNullable<operations[Id]["para
 
 export type AuditQuery = Query<"audit">;
 export type EventQuery = Query<"list_events">;
+export type ImportQuery = Query<"preview_product_import">;
 export type OrderQuery = Query<"list_orders">;
 export type ProductOrderQuery = Query<"list_orders_of_product">;
 export type ProductQuery = Query<"list_products">;
@@ -92,37 +95,3 @@ export interface CaptchaChallenge {
 
 /** The proof of a draw, in the format that `flashsale draw verify` reads. */
 export type DrawProof = Record<string, unknown>;
-
-export type ImportQuery = Partial<
-    Record<
-        | "currency"
-        | "payment"
-        | "opens_at"
-        | "timezone"
-        | "stock_is"
-        | "decimal_separator"
-        | "encoding"
-        | "sheet",
-        string | null | undefined
-    >
-> & { stock?: number | null | undefined };
-
-export interface ImportPreview {
-    layout: string;
-    encoding: string | null;
-    ignored_columns: string[];
-    warnings: { message: string; rows: number[] }[];
-    invalid: { row: number; column: string | null; message: string }[];
-    products: {
-        row: number;
-        id: string;
-        sku: string | null;
-        action: "create" | "update" | "unchanged";
-        product: ProductDescription | null;
-        revision: number | null;
-        patch: ProductPatch | null;
-        adjustment: StockAdjustment | null;
-        changes: string[];
-    }[];
-}
-export type ImportProduct = ImportPreview["products"][number];

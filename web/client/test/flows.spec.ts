@@ -1,5 +1,5 @@
 import { type DrawEntry, Flashsale, type Place } from "../src/index";
-import { expect, failure, test } from "./fixtures";
+import { Cluster, expect, failure, test } from "./fixtures";
 
 const ONE = { quantity: 1 };
 
@@ -93,21 +93,23 @@ test("the sale page's stock has the server's time, also from a cache", async ({ 
     }).toPass({ timeout: 30_000 });
 });
 
-test("a stream and a purchase continue after their node is killed", async ({ cluster, admin }) => {
-    await cluster.product("streamed");
-    const controller = new AbortController();
-    const watcher = new Flashsale({ baseUrl: cluster.urls });
-    const stream = watcher.products.streamStock("streamed", { signal: controller.signal });
-    expect((await stream.next()).value).toMatchObject({ held: 0 });
-
-    cluster.kill(1);
+test("a stream and a reservation continue after their node is killed", async () => {
+    const cluster = await Cluster.up();
     try {
-        await admin.forBuyer("alice").reservations.create("streamed", ONE);
+        await cluster.product("streamed");
+        // Separate clients, so that each has to fail over.
+        const connect = () => new Flashsale({ baseUrl: cluster.urls, buyerId: "alice" });
+        const controller = new AbortController();
+        const stream = connect().products.streamStock("streamed", { signal: controller.signal });
+        expect((await stream.next()).value).toMatchObject({ held: 0 });
+
+        cluster.kill(1);
+        await connect().reservations.create("streamed", ONE);
         await expect.poll(async () => (await stream.next()).value).toMatchObject({ held: 1 });
         const pending = stream.next();
         controller.abort();
         expect(await pending).toMatchObject({ done: true });
     } finally {
-        await cluster.start(1);
+        await cluster.stop();
     }
 });
