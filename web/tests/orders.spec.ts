@@ -127,11 +127,12 @@ test("the export equals the CLI's, and is never partial", async ({ page, cluster
     await page.route(secondPage, (route) => route.fulfill({ status: 500 }), { times: 1 });
     await dialog.getByRole("button", { name: "Export" }).click();
     await expect(dialog.getByRole("alert")).toContainText("No file was saved");
-    await page.route(secondPage, () => {}, { times: 1 });
+    await page.route(secondPage, () => {});
     await dialog.getByRole("button", { name: "Export" }).click();
     await expect(dialog).toContainText("Read 100 orders");
     await inspect(page, "orders-export");
     await submit(page, "Cancel");
+    await page.unroute(secondPage);
 
     await open(page, "Export");
     const [download] = await Promise.all([page.waitForEvent("download"), submit(page, "Export")]);

@@ -11,6 +11,7 @@ import { fill, loseResponses, open, signIn, submit } from "./console";
 import { expect, inspect, MARKUP, test } from "./fixtures";
 
 const SHOPIFY_EXPORT = fileURLToPath(new URL("../../examples/shopify-products.csv", import.meta.url));
+const ICON = fileURLToPath(new URL("../src/icon.svg", import.meta.url));
 
 const figure = (page: Page, term: string) => page.locator(`dt:text-is("${term}") + dd`);
 const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
@@ -69,6 +70,7 @@ test("imports a shop's export and schedules a group in local time", async ({ pag
     await button(page, "Preview").click();
     await expect(page.getByText("6 new products will go on sale immediately")).toBeVisible();
     await expect(page.getByRole("table", { name: "Invalid rows" })).toContainText("negative");
+    await expect(page.getByRole("table", { name: "Warnings" })).toContainText('"New products open" option');
     await expect(button(page, "Import 7 products")).toBeDisabled();
     await inspect(page, "import-preview");
 
@@ -111,10 +113,13 @@ test("imports a shop's export and schedules a group in local time", async ({ pag
     await page.getByRole("link", { name: "View products" }).click();
     const products = page.getByRole("table", { name: "Products" }).locator("tbody tr");
     await expect(products).toHaveCount(25);
-    await button(page, "Next").click();
-    await expect(products.filter({ hasText: "merino-shirt" })).toHaveCount(2);
     await inspect(page, "products");
-    const matches = { cap: 25, "TENT/2P": 1, "no such thing": 0, "trail-runner.42": 1, "trail-runner": 3 };
+    await page.getByRole("searchbox").fill("cap");
+    await page.keyboard.press("Enter");
+    await expect(products.filter({ hasText: "cap.CAP" })).toHaveCount(25);
+    await button(page, "Next").click();
+    await expect(products).toHaveCount(5);
+    const matches = { "TENT/2P": 1, "no such thing": 0, "trail-runner.42": 1, "trail-runner": 3 };
     for (const [text, count] of Object.entries(matches)) {
         await page.getByRole("searchbox").fill(text);
         await page.keyboard.press("Enter");
@@ -138,8 +143,10 @@ test("imports a shop's export and schedules a group in local time", async ({ pag
 });
 
 test("creates, edits, pauses, restocks and archives a product", async ({ page, cluster }) => {
-    const stored = () => cluster.call("GET", "/v1/products/lamp.red");
+    const stored = () => cluster.call("GET", "/v1/products/kettle.red");
     const dialog = page.getByRole("dialog");
+    const image = "https://shop.example/kettle.svg";
+    await page.route(image, (route) => route.fulfill({ path: ICON }));
     await signIn(page, cluster, "#/products/create");
     await fill(page, { Id: "sample", Stock: "1,000", Name: MARKUP, Price: "1,299", Currency: "EUR" });
     await button(page, "Create and open the sale").click();
@@ -152,13 +159,15 @@ test("creates, edits, pauses, restocks and archives a product", async ({ page, c
     await dialog.getByText("More options").click();
     await button(page, "Add metadata").click();
     await submit(page, "Create and open the sale", {
-        Id: "lamp.red",
+        Id: "kettle.red",
         "Hold time": "1h 30m",
+        "Image URL": image,
         "Key 1": "note",
         "Value 1": MARKUP,
     });
     await expect(page.getByRole("heading", { level: 1 })).toHaveText(MARKUP);
     await expect(figure(page, "note")).toHaveText(MARKUP);
+    await expect(page.getByAltText("The product")).not.toHaveJSProperty("naturalWidth", 0);
     expect(await stored()).toMatchObject({ price: { amount: 129950 }, stock: 1000, hold_seconds: 5400 });
     await inspect(page, "product");
 
@@ -166,9 +175,12 @@ test("creates, edits, pauses, restocks and archives a product", async ({ page, c
     await dialog.getByText("More options").click();
     await fill(page, { Price: "19,99" });
     await button(page, "Remove entry 1").click();
-    await cluster.call("PATCH", "/v1/products/lamp.red", { name: "Red lamp", metadata: { color: "red" } });
+    await cluster.call("PATCH", "/v1/products/kettle.red", {
+        name: "Red kettle",
+        metadata: { color: "red" },
+    });
     await button(page, "Save").click();
-    await expect(dialog.getByRole("alert")).toContainText("Name: now Red lamp");
+    await expect(dialog.getByRole("alert")).toContainText("Name: now Red kettle");
     await inspect(page, "product-conflict");
     const patch = page.waitForRequest((request) => request.method() === "PATCH");
     await submit(page, "Save");
@@ -177,7 +189,7 @@ test("creates, edits, pauses, restocks and archives a product", async ({ page, c
         metadata: { note: null },
     });
     expect(await stored()).toMatchObject({
-        name: "Red lamp",
+        name: "Red kettle",
         price: { amount: 1999 },
         metadata: { color: "red" },
     });
@@ -244,8 +256,8 @@ test("runs a queue and a draw", async ({ page, cluster }) => {
     await submit(page, "Discard and save");
     expect((await access()).draw).toMatchObject({ closes_at: "2030-11-27T09:00:00.000Z" });
 
-    const closes_at = new Date(Date.now() + 2500).toISOString();
-    await cluster.call("PUT", "/v1/groups/poster/access", { mode: "draw", closes_at, draw_delay_seconds: 3 });
+    const closes_at = new Date(Date.now() + 4000).toISOString();
+    await cluster.call("PUT", "/v1/groups/poster/access", { mode: "draw", closes_at, draw_delay_seconds: 2 });
     const enter = (buyer: string) =>
         cluster.call("POST", "/v1/groups/poster/draw/entries", { product_id: "poster.a1" }, { buyer });
     await Promise.all([enter("ann"), enter("ben")]);

@@ -4,6 +4,7 @@ import type { ComponentChildren, JSX } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { FlashsaleError, newIdempotencyKey } from "@flashsale/client";
 import { Button, Notice } from "../../shared/controls";
+import { InputError } from "./parse";
 import { checkSession, errorMessage } from "./session";
 
 export type Submission = {
@@ -32,7 +33,8 @@ export function useSubmission(): Submission {
             return true;
         } catch (error) {
             checkSession(error);
-            setState({ busy: false, error: failure(error) });
+            // An invalid field shows its own message.
+            setState({ busy: false, error: error instanceof InputError ? undefined : failure(error) });
             return false;
         } finally {
             attempt.current.running = false;

@@ -45,7 +45,7 @@ export function useForm<V extends object>(initial: V): Form<V> {
         setErrors(found);
         if (Object.keys(found).length === 0) return parsed as Parsed<P>;
         setRejections((old) => old + 1);
-        throw new Error("Correct the marked fields.");
+        throw new InputError("a field is invalid");
     }
 
     const bind = <K extends keyof V>(name: K): Binding<V[K]> => ({

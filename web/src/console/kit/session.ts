@@ -33,7 +33,7 @@ export function errorMessage(error: unknown): string {
     if (error instanceof FlashsaleError && ["connection_failed", "timeout"].includes(error.code)) {
         return "The server did not respond. Check your connection and try again.";
     }
-    const text = error instanceof Error ? error.message : String(error);
+    const text = (error instanceof Error ? error.message : String(error)).replace(/`([^`]+)`/g, '"$1"');
     // A leading field name, as in "max_active must be", keeps its case.
     return text.replace(/^[a-z](?=[a-z]* )/, (letter) => letter.toUpperCase()).replace(/[^.?]$/, "$&.");
 }

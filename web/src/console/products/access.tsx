@@ -4,7 +4,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { type Access, type AccessDescription, FlashsaleError, type QueuePatch } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
-import { plural } from "../../shared/format";
+import { count, plural } from "../../shared/format";
 import { client, FormDialog, toast } from "../kit";
 import { ChoiceField, type Form, TextField, TimeField, useForm } from "../kit/form";
 import {
@@ -30,7 +30,7 @@ const QUEUE_PARSERS = {
     max_active: (text: string) => parseCount(text, 1, LIST_MAX),
     admit_per_minute: optional(parseCount),
     admission_seconds: parseDuration,
-    max_waiting: (text: string) => parseCount(text, 1, LIST_MAX),
+    max_waiting: optional((text) => parseCount(text, 1, LIST_MAX)),
     message: optional(parseText),
 };
 
@@ -43,7 +43,7 @@ function toValues({ mode, queue, draw: latestDraw }: Access) {
         max_active: String(queue?.max_active ?? ""),
         admit_per_minute: String(queue?.admit_per_minute ?? ""),
         admission_seconds: formatDuration(queue?.admission_seconds ?? 300),
-        max_waiting: String(queue?.max_waiting ?? LIST_MAX),
+        max_waiting: queue && queue.max_waiting < LIST_MAX ? String(queue.max_waiting) : "",
         closes_at: localTime(draw?.closes_at),
         draw_delay_seconds: formatDuration(draw?.draw_delay_seconds ?? 300),
         offer_seconds: formatDuration(draw?.offer_seconds ?? 0),
@@ -175,7 +175,12 @@ function QueueFields({ form: { inputs } }: { form: Form<Values> }): JSX.Element 
                     hint="Buyers who join earlier are shuffled. Leave empty to start now."
                     {...inputs.opens_at}
                 />
-                <TextField label="Most waiting buyers" inputMode="numeric" {...inputs.max_waiting} />
+                <TextField
+                    label="Size limit"
+                    placeholder={count(LIST_MAX)}
+                    inputMode="numeric"
+                    {...inputs.max_waiting}
+                />
             </div>
         </>
     );

@@ -5,13 +5,34 @@ import { useMemo, useState } from "preact/hooks";
 import type { ImportPreview, ImportProduct } from "@flashsale/client";
 import { Badge, Button, Notice } from "../../shared/controls";
 import { count, dateTime, label, money, plural } from "../../shared/format";
-import { type Column, href, Section, Table, Tiles } from "../kit";
+import { type Column, errorMessage, href, Section, Table, Tiles } from "../kit";
 import { Checkbox } from "../kit/form";
 import { type ImportRun, runImport, stopImport } from "./import-run";
 import { isOpenNow } from "./model";
 
 const PAGE_SIZE = 25;
 const LISTED_ROWS_MAX = 10;
+
+/** The form's names of the preview's query parameters. */
+export const OPTION_LABELS = {
+    currency: "Currency",
+    payment: "Payment of new products",
+    opens_at: "New products open",
+    stock_is: "Existing products",
+    stock: "Default stock",
+    timezone: "Time zone of the file",
+    decimal_separator: "Decimal separator",
+    encoding: "Encoding",
+    sheet: "Worksheet",
+};
+
+/** Rewrites the result of `errorMessage` so that it names options as the form does. */
+export function withLabels(message: string): string {
+    for (const [name, text] of Object.entries(OPTION_LABELS)) {
+        message = message.replaceAll(`"${name}" option`, `"${text}" option`);
+    }
+    return message;
+}
 
 export function Preview({ preview, onBack }: { preview: ImportPreview; onBack: () => void }): JSX.Element {
     const [skipsInvalid, setSkipsInvalid] = useState(false);
@@ -81,7 +102,7 @@ type Message = { message: string; rows: number[] };
 function groupInvalid(invalid: ImportPreview["invalid"]): Message[] {
     const groups = new Map<string, number[]>();
     for (const { row, column, message } of invalid) {
-        const text = column ? `${column}: ${message}` : message;
+        const text = column ? `Column "${column}": ${message}` : message;
         if (!groups.get(text)?.push(row)) groups.set(text, [row]);
     }
     return Array.from(groups, ([message, rows]) => ({ message, rows }));
@@ -96,7 +117,7 @@ const MESSAGE_COLUMNS: Column<Message>[] = [
             return `${rows.length > 1 ? "Rows" : "Row"} ${listed}${rest > 0 ? ` and ${count(rest)} more` : ""}`;
         },
     },
-    { header: "Message", cell: ({ message }) => message },
+    { header: "Message", cell: ({ message }) => withLabels(errorMessage(message)) },
 ];
 
 const CHANGE_COLUMNS: Column<ImportProduct>[] = [

@@ -15,7 +15,7 @@ import {
     TIME_ZONE,
     timeParser,
 } from "../kit/parse";
-import { Preview, Result } from "./import-report";
+import { OPTION_LABELS, Preview, Result, withLabels } from "./import-report";
 import { importRun } from "./import-run";
 import { PAYMENT_MODES } from "./model";
 
@@ -130,7 +130,7 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
         >
             <Field
                 label="File"
-                hint="CSV, XLSX or JSON Lines, up to 16 MiB. A plain sheet needs the columns sku, name, price and stock."
+                hint="CSV, XLSX or JSON Lines, up to 16 MiB and 20,000 rows. A plain sheet needs the columns sku, name, price and stock."
                 error={file.error}
             >
                 {(attributes) => (
@@ -148,44 +148,48 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
             </Field>
             <div class="columns times">
                 <TextField
-                    label="Currency"
+                    label={OPTION_LABELS.currency}
                     hint="For prices that have none, such as EUR."
                     {...inputs.currency}
                 />
-                <SelectField label="Payment of new products" options={PAYMENT_MODES} {...inputs.payment} />
+                <SelectField label={OPTION_LABELS.payment} options={PAYMENT_MODES} {...inputs.payment} />
             </div>
             <div class="columns times">
                 <TimeField
-                    label="New products open"
+                    label={OPTION_LABELS.opens_at}
                     hint="Without a time here or in the file, they go on sale immediately."
                     {...inputs.opens_at}
                 />
-                <SelectField label="Existing products" options={STOCK_MEANINGS} {...inputs.stock_is} />
+                <SelectField label={OPTION_LABELS.stock_is} options={STOCK_MEANINGS} {...inputs.stock_is} />
             </div>
             <MoreOptions>
                 <div class="columns">
                     <TextField
-                        label="Default stock"
+                        label={OPTION_LABELS.stock}
                         inputMode="numeric"
                         hint="For new products that have none."
                         {...inputs.stock}
                     />
-                    <TextField label="Time zone of the file" {...inputs.timezone} />
+                    <TextField label={OPTION_LABELS.timezone} {...inputs.timezone} />
                     <SelectField
-                        label="Decimal separator"
+                        label={OPTION_LABELS.decimal_separator}
                         options={DECIMAL_SEPARATORS}
                         {...inputs.decimal_separator}
                     />
                     <TextField
-                        label="Encoding"
+                        label={OPTION_LABELS.encoding}
                         placeholder="Detect"
                         hint="Such as windows-1250."
                         {...inputs.encoding}
                     />
-                    <TextField label="Worksheet" hint="If several have products." {...inputs.sheet} />
+                    <TextField
+                        label={OPTION_LABELS.sheet}
+                        hint="If several have products."
+                        {...inputs.sheet}
+                    />
                 </div>
             </MoreOptions>
-            {error && <Notice tone="danger">{error}</Notice>}
+            {error && <Notice tone="danger">{withLabels(error)}</Notice>}
             <div class="row">
                 <Button type="submit" variant="primary" busy={busy}>
                     Preview

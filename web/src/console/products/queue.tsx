@@ -47,7 +47,7 @@ export function QueuePanel({ access, queue, onChange }: PanelProps): JSX.Element
                 items={[
                     { label: "Waiting", value: count(queue.waiting) },
                     { label: "Slots in use", value: `${count(queue.active)} of ${count(queue.max_active)}` },
-                    { label: "Admitted so far", value: count(queue.admitted_total) },
+                    { label: "Admitted in turn", value: count(queue.admitted_total) },
                     { label: "No-shows", value: count(queue.no_show_total) },
                 ]}
             />
@@ -63,7 +63,7 @@ export function QueuePanel({ access, queue, onChange }: PanelProps): JSX.Element
                         queue.admit_per_minute ? `${count(queue.admit_per_minute)} per minute` : "No limit",
                     ],
                     ["Time to reserve", formatDuration(queue.admission_seconds)],
-                    ["Most waiting buyers", count(queue.max_waiting)],
+                    ["Size limit", count(queue.max_waiting)],
                     ["Message to buyers", queue.message],
                 ]}
             />
