@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::Error;
+use super::pace::Pace;
 use super::plan::{AccessMode, DemoPlan};
 use crate::client::{Api, Call};
 use crate::loadgen::{self, AccessBuyer, LoadGenerator, Visit};
@@ -27,11 +28,13 @@ pub(super) fn group_path(suffix: &str) -> String {
 /// Sets the group's mode. The queue opens, or entries close, once the buyers have had time to join.
 pub(super) async fn set_mode(plan: &DemoPlan, mode: AccessMode, api: &Api) -> Result<(), Error> {
     let buyers = u64::from(plan.buyers);
-    let joined_at = format!("{:.3}", Timestamp::now() + Duration::from_millis(3_000 + buyers));
+    let join_time = Duration::from_millis(3_000 + buyers) + plan.delay(Pace::join_period);
+    let joined_at = format!("{:.3}", Timestamp::now() + join_time);
+    let max_active = plan.stock / if plan.pace.is_some() { 4 } else { 2 };
     let access = match mode {
         // Buyers poll three times per admission period, so a longer one bounds the total rate.
         AccessMode::Queue => json!({
-            "mode": mode, "opens_at": joined_at, "max_active": plan.stock / 2, "admission_seconds": 3 + buyers / 500,
+            "mode": mode, "opens_at": joined_at, "max_active": max_active, "admission_seconds": 3 + buyers / 500,
         }),
         AccessMode::Draw => {
             json!({ "mode": mode, "closes_at": joined_at, "draw_delay_seconds": DRAW_DELAY_SECONDS })
@@ -47,13 +50,17 @@ pub(super) async fn drive(plan: DemoPlan, mode: AccessMode, api: &Api, generator
     let mut buyers = JoinSet::new();
     for number in 0..plan.buyers {
         let buyer = AccessBuyer::new(generator, Visit::first(number.into()));
-        match mode {
-            AccessMode::Queue => buyers.spawn_local(buyer.use_queue()),
-            AccessMode::Draw => buyers.spawn_local(buyer.use_draw(drawn.clone().cancelled_owned())),
-        };
+        let (delay, drawn) = (plan.delay(Pace::join_period) * number / plan.buyers, drawn.clone());
+        buyers.spawn_local(async move {
+            sleep(delay).await;
+            match mode {
+                AccessMode::Queue => buyer.use_queue().await,
+                AccessMode::Draw => buyer.use_draw(drawn.cancelled_owned()).await,
+            }
+        });
     }
     let started_at = generator.stats.borrow().started_at;
-    let has_time = || started_at.elapsed() < DemoPlan::SALE_TIMEOUT;
+    let has_time = || started_at.elapsed() < plan.sale_timeout();
     // These buyers must all be refused. Their requests also measure the failover.
     for outsider in u64::from(plan.buyers).. {
         loadgen::reserve(generator, Visit::first(outsider)).await;

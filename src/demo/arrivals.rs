@@ -1,5 +1,5 @@
 //! The demo's arrival schedule: a slow warm-up, a ramp to the peak rate, and finally the buyers who got
-//! no unit and try again.
+//! no unit and try again. With `--watch`, the pace sets the arrivals instead of the warm-up and the ramp.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -33,7 +33,7 @@ pub(super) async fn drive(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
         tokio::time::sleep(TICK).await;
     }
     generator.stats.borrow_mut().end_arrival_phase();
-    send_returning_buyers(generator, started_at).await;
+    send_returning_buyers(generator, started_at + plan.sale_timeout()).await;
 }
 
 async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started_at: Instant) {
@@ -47,9 +47,14 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
         warming_up = warming_up && is_warming_up(plan, generator, started_at);
         // Pause arrivals while checkout is backlogged, or reservations would expire before they are paid.
         let capacity = if generator.is_backlogged() { 0 } else { free_capacity(generator) };
-        let due = rate.arrivals_in(now - last_tick, warming_up).min(capacity);
+        let due = match plan.pace {
+            Some(pace) => pace
+                .arrivals_by(now - started_at, plan.stock, plan.buyers)
+                .saturating_sub(next_buyer as usize),
+            None => rate.arrivals_in(now - last_tick, warming_up),
+        };
         last_tick = now;
-        for _ in 0..due {
+        for _ in 0..due.min(capacity) {
             if next_buyer < plan.buyers {
                 generator.progress.arrived.add(1);
                 spawn_reservation(generator, Visit::first(next_buyer.into()));
@@ -70,8 +75,8 @@ fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant
 }
 
 /// Sends returning buyers, two for each available unit.
-async fn send_returning_buyers(generator: &Rc<LoadGenerator>, started_at: Instant) {
-    while started_at.elapsed() < DemoPlan::SALE_TIMEOUT {
+async fn send_returning_buyers(generator: &Rc<LoadGenerator>, deadline: Instant) {
+    while Instant::now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
         let is_sold_out = generator.progress.sold.get().unsigned_abs() >= generator.workload.stock;
         let has_no_buyers = generator.returning.borrow().is_empty();

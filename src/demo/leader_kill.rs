@@ -2,21 +2,24 @@
 
 use std::time::{Duration, Instant};
 
-use engine::ProductId;
+use engine::{ProductId, ShardId};
 use rustix::process::Signal;
 
 use super::Error;
-use super::plan::DemoPlan;
+use super::pace::Pace;
+use super::plan::{AccessMode, DemoPlan};
 use crate::client::{Api, Call, ClusterStatus};
 use crate::loadgen::{LoadProgress, Outage};
 use crate::up::LocalCluster;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// Timeout of each `wait_until` call.
+/// Interval between requests for the leader's id.
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Timeout of each wait, in a sale at full speed.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Kills the leader while units are available, holds are active and payments are in progress, and restarts it
-/// once the new leader has responded.
+/// once the new leader has responded. `spared_node` serves the console, so it is never killed.
 ///
 /// Returns the killed node's id, or `None` if the plan has no kill or the conditions were never met.
 pub(super) async fn kill_and_restart(
@@ -24,13 +27,18 @@ pub(super) async fn kill_and_restart(
     cluster: &mut LocalCluster,
     progress: &LoadProgress,
     outage: &Outage,
+    spared_node: Option<u64>,
 ) -> Result<Option<u64>, Error> {
     let api = cluster.api()?;
-    if !plan.kills_leader || !wait_until(|| progress.granted.get() > 0).await {
+    // At full speed, the moment to kill is too short for a request, so the leader is looked up early. In a slow
+    // sale, it could change in between.
+    let is_time_to_look =
+        || if plan.pace.is_some() { should_kill(plan, progress) } else { progress.granted.get() > 0 };
+    if !plan.kills_leader || !wait_until(plan, is_time_to_look).await {
         return Ok(None);
     }
-    let Some(leader) = find_leader(&api).await? else { return Ok(None) };
-    if !wait_until(|| should_kill(plan, progress)).await {
+    let Some(leader) = wait_for_leader(&api, spared_node).await? else { return Ok(None) };
+    if !wait_until(plan, || should_kill(plan, progress)).await {
         return Ok(None);
     }
     let Some(node) = cluster.node(leader) else { return Ok(None) };
@@ -39,14 +47,18 @@ pub(super) async fn kill_and_restart(
     // Fails only if the process was already reaped.
     let _ = node.wait().await;
     outage.record_exit();
-    wait_until(|| outage.is_over()).await;
+    wait_until(plan, || outage.is_over()).await;
+    tokio::time::sleep(plan.delay(Pace::downtime)).await;
     cluster.restart(leader)?;
     Ok(Some(leader))
 }
 
 /// Returns whether at least a third of the stock has been granted, more than a fifth is available, and some
-/// but not all holds are being paid for.
+/// but not all holds are being paid for. In a slow sale without a draw, half of the stock must have been granted.
 fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
+    if plan.pace.is_some() && plan.access != Some(AccessMode::Draw) {
+        return progress.granted.get() * 2 >= i64::from(plan.stock);
+    }
     // A queue or a draw grants many holds at once, so only a payment in progress is certain to be observed.
     if plan.access.is_some() {
         return progress.paying.get() > 0;
@@ -59,10 +71,10 @@ fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
         && progress.held.get() > paying
 }
 
-async fn wait_until(condition: impl Fn() -> bool) -> bool {
+async fn wait_until(plan: &DemoPlan, condition: impl Fn() -> bool) -> bool {
     let start = Instant::now();
     while !condition() {
-        if start.elapsed() > WAIT_TIMEOUT {
+        if start.elapsed() > WAIT_TIMEOUT + plan.delay(Pace::duration) {
             return false;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -70,10 +82,23 @@ async fn wait_until(condition: impl Fn() -> bool) -> bool {
     true
 }
 
-async fn find_leader(api: &Api) -> Result<Option<u64>, Error> {
+/// Waits for a leader other than `spared_node`, which leads only until the shard returns to its assigned node.
+async fn wait_for_leader(api: &Api, spared_node: Option<u64>) -> Result<Option<u64>, Error> {
+    let start = Instant::now();
+    while start.elapsed() < WAIT_TIMEOUT {
+        match find_leader(api).await? {
+            (_, Some(leader)) if Some(leader) != spared_node => return Ok(Some(leader)),
+            _ => tokio::time::sleep(LEADER_POLL_INTERVAL).await,
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the product's shard and its leader.
+pub(super) async fn find_leader(api: &Api) -> Result<(ShardId, Option<u64>), Error> {
     let status: ClusterStatus = api.call(Call::get("/v1/cluster")).await?.json()?;
     let product = ProductId::new(DemoPlan::PRODUCT).expect("the product id is valid");
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     let shard = product.shard(shard_count);
-    Ok(status.shards.iter().find(|status| status.id == shard.0).and_then(|status| status.leader))
+    Ok((shard, status.shards.iter().find(|status| status.id == shard.0).and_then(|status| status.leader)))
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 use simulator::FaultScript;
 
 use super::Error;
-use crate::loadgen::{BuyerBehavior, Workload};
+use super::pace::Pace;
+use crate::loadgen::{BuyerBehavior, THINK_TIME_MAX, Workload};
 use crate::up::SimulatorOptions;
 
 /// Minimum buyers per unit, because not every granted hold is paid for.
@@ -14,6 +15,8 @@ const BUYERS_PER_UNIT: u32 = 5;
 /// The largest sale through a queue or a draw. Every buyer needs a write, and holds are granted together.
 const ACCESS_STOCK_MAX: u32 = 500;
 const ACCESS_BUYERS_MAX: u32 = 10_000;
+/// Keeps the provider's rate limits within the range that the configuration accepts.
+const ENDPOINT_RATE_MAX: u32 = 25_000;
 
 /// The faults injected at the provider simulator.
 const FAULTS: &str = r#"
@@ -59,17 +62,24 @@ probability = 0.05
 /// With --access, the buyers join a queue and poll as instructed, or enter a draw that a local beacon decides.
 /// Returned units go to the waitlist. The demo then also requires that no buyer bypassed the queue or draw, and
 /// that the draw's proof is valid and matches what the buyers were told.
+///
+/// With --watch, the demo prints a link to the console and runs slowly enough to follow there. On a terminal,
+/// it waits for Enter before the sale, and again before it stops the cluster.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The number of units, from 10 to 1000000.
-    #[arg(long, value_name = "UNITS", default_value_t = 100, value_parser = clap::value_parser!(u32).range(10..=1_000_000))]
-    stock: u32,
-    /// The number of buyers, from 50 to 10000000; at least five per unit [default: 100000, or 2500 with --access].
+    /// The number of units, from 10 to 1000000 [default: 100, or up to 500 with --watch and no --access].
+    #[arg(long, value_name = "UNITS", value_parser = clap::value_parser!(u32).range(10..=1_000_000))]
+    stock: Option<u32>,
+    /// The number of buyers, from 50 to 10000000; at least five per unit [default: 100000, 5000 with --watch,
+    /// or 2500 with --access].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(50..=10_000_000))]
     buyers: Option<u32>,
     /// Sell through a queue or a draw, with up to 500 units and 10000 buyers.
     #[arg(long, value_name = "MODE", value_enum, ignore_case = true)]
     access: Option<AccessMode>,
+    /// Slow the sale down to about DURATION, from 2s to 30m, and print a link to the console [default: 60s].
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "60s", value_parser = Pace::parse)]
+    watch: Option<Pace>,
     /// Do not kill the leader.
     #[arg(long)]
     no_kill_leader: bool,
@@ -92,6 +102,8 @@ pub(super) enum AccessMode {
 pub(super) struct DemoPlan {
     /// `None` for a sale in open mode.
     pub(super) access: Option<AccessMode>,
+    /// `None` for a sale at full speed.
+    pub(super) pace: Option<Pace>,
     pub(super) stock: u32,
     pub(super) buyers: u32,
     pub(super) kills_leader: bool,
@@ -110,12 +122,20 @@ impl DemoPlan {
     const PAYMENT_WINDOW_SECS: u32 = 60;
     /// Maximum reservation requests in flight across all nodes.
     const CONCURRENCY: usize = 192;
-    /// Timeout for the whole sale.
-    pub(super) const SALE_TIMEOUT: Duration = Duration::from_secs(120);
+    /// Timeout for a whole sale at full speed.
+    const SALE_TIMEOUT: Duration = Duration::from_secs(120);
 
     pub(super) fn from_args(args: &Args) -> Result<DemoPlan, Error> {
-        let Args { stock, access, .. } = *args;
-        let buyers = args.buyers.unwrap_or(if access.is_some() { 2_500 } else { 100_000 });
+        let Args { access, watch: pace, .. } = *args;
+        // In open mode, few buyers arrive before the units are gone, so a slow sale needs more units.
+        let watched_stock = args.buyers.map_or(500, |buyers| (buyers / BUYERS_PER_UNIT).min(500));
+        let stock =
+            args.stock.unwrap_or(if pace.is_some() && access.is_none() { watched_stock } else { 100 });
+        let buyers = args.buyers.unwrap_or(match (access, pace) {
+            (Some(_), _) => 2_500,
+            (None, Some(_)) => stock.saturating_mul(BUYERS_PER_UNIT).max(5_000),
+            (None, None) => 100_000,
+        });
         if access.is_some() && (stock > ACCESS_STOCK_MAX || buyers > ACCESS_BUYERS_MAX) {
             return Err(Error::TooLargeForAccess { stock: ACCESS_STOCK_MAX, buyers: ACCESS_BUYERS_MAX });
         }
@@ -125,13 +145,23 @@ impl DemoPlan {
         }
         // Six digits, so that the seed is easy to retype.
         let seed = args.seed.unwrap_or_else(|| RandomState::new().hash_one(buyers) % 1_000_000);
-        Ok(DemoPlan { access, stock, buyers, kills_leader: !args.no_kill_leader, seed })
+        Ok(DemoPlan { access, pace, stock, buyers, kills_leader: !args.no_kill_leader, seed })
+    }
+
+    /// Returns one of the pace's delays, or zero at full speed.
+    pub(super) fn delay(&self, of_pace: fn(Pace) -> Duration) -> Duration {
+        self.pace.map_or(Duration::ZERO, of_pace)
+    }
+
+    pub(super) fn sale_timeout(&self) -> Duration {
+        DemoPlan::SALE_TIMEOUT + self.delay(Pace::duration) * 3
     }
 
     /// A winner's hold starts at the draw, so it must also last while all buyers read their results.
     pub(super) fn hold_duration(&self) -> Duration {
         let extra_seconds = if self.access == Some(AccessMode::Draw) { self.buyers / 1_000 } else { 0 };
-        DemoPlan::HOLD_DURATION + Duration::from_secs(extra_seconds.into())
+        let think_seconds = (self.delay(Pace::think_time_max) * 3 / 2).as_secs();
+        DemoPlan::HOLD_DURATION + Duration::from_secs(u64::from(extra_seconds) + think_seconds)
     }
 
     pub(super) fn workload(&self) -> Workload {
@@ -139,6 +169,7 @@ impl DemoPlan {
             product: DemoPlan::PRODUCT.to_owned(),
             stock: self.stock.into(),
             hold_duration: self.hold_duration(),
+            think_time_max: self.delay(Pace::think_time_max).max(THINK_TIME_MAX),
             max_per_buyer: 1,
             behavior: BuyerBehavior::Realistic,
             buyer_prefix: "buyer".to_owned(),
@@ -149,12 +180,13 @@ impl DemoPlan {
     }
 
     /// Returns provider options with low fault rates, and rate limits high enough to pay for the stock within
-    /// a minute.
+    /// a minute, or at the pace.
     pub(super) fn provider_options(&self) -> Result<SimulatorOptions, Error> {
         let faults = FaultScript::parse(&format!("seed = {}\n{FAULTS}", self.seed));
         let defaults = SimulatorOptions::default();
         let needed_rate = self.stock / DemoPlan::PAYMENT_WINDOW_SECS;
-        let endpoint_rate = defaults.endpoint_rate.max(needed_rate);
+        let paced_rate = self.pace.map_or(0, |pace| pace.payment_rate(self.stock).min(ENDPOINT_RATE_MAX));
+        let endpoint_rate = defaults.endpoint_rate.max(needed_rate).max(paced_rate);
         let faults = faults.map_err(|source| Error::Faults { source })?;
         Ok(SimulatorOptions {
             faults,

@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::fairness::{self, FairnessReport};
 use super::plan::DemoPlan;
+use super::spectator::Spectator;
 use super::{Args, Error, access, arrivals, leader_kill, ledger};
 use crate::client::Call;
 use crate::loadgen::{
@@ -42,10 +43,17 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let ports = Ports::pick_free(DEFAULT_NODES)?;
     let (directory, options) = (ClusterDir::open(temp_dir.path(), false)?, LocalClusterOptions::default());
     let mut cluster = LocalCluster::start(directory, ports, plan.provider_options()?, &options).await?;
+    let mut spectator = plan.pace.map(Spectator::new);
     let result = tokio::select! {
-        result = sell_and_verify(&plan, &mut cluster, args.json) => result,
+        result = sell_and_verify(&plan, &mut cluster, spectator.as_mut(), args.json) => result,
         () = signals.recv() => Err(Error::Interrupted),
     };
+    if let (Some(spectator), Ok(_)) = (&mut spectator, &result) {
+        tokio::select! {
+            () = spectator.linger() => {}
+            () = signals.recv() => {}
+        }
+    }
     tokio::select! {
         _killed = cluster.stop() => {}
         () = signals.recv() => {}
@@ -64,12 +72,20 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
 async fn sell_and_verify(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,
+    spectator: Option<&mut Spectator>,
     as_json: bool,
 ) -> Result<Vec<String>, Error> {
     cluster.wait_ready().await?;
-    open_sale(plan, cluster).await?;
+    create_product(plan, cluster).await?;
+    let console_node = match spectator {
+        Some(spectator) => Some(spectator.invite(cluster).await?),
+        None => None,
+    };
+    if let Some(mode) = plan.access {
+        access::set_mode(plan, mode, &cluster.api()?).await?;
+    }
     let outage = Arc::default();
-    let (stats, killed_node) = sell(plan, cluster, &outage).await?;
+    let (stats, killed_node) = sell(plan, cluster, &outage, console_node).await?;
     let ledger = ledger::verify(&cluster.provider, &cluster.api()?).await?;
     cluster.wait_ready().await?;
     let workload = plan.workload();
@@ -113,7 +129,7 @@ fn nodes_to_verify(cluster: &LocalCluster) -> Result<Vec<NodeToVerify>, Error> {
     nodes.collect()
 }
 
-async fn open_sale(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), Error> {
+async fn create_product(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), Error> {
     let product = json!({
         "name": "A sneaker that everyone wants",
         "price": {"amount": DemoPlan::PRICE, "currency": DemoPlan::CURRENCY},
@@ -122,11 +138,7 @@ async fn open_sale(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), Error>
         "payment": "provider",
         "waitlist": plan.access.is_some(),
     });
-    let api = cluster.api()?;
-    api.call(Call::put(format!("/v1/products/{}", DemoPlan::PRODUCT), product)).await?;
-    if let Some(mode) = plan.access {
-        access::set_mode(plan, mode, &api).await?;
-    }
+    cluster.api()?.call(Call::put(format!("/v1/products/{}", DemoPlan::PRODUCT), product)).await?;
     Ok(())
 }
 
@@ -136,6 +148,7 @@ async fn sell(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,
     outage: &Arc<Outage>,
+    console_node: Option<u64>,
 ) -> Result<(ClientStats, Option<u64>), Error> {
     let progress = Arc::new(LoadProgress::default());
     let nodes = cluster.nodes.iter().map(|node| node.http.into()).collect();
@@ -151,8 +164,10 @@ async fn sell(
         None => arrivals::drive(owned_plan, generator).await,
     })?;
     let sale = async {
-        let (stats, killed_node) =
-            tokio::join!(stats, leader_kill::kill_and_restart(plan, cluster, &progress, outage));
+        let (stats, killed_node) = tokio::join!(
+            stats,
+            leader_kill::kill_and_restart(plan, cluster, &progress, outage, console_node)
+        );
         Ok((stats?, killed_node?))
     };
     tokio::select! {

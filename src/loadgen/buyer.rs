@@ -50,9 +50,14 @@ impl Visit {
     }
 
     /// Chooses the buyer's action on a hold, deterministically from `seed`.
-    pub(super) fn hold_action(self, behavior: BuyerBehavior, seed: u64) -> HoldAction {
+    pub(super) fn hold_action(
+        self,
+        behavior: BuyerBehavior,
+        seed: u64,
+        think_time_max: Duration,
+    ) -> HoldAction {
         let mut random = Random::new(seed, self.buyer);
-        let think_time = Duration::from_millis(random.below(60));
+        let think_time = think_time_max * u32::try_from(random.below(100)).unwrap_or(0) / 100;
         let auth_time = Duration::from_millis(40 + random.below(260));
         let roll = random.below(100);
         match behavior {
@@ -153,10 +158,12 @@ impl Random {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::loadgen::THINK_TIME_MAX;
 
     #[test]
     fn same_seed_gives_same_actions() {
-        let action = |buyer, seed| Visit::first(buyer).hold_action(BuyerBehavior::Realistic, seed);
+        let action =
+            |buyer, seed| Visit::first(buyer).hold_action(BuyerBehavior::Realistic, seed, THINK_TIME_MAX);
         let actions = |seed| (0..1_000).map(|buyer| action(buyer, seed)).collect::<Vec<_>>();
         assert_eq!(actions(7), actions(7));
         assert_ne!(actions(7), actions(8));
@@ -169,7 +176,10 @@ mod tests {
         let mut visit = Visit::first(3);
         let mut visits = 1;
         while let Some(next) = visit.next_visit() {
-            assert!(matches!(next.hold_action(BuyerBehavior::Realistic, 7), HoldAction::Pay { .. }));
+            assert!(matches!(
+                next.hold_action(BuyerBehavior::Realistic, 7, THINK_TIME_MAX),
+                HoldAction::Pay { .. }
+            ));
             (visit, visits) = (next, visits + 1);
         }
         assert_eq!(visits, 9);
@@ -177,9 +187,11 @@ mod tests {
 
     #[test]
     fn paying_buyer_has_valid_second_card() {
-        let wallets = (0..1_000).map(|buyer| match Visit::first(buyer).hold_action(BuyerBehavior::Pay, 7) {
-            HoldAction::Pay { wallet, .. } => wallet,
-            action => panic!("{action:?}"),
+        let wallets = (0..1_000).map(|buyer| {
+            match Visit::first(buyer).hold_action(BuyerBehavior::Pay, 7, THINK_TIME_MAX) {
+                HoldAction::Pay { wallet, .. } => wallet,
+                action => panic!("{action:?}"),
+            }
         });
         let declined = wallets.inspect(|wallet| assert_eq!(wallet[1], Card::Good));
         let declined = declined.filter(|wallet| wallet[0] == Card::Declined).count();

@@ -11,7 +11,7 @@ use super::connection::RawResponse;
 use super::generator::LoadGenerator;
 use super::request::{RawRequest, RequestFactory};
 use super::stats::{HoldOutcome, HoldRecord};
-use super::workload::BuyerBehavior;
+use super::workload::{BuyerBehavior, Workload};
 
 /// Extra wait for an abandoned hold to expire, because the cluster's clock can lag this machine's.
 const EXPIRY_MARGIN: Duration = Duration::from_millis(200);
@@ -24,7 +24,8 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(100);
 pub(super) async fn run(generator: Rc<LoadGenerator>, visit: Visit, reservation: String) {
     let buyer = visit.buyer_id(&generator.workload);
     let active_hold = ActiveHold { generator: &generator, visit, buyer: &buyer, reservation: &reservation };
-    let outcome = match visit.hold_action(generator.workload.behavior, generator.workload.seed) {
+    let Workload { behavior, seed, think_time_max, .. } = generator.workload;
+    let outcome = match visit.hold_action(behavior, seed, think_time_max) {
         HoldAction::Abandon => {
             sleep(generator.workload.hold_duration + EXPIRY_MARGIN).await;
             HoldOutcome::Expired

@@ -34,4 +34,4 @@ pub(crate) use progress::{LoadProgress, show_progress};
 pub(crate) use report::{LoadReport, RunConditions, SalesTotals};
 pub(crate) use stats::ClientStats;
 pub(crate) use verification::{NodeToVerify, fetch_orders, fetch_stock, retry_check, verify};
-pub(crate) use workload::{BuyerBehavior, Workload};
+pub(crate) use workload::{BuyerBehavior, THINK_TIME_MAX, Workload};

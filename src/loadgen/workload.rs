@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use crate::config::Secret;
 
+/// The [`Workload::think_time_max`] of a run at full speed.
+pub(crate) const THINK_TIME_MAX: Duration = Duration::from_millis(60);
+
 /// The product under test and the behavior of its buyers.
 #[derive(Clone, Debug)]
 pub(crate) struct Workload {
@@ -11,6 +14,8 @@ pub(crate) struct Workload {
     /// Units available at the start.
     pub(crate) stock: u64,
     pub(crate) hold_duration: Duration,
+    /// The longest time that a buyer keeps a hold before paying or cancelling.
+    pub(crate) think_time_max: Duration,
     pub(crate) max_per_buyer: u64,
     pub(crate) behavior: BuyerBehavior,
     /// The prefix that identifies this run's buyer ids.

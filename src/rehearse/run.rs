@@ -224,6 +224,7 @@ fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
         product: product.id.clone(),
         stock: product.current_stock.available,
         hold_duration: Duration::from_secs(product.hold_seconds),
+        think_time_max: loadgen::THINK_TIME_MAX,
         max_per_buyer: product.max_per_buyer,
         behavior: if args.pay { BuyerBehavior::Pay } else { BuyerBehavior::HoldOnly },
         buyer_prefix: format!("rehearsal-{seed}"),

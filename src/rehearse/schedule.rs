@@ -111,6 +111,7 @@ mod tests {
             product: "shoe".to_owned(),
             stock: 0,
             hold_duration: Duration::from_secs(60),
+            think_time_max: Duration::ZERO,
             max_per_buyer: 1,
             behavior: BuyerBehavior::HoldOnly,
             buyer_prefix: "rehearsal-1".to_owned(),

@@ -1,6 +1,12 @@
-//! Runs small demos through a queue and a draw. `.ci/run` runs the default demo.
+//! Runs small demos through a queue and a draw, and one with `--watch`. `.ci/run` runs the default demo.
+
+use std::collections::BTreeSet;
+use std::process::Stdio;
+use std::time::Duration;
 
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::Command;
 
 use crate::runner::flashsale;
 
@@ -28,4 +34,43 @@ fn draw_offers_the_units_of_failed_payments_to_losers() {
     let access = &demo("draw")["access"];
     assert_eq!(access["selected"], 20);
     assert!(access["offers"].as_u64() >= Some(2), "{access}");
+}
+
+#[tokio::test]
+async fn watched_sale_is_gradual_and_its_console_outlives_the_leader() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
+    command.args(["demo", "--watch=5s", "--stock", "40", "--buyers", "200", "--json"]).env_clear();
+    // A failed assertion kills the demo before it can delete its data.
+    let directory = tempfile::tempdir().expect("create temp dir");
+    command.env("TMPDIR", directory.path()).env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576");
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    let mut demo = command.spawn().expect("run flashsale");
+    let mut notes = BufReader::new(demo.stderr.take().expect("stderr is piped")).lines();
+    let link = loop {
+        let line = notes.next_line().await.expect("valid UTF-8").expect("a link to the console");
+        if let Some(link) = line.strip_prefix("open the console: ") {
+            break link.to_owned();
+        }
+    };
+    let (url, token) = link.split_once("/console#token=").expect("a link that signs in");
+    let http = cluster::http_client_builder().build().expect("a client");
+    let pause = http.post(format!("{url}/v1/products/demo-sneaker/pause")).header("Idempotency-Key", "k");
+    assert_eq!(pause.bearer_auth(token).send().await.expect("a response").status(), 403);
+
+    let mut sold_counts = BTreeSet::new();
+    // The leader is killed at half of the stock. The wait ends early, because the demo stops soon after the
+    // last sale.
+    while sold_counts.last() < Some(&32) {
+        let response =
+            http.get(format!("{url}/v1/products/demo-sneaker/stock")).bearer_auth(token).send().await;
+        let body = response.expect("the console's node stays up").bytes().await.expect("a body");
+        sold_counts.extend(serde_json::from_slice::<Value>(&body).expect("valid JSON")["sold"].as_u64());
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    assert!(sold_counts.len() >= 5, "{sold_counts:?}");
+
+    let output = demo.wait_with_output().await.expect("the demo exits");
+    assert!(output.status.success(), "{output:?}: {:?}", notes.next_line().await);
+    let report: Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
+    assert_eq!(json!([report["sold"], report["leader_kills"], report["audit"]["ok"]]), json!([40, 1, true]));
 }

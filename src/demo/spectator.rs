@@ -1,0 +1,67 @@
+//! The user who follows `demo --watch` in the console: the link, and the pauses before and after the sale.
+
+use std::io::IsTerminal;
+
+use tokio::sync::mpsc;
+
+use super::Error;
+use super::leader_kill::find_leader;
+use super::pace::Pace;
+use crate::output;
+use crate::up::LocalCluster;
+
+pub(super) struct Spectator {
+    pace: Pace,
+    /// Receives a message when the user presses Enter. `None` if stdin is not a terminal.
+    enter: Option<mpsc::Receiver<()>>,
+}
+
+impl Spectator {
+    pub(super) fn new(pace: Pace) -> Spectator {
+        Spectator { pace, enter: std::io::stdin().is_terminal().then(read_enter) }
+    }
+
+    /// Prints the console's link and waits until the sale may start. Returns the node that serves the link.
+    pub(super) async fn invite(&mut self, cluster: &LocalCluster) -> Result<u64, Error> {
+        let (shard, leader) = find_leader(&cluster.api()?).await?;
+        // Shards are assigned to the nodes in turn, and leadership returns to the assigned node.
+        let others = cluster.nodes.iter().cycle().skip(usize::from(shard.0) + 1);
+        let node = others.take(2).find(|node| Some(node.id) != leader).expect("the demo has three nodes");
+        // The token is read-only, and its cluster is on loopback and ends with the demo.
+        let token = cluster.viewer_token.expose();
+        output::note(format_args!("open the console: {}/console#token={token}", node.url()));
+        if self.enter.is_some() {
+            self.prompt("press Enter to start the sale").await;
+        } else {
+            output::note(format_args!("the sale starts in {} s", self.pace.countdown().as_secs()));
+            tokio::time::sleep(self.pace.countdown()).await;
+        }
+        Ok(node.id)
+    }
+
+    /// On a terminal, waits until the user has finished with the console.
+    pub(super) async fn linger(&mut self) {
+        self.prompt("the console stays open; press Enter or Ctrl-C to stop the cluster").await;
+    }
+
+    /// Waits for Enter or the end of the input. Returns at once without a terminal.
+    async fn prompt(&mut self, text: &str) {
+        let Some(enter) = &mut self.enter else { return };
+        // An earlier key press does not answer this prompt.
+        let _ = enter.try_recv();
+        output::note(text);
+        enter.recv().await;
+    }
+}
+
+/// Reads on a detached thread, because a blocked read on the runtime's pool would delay the exit.
+fn read_enter() -> mpsc::Receiver<()> {
+    let (sender, receiver) = mpsc::channel(1);
+    std::thread::spawn(move || {
+        for _ in std::io::stdin().lines().map_while(Result::ok) {
+            // A full channel already has a key press.
+            let _ = sender.try_send(());
+        }
+    });
+    receiver
+}
