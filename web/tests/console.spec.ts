@@ -192,7 +192,7 @@ test("a killed node and a failing webhook are shown, and the audit runs", async 
         await expect(page.getByText("Healthy")).toBeVisible();
         await open(page, "Live");
         await purchase(cluster, "free", "carol", 3);
-        await expect(figure(page, "Attempts")).toContainText("3 granted");
+        await expect(figure(page, "Attempts")).toContainText(/3 granted.*Shaded: node 3 did not respond/);
         await expect(page.getByText("not responding")).toHaveCount(0);
     } finally {
         receiver.close();

@@ -15,8 +15,8 @@ const COMPACT = new Intl.NumberFormat(undefined, { notation: "compact", maximumF
 
 export type Series = { name: string; color: string; values: (number | null)[] };
 
-/** Times in seconds, and the part of the time axis to show. */
-export type Timeline = { times: number[]; from: number; to: number };
+/** Times in seconds, whether the interval before each is shaded, and the part of the time axis to show. */
+export type Timeline = { times: number[]; shaded: boolean[]; from: number; to: number };
 
 type ChartProps = {
     title: string;
@@ -36,6 +36,8 @@ export function clock(time: number, timeStyle: "short" | "medium" = "medium"): s
 export function Chart({ title, scope, summary, timeline, series, format }: ChartProps): JSX.Element {
     const container = useRef<HTMLDivElement>(null);
     const plot = useRef<uPlot>(null);
+    const shown = useRef(timeline);
+    shown.current = timeline;
     const [pointed, setPointed] = useState<number | null>(null);
 
     // uPlot takes its series at construction, so a new series needs a new plot.
@@ -43,7 +45,11 @@ export function Chart({ title, scope, summary, timeline, series, format }: Chart
     useLayoutEffect(() => {
         const element = container.current;
         if (!element) return;
-        const created = new uPlot(options(element.clientWidth, colors.split(","), setPointed), [], element);
+        const hooks: uPlot.Hooks.Arrays = {
+            setCursor: [(chart) => setPointed(chart.cursor.idx ?? null)],
+            drawClear: [(chart) => shade(chart, shown.current)],
+        };
+        const created = new uPlot({ ...options(element.clientWidth, colors.split(",")), hooks }, [], element);
         plot.current = created;
         const observer = new ResizeObserver(() =>
             created.setSize({ width: element.clientWidth, height: HEIGHT }),
@@ -87,7 +93,7 @@ export function Chart({ title, scope, summary, timeline, series, format }: Chart
     );
 }
 
-function options(width: number, colors: string[], onPoint: (index: number | null) => void): uPlot.Options {
+function options(width: number, colors: string[]): uPlot.Options {
     const font = `11px ${getComputedStyle(document.body).fontFamily}`;
     const axis = { stroke: "#596171", font, ticks: { show: false } };
     return {
@@ -96,7 +102,6 @@ function options(width: number, colors: string[], onPoint: (index: number | null
         padding: [8, 4, 0, 0],
         legend: { show: false },
         cursor: { y: false, drag: { x: false, y: false } },
-        hooks: { setCursor: [(chart) => onPoint(chart.cursor.idx ?? null)] },
         scales: { x: { time: false }, y: { range: (_chart, _min, max) => [0, Math.max(max * 1.1, 4)] } },
         axes: [
             {
@@ -132,6 +137,18 @@ function options(width: number, colors: string[], onPoint: (index: number | null
             })),
         ],
     };
+}
+
+function shade(chart: uPlot, { times, shaded }: Timeline): void {
+    const { ctx, bbox } = chart;
+    const x = (time: number): number => Math.round(chart.valToPos(time, "x", true));
+    ctx.save();
+    ctx.fillStyle = "#fdf1d1";
+    for (const [index, time] of times.entries()) {
+        const left = x(times[index - 1] ?? time);
+        if (shaded[index]) ctx.fillRect(left, bbox.top, x(time) - left, bbox.height);
+    }
+    ctx.restore();
 }
 
 /** Returns the indexes of values without a neighbor, which a line does not show. */

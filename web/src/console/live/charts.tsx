@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import { count, label } from "../../shared/format";
+import { nodeNames } from "../audit";
 import { Chart, clock, type Timeline } from "./chart";
 import { addBuckets, quantile, type Sample, sum } from "./history";
 
@@ -28,7 +29,8 @@ export function lastPeriod(all: Sample[], seconds: number): Period {
     const samples = all.filter(({ time }) => time >= end - seconds);
     const from = samples[0]?.time ?? end;
     const times = samples.map(({ time }) => time);
-    return { samples, timeline: { times, from, to: Math.max(end, from + MIN_SPAN_SECONDS) } };
+    const shaded = samples.map(({ notReached }) => notReached.length > 0);
+    return { samples, timeline: { times, shaded, from, to: Math.max(end, from + MIN_SPAN_SECONDS) } };
 }
 
 export function StockChart({ period, group }: { period: Period; group: string }): JSX.Element {
@@ -67,15 +69,16 @@ export function AttemptsChart({ period: { samples, timeline } }: { period: Perio
     const others = [...totals.keys()].filter((outcome) => !(outcome in OUTCOME_COLORS));
     const parts = [...totals].map(([outcome, total]) => `${count(total)} ${label(outcome).toLowerCase()}`);
     const peak = Math.max(...samples.map(({ traffic }) => sum(Object.values(traffic?.perSecond ?? {}))));
+    const summary =
+        peak > 0
+            ? `In this period: ${parts.join(", ")}. The peak was ${rounded(peak)} per second.`
+            : "No buyer tried to reserve or buy in this period.";
+    const absent = [...new Set(samples.flatMap(({ notReached }) => notReached))].sort((a, b) => a - b);
     return (
         <Chart
             title="Attempts per second"
             scope="All products and nodes"
-            summary={
-                peak > 0
-                    ? `In this period: ${parts.join(", ")}. The peak was ${rounded(peak)} per second.`
-                    : "No buyer tried to reserve or buy in this period."
-            }
+            summary={absent.length ? `${summary} Shaded: ${nodeNames(absent)} did not respond.` : summary}
             timeline={timeline}
             format={rounded}
             series={[...totals.keys()].map((outcome) => ({

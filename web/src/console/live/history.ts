@@ -18,6 +18,8 @@ export type Sample = {
     /** Seconds since the epoch, by the server's clock. */
     time: number;
     stock: StockRow[];
+    /** The nodes whose attempts are missing from `traffic`. */
+    notReached: number[];
     /** The attempts since the previous sample. Null if there is no recent one. */
     traffic: {
         counts: Record<string, number>;
@@ -48,10 +50,12 @@ export function record(history: History, stats: Stats, group: string): History {
         {
             time,
             stock: stockRows(stats, group),
+            notReached: stats.not_reached,
             traffic: continues ? traffic(history, stats, previous) : null,
         },
     ];
-    if (!continues && history.samples.length) added.unshift({ time: previous + 1, stock: [], traffic: null });
+    if (!continues && history.samples.length)
+        added.unshift({ time: previous + 1, stock: [], notReached: [], traffic: null });
     const absent = history.nodes.filter((node) => stats.not_reached.includes(node.id));
     return {
         samples: [...history.samples, ...added]

@@ -17,6 +17,7 @@ import {
     PageHeader,
     Section,
     StatusBadge,
+    statusOf,
     Table,
     useSession,
 } from "../kit";
@@ -83,7 +84,7 @@ function Problems({ stats, error }: { stats: Stats; error: unknown }): JSX.Eleme
         return (
             <Notice tone="danger">
                 <b>Reconnecting.</b> These figures are from {clock(Date.parse(stats.now) / 1000)}.{" "}
-                {errorMessage(error)}
+                {statusOf(error) ? errorMessage(error) : "The server is not responding."}
             </Notice>
         );
     }
