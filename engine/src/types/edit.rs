@@ -20,6 +20,8 @@ pub struct EditReservation {
     /// Whether the buyer sent the request, rather than the shop. A buyer can change only the quantity and the
     /// metadata, and only if the product allows it.
     pub is_from_buyer: bool,
+    /// Whether the metadata is contact details from the sale page, which a buyer can set for any product.
+    pub is_contact: bool,
     pub quantity: Option<u32>,
     pub metadata: Option<MetadataPatch>,
     pub expires_at: Option<LogTime>,

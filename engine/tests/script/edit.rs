@@ -10,6 +10,7 @@ pub(crate) fn edit(words: &mut Words<'_>) -> EditReservation {
     while let Some(word) = words.next() {
         match word {
             "by" | "for" => (edit.buyer, edit.is_from_buyer) = (Some(words.parse("a buyer")), word == "by"),
+            "contact" => edit.is_contact = true,
             "quantity" => edit.quantity = Some(words.parse("units")),
             "metadata" => edit.metadata = Some(MetadataPatch::Merge(parse::metadata(words))),
             "clear-metadata" => edit.metadata = Some(MetadataPatch::Clear),

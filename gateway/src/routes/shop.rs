@@ -6,9 +6,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{
-    BuyerId, Command, ConflictState, EditReservation, GroupId, MetadataPatch, Query, Refusal, ReservationId,
-};
+use engine::{BuyerId, Command, EditReservation, GroupId, MetadataPatch, Query, ReservationId};
 use utoipa::openapi::{Content, Object, ResponseBuilder, Type};
 
 use super::attempts::Admission;
@@ -118,8 +116,7 @@ async fn put_contact<P: Ports>(
     Ok(admission.finish(hold.map(respond)))
 }
 
-/// Edits the reservation with the shop's authority, because the product may forbid edits by buyers. The state
-/// machine still checks the owner and the status.
+/// Reads the reservation first, to learn its group and to let a retry succeed after the shop has set charges.
 async fn store_contact<P: Ports>(
     context: &Context<P>,
     reservation: ReservationId,
@@ -131,23 +128,16 @@ async fn store_contact<P: Ports>(
     let query = Query::Reservation(reservation, buyer.clone());
     let hold = responses::expect_reservation(context.query(shard, query, deadline).await?)?;
     context.shop.check_listed(hold.product.group())?;
-    match hold.status {
-        ReservationStatus::Held => {}
-        ReservationStatus::Expired => return Err(Refusal::ReservationExpired.into()),
-        status => return Err(Refusal::Conflict(ConflictState::Reservation(status)).into()),
-    }
-    if contact.apply(&hold.metadata.0).is_ok_and(|metadata| metadata == hold.metadata.0) {
+    let is_unchanged = contact.apply(&hold.metadata.0).is_ok_and(|metadata| metadata == hold.metadata.0);
+    if is_unchanged && hold.status == ReservationStatus::Held {
         return Ok(hold);
-    }
-    if hold.charges.0.is_some() {
-        return Err(Refusal::Conflict(ConflictState::ChargesSet).into());
     }
     let edit = EditReservation {
         reservation,
         buyer,
         metadata: Some(contact),
-        // Charges that the shop has set since the read were computed for the previous address.
-        charges: Some(None),
+        is_from_buyer: true,
+        is_contact: true,
         ..EditReservation::default()
     };
     let output = context.submit(shard, Command::EditReservation(Box::new(edit)), None, deadline).await?;

@@ -19,9 +19,10 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     let slot = found?;
     let hold = ctx.shard.reservations.at(slot);
     let (product, buyer) = (hold.product, hold.buyer);
+    let is_contact_only = command.is_contact && command.quantity.is_none();
     let needs_shop = command.expires_at.is_some()
         || command.charges.is_some()
-        || !ctx.shard.products.at(product).details.buyer_can_edit;
+        || !(is_contact_only || ctx.shard.products.at(product).details.buyer_can_edit);
     if command.is_from_buyer && needs_shop {
         return Err(Refusal::EditForbidden);
     }

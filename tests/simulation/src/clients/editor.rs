@@ -39,6 +39,7 @@ fn random_edit(rng: &SimRng, hold: &ReservationView) -> EditReservation {
         reservation: hold.id,
         buyer: is_from_buyer.then(|| hold.buyer.clone()),
         is_from_buyer,
+        is_contact: false,
         quantity: rng.percent(70).then(|| *rng.choose(&[1, 2, 3, 4])),
         metadata: None,
         expires_at: sets_shop_field().then(|| hold.created_at.after(duration())),

@@ -29,7 +29,9 @@ impl Shop {
         refusals.add_if(has_key && !self.is_below_key_limit(&hold.buyer), Refusal::TooManyKeys);
         check_status(hold, &[ReservationStatus::Held], refusals);
         if edit.is_from_buyer {
-            refusals.add_if(!self.products[&hold.product].details.buyer_can_edit, Refusal::EditForbidden);
+            let needs_permission = !edit.is_contact || edit.quantity.is_some();
+            let has_permission = self.products[&hold.product].details.buyer_can_edit;
+            refusals.add_if(needs_permission && !has_permission, Refusal::EditForbidden);
             refusals.add_if(edit.expires_at.is_some() || edit.charges.is_some(), Refusal::EditForbidden);
             let is_locked = hold.status == ReservationStatus::Held && hold.charges.is_some();
             refusals.add_if(is_locked, Refusal::Conflict(ConflictState::ChargesSet));
