@@ -171,8 +171,8 @@ impl App {
                     Ok(limiter.admit_webhook(peer, request.headers()))
                 }
                 Some(limiter) if routes::is_poll(&request) => Ok(limiter.admit_poll(peer, request.headers())),
-                // A shared cache stores the proof, so the response must not have one client's quota.
-                Some(limiter) if routes::is_proof(&request) => limiter
+                // A shared cache stores these responses, so they must not have one client's quota.
+                Some(limiter) if routes::is_public_download(&request) => limiter
                     .admit(peer, request.headers())
                     .map(|admitted| Admitted { quota: None, ..admitted }),
                 Some(limiter) => limiter.admit(peer, request.headers()),

@@ -40,7 +40,7 @@ mod webhooks;
 
 use axum::Router;
 pub(crate) use fast_path::{BoxResponseFuture, FastPath, fast_path, match_fast_path};
-pub(crate) use polls::{is_poll, is_polled_path, is_proof};
+pub(crate) use polls::{is_poll, is_polled_path, is_public_download};
 pub(crate) use table::RouteSet;
 use table::RouteTable;
 pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};

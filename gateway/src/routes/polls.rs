@@ -24,16 +24,18 @@ pub(crate) fn is_poll<B>(request: &Request<B>) -> bool {
     request.method() == Method::GET && is_polled_path(request.uri().path())
 }
 
-/// Returns whether `request` reads a draw's proof.
-pub(crate) fn is_proof<B>(request: &Request<B>) -> bool {
-    request.method() == Method::GET && request.uri().path().ends_with("/draw/proof")
+/// Returns whether `request` reads a draw's proof or a sale page's products. These are public, but too large to be
+/// exempt from rate limits.
+pub(crate) fn is_public_download<B>(request: &Request<B>) -> bool {
+    let path = request.uri().path();
+    request.method() == Method::GET && (path.ends_with("/draw/proof") || path.starts_with("/v1/shop/"))
 }
 
 /// Returns whether waiting buyers poll `path`. Malformed ids do not match, so they stay under the ordinary
 /// limits.
 pub(crate) fn is_polled_path(path: &str) -> bool {
-    let shop_data = || path.strip_prefix("/v1/shop/").map(|rest| rest.strip_suffix("/stock").unwrap_or(rest));
-    if let Some(group) = path.strip_prefix("/shop/").or_else(shop_data) {
+    let shop_stock = || path.strip_prefix("/v1/shop/")?.strip_suffix("/stock");
+    if let Some(group) = path.strip_prefix("/shop/").or_else(shop_stock) {
         return group.parse::<GroupId>().is_ok();
     }
     let split = |prefix| path.strip_prefix(prefix).and_then(|rest| rest.split_once('/'));

@@ -1,5 +1,5 @@
 //! The state behind the hosted sale page: its HTML, and a short-lived cache of each group's public data. The
-//! page's requests have no rate limit, so any number of buyers must cost a few reads per second and group.
+//! page's polls have no rate limit, so any number of buyers must cost a few reads per second and group.
 
 mod config;
 
@@ -101,6 +101,12 @@ impl Sale {
 impl<P: Ports> Context<P> {
     /// Returns the data of a group's page, which can be about a second out of date.
     pub(crate) async fn sale(&self, group: &GroupId, deadline: Instant) -> Result<Arc<Sale>, Problem> {
+        // A group whose products are all archived is cached too, because open pages keep polling it.
+        let sale = self.cached_sale(group, deadline).await?;
+        if sale.revisions.is_empty() { Err(no_sale()) } else { Ok(sale) }
+    }
+
+    async fn cached_sale(&self, group: &GroupId, deadline: Instant) -> Result<Arc<Sale>, Problem> {
         if let Some(sale) = self.shop.cached(group).filter(|sale| sale.is_fresh()) {
             return Ok(sale);
         }
@@ -146,6 +152,6 @@ impl<P: Ports> Context<P> {
         }
         products.retain(|product| product.status != ProductStatus::Archived);
         products.truncate(PRODUCTS_MAX);
-        if products.is_empty() { Err(no_sale()) } else { Ok(products) }
+        Ok(products)
     }
 }

@@ -71,6 +71,10 @@ async fn anyone_reads_public_fields_and_follows_changes() {
     let products = json!([{ "id": "phone.red", "status": "open", "available": 9, "held": 1, "revision": 2 }]);
     assert_eq!((&stock["mode"], &stock["products"]), (&json!("queue"), &products));
     assert_eq!(shop.get("/v1/shop/phone").await.assert_status(200)["products"][0]["name"], "Red");
+
+    shop.admin_post("/v1/products/phone.red/archive", "archive").await.assert_status(200);
+    tokio::time::advance(Duration::from_secs(1)).await;
+    shop.get("/v1/shop/phone/stock").await.assert_problem(404, "not_found");
 }
 
 #[tokio::test]
@@ -116,12 +120,17 @@ async fn policy_allows_only_the_services_in_use() {
 }
 
 #[tokio::test]
-async fn reads_have_no_address_limit_and_contact_counts_for_the_buyer() {
+async fn polls_have_no_address_limit_and_contact_counts_for_the_buyer() {
     let rate = "1/h burst 2".parse().ok();
     let limits = Limits { per_ip: rate, per_buyer: rate, ..Limits::default() };
     let shop = Fixture::new(Config { limits, ..with_page(only_phone()) }).with_phone().await;
-    for path in ["/shop/phone", "/v1/shop/phone", "/v1/shop/phone/stock"].repeat(3) {
+    for path in ["/shop/phone", "/v1/shop/phone/stock"].repeat(3) {
         assert_eq!(shop.get(path).client_ip(ADDRESS).await.status, 200, "{path}");
+    }
+    for status in [200, 200, 429] {
+        let response = shop.get("/v1/shop/phone").client_ip(ADDRESS).await;
+        assert_eq!(response.status, status);
+        assert!(status == 429 || response.header("ratelimit").is_none());
     }
     let hold = shop.reserve("phone", "b-1").await;
     contact(&shop, &hold, json!({ "name": "Ann" })).buyer("b-1").await.assert_status(200);
@@ -174,7 +183,7 @@ async fn details_that_are_not_collected_belong_to_the_shop() {
 }
 
 #[tokio::test]
-async fn charges_for_the_previous_address_do_not_survive_a_race() {
+async fn charges_lock_the_address_even_during_a_request() {
     let shop = Fixture::new(with_page(only_phone())).with_phone().await;
     let hold = shop.reserve("phone", "b-1").await;
     let gate = Gate::new();
@@ -187,6 +196,6 @@ async fn charges_for_the_previous_address_do_not_survive_a_race() {
     let charges = json!({ "charges": [{ "type": "shipping", "amount": 0 }] });
     shop.patch_reservation(&hold, &charges).token(SERVICE).await.assert_status(200);
     gate.release_one();
-    let edited = request.await.expect("no panic").assert_status(200);
-    assert_eq!(json!([edited["metadata"], edited["charges"]]), json!([{ "country": "NZ" }, null]));
+    request.await.expect("no panic").assert_detail(409, "conflict", &["`charges`"]);
+    assert_eq!(read(&shop, &hold).await["metadata"], json!({}));
 }
