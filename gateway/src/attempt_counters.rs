@@ -2,8 +2,7 @@
 
 use std::sync::LazyLock;
 
-use prometheus_client::registry::Registry;
-use telemetry::metrics::{Histogram, Scale};
+use telemetry::metrics::Scale;
 
 use crate::metrics::Metrics;
 use crate::port::AttemptCounts;
@@ -25,7 +24,8 @@ impl AttemptCounters {
         let outcomes = outcomes.map(|(outcome, count)| (outcome.to_owned(), count)).collect();
         let mut latency_buckets = vec![0; latency_bounds_ms().len() + 1];
         for histogram in ATTEMPT_PATHS.iter().flat_map(|path| metrics.latencies("POST", path)) {
-            latency_buckets.iter_mut().zip(buckets(histogram)).for_each(|(sum, (_, count))| *sum += count);
+            let snapshot = histogram.snapshot();
+            latency_buckets.iter_mut().zip(snapshot.counts()).for_each(|(sum, count)| *sum += count);
         }
         AttemptCounts { started_at: metrics.started_at, outcomes, latency_buckets }
     }
@@ -33,24 +33,7 @@ impl AttemptCounters {
 
 /// Returns the upper bound of each latency bucket except the last, which has none.
 pub(crate) fn latency_bounds_ms() -> &'static [f64] {
-    static BOUNDS: LazyLock<Vec<f64>> = LazyLock::new(|| {
-        let seconds = buckets(Histogram::new(Scale::LATENCY)).into_iter().map(|(bound, _)| bound);
-        seconds.filter(|bound| bound.is_finite()).map(|bound| (bound * 1e6).round() / 1e3).collect()
-    });
+    static BOUNDS: LazyLock<Vec<f64>> =
+        LazyLock::new(|| Scale::LATENCY.recorded_bounds().iter().map(|&us| us as f64 / 1e3).collect());
     &BOUNDS
-}
-
-/// Returns each bucket's upper bound in seconds and its own count. A histogram exposes them only in its
-/// Prometheus encoding, where the counts are cumulative.
-fn buckets(histogram: Histogram) -> Vec<(f64, u64)> {
-    let (mut registry, mut text) = (Registry::default(), String::new());
-    registry.register("latency", "", histogram);
-    prometheus_client::encoding::text::encode(&mut text, &registry).expect("writing to a string succeeds");
-    let mut below = 0;
-    let bucket = |line: &str| {
-        let (bound, total) = line.strip_prefix("latency_bucket{le=\"")?.split_once("\"} ")?;
-        let total: u64 = total.parse().ok()?;
-        Some((bound.parse().ok()?, total - std::mem::replace(&mut below, total)))
-    };
-    text.lines().filter_map(bucket).collect()
 }

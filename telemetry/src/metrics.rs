@@ -35,6 +35,11 @@ impl Scale {
         Scale { bounds, export_divisor: 1.0 }
     }
 
+    /// Returns the upper bounds as recorded, without the overflow bucket.
+    pub fn recorded_bounds(&self) -> &'static [u64] {
+        self.bounds
+    }
+
     /// Returns the number of buckets, including the overflow bucket.
     fn bucket_count(&self) -> usize {
         self.bounds.len() + 1
@@ -144,6 +149,11 @@ pub struct HistogramSnapshot {
 }
 
 impl HistogramSnapshot {
+    /// Returns the count per bucket, not cumulative.
+    pub fn counts(&self) -> &[u64] {
+        &self.counts
+    }
+
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
     }
