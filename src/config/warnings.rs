@@ -1,5 +1,6 @@
 //! Warnings about valid but risky configurations.
 
+use gateway::PaymentForm;
 use payment::config::{Accounts, KeyMode};
 use sinks::kafka::Mechanism;
 
@@ -31,6 +32,7 @@ pub(super) fn collect(config: &Config, nodes: &[&NodeSection]) -> Vec<String> {
     token_warnings
         .chain(listener_warnings)
         .chain(audience_warning(config))
+        .chain(nodes.iter().filter_map(|node| shared_origin_warning(config, node)))
         .chain(config.payment.iter().flat_map(|payment| key_mode_warnings(&payment.accounts)))
         .chain(config.sinks.iter().filter_map(plain_password_warning))
         .chain(single_node_warnings(config))
@@ -107,6 +109,19 @@ fn audience_warning(config: &Config) -> Option<String> {
         "`auth.jwt.audiences` is empty, so tokens that the identity provider issued for other services are \
          accepted too; set it to the `aud` value of your buyers' tokens"
             .to_owned()
+    })
+}
+
+/// Warns if another company's script on the sale page could use an operator's session.
+fn shared_origin_warning(config: &Config, node: &NodeSection) -> Option<String> {
+    let shop = config.shop.as_ref()?;
+    let loads_scripts = shop.captcha.is_some() || matches!(shop.payment_form, Some(PaymentForm::Stripe));
+    (loads_scripts && node.admin.is_none()).then(|| {
+        format!(
+            "node {0} serves the console on the same listener as the sale page, whose payment or CAPTCHA scripts \
+             could use an operator's session; set `node.{0}.admin.listen`",
+            node.id
+        )
     })
 }
 

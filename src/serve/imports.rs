@@ -12,6 +12,8 @@ use crate::product_input::{charge_limits, now, parse_decimal_separator, parse_st
 /// Far below the command's limits, because a node shares its memory with a running sale.
 const LIMITS: Limits =
     Limits { file_bytes: 16 << 20, expanded_bytes: 32 << 20, rows: 20_000, cells: 1_000_000 };
+/// Planning needs a copy of every existing product.
+const PRODUCTS_MAX: usize = 50_000;
 
 /// Replacements, applied in order, for the remedies in `catalog`'s messages that name a flag or a command.
 const REMEDIES: [(&str, &str); 20] = [
@@ -49,8 +51,14 @@ impl ImportPlanner for CatalogPlanner {
         let catalog = Catalog::parse(file, parse_options(options)?, now()).map_err(reword)?;
         let products: Vec<_> = target
             .products
+            .take(PRODUCTS_MAX + 1)
             .map(|product| serde_json::from_value(product).expect("`catalog` reads the API's products"))
             .collect();
+        if products.len() > PRODUCTS_MAX {
+            return Err(format!(
+                "the cluster has more than {PRODUCTS_MAX} products; use `flashsale product import`"
+            ));
+        }
         Ok(preview(catalog.plan(Cluster {
             products: &products,
             shards: target.shards,

@@ -39,6 +39,8 @@ fn usual_notations_are_accepted() {
         (" RGB(10, 125, 85) ", "https://www.google.com/recaptcha/api/siteverify"),
     ] {
         let lines = format!("enabled = true\ncolor = \"{color}\"\n{VERIFIER}\"{verifier}\"");
-        assert_eq!(setting(&report(&with_section("[shop]", &lines), &[]), "shop.color")["scope"], "cluster");
+        let report = report(&with_section("[shop]", &lines), &[]);
+        assert_eq!(setting(&report, "shop.color")["scope"], "cluster");
+        assert!(report["warnings"].to_string().contains("could use an operator's session"), "{report}");
     }
 }
