@@ -368,7 +368,10 @@ export interface components {
             /** @description The ticket of a draw entry, in hexadecimal. */
             ticket: string | null;
         };
-        /** @description The new node is being added to the shard. */
+        /**
+         * AddingReplacementShard
+         * @description The new node is being added to the shard.
+         */
         AddingReplacementShard: {
             /**
              * Format: int32
@@ -409,6 +412,7 @@ export interface components {
             reason: string;
             stock: components["schemas"]["Stock"];
         };
+        /** AdjustmentEvent */
         AdjustmentEvent: {
             /** Format: date-time */
             created_at: string;
@@ -421,6 +425,7 @@ export interface components {
              */
             type: "adjustment";
         };
+        /** AdmissionEvent */
         AdmissionEvent: {
             /** Format: date-time */
             created_at: string;
@@ -580,7 +585,10 @@ export interface components {
              */
             return_url?: string | null;
         };
-        /** @description The new node is catching up with the log. */
+        /**
+         * CatchingUpReplacementShard
+         * @description The new node is catching up with the log.
+         */
         CatchingUpReplacementShard: {
             /**
              * Format: int64
@@ -672,7 +680,14 @@ export interface components {
             /** @description Must be 1 to 255 visible ASCII characters. */
             payment_reference: string;
         };
-        /** @description A buyer's contact details. A field that is omitted, null or empty is deleted. */
+        /**
+         * @description A buyer's contact details. A field that is omitted, null or empty is deleted.
+         * @example {
+         *       "country": "US",
+         *       "email": "alice@shop.example",
+         *       "name": "Alice"
+         *     }
+         */
         ContactRequest: {
             /** @description Must be up to 255 characters of text without control characters, or null. */
             city?: string | null;
@@ -720,6 +735,7 @@ export interface components {
             /** @description The provider's status, such as `needs_response`, `won` or `lost`. */
             status: string;
         };
+        /** DisputeEvent */
         DisputeEvent: {
             /** Format: date-time */
             created_at: string;
@@ -732,7 +748,10 @@ export interface components {
              */
             type: "dispute";
         };
-        /** @description The new node has replaced the old one. */
+        /**
+         * DoneReplacementShard
+         * @description The new node has replaced the old one.
+         */
         DoneReplacementShard: {
             /**
              * Format: int32
@@ -841,6 +860,7 @@ export interface components {
              */
             quantity?: number | null;
         };
+        /** DrawLossEvent */
         DrawLossEvent: {
             /** Format: date-time */
             created_at: string;
@@ -866,6 +886,7 @@ export interface components {
              */
             winners: number;
         };
+        /** DrawWinEvent */
         DrawWinEvent: {
             /** Format: date-time */
             created_at: string;
@@ -1033,7 +1054,10 @@ export interface components {
             status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived";
             stock: components["schemas"]["StockTotals"];
         };
-        /** @description The old node is transferring leadership. */
+        /**
+         * HandingOverReplacementShard
+         * @description The old node is transferring leadership.
+         */
         HandingOverReplacementShard: {
             /**
              * Format: int32
@@ -1151,6 +1175,7 @@ export interface components {
             /** @description Whether the responding node could reach this node. */
             reachable: boolean;
         };
+        /** OfferEvent */
         OfferEvent: {
             /** Format: date-time */
             created_at: string;
@@ -1274,6 +1299,7 @@ export interface components {
             /** Format: int64 */
             refunded: number;
         };
+        /** OrderEvent */
         OrderEvent: {
             /** Format: date-time */
             created_at: string;
@@ -1767,6 +1793,7 @@ export interface components {
             /** @description Must be true to let buyers join a waitlist, or false. */
             waitlist?: boolean | null;
         };
+        /** ProductEvent */
         ProductEvent: {
             /** Format: date-time */
             created_at: string;
@@ -2132,6 +2159,7 @@ export interface components {
             /** @enum {string} */
             status: "pending" | "succeeded" | "failed";
         };
+        /** RefundEvent */
         RefundEvent: {
             /** Format: date-time */
             created_at: string;
@@ -2356,6 +2384,7 @@ export interface components {
             /** Format: int64 */
             paying: number;
         };
+        /** ReservationEvent */
         ReservationEvent: {
             /** Format: date-time */
             created_at: string;
@@ -2459,6 +2488,7 @@ export interface components {
              */
             returned_quantity: number;
         };
+        /** ReturnEvent */
         ReturnEvent: {
             /** Format: date-time */
             created_at: string;
@@ -2830,7 +2860,10 @@ export interface components {
             /** Format: int64 */
             total: number;
         };
-        /** @description The new node is replacing the old one as a voter. */
+        /**
+         * SwappingReplacementShard
+         * @description The new node is replacing the old one as a voter.
+         */
         SwappingReplacementShard: {
             /**
              * Format: int32
@@ -2868,7 +2901,10 @@ export interface components {
              */
             refunding: number;
         };
-        /** @description The replacement is blocked until a condition is met. */
+        /**
+         * WaitingReplacementShard
+         * @description The replacement is blocked until a condition is met.
+         */
         WaitingReplacementShard: {
             /**
              * Format: int32
