@@ -76,10 +76,12 @@ test("a shop signs the buyer in, brands the page and collects the payment", asyn
     await button(page, "Join the queue").click();
     await reach(page, "You are in the queue");
     const other = await context.newPage();
-    await other.goto(url);
+    // An old link keeps the newer token.
+    await other.goto(`${url}#token=${jwt(-60)}`);
     await expect(other.locator(".figure")).toHaveText("1");
     await other.close();
 
+    await button(page, "Sign out").click();
     await page.goto(`${url}#token=${jwt(1)}`);
     await reach(page, "Sign in again");
     expect(await page.evaluate("localStorage.getItem('flashsale:token')")).toBeNull();

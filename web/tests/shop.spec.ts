@@ -5,7 +5,20 @@ import { gzipSync } from "node:zlib";
 import type { Page } from "@playwright/test";
 import { bundle } from "../build.mjs";
 import { expect, inspect, MARKUP, test } from "./fixtures";
-import { button, fillAddress, giveUp, inSeconds, listAll, reach, step, switchBuyer } from "./shop";
+import {
+    button,
+    doubleClickThrough,
+    enterShortDraw,
+    fillAddress,
+    giveUp,
+    inSeconds,
+    listAll,
+    rateLimit,
+    reach,
+    resume,
+    step,
+    switchBuyer,
+} from "./shop";
 
 test("the page is under 60 KB compressed", async ({ cluster }) => {
     const { files } = await bundle(["shop"]);
@@ -27,7 +40,7 @@ test("a buyer waits in the queue, is declined, and pays with 3-D Secure", async 
     await expect(page.getByRole("heading", { level: 1 })).toHaveText(MARKUP);
     await inspect(page, "queue-join");
     // The second click lands on the next step, and must do nothing there.
-    await button(page, "Join the queue").dblclick({ delay: 100 });
+    await doubleClickThrough(button(page, "Join the queue"), button(page, "Leave the queue"));
     await reach(page, "You are in the waiting room");
     await inspect(page, "queue-early");
     await giveUp(page, "Leave the queue");
@@ -52,7 +65,8 @@ test("a buyer waits in the queue, is declined, and pays with 3-D Secure", async 
     await reach(page, "Shipping details");
     await fillAddress(page);
     await inspect(page, "contact");
-    await button(page, "Continue to payment").click();
+    // Otherwise this would pay with the default card, which succeeds.
+    await doubleClickThrough(button(page, "Continue to payment"), button(page, "Pay €129.00"));
     await page.getByLabel("Insufficient funds").check();
     await button(page, "Pay €129.00").click();
     await expect(page.getByRole("alert")).toHaveText(/insufficient funds.*2 attempts left/);
@@ -85,6 +99,69 @@ test("a buyer waits in the queue, is declined, and pays with 3-D Secure", async 
     await cluster.call("PATCH", access, { admission_seconds: 1 });
     await button(page, "Join the queue").click();
     await reach(page, "Your turn has ended");
+});
+
+test("a buyer keeps their place and gets their turn under rate limits", async ({ page, cluster }) => {
+    for (const color of ["Blue", "Red"]) {
+        await cluster.product(`scarf.${color}`, { name: `Scarf – ${color}`, stock: 0, waitlist: true });
+    }
+    const access = "/v1/groups/scarf/access";
+    const restock = () =>
+        cluster.call("POST", "/v1/products/scarf.Red/stock-adjustments", { delta: 2, reason: "Delivery" });
+    const text = () => resume(page).then(() => page.getByRole("main").textContent());
+    await cluster.call("PUT", access, { mode: "queue", max_active: 1 });
+    await rateLimit(page, "**/v1/shop/scarf", 1);
+    await page.goto(`${cluster.url}/shop/scarf`);
+    await expect(step(page, "The sale is very busy")).toBeVisible();
+    await inspect(page, "busy");
+    await page.unrouteAll();
+
+    await switchBuyer(page, "dora");
+    await button(page, "Join the queue").click();
+    await expect(button(page, "Join the waitlist")).toBeVisible();
+    await inspect(page, "queue-sold-out");
+    await button(page, "Join the waitlist").click();
+    await reach(page, "You are on the waitlist");
+    await cluster.call("PATCH", access, { paused: true });
+    await restock();
+    await expect.poll(text).toContain("You are in the queue");
+    await expect(page.getByText("Your place on the waitlist")).toBeVisible();
+    await inspect(page, "queue-waitlisted");
+
+    const lists = await rateLimit(page, "**/v1/orders?*", 60);
+    await page.reload();
+    await expect(step(page, "You are in the queue")).toBeVisible();
+    const products = await rateLimit(page, "**/v1/shop/scarf", 60);
+    await cluster.call("PATCH", "/v1/products/scarf.Red", { max_per_buyer: 3 });
+    await restock();
+    await cluster.call("PATCH", access, { paused: false });
+    await expect.poll(text).toMatch(/4 left.*It’s your turn/);
+    expect([lists.length, products.length]).toEqual([1, 1]);
+
+    // The page has no lists yet, so it must look for this hold from another device before it reserves.
+    const json = await cluster.call("GET", "/v1/groups/scarf/queue", undefined, { buyer: "dora" });
+    await page.route("**/v1/groups/scarf/queue", (route) => route.fulfill({ json }));
+    const hold = await cluster.call(
+        "POST",
+        "/v1/products/scarf.Red/reservations",
+        { quantity: 1 },
+        { buyer: "dora" },
+    );
+    await expect
+        .poll(() => cluster.call("GET", "/v1/reservations?group=scarf"))
+        .toMatchObject({ data: [{ id: hold.id }] });
+    await button(page, "Buy now").click();
+    await reach(page, "Shipping details");
+    expect(await listAll(cluster, "reservations", "scarf")).toHaveLength(1);
+
+    await page.unrouteAll();
+    const misses = await rateLimit(page, "**/scarf.Red/waitlist", 60, "poll_miss");
+    await page.reload();
+    await expect.poll(() => misses).toHaveLength(1);
+    await cluster.call("DELETE", `/v1/reservations/${hold.id}`);
+    await resume(page);
+    await reach(page, "Your reservation was cancelled");
+    await inspect(page, "cancelled");
 });
 
 test("a buyer checks out by keyboard, and pays only the total on the page", async ({ page, cluster }) => {
@@ -120,6 +197,13 @@ test("a buyer checks out by keyboard, and pays only the total on the page", asyn
     for (const key of ["Tab", "Tab", "Enter"]) await keyboard.press(key);
     await expect(page.getByRole("alert")).toContainText("The total has changed");
     await expect(button(page, "Pay €267.95")).toBeFocused();
+    // `up` has no fault script, so the test substitutes the result of the capture.
+    let outcome: object = { capture: "pending" };
+    await page.route("**/v1/orders?*", (route) => route.fulfill({ json: { data: [] } }));
+    await page.route("**/v1/orders/*", async (route) =>
+        route.fulfill({ json: { ...(await (await route.fetch()).json()), ...outcome } }),
+    );
+    const polled = page.waitForResponse("**/v1/orders/*");
     await keyboard.press("Enter");
     await reach(page, "Thank you for your order");
     const order = {
@@ -129,6 +213,20 @@ test("a buyer checks out by keyboard, and pays only the total on the page", asyn
         metadata: { state: "OR", country: "US" },
     };
     expect(await listAll(cluster, "orders", "keys")).toMatchObject([order]);
+    await polled;
+    await expect(page.getByText("We are completing your payment")).toBeVisible();
+    outcome = { capture: "failed", status: "cancelled" };
+    await reach(page, "Your order was cancelled");
+    await expect(page.getByText("Total paid")).toBeHidden();
+    await inspect(page, "capture-failed");
+    await page.unrouteAll({ behavior: "ignoreErrors" });
+
+    // An earlier order does not keep the buyer from a new draw.
+    await cluster.call("PUT", "/v1/groups/keys/access", { mode: "draw", closes_at: inSeconds(3600) });
+    await page.reload();
+    await expect(page.getByText("Total paid")).toBeVisible();
+    await button(page, "Back to the sale").click();
+    await reach(page, "Enter the draw");
 });
 
 test("the page follows the sale by the server's clock, up to a waitlist offer", async ({ page, cluster }) => {
@@ -197,14 +295,8 @@ test("the page follows the sale by the server's clock, up to a waitlist offer", 
 
 test("a draw has a winner and a loser, who gets the declined unit", async ({ page, cluster }) => {
     await cluster.product("print", { name: "Signed print", stock: 1 });
-    const draw = (settings: object) =>
-        cluster.call("PUT", "/v1/groups/print/access", {
-            mode: "draw",
-            message: MARKUP,
-            force: true,
-            ...settings,
-        });
-    await draw({ closes_at: inSeconds(200_000) });
+    const settings = { mode: "draw", message: MARKUP, closes_at: inSeconds(200_000) };
+    await cluster.call("PUT", "/v1/groups/print/access", settings);
     await page.goto(`${cluster.url}/shop/print`);
     await expect(step(page, "Enter the draw")).toBeVisible();
     await inspect(page, "draw-open");
@@ -213,27 +305,24 @@ test("a draw has a winner and a loser, who gets the declined unit", async ({ pag
     await inspect(page, "draw-entered");
     await giveUp(page, "Withdraw my entry");
     await reach(page, "Enter the draw");
-    await switchBuyer(page, "ann");
 
-    await draw({ closes_at: inSeconds(3), draw_delay_seconds: 1 });
-    const entries = "/v1/groups/print/draw/entries";
-    const [{ ticket }] = await Promise.all(
-        ["ann", "ben"].map((buyer) => cluster.call("POST", entries, { product_id: "print" }, { buyer })),
-    );
+    const [ann, ben] = await enterShortDraw(cluster, "print");
+    const { ticket } = ann.entry;
     // The result follows the commitment within a second, so the test delays it.
-    const committed = async () => (await cluster.call("GET", "/v1/groups/print/draw")).commitment;
-    const entered = await cluster.call("GET", entries, undefined, { buyer: "ann" });
-    await page.route(`**${entries}`, (route) => route.fulfill({ json: { ...entered, status: "entered" } }));
-    await page.reload();
+    const entries = "/v1/groups/print/draw/entries";
+    await page.route(`**${entries}`, (route) => route.fulfill({ json: ann.entry }));
+    await switchBuyer(page, ann.buyer);
     await expect(page.getByText(ticket)).toBeVisible();
+    const committed = async () => (await cluster.call("GET", "/v1/groups/print/draw")).commitment;
     await expect.poll(committed).toBeTruthy();
+    await resume(page);
     await expect(page.getByText(await committed())).toBeVisible();
     await inspect(page, "draw-waiting");
     await page.unroute(`**${entries}`);
 
     const [won, lost] = [step(page, "You won the draw"), step(page, "You were not drawn this time")];
     await expect(won.or(lost)).toBeFocused();
-    const [winner, loser] = (await won.isVisible()) ? ["ann", "ben"] : ["ben", "ann"];
+    const [winner, loser] = (await won.isVisible()) ? [ann.buyer, ben.buyer] : [ben.buyer, ann.buyer];
     await switchBuyer(page, loser);
     await expect(lost).toBeVisible();
     await expect(page.locator(".figure")).toHaveText("1");

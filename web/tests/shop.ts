@@ -1,7 +1,7 @@
 // Helpers for the tests of the sale page.
 
 import { readFileSync } from "node:fs";
-import type { Page } from "@playwright/test";
+import type { Locator, Page } from "@playwright/test";
 import { type Cluster, expect, MARKUP } from "./fixtures";
 
 export const step = (page: Page, name: string) => page.getByRole("heading", { level: 2, name, exact: true });
@@ -34,6 +34,59 @@ export async function giveUp(page: Page, name: string) {
     await button(page, name).click();
     await expect(button(page, "Keep it")).toBeFocused();
     await button(page, name).click();
+}
+
+/** Sends a double click whose second click lands on `second`, a button of the next step. */
+export async function doubleClickThrough(first: Locator, second: Locator) {
+    await first.click();
+    await second.hover();
+    await second.page().mouse.down({ clickCount: 2 });
+    await second.page().mouse.up({ clickCount: 2 });
+}
+
+/** Makes the page poll now, as it does when the network returns. */
+export async function resume(page: Page) {
+    await page.evaluate("dispatchEvent(new Event('online'))");
+}
+
+/** Answers requests with a 429, and returns a list that records them. */
+export async function rateLimit(page: Page, url: string, seconds: number, policy = "ip") {
+    const refused: string[] = [];
+    await page.route(url, (route) => {
+        refused.push(route.request().url());
+        const json = { code: "rate_limited", detail: "too many requests", policy };
+        return route.fulfill({ status: 429, headers: { "Retry-After": String(seconds) }, json });
+    });
+    return refused;
+}
+
+/**
+ * Starts a draw that closes within seconds, and returns the entries of two new buyers. If the machine is too
+ * slow to enter in time, it starts another draw with twice the time.
+ */
+export async function enterShortDraw(cluster: Cluster, product_id: string) {
+    const group = product_id.split(".")[0]!;
+    const path = `/v1/groups/${group}`;
+    for (let seconds = 2; ; seconds *= 2) {
+        const closes_at = inSeconds(seconds);
+        const enter = async (buyer: string) => ({
+            buyer,
+            entry: await cluster.call("POST", `${path}/draw/entries`, { product_id }, { buyer }),
+        });
+        let draw;
+        try {
+            const settings = { mode: "draw", closes_at, draw_delay_seconds: 1, force: true };
+            draw = await cluster.call("PUT", `${path}/access`, settings);
+            return [await enter(`ann-${seconds}`), await enter(`ben-${seconds}`)] as const;
+        } catch (error) {
+            if (Date.now() < Date.parse(closes_at) || seconds >= 16) throw error;
+        }
+        if (!draw) continue;
+        // A draw cannot be replaced before it is decided, and the first buyer may have won the unit.
+        await expect.poll(() => cluster.call("GET", `${path}/draw`)).toMatchObject({ status: "done" });
+        for (const { id } of await listAll(cluster, "reservations", group))
+            await cluster.call("DELETE", `/v1/reservations/${id}`);
+    }
 }
 
 export async function listAll(cluster: Cluster, kind: "orders" | "reservations", group: string) {

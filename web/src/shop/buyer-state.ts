@@ -4,6 +4,7 @@ import {
     type Attempt,
     type DrawEntry,
     Flashsale,
+    FlashsaleError,
     type Order,
     type Place,
     type Reservation,
@@ -13,9 +14,9 @@ import { solveCaptcha } from "./captcha";
 import { now, until } from "./clock";
 import { hasCode, optional } from "./errors";
 import { type Identity, signOut } from "./identity";
-import { drawPollMs, type Item, POLL, sale } from "./sale";
+import { type Item, POLL, sale } from "./sale";
 import { load, store, watch } from "./storage";
-import { onResume, Poller } from "./updates";
+import { Backoff, jitter, onResume, Poller, pollMsNear } from "./updates";
 
 /** Lists and polls come from a replica, which can be this far behind. */
 export const REPLICA_LAG_MS = 1000;
@@ -32,6 +33,8 @@ type Saved = {
     pending?: { key: string; productId: string; body: Attempt; sentAt: number };
     /** Ended reservations from which the buyer has moved on. */
     dismissed?: string[];
+    /** The last reservation that the buyer cancelled, which needs no explanation. */
+    cancelled?: string;
     /** Products whose waitlist the buyer has joined. The API cannot list them. */
     waitlists?: string[];
     /** Payment attempts, as `RESERVATION TRY`, that failed through no fault of the card and do not count. */
@@ -44,6 +47,10 @@ export function isActive({ status }: Reservation): boolean {
     return status === "held" || status === "paying";
 }
 
+function progress(reservation: Reservation | null | undefined): string {
+    return `${reservation?.id} ${reservation?.status} ${reservation?.payment?.status}`;
+}
+
 export class BuyerState {
     isLoaded = false;
     reservation: Reservation | null = null;
@@ -52,11 +59,17 @@ export class BuyerState {
     waitlists = new Map<string, WaitlistEntry>();
     orders: Order[] = [];
     readonly poller: Poller;
+    /** Lists, reservations and orders are rate limited. While they fail, only the place or entry is read. */
+    readonly backoff = new Backoff();
     readonly client: Flashsale;
+    /** False until the buyer's reservations have been listed. */
+    protected isListed = false;
     /** Increases with each action, so that a poll from before the action cannot overwrite its result. */
     protected version = 0;
-    /** Polls also read the lists until one that started after this time succeeds. Lists are rate limited. */
+    /** Polls also read the lists until one that started after this time succeeds. */
     private listUntil: number | undefined = 0;
+    /** The last time that the buyer acted or returned, or that the reservation changed. Polls slow down after it. */
+    private activeAt = now();
     private reservations = new Map<string, Reservation | null>();
     private checkedWaitlists = new Set<string>();
     private uncheckedWaitlist?: string;
@@ -83,7 +96,32 @@ export class BuyerState {
     /** Reads everything again, and once more when the replica has caught up. */
     refresh(): void {
         this.listUntil = now() + REPLICA_LAG_MS;
-        this.poller.wake();
+        this.expectChange();
+    }
+
+    /** Polls after `delay` milliseconds, and then at the shortest intervals. */
+    expectChange(delay = 0): void {
+        this.activeAt = now();
+        this.poller.wake(delay);
+    }
+
+    /** The reservation to show, unless the buyer has moved on from it. */
+    get current(): Reservation | null {
+        const { reservation, saved } = this;
+        if (!reservation || saved.dismissed?.includes(reservation.id)) return null;
+        return reservation.status === "cancelled" && reservation.id === saved.cancelled ? null : reservation;
+    }
+
+    /** The order of the current reservation. */
+    get order(): Order | undefined {
+        return this.orders.find(({ id }) => id === this.current?.order_id);
+    }
+
+    /** The id of the current reservation's order, for as long as its capture can still fail. */
+    get uncapturedId(): string | undefined {
+        const { current, order } = this;
+        const isPending = order ? order.capture === "pending" : !!current?.payment;
+        return (isPending && current?.order_id) || undefined;
     }
 
     get saved(): Saved {
@@ -152,6 +190,7 @@ export class BuyerState {
         if (shown?.status === "paid" && !dismissed?.includes(shown.id)) {
             next = all.find((other) => other.status === "paid" || isActive(other));
         }
+        if (progress(next) !== progress(this.reservation)) this.activeAt = now();
         this.reservation = next ?? null;
         if (this.unseenId) return;
 
@@ -169,39 +208,73 @@ export class BuyerState {
 
     private async poll(): Promise<number> {
         const { token } = this.identity;
+        const delay = await this.backoff.run(async () => {
+            try {
+                await this.read();
+            } catch (error) {
+                if (token && token === this.identity.token && hasCode(error, "unauthenticated"))
+                    signOut("rejected");
+                throw error;
+            }
+            return this.pollMs();
+        });
+        return delay ?? this.pollTurn();
+    }
+
+    /** Reads the place and the draw entry, which no address limit applies to. `isFull` also looks for new ones. */
+    private readTurn(isFull: boolean): Promise<[Place | null, DrawEntry | null]> {
+        const { client } = this;
+        const { group, mode } = sale;
+        return Promise.all([
+            mode === "queue" && (isFull || this.place) ? optional(client.queue.retrieve(group, POLL)) : null,
+            mode === "draw" && (isFull || this.entry)
+                ? optional(client.draws.retrieveEntry(group, POLL))
+                : null,
+        ]);
+    }
+
+    /** Keeps the place and the draw entry current while other reads fail, so that the buyer sees their turn. */
+    private async pollTurn(): Promise<number> {
+        const { version } = this;
+        const [place, entry] = await this.readTurn(!this.isLoaded);
+        if (version === this.version) {
+            // The result of a draw comes with a hold or a waitlist entry.
+            if (entry?.status !== this.entry?.status) this.listUntil ??= 0;
+            Object.assign(this, { place, entry, isLoaded: this.isLoaded || !!(place ?? entry) });
+        }
+        return Math.min(this.backoff.remainingMs, ...this.turnIntervals());
+    }
+
+    private async readWaitlist(productId: string): Promise<WaitlistEntry | null> {
         try {
-            await this.read();
+            return await optional(this.client.waitlist.retrieve(productId, POLL));
         } catch (error) {
-            if (token && token === this.identity.token && hasCode(error, "unauthenticated"))
-                signOut("rejected");
+            // This limit applies only if the node has no such entry.
+            const isMiss = error instanceof FlashsaleError && error.problem.policy === "poll_miss";
+            if (isMiss && !this.waitlists.has(productId)) return null;
             throw error;
         }
-        return this.pollMs();
     }
 
     private async read(): Promise<void> {
-        const { client, version, saved, uncheckedWaitlist } = this;
-        const { group, mode } = sale;
+        const { client, version, saved, uncheckedWaitlist, uncapturedId } = this;
+        const { group } = sale;
         const startedAt = now();
         const isFull = this.listUntil !== undefined || this.pending !== undefined;
         const waiting = [...this.waitlists.values()].filter(({ status }) => status === "waiting");
         const waitlistIds = new Set([...waiting.map((entry) => entry.product_id), uncheckedWaitlist]);
         if (isFull) saved.waitlists?.forEach((id) => waitlistIds.add(id));
 
-        const [listed, orders, place, entry] = await Promise.all([
+        const [listed, orders, order, [place, entry]] = await Promise.all([
             isFull ? client.reservations.list({ group }, POLL) : null,
             isFull ? client.orders.list({ group, limit: 100 }, POLL) : null,
-            mode === "queue" && (isFull || this.place) ? optional(client.queue.retrieve(group, POLL)) : null,
-            mode === "draw" && (isFull || this.entry)
-                ? optional(client.draws.retrieveEntry(group, POLL))
-                : null,
+            uncapturedId ? optional(client.orders.retrieve(uncapturedId, POLL)) : null,
+            this.readTurn(isFull),
         ]);
         if (entry?.status === "lost" && (isFull || this.entry?.status !== "lost"))
             waitlistIds.add(entry.product_id);
         const productIds = [...waitlistIds].filter((id) => id !== undefined);
-        const entries = await Promise.all(
-            productIds.map((id) => optional(client.waitlist.retrieve(id, POLL))),
-        );
+        const entries = await Promise.all(productIds.map((id) => this.readWaitlist(id)));
 
         // An ended reservation does not change, so a list is current enough for those. The others are read by id.
         const ended = listed?.data.filter((reservation) => !isActive(reservation)) ?? [];
@@ -221,6 +294,8 @@ export class BuyerState {
         if (version !== this.version) return;
 
         Object.assign(this, { place, entry, isLoaded: true, orders: orders?.data ?? this.orders });
+        if (order) this.orders = [order, ...this.orders.filter(({ id }) => id !== order.id)];
+        this.isListed ||= isFull;
         productIds.forEach((id, index) => {
             const found = entries[index];
             // An entry for a product without payment turns into an order, which only the lists show.
@@ -236,27 +311,40 @@ export class BuyerState {
         this.polled();
     }
 
-    private pollMs(): number {
-        const { reservation, place, entry } = this;
-        const intervals = [30_000];
-        if (this.listUntil !== undefined || this.pending) intervals.push(REPLICA_LAG_MS);
+    private turnIntervals(): number[] {
+        const { place, entry } = this;
+        const intervals = [];
         if (place) intervals.push((place.poll_after_seconds ?? 10) * 1000);
-        if (entry?.status === "entered")
-            intervals.push(sale.draw?.status === "done" ? 1500 : drawPollMs(sale.draw));
-        for (const { status, position } of this.waitlists.values()) {
-            if (status === "waiting") intervals.push((position ?? 0) > 20 ? 10_000 : 2000);
-        }
-        if (reservation && isActive(reservation)) {
-            const item = sale.item(reservation.product_id);
-            // The shop's backend is expected to change such a reservation soon.
-            const awaitsShop =
-                item?.payment === "external" || (item?.require_charges && !reservation.charges);
-            const isPaying = reservation.status === "paying" && !awaitsShop;
-            intervals.push(isPaying ? 700 : awaitsShop ? 2000 : 10_000);
-            if (reservation.status === "held") intervals.push(Math.max(until(reservation.expires_at), 700));
-        }
         if (place?.status === "admitted" && place.expires_at)
             intervals.push(Math.max(until(place.expires_at), 1000));
+        if (entry?.status === "entered" && sale.draw)
+            intervals.push(pollMsNear(Date.parse(sale.draw.round_due_at), 2000));
+        return intervals;
+    }
+
+    private pollMs(): number {
+        const { reservation, activeAt } = this;
+        const intervals = [jitter(30_000), ...this.turnIntervals()];
+        if (this.listUntil !== undefined || this.pending) intervals.push(REPLICA_LAG_MS);
+        if (this.uncapturedId) intervals.push(pollMsNear(activeAt, 1000));
+        for (const { status, position } of this.waitlists.values()) {
+            if (status === "waiting")
+                intervals.push(pollMsNear(activeAt, (position ?? 0) > 20 ? 10_000 : 2000, 10_000));
+        }
+        if (reservation && isActive(reservation)) {
+            const { status, payment, charges, expires_at } = reservation;
+            const item = sale.item(reservation.product_id);
+            // The shop's backend is expected to change such a reservation soon.
+            if (item?.payment === "external" || (item?.require_charges && !charges)) {
+                intervals.push(pollMsNear(activeAt, 2000));
+            } else if (status === "paying") {
+                const isAtProvider = payment?.status === "processing" || payment?.status === "cancelling";
+                intervals.push(pollMsNear(activeAt, isAtProvider ? 700 : 2000, 10_000));
+            } else {
+                intervals.push(pollMsNear(activeAt, 10_000));
+            }
+            if (status === "held") intervals.push(Math.max(until(expires_at), 700));
+        }
         return Math.min(...intervals);
     }
 }

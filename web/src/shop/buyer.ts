@@ -23,7 +23,7 @@ export class Buyer extends BuyerState {
         notify();
         try {
             await action();
-            this.poller.wake(this.reservation?.status === "paying" ? 300 : REPLICA_LAG_MS);
+            this.expectChange(this.reservation?.status === "paying" ? 300 : REPLICA_LAG_MS);
             return true;
         } catch (error) {
             this.error = explain(error);
@@ -51,6 +51,12 @@ export class Buyer extends BuyerState {
 
     reserve(productId: string, body: Attempt): Promise<boolean> {
         return this.act("continue", async () => {
+            // A turn is shown before the lists have loaded, but the key depends on the buyer's reservations.
+            if (!this.isListed) {
+                this.learn(...(await this.client.reservations.list({ group: sale.group })).data);
+                this.isListed = true;
+                if (this.current && (this.current.status === "paid" || isActive(this.current))) return;
+            }
             // Keys apply per product, so they do not cover another tab's purchase of a different variant.
             const unseen =
                 this.unseenId && (await optional(this.client.reservations.retrieve(this.unseenId)));
@@ -86,6 +92,7 @@ export class Buyer extends BuyerState {
 
     cancel({ id }: Reservation): Promise<boolean> {
         return this.act("give-up", async () => {
+            this.save({ cancelled: id });
             this.learn(await this.client.reservations.cancel(id));
             this.refresh();
         });

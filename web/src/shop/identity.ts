@@ -32,6 +32,9 @@ export function watchIdentity(): void {
         const token = new URLSearchParams(location.hash.slice(1)).get("token")?.trim();
         if (token === undefined) return;
         history.replaceState(history.state, "", location.pathname + location.search);
+        // An old link must not replace the buyer's newer token.
+        const [stored, linked] = [claims(load<string>("token") ?? ""), claims(token)];
+        if (stored.sub === linked.sub && Number(stored.exp) > Number(linked.exp)) return;
         store("token", token);
         notify();
     };

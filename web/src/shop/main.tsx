@@ -37,7 +37,10 @@ function useBuyer(): Buyer | null {
     useEffect(() => {
         if (buyer?.isLoaded) buyer.refresh();
     }, [buyer, mode]);
-    const isWaiting = buyer?.place?.status === "waiting" || buyer?.entry?.status === "entered";
+    const waitlisted = buyer?.waitlists.get(selection.item(buyer)?.id ?? "");
+    const isWaiting = [buyer?.place, buyer?.entry, waitlisted].some(
+        (turn) => turn?.status === "waiting" || turn?.status === "entered",
+    );
     useEffect(() => {
         // The end of a wait can mean that the stock or the mode has changed.
         if (sale.isWaiting && !isWaiting) sale.poller.wake();
@@ -96,6 +99,12 @@ function Unavailable(): JSX.Element {
                     title="We can’t find this sale"
                     lead="It may have ended, or the link may be incomplete. Check the link, or return to the shop."
                 />
+            ) : sale.poller.backoff.isBusy ? (
+                <Step
+                    icon="people"
+                    title="The sale is very busy"
+                    lead="This page keeps trying, so there is no need to reload it. You keep any place that you have."
+                />
             ) : (
                 <Step
                     icon="info"
@@ -112,11 +121,12 @@ function Unavailable(): JSX.Element {
 function App(): JSX.Element {
     useUpdates();
     const buyer = useBuyer();
-    const isFailing = Math.max(sale.poller.failures, buyer?.poller.failures ?? 0) >= FAILURES_TO_REPORT;
-    const latest = buyer?.reservation;
-    const isOver = latest && (latest.status === "cancelled" || buyer.saved.dismissed?.includes(latest.id));
-    const reservation = isOver ? null : latest;
-    if (sale.isMissing ? !reservation : isFailing && !sale.page) return <Unavailable />;
+    const failing = [sale.poller.backoff, buyer?.poller.backoff, buyer?.backoff].find(
+        (backoff) => backoff && backoff.failures >= FAILURES_TO_REPORT,
+    );
+    const reservation = buyer?.current;
+    const cannotLoad = !sale.page && (failing || sale.poller.backoff.isBusy);
+    if (sale.isMissing ? !reservation : cannotLoad) return <Unavailable />;
 
     const isLoaded = sale.page && (!buyer || buyer.isLoaded);
     const item = isLoaded ? selection.item(buyer) : undefined;
@@ -126,7 +136,11 @@ function App(): JSX.Element {
             <main class="sale" inert={isChallenged()}>
                 <div class="summary">
                     {sale.page && <Brand />}
-                    {reservation ? <Order reservation={reservation} /> : item && <Product item={item} />}
+                    {reservation ? (
+                        <Order buyer={buyer} reservation={reservation} />
+                    ) : (
+                        item && <Product item={item} />
+                    )}
                     {!isLoaded && <Skeleton />}
                 </div>
                 <div class="steps">
@@ -142,10 +156,10 @@ function App(): JSX.Element {
                 </div>
             </main>
             <div class="connection" role="status">
-                {isFailing && (
+                {failing && (
                     <p>
                         <span class="spinner" />
-                        Reconnecting. Your progress is saved.
+                        {failing.isBusy ? "The sale is very busy." : "Reconnecting."} Your progress is saved.
                     </p>
                 )}
             </div>

@@ -11,7 +11,7 @@ import {
 import { observe, until } from "./clock";
 import { hasCode, optional } from "./errors";
 import { applyColor } from "./theme";
-import { onResume, Poller } from "./updates";
+import { Backoff, jitter, onResume, Poller, pollMsNear, SLOW_POLL_MS } from "./updates";
 import { variants } from "./variants";
 
 /** A product with its stock. `status` follows the server's clock between polls. */
@@ -26,14 +26,6 @@ export type Item = ShopProduct & {
 /** A poll is not retried by the client, because its `Poller` repeats it. */
 export const POLL = { maxRetries: 0, timeout: 8000 };
 
-/** Returns the time until the next poll of a draw, which is shorter near its next change. */
-export function drawPollMs(draw: Draw | null): number {
-    if (!draw || draw.status === "done" || draw.status === "purged") return 30_000;
-    const next = { scheduled: draw.opens_at, open: draw.closes_at, committed: draw.round_due_at };
-    const time = next[draw.status as keyof typeof next];
-    return Math.min(Math.max(time ? until(time) / 2 : 0, 1500), 30_000);
-}
-
 class Sale {
     readonly group = location.pathname.split("/").findLast(Boolean) ?? "";
     page: Shop | null = null;
@@ -41,10 +33,12 @@ class Sale {
     mode: ShopStock["mode"] = "open";
     queue: QueueStatus | null = null;
     draw: Draw | null = null;
-    /** Set while the buyer waits in a queue or for a draw. Most of a crowd does, and needs no live stock. */
+    /** Set while the buyer is in a queue, draw or waitlist. Most of a crowd is, and needs no live stock. */
     isWaiting = false;
     readonly poller = new Poller(() => this.poll());
     private readonly client = new Flashsale(POLL);
+    /** The products are rate limited, unlike the other reads. */
+    private readonly refetch = new Backoff();
     private products: ReturnType<typeof variants<ShopProduct>> = [];
     private stock = new Map<string, ShopStock["products"][number]>();
 
@@ -79,8 +73,10 @@ class Sale {
             if (!hasCode(error, "not_found", "invalid_request")) throw error;
             this.isMissing = true;
         }
-        const interval = this.isMissing || this.isWaiting || document.hidden ? 15_000 : 2000;
-        return Math.min(interval, drawPollMs(this.draw));
+        if (this.isMissing || this.isWaiting || document.hidden) return jitter(SLOW_POLL_MS);
+        const { draw } = this;
+        const isDrawing = draw && until(draw.closes_at) <= 0 && !["done", "purged"].includes(draw.status);
+        return isDrawing ? pollMsNear(Date.parse(draw.round_due_at), 2000) : jitter(2000);
     }
 
     private async read(): Promise<void> {
@@ -94,8 +90,10 @@ class Sale {
                 .map(({ id, revision }) => `${id} ${revision}`)
                 .sort()
                 .join();
-        const [page, queue, draw] = await Promise.all([
-            revisions(known) === revisions(stock) ? known : client.shop.retrieve(group),
+        const [page = known, queue, draw] = await Promise.all([
+            revisions(known) === revisions(stock)
+                ? known
+                : this.refetch.run(() => client.shop.retrieve(group)),
             stock.mode === "queue" ? client.queue.status(group) : null,
             stock.mode === "draw" ? optional(client.draws.retrieve(group)) : null,
         ]);

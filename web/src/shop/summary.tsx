@@ -5,6 +5,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { Badge } from "../shared/controls";
 import { count, dateTime, label, money } from "../shared/format";
+import type { Buyer } from "./buyer";
 import { Icon } from "./parts";
 import { type Item, sale } from "./sale";
 
@@ -82,13 +83,14 @@ export function Product({ item }: { item: Item }): JSX.Element {
     );
 }
 
-export function Order({ reservation }: { reservation: Reservation }): JSX.Element {
+export function Order({ buyer, reservation }: { buyer: Buyer; reservation: Reservation }): JSX.Element {
     const { amount, currency, quantity, status, product_id } = reservation;
     // An archived product is no longer public, but its reservations stay.
     const item = sale.item(product_id);
     const charges = reservation.charges ?? [];
     const subtotal = charges.reduce((rest, charge) => rest - charge.amount, amount);
-    const isPaid = status === "paid" && item?.payment !== "none";
+    const isCollected = !buyer.uncapturedId && buyer.order?.status !== "cancelled";
+    const isPaid = status === "paid" && isCollected && item?.payment !== "none";
     const row = (name: string, value: string, key: string | number = name) => (
         <div key={key}>
             <dt>{name}</dt>

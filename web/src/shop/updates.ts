@@ -1,10 +1,14 @@
 // Keeps the page current. The page polls instead of streaming, because a browser allows only six
 // connections per host across all tabs, and because a CDN can cache the public responses.
 
+import { FlashsaleError } from "@flashsale/client";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { now } from "./clock";
 
 const BACKOFF_MS_MAX = 8000;
+const RETRY_AFTER_SECONDS_MAX = 60;
+/** The interval for state that the buyer is not looking at. */
+export const SLOW_POLL_MS = 15_000;
 
 let render = (): void => {};
 
@@ -28,10 +32,51 @@ export function useUpdates(): void {
     }, []);
 }
 
-/** Repeats a task, which returns the milliseconds until its next run. Runs never overlap. */
-export class Poller {
+/** Varies a delay, so that a crowd does not send its requests at the same moment. */
+export function jitter(ms: number): number {
+    return ms * (0.75 + Math.random() / 2);
+}
+
+/** Returns the interval for a change that is most likely at `time`. It grows with the distance from that time. */
+export function pollMsNear(time: number, minMs: number, maxMs = 30_000): number {
+    const ms = Math.min(Math.abs(time - now()) / 4, maxMs);
+    return jitter(Math.max(ms, document.hidden ? SLOW_POLL_MS : minMs));
+}
+
+/** Tracks the failures of a repeated read, and when to try it again. */
+export class Backoff {
     /** The number of consecutive runs that failed. */
     failures = 0;
+    /** Whether the last run was refused because of load. */
+    isBusy = false;
+    private blockedUntil = 0;
+    private retryAt = 0;
+
+    get remainingMs(): number {
+        return Math.max(this.retryAt - performance.now(), 0);
+    }
+
+    /** Returns undefined if the task fails, or is skipped because the last `Retry-After` has not passed. */
+    async run<T>(task: () => Promise<T>): Promise<T | undefined> {
+        if (performance.now() < this.blockedUntil) return undefined;
+        try {
+            const result = await task();
+            this.failures = 0;
+            this.isBusy = false;
+            return result;
+        } catch (error) {
+            const { status, retryAfter = 0 } = error instanceof FlashsaleError ? error : {};
+            this.isBusy = status === 429 || status === 503;
+            this.blockedUntil = performance.now() + Math.min(retryAfter, RETRY_AFTER_SECONDS_MAX) * 1000;
+            this.retryAt = this.blockedUntil + jitter(Math.min(500 * 2 ** this.failures++, BACKOFF_MS_MAX));
+            return undefined;
+        }
+    }
+}
+
+/** Repeats a task, which returns the milliseconds until its next run. Runs never overlap. */
+export class Poller {
+    readonly backoff = new Backoff();
     private timer?: number;
     private running = false;
     private requestedDelay?: number;
@@ -51,14 +96,7 @@ export class Poller {
     private async run(): Promise<void> {
         if (this.signal?.aborted) return;
         this.running = true;
-        let delay;
-        try {
-            delay = await this.task();
-            this.failures = 0;
-        } catch {
-            // The jitter keeps a crowd from returning at the same moment.
-            delay = Math.min(500 * 2 ** this.failures++, BACKOFF_MS_MAX) * (0.5 + Math.random());
-        }
+        const delay = (await this.backoff.run(this.task)) ?? this.backoff.remainingMs;
         this.running = false;
         this.wake(Math.min(delay, this.requestedDelay ?? delay));
         this.requestedDelay = undefined;

@@ -150,11 +150,14 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
         </Button>
     );
     if (reservation.status !== "paid") {
-        const lead = "The time to pay ran out, so we released your items.";
+        const isExpired = reservation.status === "expired";
+        const lead = isExpired
+            ? "The time to pay ran out, so we released your items."
+            : "If you did not cancel it yourself, contact the shop to find out why.";
         return (
             <Step
-                icon="clock"
-                title="Your reservation has expired"
+                icon={isExpired ? "clock" : "info"}
+                title={isExpired ? "Your reservation has expired" : "Your reservation was cancelled"}
                 lead={
                     sale.item(reservation.product_id)?.payment === "provider"
                         ? `${lead} You have not been charged.`
@@ -165,8 +168,8 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
             </Step>
         );
     }
-    const order = buyer.orders.find(({ id }) => id === reservation.order_id);
-    if (order?.status === "cancelled" || reservation.payment?.error?.code === "capture_failed") {
+    const { order } = buyer;
+    if (order?.status === "cancelled") {
         return (
             <Step
                 icon="info"
@@ -177,16 +180,15 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
             </Step>
         );
     }
-    const canBuyMore =
-        sale.mode !== "draw" &&
-        sale.items.some((item) => item.status !== "closed" && buyer.allowance(item) > 0);
+    const canBuyMore = sale.items.some((item) => item.status !== "closed" && buyer.allowance(item) > 0);
     const isRefunded = order?.status === "refunded";
+    const state = buyer.uncapturedId ? "We are completing your payment." : "Your order is confirmed.";
     return (
         <Step
             icon={isRefunded ? "info" : "check"}
             tone={isRefunded ? undefined : "success"}
             title={isRefunded ? "Your order was refunded" : "Thank you for your order"}
-            lead={`${isRefunded ? "" : "Your order is confirmed. "}Keep the order number in case you need to contact the shop.`}
+            lead={`${isRefunded ? "" : state} Keep the order number in case you need to contact the shop.`}
         >
             <Facts
                 rows={{
@@ -195,7 +197,7 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
                     "Ship to": address(reservation),
                 }}
             />
-            {canBuyMore && back("Buy more")}
+            {sale.mode === "draw" ? back("Back to the sale") : canBuyMore && back("Buy more")}
             <ProofLink />
         </Step>
     );

@@ -13,6 +13,8 @@ import { sale } from "../sale";
 import { PaymentElement, type PaymentMethod, TestCards } from "./payment-forms";
 
 const ATTEMPTS_MAX = 3;
+/** The limit that also includes the attempts that do not count. */
+const ALL_ATTEMPTS_MAX = 10;
 /** After the bank's check, the server needs a moment to learn its result from the provider. */
 const BANK_RESULT_MS = 15_000;
 
@@ -22,7 +24,7 @@ if (isBackFromBank) history.replaceState(history.state, "", location.pathname + 
 
 function attemptsLeft(buyer: Buyer, { id, payment }: Reservation): number {
     const uncounted = buyer.saved.uncounted?.filter((attempt) => attempt.startsWith(id)).length ?? 0;
-    return ATTEMPTS_MAX - (payment?.try ?? 0) + uncounted;
+    return Math.min(ATTEMPTS_MAX + uncounted, ALL_ATTEMPTS_MAX) - (payment?.try ?? 0);
 }
 
 type PaymentProps = {
@@ -54,7 +56,8 @@ export function Payment({ buyer, reservation, heading, above, children }: Paymen
         setBank({ attempt: payment?.try, until: Infinity });
         // It throws if the payment no longer waits for the buyer. The next poll then has the result.
         const isCompleted = await method.authenticate(action.client_secret).catch(() => true);
-        if (!isCompleted) await buyer.abandonPayment(reservation);
+        if (isCompleted) buyer.expectChange();
+        else await buyer.abandonPayment(reservation);
         setBank({ attempt: payment?.try, until: now() + BANK_RESULT_MS });
     };
     useEffect(() => {

@@ -7,7 +7,7 @@ import { count } from "../../shared/format";
 import type { Buyer } from "../buyer";
 import { Countdown, Figure, GiveUp, Message, SignInLink, Step, Timer } from "../parts";
 import { sale } from "../sale";
-import { type ChoiceProps, Choose } from "./choose";
+import { type ChoiceProps, Choose, WaitlistPlace } from "./choose";
 
 function estimate(seconds: number | null | undefined): string | undefined {
     if (seconds === null || seconds === undefined) return undefined;
@@ -28,12 +28,18 @@ function Leave({ buyer }: { buyer: Buyer }): JSX.Element {
     );
 }
 
+/** A waitlist entry stays valid whatever the state of the queue. */
+function Waitlisted({ buyer, item }: ChoiceProps): JSX.Element | null {
+    const entry = buyer?.waitlists.get(item.id);
+    return buyer && entry?.status === "waiting" ? <WaitlistPlace buyer={buyer} entry={entry} /> : null;
+}
+
 export function Queue({ buyer, item }: ChoiceProps): JSX.Element {
     const place = buyer?.place;
     const { state, message } = place ?? sale.queue ?? {};
     if (state === "ended")
         return <Step icon="info" title="The sale has ended" lead="Thank you for your interest." />;
-    if (!buyer || !place) return <Join buyer={buyer} />;
+    if (!buyer || !place) return <Join buyer={buyer} item={item} />;
     if (place.status === "admitted" && place.expires_at) {
         return (
             <Choose
@@ -74,10 +80,14 @@ export function Queue({ buyer, item }: ChoiceProps): JSX.Element {
             </Choose>
         );
     }
-    return place.status === "waiting" ? <Waiting buyer={buyer} place={place} /> : <Join buyer={buyer} />;
+    return place.status === "waiting" ? (
+        <Waiting buyer={buyer} item={item} place={place} />
+    ) : (
+        <Join buyer={buyer} item={item} />
+    );
 }
 
-function Join({ buyer }: { buyer: Buyer | null }): JSX.Element {
+function Join({ buyer, item }: ChoiceProps): JSX.Element {
     const { state, opens_at, waiting, estimated_wait_seconds, message } = sale.queue ?? {};
     const status = buyer?.place?.status;
     if (buyer && sale.items.every((item) => buyer.allowance(item) < 1)) {
@@ -122,11 +132,12 @@ function Join({ buyer }: { buyer: Buyer | null }): JSX.Element {
             ) : (
                 <SignInLink>Sign in to join</SignInLink>
             )}
+            <Waitlisted buyer={buyer} item={item} />
         </Step>
     );
 }
 
-function Waiting({ buyer, place }: { buyer: Buyer; place: Place }): JSX.Element {
+function Waiting({ buyer, item, place }: ChoiceProps & { buyer: Buyer; place: Place }): JSX.Element {
     const { state, position, opens_at } = place;
     const isEarly = state === "scheduled";
     const notes: Partial<Record<Place["state"], string>> = {
@@ -156,6 +167,7 @@ function Waiting({ buyer, place }: { buyer: Buyer; place: Place }): JSX.Element 
             )}
             <Message text={place.message} />
             <Leave buyer={buyer} />
+            <Waitlisted buyer={buyer} item={item} />
         </Step>
     );
 }
