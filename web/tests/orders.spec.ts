@@ -76,6 +76,7 @@ test("finds an order, refunds it once and records a return", async ({ page, clus
     ]);
 
     await open(page, "Return");
+    await inspect(page, "order-return");
     await submit(page, "Return 1 unit", { Units: "1" });
     await expect(figure(page, "Returned")).toHaveText("1 of 3 units");
     await open(page, "Sync");

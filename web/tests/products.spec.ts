@@ -9,12 +9,24 @@ import {
 } from "../src/console/kit/parse";
 import { fill, loseResponses, open, signIn, submit } from "./console";
 import { expect, inspect, MARKUP, test } from "./fixtures";
+import { enterShortDraw } from "./shop";
 
 const SHOPIFY_EXPORT = fileURLToPath(new URL("../../examples/shopify-products.csv", import.meta.url));
 const ICON = fileURLToPath(new URL("../src/icon.svg", import.meta.url));
 
 const figure = (page: Page, term: string) => page.locator(`dt:text-is("${term}") + dd`);
 const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
+
+/** Lets the next request take effect, and answers it with a timeout that the client does not retry. */
+function loseOutcome(page: Page, url: string, method: string) {
+    let isLost = false;
+    return page.route(url, async (route) => {
+        if (isLost || route.request().method() !== method) return route.fallback();
+        isLost = true;
+        await route.fetch();
+        await route.fulfill({ status: 504, headers: { "Retry-After": "3600" } });
+    });
+}
 
 test("amounts, counts and durations are converted exactly or refused", () => {
     const amounts = {
@@ -158,13 +170,20 @@ test("creates, edits, pauses, restocks and archives a product", async ({ page, c
     await expect(dialog.getByRole("alert")).toContainText("The id sample is taken");
     await dialog.getByText("More options").click();
     await button(page, "Add metadata").click();
-    await submit(page, "Create and open the sale", {
+    await fill(page, {
         Id: "kettle.red",
         "Hold time": "1h 30m",
         "Image URL": image,
         "Key 1": "note",
         "Value 1": MARKUP,
     });
+    await loseOutcome(page, "**/v1/products/kettle.red", "PUT");
+    await button(page, "Create and open the sale").click();
+    await expect(dialog.getByRole("alert")).toContainText("Submit again");
+    await fill(page, { Stock: "5" });
+    await button(page, "Create and open the sale").click();
+    await expect(dialog.getByRole("alert")).toContainText("probably from your earlier submission");
+    await submit(page, "Create and open the sale", { Stock: "1,000" });
     await expect(page.getByRole("heading", { level: 1 })).toHaveText(MARKUP);
     await expect(figure(page, "note")).toHaveText(MARKUP);
     await expect(page.getByAltText("The product")).not.toHaveJSProperty("naturalWidth", 0);
@@ -183,6 +202,9 @@ test("creates, edits, pauses, restocks and archives a product", async ({ page, c
     await expect(dialog.getByRole("alert")).toContainText("Name: now Red kettle");
     await inspect(page, "product-conflict");
     const patch = page.waitForRequest((request) => request.method() === "PATCH");
+    await loseOutcome(page, "**/v1/products/kettle.red", "PATCH");
+    await button(page, "Save").click();
+    await expect(dialog.getByRole("alert")).toContainText("Submit again");
     await submit(page, "Save");
     expect((await patch).postDataJSON()).toEqual({
         price: { amount: 1999, currency: "eur" },
@@ -198,6 +220,7 @@ test("creates, edits, pauses, restocks and archives a product", async ({ page, c
     await submit(page, "Save schedule", { "Opens (Europe/Berlin)": "2030-01-01T00:30" });
     expect((await stored()).opens_at).toBe("2029-12-31T23:30:00.000Z");
     await open(page, "Pause");
+    await inspect(page, "product-pause");
     await submit(page, "Pause");
     await open(page, "Resume");
     expect((await stored()).status).toBe("paused");
@@ -215,6 +238,7 @@ test("creates, edits, pauses, restocks and archives a product", async ({ page, c
     await inspect(page, "product-stock");
     await submit(page, "Remove 8 units");
     await open(page, "Archive");
+    await inspect(page, "product-archive");
     await submit(page, "Archive");
     await expect(page.getByRole("main").getByRole("button")).toHaveCount(0);
     expect(await stored()).toMatchObject({ status: "archived", current_stock: { total: 1042 } });
@@ -239,7 +263,12 @@ test("runs a queue and a draw", async ({ page, cluster }) => {
     await open(page, "Edit queue");
     await submit(page, "Save", { "Admissions per minute": "600" });
     await open(page, "Admit buyers");
-    await submit(page, "Admit", { "Buyer ids": "di\neve\n" });
+    await fill(page, { "Buyer ids": "di\neve\n" });
+    await loseOutcome(page, "**/admissions", "POST");
+    await button(page, "Admit").click();
+    await expect(dialog.getByRole("alert")).toContainText("Check the result first");
+    await inspect(page, "group-admit");
+    await submit(page, "Admit");
     await open(page, "Remove a buyer");
     await submit(page, "Remove", { "Buyer id": "cy/1" });
     await expect(figure(page, "Waiting")).toHaveText("2");
@@ -256,13 +285,9 @@ test("runs a queue and a draw", async ({ page, cluster }) => {
     await submit(page, "Discard and save");
     expect((await access()).draw).toMatchObject({ closes_at: "2030-11-27T09:00:00.000Z" });
 
-    const closes_at = new Date(Date.now() + 4000).toISOString();
-    await cluster.call("PUT", "/v1/groups/poster/access", { mode: "draw", closes_at, draw_delay_seconds: 2 });
-    const enter = (buyer: string) =>
-        cluster.call("POST", "/v1/groups/poster/draw/entries", { product_id: "poster.a1" }, { buyer });
-    await Promise.all([enter("ann"), enter("ben")]);
-    await expect(figure(page, "Winners")).toHaveText("1");
+    await enterShortDraw(cluster, "poster.a1");
     await expect(figure(page, "On waitlists")).toHaveText("1");
+    await expect(figure(page, "Winners")).toHaveText("1");
     const decided = await access();
     await expect(figure(page, "Commitment")).toHaveText(decided.draw.commitment);
     const proof = await page.getByRole("link", { name: "Download proof" }).getAttribute("href");

@@ -18,8 +18,9 @@ export type Submission = {
 /**
  * Tracks a change that the operator submits. The key stays until a run succeeds. The server stores no
  * rejection, so corrected input can use the same key, and a change with an unknown outcome cannot run twice.
+ * `retryAdvice` says what to do after an unknown outcome.
  */
-export function useSubmission(): Submission {
+export function useSubmission(retryAdvice = "Submit again: it is applied only once."): Submission {
     const [state, setState] = useState<{ busy: boolean; error?: string }>({ busy: false });
     const attempt = useRef({ key: newIdempotencyKey(), running: false });
     const run: Submission["run"] = async (action) => {
@@ -34,7 +35,10 @@ export function useSubmission(): Submission {
         } catch (error) {
             checkSession(error);
             // An invalid field shows its own message.
-            setState({ busy: false, error: error instanceof InputError ? undefined : failure(error) });
+            setState({
+                busy: false,
+                error: error instanceof InputError ? undefined : failure(error, retryAdvice),
+            });
             return false;
         } finally {
             attempt.current.running = false;
@@ -43,13 +47,13 @@ export function useSubmission(): Submission {
     return { busy: state.busy, error: state.error, run };
 }
 
-function failure(error: unknown): string {
+function failure(error: unknown, retryAdvice: string): string {
     if (!(error instanceof FlashsaleError)) return errorMessage(error);
     if (error.code === "idempotency_key_reused") {
         return "Your earlier submission succeeded, with the values it had then. Reload the page to see the result.";
     }
     if (error.outcomeUnknown) {
-        return "The server did not confirm the change, so it may have succeeded. Submit again: it is applied only once.";
+        return `The server did not confirm the change, so it may have succeeded. ${retryAdvice}`;
     }
     return errorMessage(error);
 }
@@ -62,6 +66,8 @@ type FormDialogProps = {
     wide?: boolean;
     /** Lets the operator close the dialog while it is busy. Only for an action that changes nothing. */
     cancellable?: boolean;
+    /** What to do after an unknown outcome, for an action that is not safe to repeat. */
+    retryAdvice?: string;
     /** The dialog closes when this resolves, and shows the error when it rejects. */
     onSubmit: (idempotencyKey: string, form: FormData) => Promise<unknown>;
     onClose: () => void;
@@ -73,7 +79,7 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
     const { title, submitLabel, danger, wide, cancellable, onSubmit, onClose, children } = props;
     const id = useId();
     const dialog = useRef<HTMLDialogElement>(null);
-    const { busy, error, run } = useSubmission();
+    const { busy, error, run } = useSubmission(props.retryAdvice);
 
     useLayoutEffect(() => {
         const element = dialog.current;

@@ -59,7 +59,10 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
             await confirmWrite(id, body, client.products.put(id, body, { ifNoneMatch: "*" }));
         } catch (error) {
             if (!isStale(error)) throw error;
-            throw new Error(`The id ${id} is taken. Choose another, or edit that product.`, { cause: error });
+            const message = error.outcomeUnknown
+                ? `The product ${id} exists, probably from your earlier submission, but has other values. Check and edit that product.`
+                : `The id ${id} is taken. Choose another, or edit that product.`;
+            throw new Error(message, { cause: error });
         }
         toast("Product created");
         isCreated.current = true;
@@ -125,9 +128,11 @@ export function EditDialog({ product, onChange, onClose }: ProductDialogProps): 
             setBase(latest);
             form.reset(rebase(latest, patch));
             const changes = describeChanges(base, latest).join("; ") || "its schedule";
+            const reason = error.outcomeUnknown
+                ? "The product has changed, possibly through your earlier submission"
+                : "Nothing was saved, because the product changed while you were editing";
             throw new Error(
-                `Nothing was saved, because the product changed while you were editing (${changes}). ` +
-                    "The form now has your edits on top of those changes. Check it and save again.",
+                `${reason} (${changes}). The form now has your edits on top of those changes. Check it and save again.`,
                 { cause: error },
             );
         }

@@ -192,6 +192,7 @@ function WaitlistDialog({ products, onChange, onClose }: WaitlistProps): JSX.Ele
         <FormDialog
             title="Clear a waitlist?"
             submitLabel="Clear waitlist"
+            retryAdvice="Check the result first: submitting again also removes buyers who have joined since."
             danger
             onSubmit={submit}
             onClose={onClose}

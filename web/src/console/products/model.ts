@@ -21,18 +21,24 @@ export function isOpenNow({ opens_at, closes_at }: SaleTimes): boolean {
     return (!opens_at || Date.parse(opens_at) <= now) && (!closes_at || Date.parse(closes_at) > now);
 }
 
+/** The products to which this tab has sent a write with an unknown outcome. */
+const unconfirmed = new Set<string>();
+
 /**
- * Awaits a conditional write. If its response was lost, the retry fails the condition, so that failure counts
- * as success if the product now has the wanted fields.
+ * Awaits a conditional write. If a response was lost, a retry or a second submission fails the condition, so
+ * that failure counts as success if the product now has the wanted fields. Otherwise it has `outcomeUnknown`.
  */
 export async function confirmWrite(id: string, wanted: ProductPatch, write: Promise<unknown>): Promise<void> {
     try {
         await write;
     } catch (error) {
-        if (!isStale(error) || !error.outcomeUnknown) throw error;
+        if (error instanceof FlashsaleError && error.outcomeUnknown) unconfirmed.add(id);
+        if (!isStale(error) || !unconfirmed.has(id)) throw error;
+        error.outcomeUnknown = true;
         const product = await client.products.retrieve(id);
         if (!contains({ ...product, paused: product.status === "paused" }, wanted)) throw error;
     }
+    unconfirmed.delete(id);
 }
 
 /** Returns whether a write failed because the product exists or has another revision. */

@@ -106,7 +106,13 @@ function AdmitDialog({ group, onChange, onClose }: DialogProps): JSX.Element {
         onChange();
     }
     return (
-        <FormDialog title="Admit buyers" submitLabel="Admit" onSubmit={submit} onClose={onClose}>
+        <FormDialog
+            title="Admit buyers"
+            submitLabel="Admit"
+            retryAdvice="Check the result first: submitting again gives another turn to buyers who have used theirs."
+            onSubmit={submit}
+            onClose={onClose}
+        >
             <p>These buyers skip the queue, even before it opens, and take no slot.</p>
             <TextField
                 label="Buyer ids"
