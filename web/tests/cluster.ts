@@ -15,6 +15,7 @@ export const BINARY =
     process.env.FLASHSALE ?? fileURLToPath(new URL("../../target/debug/flashsale", import.meta.url));
 
 type Node = { id: number; http: string; pid: number };
+type UpOutput = { nodes: Node[]; console_url: string; shop_url: string };
 type CallOptions = { buyer?: string; base?: string };
 
 export class Cluster {
@@ -22,6 +23,8 @@ export class Cluster {
     urls: string[] = [];
     /** The admin listener if there is one, otherwise the first node. */
     adminUrl = "";
+    /** The console and the sample's sale page, as `up` printed them. */
+    links: string[] = [];
     readonly directory = mkdtempSync(join(tmpdir(), "flashsale-web-"));
     private pids = new Map<number, number>();
     private children: ChildProcess[] = [];
@@ -39,7 +42,8 @@ export class Cluster {
             ...args,
         ]);
         for await (const line of createInterface(child.stdout!)) {
-            const nodes: Node[] = JSON.parse(line).nodes;
+            const { nodes, console_url, shop_url }: UpOutput = JSON.parse(line);
+            cluster.links = [console_url, shop_url];
             cluster.urls = nodes.map((node) => node.http);
             cluster.adminUrl = cluster.url;
             cluster.pids = new Map(nodes.map((node) => [node.id, node.pid]));

@@ -1,4 +1,4 @@
-// The API reference, the home page and the error codes.
+// The API reference, the home page, the error codes and the links that `up` prints.
 
 import { expect, inspect, test } from "./fixtures";
 
@@ -48,4 +48,11 @@ test("the home page leads to the explanation of an error code", async ({ page, c
     await page.getByRole("link", { name: "sold_out" }).click();
     await expect(page.getByRole("heading", { name: "Sold out" })).toBeVisible();
     await inspect(page, "problem");
+});
+
+test("the links that `up` prints open the console and a sale", async ({ page, cluster }) => {
+    await page.goto(cluster.links[0]!);
+    await expect(page.getByRole("heading", { name: "Sign in to the console" })).toBeVisible();
+    await page.goto(cluster.links[1]!);
+    await expect(page.getByRole("heading", { name: "A sample" })).toBeVisible();
 });
