@@ -146,14 +146,20 @@ async fn follower_fetches_events_after_snapshot_install_and_damage() {
     let mut cluster = JournalCluster::start(3, |_| {}).await;
     put_products(&cluster.nodes[&1], 0..100).await;
     cluster.wait_for_events(3, &cluster.events().await).await;
-    cluster.stop_node(3).await;
-    put_products(&cluster.nodes[&1], 100..2_500).await;
-    cluster.snapshot_all().await;
-    cluster.start_node(3).await;
-    let events = cluster.events().await;
-    cluster.wait_for_events(3, &events).await;
-    let reports = cluster.nodes[&1].reports(SHARD, false, None).await;
-    assert!(reports.iter().any(|report| report.node == 3 && report.snapshot_index > 0), "{reports:?}");
+    // openraft postpones a purge while it is sending those entries, so the follower can catch up from the log.
+    let mut batches = (0..5).map(|round| 100 + round * 2_400..2_500 + round * 2_400);
+    let events = loop {
+        cluster.stop_node(3).await;
+        put_products(&cluster.nodes[&1], batches.next().expect("node 3 installs a snapshot")).await;
+        cluster.snapshot_all().await;
+        cluster.start_node(3).await;
+        let events = cluster.events().await;
+        cluster.wait_for_events(3, &events).await;
+        let reports = cluster.nodes[&1].reports(SHARD, false, None).await;
+        if reports.iter().any(|report| report.node == 3 && report.snapshot_index > 0) {
+            break events;
+        }
+    };
 
     cluster.stop_node(3).await;
     let segments = cluster.segments(3);

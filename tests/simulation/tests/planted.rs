@@ -54,7 +54,8 @@ fn detects_unpersisted_vote() {
 
 #[test]
 fn detects_response_before_first_entry_of_term() {
-    assert_detected(3, "answer-before-blank", 200, &["linearizability", "idempotency"]);
+    // Such a leader also reads an outdated cursor, and reports delivered events as missed.
+    assert_detected(3, "answer-before-blank", 200, &["linearizability", "idempotency", "delivery (I13)"]);
 }
 
 #[test]

@@ -141,8 +141,12 @@ fn regression_seeds_pass() {
 
 #[test]
 fn same_seed_reproduces_trace() {
-    let [first, repeated, other] = ["13", "13", "14"].map(replay);
-    assert!(first.counts.contains_key("archive files rewritten"), "choose a seed with an archive phase");
+    // Any change to the nodes' scheduling changes which seeds reach the archive.
+    let (seed, first) = (13..100)
+        .map(|seed: u64| (seed, replay(&seed.to_string())))
+        .find(|(_, report)| report.counts.contains_key("archive files rewritten"))
+        .expect("a seed has an archive phase");
+    let [repeated, other] = [seed, seed + 1].map(|seed| replay(&seed.to_string()));
     assert!(first.violations.is_empty(), "{:#?}", first.violations);
     assert_eq!(first.trace, repeated.trace);
     assert_ne!(first.trace, other.trace);
