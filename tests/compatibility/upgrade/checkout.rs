@@ -13,7 +13,7 @@ use crate::sale::await_field;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
 async fn payments_continue_and_new_commands_wait_for_the_last_node() {
-    let mut cluster = Cluster::prepare(Settings::with_provider());
+    let mut cluster = Cluster::prepare(Settings { suits_release: true, ..Settings::with_provider() });
     let provider = ProviderSimulator::start(&cluster, "").await;
     NODES.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
     cluster.start_all().await;
