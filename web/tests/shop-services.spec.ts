@@ -61,12 +61,13 @@ test("a shop signs the buyer in, brands the page and collects the payment", asyn
         return Object.fromEntries(new URL(page.url()).searchParams);
     };
 
-    await page.goto(url);
+    const query = "?product=tent.green&utm_source=mail";
+    await page.goto(`${url}${query}&reservation_id=old`);
     await expect(page.locator(".brand")).toHaveText(MARKUP);
     await expect(page.locator("img.logo")).toBeVisible();
     await expect(page.locator(".primary")).toHaveCSS("background-color", "rgb(255, 221, 0)");
     await inspect(page, "signed-out");
-    expect(await handOver("Sign in to join")).toEqual({ lang: "en", return_to: url });
+    expect(await handOver("Sign in to join")).toEqual({ lang: "en", return_to: url + query });
     await page.goto(`${url}#token=${jwt(3600, "another secret")}`);
     await expect(page.getByText("We could not verify your sign-in")).toBeVisible();
 
@@ -92,10 +93,12 @@ test("a shop signs the buyer in, brands the page and collects the payment", asyn
     const solved = page.waitForRequest((request) => "challenge-solution" in request.headers());
     await button(page, "Buy now").click();
     await solved;
+    await expect(page.getByLabel("Email")).toHaveValue("zoë@example.com");
     await page.getByLabel("Email").fill("zoe@example.com");
     await button(page, "Continue to payment").click();
     await reach(page, "Payment");
     await inspect(page, "external");
+    await expect(page.getByText("not paid yet")).toHaveCount(0);
 
     const { reservation_id, return_to } = await handOver("Pay €129.00 at the shop");
     const call = (action: string, body?: object) =>
@@ -103,6 +106,8 @@ test("a shop signs the buyer in, brands the page and collects the payment", asyn
     await call("checkout");
     await page.goto(return_to!);
     await expect(step(page, "Waiting for your payment")).toBeVisible();
+    await call("release");
+    await expect(page.getByText("Your order is not paid yet")).toBeVisible();
     await call("confirm", { payment_reference: "pay-1", amount: 12900, currency: "eur" });
     await reach(page, "Thank you for your order");
     await button(page, "Sign out").click();

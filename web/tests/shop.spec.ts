@@ -58,6 +58,9 @@ test("a buyer waits in the queue, is declined, and pays with 3-D Secure", async 
     await page.reload();
     await expect(step(page, "It’s your turn")).toBeVisible();
     await expect(page.locator(".variants label")).toHaveText(["9 Sold out", "10", "11"]);
+    await page.getByRole("radio", { name: "9 Sold out" }).check();
+    await expect(page.getByText("This option is sold out")).toBeVisible();
+    await expect(step(page, "It’s your turn")).toBeVisible();
     await page.getByRole("radio", { name: "11" }).check();
     await inspect(page, "queue-admitted");
 
@@ -93,7 +96,7 @@ test("a buyer waits in the queue, is declined, and pays with 3-D Secure", async 
     await expect(page.getByText(orders[0].id)).toBeVisible();
 
     // A used place is replaced by a new one.
-    await button(page, "Buy more").click();
+    await button(page, "Back to the sale").click();
     await reach(page, "You have had your turn");
     await inspect(page, "queue-done");
     await cluster.call("PATCH", access, { admission_seconds: 1 });

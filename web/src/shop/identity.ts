@@ -1,5 +1,6 @@
 // The buyer's identity: a JWT from the shop's link, or a test identity on a local cluster.
 
+import type { Contact } from "@flashsale/client";
 import { now } from "./clock";
 import { load, store, watch } from "./storage";
 import { notify } from "./updates";
@@ -9,18 +10,22 @@ export type Identity = {
     /** What the page calls the buyer. */
     name: string;
     token?: string;
+    /** The contact details that the token has. */
+    contact?: Contact;
 };
 
-/** The page's address without parameters, to which other sites send the buyer back. */
+/** The page's address without parameters, to which the bank sends the buyer back. */
 export const PAGE_URL = location.origin + location.pathname;
 
 /** Why the buyer has to sign in again. */
 export let signInProblem: "expired" | "rejected" | undefined;
 
-/** Returns `url` with `return_to` and the given query parameters. */
+/** Returns `url` with the given query parameters and `return_to`, which keeps those of the shop's link. */
 export function handOverUrl(url: string, parameters: Record<string, string> = {}): string {
     const target = new URL(url, location.href);
-    for (const [name, value] of Object.entries({ ...parameters, return_to: PAGE_URL })) {
+    const back = new URL(PAGE_URL + location.search);
+    for (const name of ["return_to", "reservation_id", "token"]) back.searchParams.delete(name);
+    for (const [name, value] of Object.entries({ ...parameters, return_to: back.href })) {
         target.searchParams.set(name, value);
     }
     return target.href;
@@ -67,7 +72,9 @@ export function tokenIdentity(): Identity | null {
     }
     signInProblem = undefined;
     const id = String(sub);
-    return { id, token, name: [email, name].find((claim) => typeof claim === "string") ?? id };
+    const text = (claim: unknown) => (typeof claim === "string" ? claim : undefined);
+    const contact = { email: text(email), name: text(name) };
+    return { id, token, contact, name: contact.email ?? contact.name ?? id };
 }
 
 export function signOut(problem?: typeof signInProblem): void {

@@ -14,6 +14,12 @@ export const selection = {
     select(id: string): void {
         productId = id;
         store(storageKey, id);
+        // Otherwise the link's variant would replace this choice after a reload or a sign-in.
+        const url = new URL(location.href);
+        if (url.searchParams.has("product")) {
+            url.searchParams.set("product", id);
+            history.replaceState(history.state, "", url);
+        }
         notify();
     },
 

@@ -9,6 +9,7 @@ import type { Buyer } from "../buyer";
 import { handOverUrl } from "../identity";
 import { Facts, Form, GiveUp, Step, type Heading, Timer } from "../parts";
 import { sale } from "../sale";
+import { load, store } from "../storage";
 import { address, ContactFields, enteredContact, needsContact } from "./contact";
 import { ProofLink } from "./draw";
 import { Payment } from "./payment";
@@ -98,6 +99,9 @@ export function Checkout({ buyer, reservation }: Props): JSX.Element {
     );
     if (item?.payment === "external" || !sale.page?.payment_form) {
         const url = sale.page?.shop.checkout_url;
+        // A released payment leaves no trace in the reservation, so the page records that the buyer left to pay.
+        const recordLeaving = () =>
+            addEventListener("pagehide", () => store("left-to-pay", reservation.id), { once: true });
         const paying = {
             title: "Waiting for your payment",
             lead: "This page updates by itself when the shop has received it.",
@@ -107,9 +111,18 @@ export function Checkout({ buyer, reservation }: Props): JSX.Element {
                 {...(isHeld ? { lead: url && "You pay in the shop’s own checkout.", ...heading } : paying)}
                 buyer={buyer}
             >
+                {isHeld && load("left-to-pay") === reservation.id && (
+                    <Notice tone="warning">
+                        Your order is not paid yet. If your payment did not go through, try again.
+                    </Notice>
+                )}
                 {details}
                 {url ? (
-                    <a class="button primary" href={handOverUrl(url, { reservation_id: reservation.id })}>
+                    <a
+                        class="button primary"
+                        href={handOverUrl(url, { reservation_id: reservation.id })}
+                        onClick={recordLeaving}
+                    >
                         {isHeld
                             ? `Pay ${money(reservation.amount, reservation.currency)} at the shop`
                             : "Return to the shop’s checkout"}
@@ -180,7 +193,8 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
             </Step>
         );
     }
-    const canBuyMore = sale.items.some((item) => item.status !== "closed" && buyer.allowance(item) > 0);
+    const allowed = sale.items.filter((item) => item.status !== "closed" && buyer.allowance(item) > 0);
+    const canBuyMore = sale.mode !== "draw" && allowed.some(({ id }) => id === reservation.product_id);
     const isRefunded = order?.status === "refunded";
     const state = buyer.uncapturedId ? "We are completing your payment." : "Your order is confirmed.";
     return (
@@ -197,7 +211,8 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
                     "Ship to": address(reservation),
                 }}
             />
-            {sale.mode === "draw" ? back("Back to the sale") : canBuyMore && back("Buy more")}
+            {(sale.mode === "draw" || allowed.length > 0) &&
+                back(canBuyMore ? "Buy more" : "Back to the sale")}
             <ProofLink />
         </Step>
     );

@@ -207,7 +207,10 @@ export function Choose({ buyer, item, heading, canBuy = true, above, children }:
         title: "You are on the waitlist",
         lead: "If an item becomes available for you, we hold it and show it on this page.",
     };
-    const shown = isWaiting ? waiting : heading && (isOpen || !canBuy) ? heading : describe(item);
+    let shown = isWaiting ? waiting : heading && (isOpen || !canBuy) ? heading : describe(item);
+    // A sold-out variant must not hide that the buyer can buy another one.
+    if (heading && canBuy && item.status === "sold_out" && sale.items.some(({ status }) => status === "open"))
+        shown = { ...heading, lead: "This option is sold out, but you can choose another." };
     return (
         <Step {...shown} buyer={buyer}>
             {above}

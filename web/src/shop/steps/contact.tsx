@@ -56,11 +56,12 @@ export function needsContact({ metadata }: Reservation): boolean {
     return required.some((name) => !metadata[name]);
 }
 
-/** Returns the buyer's input, or else the details of their current or last order. */
+/** Returns the buyer's input, or else the details of their current or last order, or else those of their token. */
 function valueOf(buyer: Buyer, name: keyof Contact): string {
     const known = [buyer.reservation, ...buyer.orders].find((source) => source?.metadata.email)?.metadata;
     const region = navigator.language.split("-").find((part) => COUNTRIES.some(({ code }) => code === part));
-    return buyer.contact[name] ?? known?.[name] ?? (name === "country" ? region : undefined) ?? "";
+    const suggested = name === "country" ? region : buyer.identity.contact?.[name];
+    return buyer.contact[name] ?? known?.[name] ?? suggested ?? "";
 }
 
 export function enteredContact(buyer: Buyer): Record<string, string> {
