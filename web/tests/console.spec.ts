@@ -100,7 +100,7 @@ test("the live page adds up the purchases of all nodes", async ({ page, context,
 
     for (const buyer of "abcdefghij")
         await cluster.call("POST", "/v1/groups/live/queue", undefined, { buyer });
-    await expect(figure(page, "Funnel")).toContainText(/Queued 2 waiting 10\s*Admitted.* 8\s*Reserved/);
+    await expect(figure(page, "Funnel")).toContainText(/Queued 2 waiting\s+10\s*Admitted.* 80% 8\s*Reserved/);
     const reserve = (buyer: string) =>
         cluster.call("POST", "/v1/products/live.42/reservations", { quantity: 1 }, { buyer });
     await cluster.call("DELETE", `/v1/reservations/${(await reserve("a")).id}`);
@@ -112,7 +112,7 @@ test("the live page adds up the purchases of all nodes", async ({ page, context,
 
     const figures = { Revenue: "€516.00", Sold: "4", Held: "2", Available: "0", Abandonment: "20%" };
     for (const [name, value] of Object.entries(figures)) await expect(tile(page, name)).toHaveText(value);
-    await expect(figure(page, "Funnel")).toContainText(/1 cancelled 7.*Paid\s+4/);
+    await expect(figure(page, "Funnel")).toContainText(/1 cancelled [\d.]+% 7.*57\.1% 4\s*Paid\s+100% 4/);
     await expect(figure(page, "Latency")).toContainText(/99% under about [\d.,]+ ms/);
     await expect(figure(page, "Attempts")).toContainText("7 granted, 1 sold out.");
     await inspect(page, "live-group");
@@ -149,6 +149,16 @@ test("a dispute is listed with its remedy and its order", async ({ page, cluster
     const { order_id } = await cluster.call("GET", `/v1/reservations/${id}`);
     await expect(row).toContainText((await cluster.call("GET", `/v1/orders/${order_id}`)).payment_id);
     await inspect(page, "alarms");
+
+    await page.setViewportSize({ width: 375, height: 740 });
+    await expect(page.getByText(id)).toBeVisible();
+    await expect(page.getByText(/The audit (failed|could not)/)).toHaveCount(0);
+    await page.route("**/v1/audit*", async (route) => {
+        const report = await (await route.fetch()).json();
+        await route.fulfill({ json: { ...report, ok: false, not_reached: [2, 3] } });
+    });
+    await page.getByRole("button", { name: "Refresh" }).click();
+    await expect(page.getByRole("alert")).toContainText(/audit failed.*could not check nodes 2 and 3/);
 
     await row.getByRole("link", { name: "View order" }).click();
     await expect(page).toHaveURL(new RegExp(`#/orders/${order_id}$`));
@@ -194,6 +204,14 @@ test("a killed node and a failing webhook are shown, and the audit runs", async 
         await purchase(cluster, "free", "carol", 3);
         await expect(figure(page, "Attempts")).toContainText(/3 granted.*Shaded: node 3 did not respond/);
         await expect(page.getByText("not responding")).toHaveCount(0);
+
+        cluster.kill(2);
+        cluster.kill(3);
+        await expect(page.getByRole("alert")).toContainText(/Nodes 2 and 3.*Nothing can be bought/);
+        await page.getByRole("link", { name: "View the cluster" }).click();
+        const shards = page.getByRole("table", { name: "Shards" });
+        await expect(shards).toContainText("Waiting for a leader");
+        await expect(shards).not.toContainText("In sync");
     } finally {
         receiver.close();
         await cluster.stop();

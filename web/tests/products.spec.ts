@@ -8,7 +8,7 @@ import {
     parseLocalTime,
 } from "../src/console/kit/parse";
 import { fill, loseResponses, open, signIn, submit } from "./console";
-import { expect, inspect, MARKUP, test } from "./fixtures";
+import { Cluster, expect, inspect, MARKUP, test } from "./fixtures";
 import { enterShortDraw } from "./shop";
 
 const SHOPIFY_EXPORT = fileURLToPath(new URL("../../examples/shopify-products.csv", import.meta.url));
@@ -242,6 +242,33 @@ test("creates, edits, pauses, restocks and archives a product", async ({ page, c
     await submit(page, "Archive");
     await expect(page.getByRole("main").getByRole("button")).toHaveCount(0);
     expect(await stored()).toMatchObject({ status: "archived", current_stock: { total: 1042 } });
+});
+
+test("without a provider, the payment field shows the error and keeps the choice", async ({ page }) => {
+    const cluster = await Cluster.single(`[auth]\nbuyers = "open"`);
+    try {
+        const payment = page.getByRole("combobox", { name: /^Payment/ });
+        const refusal = /no payment provider. Choose “Collected by the shop”/;
+        await signIn(page, cluster, "#/products/import");
+        await page.getByLabel("File", { exact: true }).setInputFiles(SHOPIFY_EXPORT);
+        await page.getByLabel("Currency").fill("eur");
+        await button(page, "Preview").click();
+        await expect(payment).toHaveAccessibleDescription(refusal);
+
+        await page.goto(`${cluster.adminUrl}/console#/products/create`);
+        await fill(page, { Id: "cap", Stock: "5", Name: "Cap", Price: "9", Currency: "EUR" });
+        await button(page, "Create and open the sale").click();
+        await expect(payment).toHaveAccessibleDescription(refusal);
+        await payment.selectOption("Collected by the shop");
+        await submit(page, "Create and open the sale");
+        for (const route of ["import", "create"]) {
+            await page.goto(`${cluster.adminUrl}/console#/products/${route}`);
+            await page.reload();
+            await expect(payment).toHaveValue("external");
+        }
+    } finally {
+        await cluster.stop();
+    }
 });
 
 test("runs a queue and a draw", async ({ page, cluster }) => {

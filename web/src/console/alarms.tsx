@@ -1,11 +1,11 @@
 // Payments that need an operator, and what to do about each kind.
 
-import type { AlarmKind, Alarms, OpenAlarm } from "@flashsale/client";
+import type { AlarmKind, Alarms, AuditReport, OpenAlarm } from "@flashsale/client";
 import type { JSX } from "preact";
 import { useEffect } from "preact/hooks";
 import { Button, Notice } from "../shared/controls";
 import { count } from "../shared/format";
-import { lastAudit, runAudit } from "./audit";
+import { lastAudit, nodeNames, runAudit } from "./audit";
 import {
     client,
     type Column,
@@ -126,6 +126,7 @@ function OpenAlarms({ alarms }: { alarms: Alarms }): JSX.Element {
                     </Button>
                 </div>
             </Notice>
+            {result && !running && <AuditProblems report={result.report} />}
             {KINDS.filter((kind) => alarms[kind] > 0).map((kind) => {
                 const { title, meaning, steps, hasOrder } = GUIDES[kind];
                 const rows = payments?.open_alarms.filter(({ alarm }) => alarm === kind) ?? [];
@@ -159,13 +160,24 @@ function OpenAlarms({ alarms }: { alarms: Alarms }): JSX.Element {
     );
 }
 
+function AuditProblems({ report: { ok, not_reached } }: { report: AuditReport }): JSX.Element | null {
+    if (ok && !not_reached.length) return null;
+    return (
+        <Notice tone={ok ? "warning" : "danger"}>
+            {!ok && <b>The audit failed, so these lists may be incomplete. </b>}
+            {not_reached.length > 0 && `The audit could not check ${nodeNames(not_reached)}. `}
+            <a href={href(["cluster"])}>View the cluster</a>
+        </Notice>
+    );
+}
+
 const COLUMNS: Column<OpenAlarm>[] = [
     { header: "Payment at the provider", cell: ({ payment_id }) => payment_id && <code>{payment_id}</code> },
     {
         header: "Product",
         cell: ({ product_id }) => <a href={href(["products", "items", product_id])}>{product_id}</a>,
     },
-    { header: "Reservation", cell: ({ reservation_id }) => <code>{reservation_id}</code>, secondary: true },
+    { header: "Reservation", cell: ({ reservation_id }) => <code>{reservation_id}</code> },
 ];
 
 const ORDER_COLUMN: Column<OpenAlarm> = {

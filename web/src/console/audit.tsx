@@ -91,7 +91,8 @@ function Report({ report, time }: { report: AuditReport; time: number }): JSX.El
                     ["Finished", dateTime(time)],
                     ["Nodes checked", reached.join(", ")],
                     ["Products", count(new Set(products.map(({ product_id }) => product_id)).size)],
-                    ["Captured payments", [count(payments.orders.captured), ...captured].join(" · ")],
+                    ["Captured payments", count(payments.orders.captured)],
+                    captured.length > 0 && ["Captured amount", new Intl.ListFormat("en").format(captured)],
                     ["Payment alarms", alarms ? <a href={href(["alarms"])}>{count(alarms)} open</a> : "None"],
                 ]}
             />

@@ -57,9 +57,10 @@ function assess({ nodes, shards }: ClusterStatus): { tone: Tone; name: string; a
         const advice = `${unreachable}Sales continue, but the cluster tolerates fewer failures. Start a stopped node, and it catches up. If its machine is lost, replace the node.`;
         return { tone: "warning", name: "Degraded", advice };
     }
-    if (shards.some(({ replicas }) => replicas.some(({ lag }) => lag > LAGGING_ENTRIES))) {
-        const advice =
-            "A replica is behind. This is normal after a restart. If it lasts, check the node's disk and CPU.";
+    const lagging = shards.flatMap(({ replicas }) => replicas.filter(({ lag }) => lag > LAGGING_ENTRIES));
+    const behind = nodes.map(({ id }) => id).filter((id) => lagging.some(({ node }) => node === id));
+    if (behind.length) {
+        const advice = `${label(nodeNames(behind))} ${behind.length === 1 ? "is" : "are"} behind. This is normal after a restart. If it lasts, check the disk and CPU there.`;
         return { tone: "warning", name: "Catching up", advice };
     }
     return { tone: "success", name: "Healthy" };
@@ -129,7 +130,8 @@ function Replica({ shard, node }: { shard: ShardStatus; node: number }): JSX.Ele
     const role = shard.members.find((member) => member.node === node)?.role;
     const lag = shard.replicas.find((replica) => replica.node === node)?.lag;
     if (lag === undefined) return <span class="muted">{role ? "No response" : "Not a member"}</span>;
-    const text = lag ? `${count(lag)} behind` : "In sync";
+    // Lag is relative to the replicas that responded. Without a leader, all of those can be behind.
+    const text = lag ? `${count(lag)} behind` : hasLeader(shard) ? "In sync" : "Waiting for a leader";
     return (
         <>
             {lag > LAGGING_ENTRIES ? <Badge tone="warning">{text}</Badge> : text}{" "}

@@ -18,6 +18,8 @@ export type Form<V> = {
     inputs: { [K in keyof V]: Binding<V[K]> };
     /** Converts the named values. If any is invalid, it marks those fields and throws. */
     parse: <P extends Parsers<V>>(parsers: P) => Parsed<P>;
+    /** Marks fields with these messages and throws, for values that the server refused. */
+    reject: (messages: Partial<Record<keyof V, string>>) => never;
 };
 
 export function useForm<V extends object>(initial: V): Form<V> {
@@ -42,8 +44,13 @@ export function useForm<V extends object>(initial: V): Form<V> {
                 found[name] = error.message;
             }
         }
-        setErrors(found);
-        if (Object.keys(found).length === 0) return parsed as Parsed<P>;
+        if (Object.keys(found).length > 0) reject(found);
+        setErrors({});
+        return parsed as Parsed<P>;
+    }
+
+    function reject(messages: typeof errors): never {
+        setErrors(messages);
         setRejections((old) => old + 1);
         throw new InputError("a field is invalid");
     }
@@ -58,7 +65,7 @@ export function useForm<V extends object>(initial: V): Form<V> {
     });
     const inputs = {} as Form<V>["inputs"];
     for (const name in values) inputs[name] = bind(name);
-    return { values, reset: setValues, parse, inputs };
+    return { values, reset: setValues, parse, reject, inputs };
 }
 
 type FieldProps<T> = Binding<T> & { label: string; hint?: ComponentChildren };
@@ -185,7 +192,7 @@ export function MoreOptions({ children }: { children: ComponentChildren }): JSX.
     );
 }
 
-/** Text that the operator is typing. It starts anew when `applied` changes, as after the Back button. */
+/** Text that the operator is typing. It resets when `applied` changes, as after the Back button. */
 export function useDraft(applied: string): Binding<string> {
     const [draft, setDraft] = useState({ applied, value: applied });
     if (draft.applied !== applied) setDraft({ applied, value: applied });
@@ -228,7 +235,7 @@ export function SearchBar(props: SearchBarProps): JSX.Element {
 type DialogButtonProps = {
     label: string;
     variant?: "primary";
-    /** Renders the dialog. Its state starts anew each time that it opens. */
+    /** Renders the dialog. Its state resets each time that it opens. */
     children: (close: () => void) => ComponentChildren;
 };
 

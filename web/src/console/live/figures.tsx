@@ -78,6 +78,11 @@ function steps({ queue, draw, reservations }: SaleStats): Step[] {
     ];
 }
 
+/** A step can exceed the previous one, as when only some groups have a queue. It then has no percentage. */
+function conversion(value: number, previous = 0): string {
+    return previous > 0 && value <= previous ? percent(value, previous) : "";
+}
+
 export function Funnel({ sale, group }: { sale: SaleStats; group: string }): JSX.Element {
     const all = steps(sale);
     const widest = Math.max(...all.map(({ value }) => value), 1);
@@ -88,17 +93,22 @@ export function Funnel({ sale, group }: { sale: SaleStats; group: string }): JSX
                 <span class="muted">{group || "All products"}</span>
             </header>
             <ol class="funnel">
-                {all.map(({ name, value, note }) => (
+                {all.map(({ name, value, note }, index) => (
                     <li key={name}>
                         <span>
                             {name} {note && <small class="muted">{note}</small>}
                         </span>{" "}
-                        <b class="number">{count(value)}</b>
+                        <span class="number">
+                            <small class="muted">{conversion(value, all[index - 1]?.value)}</small>{" "}
+                            <b>{count(value)}</b>
+                        </span>
                         <Bar share={value / widest} />
                     </li>
                 ))}
             </ol>
-            <figcaption class="muted">A reservation counts until 24 hours after it ends.</figcaption>
+            <figcaption class="muted">
+                Percentages are of the previous step. A reservation counts until 24 hours after it ends.
+            </figcaption>
         </figure>
     );
 }

@@ -90,12 +90,16 @@ function Problems({ stats, error }: { stats: Stats; error: unknown }): JSX.Eleme
     }
     if (!stats.not_reached.length) return null;
     const one = stats.not_reached.length === 1;
+    const hasMajority = stats.nodes.length > stats.not_reached.length;
     return (
-        <Notice tone="warning">
+        <Notice tone={hasMajority ? "warning" : "danger"}>
             <b>
                 {label(nodeNames(stats.not_reached))} {one ? "is" : "are"} not responding.
             </b>{" "}
-            Attempts and latency cover only the other nodes. <a href={href(["cluster"])}>View the cluster</a>
+            {hasMajority
+                ? "Attempts and latency cover only the other nodes."
+                : "Nothing can be bought while a majority of the nodes is down."}{" "}
+            <a href={href(["cluster"])}>View the cluster</a>
         </Notice>
     );
 }

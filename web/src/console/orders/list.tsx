@@ -103,7 +103,8 @@ function NoOrders({ filter }: { filter: Filter }): JSX.Element {
             <Empty title="No orders yet">An order appears here when a buyer pays for a reservation.</Empty>
         );
     }
-    let hint = "Enter complete values. The search is case-sensitive.";
+    let hint =
+        "Search by a complete reference, buyer id, order id or reservation id, in the same case. Contact emails, payment ids and product names cannot be searched.";
     if (reservation && !reservation.order_id) {
         const { product_id, buyer_id, status } = reservation;
         hint = `This reservation of ${product_id} by ${buyer_id} has no order. Its status is ${status}.`;

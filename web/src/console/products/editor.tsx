@@ -28,13 +28,22 @@ import {
     toDraft,
     toPatch,
 } from "./draft";
-import { confirmWrite, isOpenNow, isStale, PAYMENT_MODES } from "./model";
+import {
+    confirmWrite,
+    defaultPayment,
+    isOpenNow,
+    isStale,
+    lacksProvider,
+    NO_PROVIDER,
+    PAYMENT_MODES,
+    rememberPayment,
+} from "./model";
 
 type CreateProps = { currency: string | undefined; onCancel: () => void };
 
 export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Element {
     const form = useForm({
-        ...toDraft({}),
+        ...toDraft({ payment: defaultPayment() }),
         currency: currency.toUpperCase(),
         id: "",
         stock: "",
@@ -58,12 +67,14 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
         try {
             await confirmWrite(id, body, client.products.put(id, body, { ifNoneMatch: "*" }));
         } catch (error) {
+            if (lacksProvider(error)) form.reject({ payment: NO_PROVIDER });
             if (!isStale(error)) throw error;
             const message = error.outcomeUnknown
                 ? `The product ${id} exists, probably from your earlier submission, but has other values. Check and edit that product.`
                 : `The id ${id} is taken. Choose another, or edit that product.`;
             throw new Error(message, { cause: error });
         }
+        rememberPayment(body.payment);
         toast("Product created");
         isCreated.current = true;
         navigate(href(["products", "items", id]), { replace: true });
@@ -123,6 +134,7 @@ export function EditDialog({ product, onChange, onClose }: ProductDialogProps): 
                 client.products.update(base.id, patch, { ifMatch: base.revision }),
             );
         } catch (error) {
+            if (lacksProvider(error)) form.reject({ payment: NO_PROVIDER });
             if (!isStale(error)) throw error;
             const latest = await client.products.retrieve(base.id);
             setBase(latest);

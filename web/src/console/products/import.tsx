@@ -17,7 +17,7 @@ import {
 } from "../kit/parse";
 import { OPTION_LABELS, Preview, Result, withLabels } from "./import-report";
 import { importRun } from "./import-run";
-import { PAYMENT_MODES } from "./model";
+import { defaultPayment, lacksProvider, NO_PROVIDER, PAYMENT_MODES, rememberPayment } from "./model";
 
 const FILE_BYTES_MAX = 16 * 2 ** 20;
 
@@ -44,7 +44,7 @@ const DEFAULTS = {
 
 export function ImportPage(): JSX.Element {
     const { canEdit } = useSession();
-    const form = useForm(DEFAULTS);
+    const form = useForm({ ...DEFAULTS, payment: defaultPayment() });
     const [preview, setPreview] = useState<ImportPreview>();
     const run = useStore(importRun);
     function restart(): void {
@@ -115,7 +115,11 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
             stock_is: values.stock_is || null,
             decimal_separator: values.decimal_separator || null,
         };
-        onPreview(await client.products.previewImport(await read(file), query));
+        const preview = await client.products.previewImport(await read(file), query);
+        if (values.payment === "provider" && preview.invalid.some(lacksProvider))
+            form.reject({ payment: NO_PROVIDER });
+        rememberPayment(values.payment);
+        onPreview(preview);
     }
 
     const file = inputs.file;

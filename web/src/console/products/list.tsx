@@ -31,7 +31,7 @@ export function ProductList({ search, isCreating }: { search: string; isCreating
     });
     const empty = search ? (
         <Empty title="No products match" action={<a href={href(["products"])}>Show all products</a>}>
-            Enter a complete id, SKU or group. The search is case-sensitive.
+            Search by a complete id, SKU or group, in the same case. Product names cannot be searched.
         </Empty>
     ) : (
         <Empty title="No products yet">

@@ -9,6 +9,33 @@ export const PAYMENT_MODES: Record<Product["payment"], string> = {
     none: "No payment",
 };
 
+export const NO_PROVIDER = `This cluster has no payment provider. Choose “${PAYMENT_MODES.external}” or “${PAYMENT_MODES.none}”.`;
+
+/** Recognizes the refusal of `payment: provider` in an error or an invalid row. It has no code of its own. */
+export function lacksProvider(problem: unknown): boolean {
+    return !!(problem as { message?: string }).message?.includes("has no payment provider");
+}
+
+const PAYMENT_KEY = "flashsale.console.payment";
+
+/** Returns the last choice for new products. The admin API does not say whether there is a provider. */
+export function defaultPayment(): Product["payment"] {
+    try {
+        return localStorage.getItem(PAYMENT_KEY) === "external" ? "external" : "provider";
+    } catch {
+        return "provider";
+    }
+}
+
+/** `none` never becomes the default, because an operator who overlooked it would give products away. */
+export function rememberPayment(payment: Product["payment"]): void {
+    try {
+        if (payment !== "none") localStorage.setItem(PAYMENT_KEY, payment);
+    } catch {
+        // The default is optional, so storage that is disabled or full is not an error.
+    }
+}
+
 export function groupOf(productId: string): string {
     return productId.replace(/\..*/, "");
 }
