@@ -7,6 +7,8 @@ test("the reference explains authentication and sends an example with a token", 
     await page.goto(`${cluster.url}/docs`);
     await expect(page.getByText("This node uses open.")).toBeVisible();
     await inspect(page, "docs-introduction");
+    // The entries scroll under the filter box.
+    await expect(page.locator(".nav-bar-header")).toHaveCSS("background-color", "rgb(246, 248, 250)");
 
     await open("Authentication");
     await expect(page.getByText("The operator console's session.")).toBeVisible();
