@@ -1,4 +1,4 @@
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { defineConfig } from "@playwright/test";
 
@@ -12,7 +12,12 @@ function findChromium(): string | undefined {
 }
 
 export default defineConfig({
-    testMatch: ["tests/*.spec.ts", "client/test/*.spec.ts"],
+    // A project per file gives each file its own worker and cluster, so results do not depend on the order.
+    projects: ["tests", "client/test"].flatMap((testDir) =>
+        readdirSync(new URL(testDir, import.meta.url))
+            .filter((name) => name.endsWith(".spec.ts"))
+            .map((name) => ({ name: name.replace(".spec.ts", ""), testDir, testMatch: name })),
+    ),
     forbidOnly: true,
     workers: 2,
     timeout: 120_000,

@@ -15,7 +15,7 @@ export { Cluster, expect };
 export const MARKUP = `<img src=x onerror=alert(1)><b id="injected">"x"</b>`;
 
 export const test = base.extend<object, { cluster: Cluster }>({
-    // One cluster per worker. Tests use their own groups, and start another cluster if they kill nodes.
+    // One cluster per file. Tests use their own groups, and start another cluster if they kill nodes.
     cluster: [
         // eslint-disable-next-line no-empty-pattern -- Playwright reads the dependencies from the pattern.
         async ({}, use) => {

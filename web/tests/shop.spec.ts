@@ -233,7 +233,7 @@ test("a buyer checks out by keyboard, and pays only the total on the page", asyn
 });
 
 test("the page follows the sale by the server's clock, up to a waitlist offer", async ({ page, cluster }) => {
-    await page.goto(`${cluster.url}/shop/unknown`);
+    await page.goto(`${cluster.url}/shop/never-created`);
     await expect(step(page, "We can’t find this sale")).toBeVisible();
     await inspect(page, "not-found");
 
