@@ -39,27 +39,26 @@ pub(crate) fn edit_spec() -> impl Strategy<Value = EditSpec> {
     ];
     let limits = select(vec![1, 1, 100]).prop_map(|step| AmountLimits { min: 50, max: 500, step });
     (
-        (prop::bool::weighted(0.8), prop::bool::weighted(0.2)),
+        prop::bool::weighted(0.8),
         option::weighted(0.6, quantity),
         option::weighted(0.3, metadata_patch()),
         option::weighted(0.2, hold_ms),
         option::weighted(0.35, option::weighted(0.85, charges())),
         option::of(limits),
     )
-        .prop_map(
-            |((is_from_buyer, is_contact), quantity, metadata, hold_ms, charges, provider_limits)| {
-                let edit = EditReservation {
-                    is_from_buyer,
-                    is_contact,
-                    quantity,
-                    metadata,
-                    charges,
-                    provider_limits,
-                    ..Default::default()
-                };
-                EditSpec { edit, hold_ms }
-            },
-        )
+        .prop_map(|(is_from_buyer, quantity, metadata, hold_ms, charges, provider_limits)| {
+            let edit = EditReservation {
+                is_from_buyer,
+                // As from the contact route, which sends metadata and no limits.
+                is_contact: metadata.is_some() && provider_limits.is_none(),
+                quantity,
+                metadata,
+                charges,
+                provider_limits,
+                ..Default::default()
+            };
+            EditSpec { edit, hold_ms }
+        })
 }
 
 fn metadata_patch() -> impl Strategy<Value = MetadataPatch> {
