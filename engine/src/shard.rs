@@ -41,6 +41,7 @@ use crate::state::reservation::Reservations;
 use crate::state::saga::Sagas;
 use crate::state::stats::StatsByProduct;
 use crate::state::timers::Timers;
+use crate::types::command::Register;
 use crate::types::view::ProductView;
 use crate::types::{
     AccountName, EventBlock, INITIAL_RULES_VERSION, LogTime, MAX_RULES_VERSION, ProductId, SalesStats,
@@ -79,6 +80,7 @@ pub struct Shard {
     pub(crate) access: Access,
     /// For each provider account, the time up to which its events have been handled.
     pub(crate) provider_cursors: BTreeMap<AccountName, LogTime>,
+    pub(crate) register: Register,
     pub(crate) stats: StatsByProduct,
     /// The sum of all object digests. A changed product's digest is updated at the end of the batch.
     pub(crate) digest: DigestSum,
@@ -111,6 +113,7 @@ impl Shard {
             tombstones: Tombstones::default(),
             access: Access::default(),
             provider_cursors: BTreeMap::new(),
+            register: Register::default(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),
         }
@@ -148,6 +151,10 @@ impl Shard {
     /// Returns the time up to which the provider's events for `account` have been handled.
     pub fn provider_cursor(&self, account: &AccountName) -> Option<LogTime> {
         self.provider_cursors.get(account).copied()
+    }
+
+    pub fn register(&self) -> &Register {
+        &self.register
     }
 
     /// Returns the state hash in O(1). It depends only on the content and is maintained incrementally.

@@ -51,7 +51,7 @@ fn snapshot_reloads_do_not_change_script_output() {
 
 /// Prefixes of the refusals that the scripts must cover. The limits on products and provider cursors, and invariant violations,
 /// are impractical to script, so `engine/bounds.rs` and the unit tests of `shard` cover them.
-const REFUSALS: [&str; 98] = [
+const REFUSALS: [&str; 101] = [
     "not ready",
     "too late",
     "too many keys",
@@ -135,6 +135,9 @@ const REFUSALS: [&str; 98] = [
     "conflict, the draw is purged",
     "conflict, stale",
     "conflict, lanes",
+    "conflict, lanes with group limit",
+    "conflict, lanes with waitlist",
+    "wrong lane",
     "invalid, max active",
     "invalid, admit per minute",
     "invalid, admission seconds",

@@ -1,7 +1,14 @@
-//! Assigns each buyer a home lane. A lane is one shard's share of a product's stock.
+//! Assigns lanes to shards and buyers to lanes. A lane is one shard's share of a product's stock.
 
 use crate::state::hashing;
-use crate::types::{BuyerId, ProductId};
+use crate::types::{BuyerId, ProductId, ShardId};
+
+/// Returns the shard of a product's lane. Lane 0 is on the product's ordinary shard, and the others follow it.
+/// This function must never change.
+pub fn lane_shard(product: &ProductId, lane: u16, shard_count: u16) -> ShardId {
+    let shard = (u32::from(product.shard(shard_count).0) + u32::from(lane)) % u32::from(shard_count.max(1));
+    ShardId(u16::try_from(shard).expect("a remainder of a u16 divisor fits in u16"))
+}
 
 /// Returns the lane that serves `buyer` for `product`. The result must be the same on every node and never
 /// change, so the hash is not keyed with a shard's secret. Buyers could thus pick an id that maps to a given

@@ -2,13 +2,16 @@
 //! product is sold out, and moves units between lanes.
 //!
 //! It does no I/O. Each shard owns its lane's state and transfer steps ([`crate::types::lane`]).
-//! [`Rebalancer`] tells its caller what to read or propose next and consumes the results. The caller may
+//! [`Rebalancer`] turns a read of all lanes into transfers and a bound on the stock. The caller may
 //! crash at any point, and a new rebalancer can start from scratch.
 
 mod home;
+mod merge;
 mod rebalancer;
 mod totals;
 
-pub use home::home_lane;
-pub use rebalancer::{RebalanceAction, Rebalancer};
-pub use totals::{StockCheck, available_units, check_sold_out, total_units};
+pub use home::{home_lane, lane_shard};
+pub use merge::merge;
+pub(crate) use merge::whole_product;
+pub use rebalancer::{Demand, Plan, Rebalancer, is_low};
+pub use totals::{StockBound, available_units, total_units};

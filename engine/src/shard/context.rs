@@ -121,8 +121,13 @@ impl<'a> ApplyContext<'a> {
         })
     }
 
+    /// Emits a product event. Of a product's lanes, only lane 0 does, so that consumers see one product.
     pub(crate) fn emit_product(&mut self, product: Slot) {
-        self.emit(|shard| EventPayload::Product(Box::new(shard.products.at(product).view(shard.now))));
+        if self.shard.products.at(product).lane_index() == 0 {
+            self.emit(|shard| {
+                EventPayload::Product(Box::new(shard.products.at(product).whole_view(shard.now)))
+            });
+        }
     }
 
     pub(crate) fn emit_reservation(&mut self, slot: Slot) {

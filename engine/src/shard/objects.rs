@@ -3,6 +3,7 @@
 
 use super::Shard;
 use crate::state::archive::ArchivedUnits;
+use crate::state::digest::of_register;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind, Subject, digest_of_result};
 use crate::state::order::{Charge, Order};
 use crate::state::provider_events::{SeenEvents, digest_of_cursor};
@@ -11,6 +12,7 @@ use crate::state::reservation::Reservation;
 use crate::state::saga::{PaymentAttempt, Saga};
 use crate::state::usage::UsageKey;
 use crate::state::{NO_SLOT, Slot, digest};
+use crate::types::command::Register;
 use crate::types::{AccountName, LogTime, ReservationId};
 
 impl Shard {
@@ -169,6 +171,11 @@ impl Shard {
         let old_digest = self.provider_cursor(&account).map_or(0, |old| digest_of_cursor(&account, old));
         self.digest.replace(old_digest, digest_of_cursor(&account, cursor));
         self.provider_cursors.insert(account, cursor);
+    }
+
+    pub(crate) fn set_register(&mut self, register: Register) {
+        self.digest.replace(of_register(&self.register), of_register(&register));
+        self.register = register;
     }
 
     pub(crate) fn add_refund(&mut self, refund: Refund) -> Slot {

@@ -102,6 +102,9 @@ impl Shard {
             Query::ArchiveGeneration => Some(ShardResponse::ArchiveGeneration(self.archive.generation())),
             Query::Access(group) => Some(ShardResponse::Access(Box::new(self.access(group)?))),
             Query::Entry(name, buyer) => Some(ShardResponse::Entry(Box::new(self.entry(name, buyer)?))),
+            Query::Register => Some(ShardResponse::Register(Box::new(self.register.clone()))),
+            Query::Lane(product) => self.lane(product).map(Box::new).map(ShardResponse::Lane),
+            Query::LaneTerms(product) => self.lane_terms(product).map(Box::new).map(ShardResponse::LaneTerms),
             Query::CanErase(buyer) => return erase_buyer::check(self, buyer).map(|()| ShardResponse::Empty),
         };
         response.ok_or(Refusal::NotFound)

@@ -6,7 +6,7 @@ use crate::state::Slot;
 use crate::state::product::Product;
 use crate::state::reservation::Reservation;
 use crate::types::ProductId;
-use crate::types::lane::{LaneView, Transfer};
+use crate::types::lane::{LaneTerms, LaneView, Transfer};
 use crate::types::view::{OrderView, PaymentView, RefundView, ReservationStatus, ReservationView};
 
 impl Shard {
@@ -50,6 +50,39 @@ impl Shard {
         let slot = self.products.find(self.secret.as_ref()?, product)?;
         let product = self.products.at(slot);
         Some(product.lane.as_ref()?.view(product.stock))
+    }
+
+    /// Like [`Shard::lane`], for the terms that the lane has.
+    pub fn lane_terms(&self, product: &ProductId) -> Option<LaneTerms> {
+        let product = self.products.at(self.products.find(self.secret.as_ref()?, product)?);
+        Some(LaneTerms {
+            version: product.lane.as_ref()?.terms_version,
+            product: product.id.clone(),
+            terms: product.terms.clone(),
+            details: product.details.0.clone(),
+            revision: product.revision,
+            paused: product.paused,
+            archived: product.archived,
+            created_at: product.created_at,
+        })
+    }
+
+    /// Returns whether this shard has a lane of any product, in O(1).
+    pub fn has_lanes(&self) -> bool {
+        self.products.has_lanes()
+    }
+
+    /// Returns the product's number of lanes, or 1 if it is unknown. Needs no lookup if the shard has no lanes.
+    pub fn lane_count(&self, product: &ProductId) -> u16 {
+        let secret = self.secret.as_ref().filter(|_| self.has_lanes());
+        let slot = secret.and_then(|secret| self.products.find(secret, product));
+        slot.map_or(1, |slot| self.products.at(slot).terms.lanes)
+    }
+
+    /// Iterates over this shard's lanes in product id order. Cost: O(products).
+    pub fn lane_views(&self) -> impl Iterator<Item = (ProductId, LaneView)> {
+        let view = |product: &Product| Some((product.id.clone(), product.lane.as_ref()?.view(product.stock)));
+        self.products.in_id_order().filter_map(view)
     }
 
     /// Returns the unsettled transfers from this shard's lanes, so that a new leader can complete them.

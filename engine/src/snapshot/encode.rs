@@ -74,6 +74,7 @@ impl StateSnapshot {
             .chain(sections(self.access.entries, 32, &ranks, Section::AccessEntries, |_, entry| {
                 entry.clone()
             }))
+            .chain((self.register.version > 0).then_some(Section::Register(self.register)))
             .chain(iter::once(end))
             .map(|section| codec::encode_with_capacity(&section, CHUNK_BYTES))
     }

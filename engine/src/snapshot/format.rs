@@ -19,6 +19,7 @@ use crate::state::refund::ProviderRefund;
 use crate::state::saga::Saga;
 use crate::types::access::ListId;
 use crate::types::archive::ArchiveFile;
+use crate::types::command::Register;
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{
     AccountName, BuyerId, ConsumerName, Details, Done, Fingerprint, LogTime, Metadata, Money, OrderId,
@@ -53,6 +54,7 @@ pub(super) enum Section {
     NextAccessList(ListId),
     AccessLists(Vec<List>),
     AccessEntries(Vec<Entry>),
+    Register(Register),
 }
 
 /// The shard's scalar fields.
@@ -206,7 +208,8 @@ impl Section {
             Section::NextAccessList(_) => 20,
             Section::AccessLists(_) => 21,
             Section::AccessEntries(_) => 22,
-            Section::End(_) => 23,
+            Section::Register(_) => 23,
+            Section::End(_) => 24,
         }
     }
 }

@@ -94,6 +94,10 @@ impl Loader {
             }
             Section::AccessLists(rows) => rows.into_iter().try_for_each(|row| self.access_list(row)),
             Section::AccessEntries(rows) => rows.into_iter().try_for_each(|row| self.access_entry(row)),
+            Section::Register(register) => {
+                self.shard.set_register(register);
+                Ok(())
+            }
             Section::End(end) => {
                 self.end = Some(end);
                 Ok(())

@@ -18,6 +18,7 @@ use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
 use crate::state::{NO_SLOT, Slot, hashing};
+use crate::types::command::Register;
 use crate::types::view::{OrderView, ReservationStatus, ReservationView};
 use crate::types::{AccountName, BuyerId, Done, LogTime, ReservationId, ShardId};
 
@@ -45,6 +46,7 @@ pub struct StateSnapshot {
     pub(super) tombstones: Tombstones,
     pub(super) access: AccessSnapshot,
     pub(super) provider_cursors: BTreeMap<AccountName, LogTime>,
+    pub(super) register: Register,
 }
 
 impl Shard {
@@ -72,6 +74,7 @@ impl Shard {
             tombstones: self.tombstones.clone(),
             access: self.access.snapshot(),
             provider_cursors: self.provider_cursors.clone(),
+            register: self.register.clone(),
         }
     }
 }
@@ -122,6 +125,7 @@ impl StateSnapshot {
         digest.add(self.outbox.journal().digest());
         digest.add(self.archive.digest());
         digest.add(self.access.digest());
+        digest.add(digest::of_register(&self.register));
         for units in self.archived_units.iter() {
             digest.add(units.digest(self.product_hash(units.product), self.buyer_hash(units.buyer)));
         }

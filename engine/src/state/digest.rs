@@ -4,6 +4,7 @@
 use bincode::Encode;
 
 use crate::codec;
+use crate::types::command::Register;
 
 /// 2^64 divided by the golden ratio: an odd constant that mixes bits well.
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -38,6 +39,15 @@ pub(crate) enum Kind {
     AccessListCount,
     AccessList,
     AccessEntry,
+    Register,
+}
+
+/// Returns 0 for a register that was never written, which keeps the hash of states from before rules version 2.
+pub(crate) fn of_register(register: &Register) -> u64 {
+    if register.version == 0 {
+        return 0;
+    }
+    Mixer::new(Kind::Register).word(register.version).bytes(&register.value).finish()
 }
 
 /// Computes the digest of one object.

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::digest::{DigestSum, Kind, Mixer};
 use super::hash_index::HashIndex;
-use super::lane::{self, Lane};
+use super::lane::Lane;
 use super::pages::{Pages, PagesSnapshot};
 use super::stock::{self, Pool};
 use super::{InvariantViolation, Slot, hashing};
 use crate::codec::Extension;
+use crate::lanes::whole_product;
 use crate::types::view::ProductView;
 use crate::types::{
     ConflictState, Details, GroupId, LogTime, ProductId, ProductStatus, Refusal, SaleTerms, Stock,
@@ -74,15 +75,9 @@ impl Product {
         }
     }
 
-    /// Creates one lane of a product that is split across shards, with its even share of the stock.
-    pub(crate) fn new_lane(id: ProductId, terms: SaleTerms, lane: u16, now: LogTime) -> Product {
-        let lanes = terms.lanes;
-        let units = lane::share(terms.stock, lanes, lane);
-        Product {
-            stock: Stock { total: units, available: units, held: 0, sold: 0, version: 1 },
-            lane: Some(Box::new(Lane::new(lane, lanes))),
-            ..Product::new(id, terms, now)
-        }
+    /// Returns the index of the lane on this shard, which is 0 for a product without lanes.
+    pub(crate) fn lane_index(&self) -> u16 {
+        self.lane.as_ref().map_or(0, |lane| lane.index)
     }
 
     pub(crate) fn with_details(self, details: Details) -> Product {
@@ -141,10 +136,16 @@ impl Product {
             terms: self.terms.clone(),
             details: self.details.clone(),
             revision: self.revision,
+            lane: Extension(self.lane.as_deref().map(Lane::share)),
             status: self.status(now),
             stock: self.stock,
             created_at: self.created_at,
         }
+    }
+
+    /// Like [`Product::view`], but in lane 0 it includes the other lanes as they were last reported.
+    pub(crate) fn whole_view(&self, now: LogTime) -> ProductView {
+        whole_product(self.view(now), self.lane.iter().flat_map(|lane| &lane.reports).copied())
     }
 
     pub(crate) fn digest(&self) -> u64 {
@@ -183,6 +184,7 @@ pub(crate) struct Products {
     dirty: Vec<Slot>,
     unreported: Vec<Slot>,
     watched_groups: BTreeSet<u32>,
+    groups_with_lanes: BTreeSet<u32>,
     /// The watched products that changed since their lists were last scheduled.
     touched: Vec<Slot>,
     /// The product that changed last. During a flash sale, most lookups are for this product.
@@ -219,6 +221,24 @@ impl Products {
         }
         if product.tracking.is_watched {
             self.touched.push(slot);
+        }
+        product
+    }
+
+    /// Like [`Products::change`], for a change that the product's other lanes must copy.
+    pub(crate) fn edit(&mut self, slot: Slot) -> &mut Product {
+        let product = self.change(slot);
+        if let Some(lane) = &mut product.lane {
+            lane.terms_version = lane.terms_version.saturating_add(1);
+        }
+        product
+    }
+
+    /// Returns a product for a change that clients do not see, so that it keeps its stock version.
+    pub(crate) fn change_silently(&mut self, slot: Slot) -> &mut Product {
+        let product = self.pages.at_mut(slot);
+        if !std::mem::replace(&mut product.tracking.is_dirty, true) {
+            self.dirty.push(slot);
         }
         product
     }
@@ -271,16 +291,22 @@ impl Products {
     /// Records `now` as the time of archiving, if the product is archived and has none. Clients see no change.
     pub(crate) fn date_archiving(&mut self, slot: Slot, now: LogTime) {
         if self.at(slot).archived {
-            let product = self.pages.at_mut(slot);
-            product.archived_at.get_or_insert(now);
-            if !std::mem::replace(&mut product.tracking.is_dirty, true) {
-                self.dirty.push(slot);
-            }
+            self.change_silently(slot).archived_at.get_or_insert(now);
         }
     }
 
     pub(crate) fn set_lane(&mut self, slot: Slot, lane: Lane) {
-        self.pages.at_mut(slot).lane = Some(Box::new(lane));
+        self.groups_with_lanes.insert(self.at(slot).group);
+        self.change_silently(slot).lane = Some(Box::new(lane));
+    }
+
+    pub(crate) fn has_lanes(&self) -> bool {
+        !self.groups_with_lanes.is_empty()
+    }
+
+    /// Returns whether any product of the group of `slot` has lanes.
+    pub(crate) fn has_lanes_in_group_of(&self, slot: Slot) -> bool {
+        self.groups_with_lanes.contains(&self.at(slot).group)
     }
 
     /// Sets timers for the product's future opening and closing times.

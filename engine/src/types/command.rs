@@ -10,7 +10,7 @@ use super::access::AccessCommand;
 use super::archive::{ArchiveFileId, ArchiveOrders, RestoreOrder};
 use super::edit::EditReservation;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
-use super::lane::Transfer;
+use super::lane::{LaneUsage, SyncLane, Transfer};
 use super::metadata::Metadata;
 use super::money::Money;
 use super::product::{Details, SaleTerms};
@@ -50,7 +50,7 @@ pub enum Command {
     /// Records the result of a call to the payment provider.
     Report(TaskReport),
     ProviderEvent(ProviderEvent),
-    PutLane(Box<PutLane>),
+    SyncLane(Box<SyncLane>),
     /// Moves the units of a transfer from the source lane's stock into transit.
     SendUnits(Transfer),
     /// Adds the units to the destination lane. Propose it only after `SendUnits` succeeded.
@@ -85,6 +85,10 @@ pub enum Command {
     /// Removes a buyer's id and metadata from the shard's records.
     EraseBuyer(BuyerId),
     Access(Box<AccessCommand>),
+    /// Replaces the shard's register. The version must be the current one plus 1.
+    SetRegister(Box<Register>),
+    /// Records the other lanes' counts in lane 0, whose events and results then show the whole product.
+    ReportLanes(ProductId, Vec<LaneUsage>),
 }
 
 /// A reservation request, standalone or as the first half of a purchase. "Attempt" does not imply a retry.
@@ -126,6 +130,15 @@ impl std::fmt::Debug for InitShard {
 pub struct ActivateRules {
     /// The new version, which must not be lower than the current one.
     pub version: u16,
+}
+
+/// A compare-and-set value that the shard stores for the node. The engine does not interpret it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Register {
+    /// The number of writes so far.
+    pub version: u64,
+    /// At most [`REGISTER_BYTES_MAX`](super::limits::REGISTER_BYTES_MAX) bytes.
+    pub value: Vec<u8>,
 }
 
 /// Creates or updates a product.
@@ -203,16 +216,6 @@ pub enum StockChange {
     Total(u64),
     /// The new value of available + held.
     OnHand(u64),
-}
-
-/// Creates or updates one lane of a multi-lane product. The stock is split evenly across the lanes, and the
-/// first lanes each get one unit of the remainder.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct PutLane {
-    /// The whole product, identical for every lane.
-    pub put: PutProduct,
-    /// The zero-based index of the lane on this shard.
-    pub lane: u16,
 }
 
 /// Adds or removes units.

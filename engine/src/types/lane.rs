@@ -1,5 +1,8 @@
 //! Lanes: partitions of a product's stock on different shards, and transfers between them.
 //!
+//! Lane 0 is on the product's ordinary shard. It starts with all the stock, receives every edit and stock
+//! adjustment, and emits the product's events. [`SyncLane`] creates the other lanes and copies edits to them.
+//!
 //! Each buyer uses one lane, so the buyer's limits, idempotency keys and units stay on one shard. Units move
 //! to the lane that needs them. A transfer has three steps: [`Command::SendUnits`] at the source,
 //! [`Command::ReceiveUnits`] at the destination, and [`Command::SettleUnits`] at the source. At most one
@@ -11,8 +14,64 @@
 
 use bincode::{Decode, Encode};
 
-use super::product::Stock;
+use super::product::{Details, SaleTerms, Stock};
 use super::text::ProductId;
+use super::time::LogTime;
+
+/// The part of a product that the other lanes copy from lane 0.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LaneTerms {
+    pub product: ProductId,
+    /// Starts at 1 and increases with each change of the other fields. Unlike `revision`, it counts pausing,
+    /// resuming and archiving.
+    pub version: u64,
+    pub terms: SaleTerms,
+    pub details: Details,
+    pub revision: u64,
+    pub paused: bool,
+    pub archived: bool,
+    pub created_at: LogTime,
+}
+
+/// Creates a lane without stock, or updates it. Has no effect if the lane has this version or a newer one.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SyncLane {
+    /// The index of the lane on this shard, at least 1.
+    pub lane: u16,
+    pub source: LaneTerms,
+}
+
+/// Identifies the lane that a [`ProductView`](super::view::ProductView) shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LaneShare {
+    pub index: u16,
+    /// See [`LaneView::exported`].
+    pub exported: i64,
+    /// The [`LaneTerms::version`] that the lane has.
+    pub terms_version: u64,
+}
+
+/// The units that a lane's buyers have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct LaneUsage {
+    pub lane: u16,
+    pub held: u64,
+    pub sold: u64,
+    /// The lane's [`Stock::version`].
+    pub version: u64,
+}
+
+impl LaneUsage {
+    pub fn new(lane: u16, stock: Stock) -> LaneUsage {
+        LaneUsage { lane, held: stock.held, sold: stock.sold, version: stock.version }
+    }
+}
+
+impl From<&LaneView> for LaneUsage {
+    fn from(view: &LaneView) -> LaneUsage {
+        LaneUsage::new(view.lane, view.stock)
+    }
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Transfer {
@@ -44,6 +103,11 @@ pub struct LaneView {
     pub lane: u16,
     /// The lane's stock, excluding outgoing transfers.
     pub stock: Stock,
+    /// The units sent to other lanes, minus those received. Transfers do not change `stock.total + exported`,
+    /// which is the product's total in lane 0 and zero in the others.
+    pub exported: i64,
+    /// The [`LaneTerms::version`] that the lane has.
+    pub terms_version: u64,
     /// A counter that increases whenever units become available here: from an expired or cancelled hold, a
     /// refund, an adjustment or a transfer. While it is unchanged, available stock can only decrease.
     pub gain_count: u64,

@@ -89,6 +89,8 @@ pub const ARCHIVE_FILE_BYTES: usize = 1 << 20;
 pub const ARCHIVED_REFUNDS_MAX: usize = 100;
 /// Maximum erased buyers per shard.
 pub const ERASURES_MAX: usize = 10_000_000;
+/// Maximum size of a shard's [register](super::command::Register).
+pub const REGISTER_BYTES_MAX: usize = 256 << 10;
 /// Maximum entries of one queue, waitlist or draw, including ended ones that are still retained.
 pub const LIST_ENTRIES_MAX: u32 = 2_000_000;
 /// The number of entries in all lists of a shard at which it refuses to add more. A draw's losers still get

@@ -7,7 +7,7 @@
 use super::access::{AccessCommand, JoinRequest, Ticket};
 use super::command::{AbandonPayment, Attempt, Cancel, Checkout, Command, Confirm, Pay, Purchase, Release};
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
-use super::limits::HOLD_MAX;
+use super::limits::{HOLD_MAX, LANES_MAX};
 use super::product::SaleTerms;
 use super::text::{AccountName, rules_for_id};
 
@@ -69,9 +69,13 @@ impl Command {
             | Command::Release(Release { buyer, .. }) => rules_for_id(buyer.as_deref()),
             Command::Pay(pay) => rules_for_id(pay.buyer.as_deref()).max(pay.params.required_rules()),
             Command::Report(report) => report.result.required_rules(),
-            Command::PutProduct(put) => rules_for_hold(&put.terms),
-            Command::PutLane(lane) => rules_for_hold(&lane.put.terms),
+            Command::PutProduct(put) => rules_for_terms(&put.terms),
             Command::SaveProduct(_)
+            | Command::SyncLane(_)
+            | Command::ReportLanes(..)
+            | Command::SendUnits(_)
+            | Command::ReceiveUnits(_)
+            | Command::SettleUnits(_)
             | Command::ChangeStatus(_)
             | Command::ChangeGroup(_)
             | Command::ChangeStock(_)
@@ -85,6 +89,7 @@ impl Command {
             | Command::ArchiveOrders(_)
             | Command::RestoreOrder(_)
             | Command::RewriteArchiveFile(_)
+            | Command::SetRegister(_)
             | Command::EraseBuyer(_)
             | Command::Access(_) => 2,
             Command::Acknowledge(acknowledge) => {
@@ -102,9 +107,6 @@ impl Command {
             | Command::AdjustStock(_)
             | Command::Refund(_)
             | Command::ProviderEvent(_)
-            | Command::SendUnits(_)
-            | Command::ReceiveUnits(_)
-            | Command::SettleUnits(_)
             | Command::Subscribe(_)
             | Command::Unsubscribe(_) => 1,
         }
@@ -140,11 +142,17 @@ impl Command {
             Command::Access(command) => Policy { is_idempotent: command.is_idempotent(), ..base },
             Command::Report(_)
             | Command::ProviderEvent(_)
+            | Command::SyncLane(_)
+            | Command::ReportLanes(..)
+            | Command::SendUnits(_)
+            | Command::ReceiveUnits(_)
+            | Command::SettleUnits(_)
             | Command::PaymentChanged(_)
             | Command::AdvanceProviderCursor(..)
             | Command::ArchiveOrders(_)
             | Command::RestoreOrder(_)
             | Command::RewriteArchiveFile(_)
+            | Command::SetRegister(_)
             | Command::EraseBuyer(_) => Policy { is_idempotent: true, ..base },
             Command::InitShard(_)
             | Command::ActivateRules(_)
@@ -153,10 +161,6 @@ impl Command {
             | Command::ResumeProduct(_)
             | Command::ArchiveProduct(_)
             | Command::AdjustStock(_)
-            | Command::PutLane(_)
-            | Command::SendUnits(_)
-            | Command::ReceiveUnits(_)
-            | Command::SettleUnits(_)
             | Command::Subscribe(_)
             | Command::Acknowledge(_)
             | Command::Unsubscribe(_)
@@ -217,7 +221,8 @@ impl Command {
             | Command::Release(_)
             | Command::Report(_)
             | Command::ProviderEvent(_)
-            | Command::PutLane(_)
+            | Command::SyncLane(_)
+            | Command::ReportLanes(..)
             | Command::SendUnits(_)
             | Command::ReceiveUnits(_)
             | Command::SettleUnits(_)
@@ -235,6 +240,7 @@ impl Command {
             | Command::ArchiveOrders(_)
             | Command::RestoreOrder(_)
             | Command::RewriteArchiveFile(_)
+            | Command::SetRegister(_)
             | Command::EraseBuyer(_) => {}
         }
         command
@@ -259,8 +265,9 @@ impl AccessCommand {
     }
 }
 
-/// Returns the rules version that a product's hold duration needs. Version 1 limits it to a day. A duration
-/// that no version allows is refused as invalid by all of them.
-fn rules_for_hold(terms: &SaleTerms) -> u16 {
-    if terms.hold > HOLD_MAX && terms.hold <= terms.payment.hold_max() { 2 } else { 1 }
+/// Returns the rules version that a product's terms need. Version 1 has no lanes and limits holds to a day. A
+/// value that no version allows is refused as invalid by all of them.
+fn rules_for_terms(terms: &SaleTerms) -> u16 {
+    let is_long_hold = terms.hold > HOLD_MAX && terms.hold <= terms.payment.hold_max();
+    if is_long_hold || (2..=LANES_MAX).contains(&terms.lanes) { 2 } else { 1 }
 }

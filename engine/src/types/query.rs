@@ -3,7 +3,9 @@
 use bincode::{Decode, Encode};
 
 use super::access::{AccessView, EntryView, ListName};
+use super::command::Register;
 use super::id::{OrderId, RefundId, ReservationId};
+use super::lane::{LaneTerms, LaneView};
 use super::text::{BuyerId, GroupId, ProductId, rules_for_id};
 use super::view::{
     Adjustment, GroupSummary, OrderView, ProductView, RefundView, ReservationView, ReturnView,
@@ -35,6 +37,12 @@ pub enum Query {
     Access(GroupId),
     /// A buyer's entry in a queue, waitlist or draw.
     Entry(ListName, BuyerId),
+    /// The shard's register.
+    Register,
+    /// This shard's lane of a product.
+    Lane(ProductId),
+    /// The terms of this shard's lane of a product.
+    LaneTerms(ProductId),
 }
 
 impl Query {
@@ -47,7 +55,10 @@ impl Query {
             | Query::EventSequence
             | Query::ArchiveGeneration
             | Query::CanErase(_)
+            | Query::Register
             | Query::Access(_)
+            | Query::Lane(_)
+            | Query::LaneTerms(_)
             | Query::Entry(..) => 2,
         }
     }
@@ -72,4 +83,7 @@ pub enum ShardResponse {
     ArchiveGeneration(u64),
     Access(Box<AccessView>),
     Entry(Box<EntryView>),
+    Register(Box<Register>),
+    Lane(Box<LaneView>),
+    LaneTerms(Box<LaneTerms>),
 }

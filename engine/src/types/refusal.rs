@@ -79,6 +79,12 @@ pub enum Refusal {
     NotAdmitted(ModeKind),
     /// A queue, waitlist or draw, or all those of the shard together, already have `limit` entries.
     ListFull { limit: u32 },
+    /// The buyer's [home lane](crate::lanes::home_lane) is on another shard. In precedence it directly follows
+    /// `NotFound`.
+    WrongLane {
+        /// The product's number of lanes.
+        lanes: u16,
+    },
 }
 
 /// The state that caused a [`Refusal::Conflict`].
@@ -121,6 +127,10 @@ pub enum ConflictState {
     /// The buyer to erase is in a queue, on a waitlist or in an undecided draw.
     BuyerIsWaiting,
     Access(AccessConflict),
+    /// The group would have both a product with lanes and a group limit, which counts only one shard's units.
+    LanesWithGroupLimit,
+    /// The product would have both lanes and a waitlist, which offers only one shard's units.
+    LanesWithWaitlist,
 }
 
 /// The invalid field in a [`Refusal::Invalid`].
@@ -140,8 +150,8 @@ pub enum Field {
     HoldSeconds,
     /// The end of the sale: must be after its start.
     ClosesAt,
-    /// The number of [lanes](super::lane): 1, or 2 to 64 for a product that is split across shards. Lane
-    /// indexes must be in range, and a transfer needs two different lanes.
+    /// The number of [lanes](super::lane): 1 to 64. Lane indexes must be in range, a transfer needs two
+    /// different lanes, and only lane 0 accepts edits.
     Lanes,
     /// An adjustment or the units of a transfer: non-zero and within the stock limit.
     Delta,
@@ -190,4 +200,6 @@ pub enum Field {
     /// The limit on erased buyers per shard.
     Erasures,
     Access(AccessField),
+    /// The limit on the size of the register.
+    Register,
 }

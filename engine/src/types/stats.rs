@@ -1,10 +1,12 @@
 //! Per-product sales statistics: reservation counts, order counts and revenue.
 
+use bincode::{Decode, Encode};
+
 use super::money::Currency;
 use super::view::{OrderStatus, ReservationStatus};
 
 /// A product's sales statistics. Derived from the records, so equal across replicas and restarts.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct SalesStats {
     reservations: [u64; 5],
     orders: [u64; 4],
@@ -12,7 +14,7 @@ pub struct SalesStats {
 }
 
 /// Order revenue in one currency, in minor units.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Revenue {
     pub currency: Currency,
     /// The total price of all orders that were not cancelled.

@@ -4,6 +4,7 @@ use bincode::{Decode, Encode};
 
 use super::edit::ChargeLine;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
+use super::lane::LaneShare;
 use super::metadata::Metadata;
 use super::money::Money;
 use super::product::{Details, ProductStatus, SaleTerms, Stock};
@@ -22,9 +23,18 @@ pub struct ProductView {
     pub details: Extension<Details>,
     /// The revision of the sale terms and details, starting at 1.
     pub revision: u64,
+    /// Set if `status` and `stock` are those of one lane. [`merge`](crate::lanes::merge) gives the product's.
+    pub lane: Extension<Option<LaneShare>>,
     pub status: ProductStatus,
     pub stock: Stock,
     pub created_at: LogTime,
+}
+
+impl ProductView {
+    /// Returns the index of the lane that this view shows, or 0 for a whole product.
+    pub fn lane_index(&self) -> u16 {
+        self.lane.0.map_or(0, |lane| lane.index)
+    }
 }
 
 /// The result of pausing, resuming or scheduling a product group.
@@ -32,6 +42,8 @@ pub struct ProductView {
 pub struct GroupSummary {
     /// Products in the group.
     pub products: u32,
+    /// Whether any of them has lanes, to which the change must still be copied.
+    pub has_lanes: Extension<bool>,
     /// Products that changed.
     pub changed: u32,
     /// Products skipped because they are archived or [frozen](ProductStatus::Frozen).

@@ -7,6 +7,7 @@ mod bounds;
 mod erasure;
 mod fixtures;
 mod fuzz;
+mod lanes;
 mod lists;
 mod model;
 mod outbox;

@@ -2,10 +2,10 @@
 
 use engine::command::{
     AbandonPayment, Acknowledge, ActivateRules, AdjustStock, Cancel, ChangeGroup, ChangeStatus, ChangeStock,
-    Checkout, Confirm, GroupChange, InitShard, Pay, Purchase, PutLane, PutProduct, Refund, Release, Replay,
+    Checkout, Confirm, GroupChange, InitShard, Pay, Purchase, PutProduct, Refund, Register, Release, Replay,
     Reserve, ReturnUnits, SaveProduct, StatusChange, StockChange,
 };
-use engine::lane::Transfer;
+use engine::lane::{LaneTerms, LaneUsage, SyncLane, Transfer};
 use engine::saga::{PaymentOptions, PaymentParams};
 use engine::{
     BuyerId, Command, Details, IdempotencyScope, LogTime, Metadata, OrderId, PaymentMode, ProductId,
@@ -59,6 +59,14 @@ fn command(verb: &str, words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Co
         }
         "erase" => Command::EraseBuyer(words.parse("a buyer")),
         "send" | "receive" | "settle" => transfer(verb, words),
+        "report-lane" => {
+            let (product, lane) = (words.parse("a product"), words.parse("a lane"));
+            let [held, sold, version] = ["held", "sold", "version"].map(|name| {
+                words.read(name, |word| (word == name).then_some(()));
+                words.parse::<u64>("a number")
+            });
+            Command::ReportLanes(product, vec![LaneUsage { lane, held, sold, version }])
+        }
         "pause" => Command::PauseProduct(words.parse("a product")),
         "resume" => Command::ResumeProduct(words.parse("a product")),
         "archive" => Command::ArchiveProduct(words.parse("a product")),
@@ -93,6 +101,11 @@ fn command(verb: &str, words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Co
         "return" => Command::ReturnUnits(return_units(words)),
         "sync" => Command::SyncOrder(words.order()),
         "changed" => Command::PaymentChanged(Box::new(provider::payment_changed(words))),
+        "set-register" => {
+            let (version, text) = (words.parse("a version"), words.parse::<String>("a text"));
+            let value = text.repeat(words.parse("a number of repetitions")).into_bytes();
+            Command::SetRegister(Box::new(Register { version, value }))
+        }
         "advance-cursor" => Command::AdvanceProviderCursor(words.parse("an account"), words.time()),
         "confirm" => Command::Confirm(confirm(words)),
         "refund" => Command::Refund(refund(words)),
@@ -106,7 +119,7 @@ fn put(words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Command {
     let product = words.parse::<ProductId>("a product");
     let defaults = SaleTerms { price: usd(10_000), opens_at: now, ..sale_terms(10, 1) };
     let mut terms = shard.product(&product).map_or(defaults, |view| view.terms);
-    let (mut if_revision, mut lane) = (None, None);
+    let (mut if_revision, mut lane, mut version, mut archived) = (None, None, 1, false);
     let (mut details, mut paused) = (None::<Details>, None);
     while let Some(word) = words.next() {
         match word {
@@ -123,6 +136,8 @@ fn put(words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Command {
             "outside" => terms.payment = PaymentMode::External,
             "lanes" => terms.lanes = words.parse("a number"),
             "lane" => lane = Some(words.parse("a number")),
+            "version" => version = words.parse("a number"),
+            "archived" => archived = true,
             "sku" => details.get_or_insert_default().sku = Some(words.parse("a SKU")),
             "metadata" => details.get_or_insert_default().metadata = metadata(words),
             "editable" => details.get_or_insert_default().buyer_can_edit = true,
@@ -135,15 +150,18 @@ fn put(words: &mut Words<'_>, shard: &Shard, now: LogTime) -> Command {
             _ => words.option(word),
         }
     }
+    if let Some(lane) = lane {
+        let (details, paused, revision) = (details.unwrap_or_default(), paused == Some(true), version);
+        let source =
+            LaneTerms { product, version, terms, details, revision, paused, archived, created_at: now };
+        return Command::SyncLane(Box::new(SyncLane { lane, source }));
+    }
     let put = PutProduct { product, terms, if_revision };
     if details.is_some() || paused.is_some() {
         let details = details.unwrap_or_default();
         return Command::SaveProduct(Box::new(SaveProduct { put, details, paused }));
     }
-    match lane {
-        None => Command::PutProduct(Box::new(put)),
-        Some(lane) => Command::PutLane(Box::new(PutLane { put, lane })),
-    }
+    Command::PutProduct(Box::new(put))
 }
 
 fn acknowledge(words: &mut Words<'_>) -> Acknowledge {

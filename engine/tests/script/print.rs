@@ -35,6 +35,12 @@ pub(crate) fn response(response: &ShardResponse) -> String {
         ShardResponse::EventSequence(sequence) => format!("event {sequence}"),
         ShardResponse::Return(view) => unit_return(view),
         ShardResponse::ArchiveGeneration(generation) => format!("generation {generation}"),
+        ShardResponse::Register(register) => {
+            let start = String::from_utf8_lossy(&register.value[..register.value.len().min(8)]);
+            format!("version {}, {} bytes, starts with '{start}'", register.version, register.value.len())
+        }
+        ShardResponse::Lane(view) => lane(view).join("; "),
+        ShardResponse::LaneTerms(terms) => format!("version {} of {}", terms.version, terms.product),
         ShardResponse::Access(view) => access::view(view),
         ShardResponse::Entry(view) => access::entry(view),
     }
@@ -77,6 +83,11 @@ pub(crate) fn product(view: &ProductView) -> String {
     text += if view.details.require_charges { ", needs charges" } else { "" };
     text += if view.details.waitlist { ", with waitlist" } else { "" };
     text.push_str(&format!(", revision {}", view.revision));
+    match (terms.lanes, *view.lane) {
+        (1, _) => {}
+        (lanes, Some(lane)) => text.push_str(&format!(", lane {} of {lanes}", lane.index)),
+        (lanes, None) => text.push_str(&format!(", {lanes} lanes ({})", stock(&view.stock))),
+    }
     text + &catalog_data(view.details.sku.as_deref(), &view.details.metadata)
 }
 
@@ -300,6 +311,7 @@ pub(crate) fn refusal(refusal: &Refusal) -> String {
         Refusal::StockCommitted { held, sold } => format!("stock committed, {held} held and {sold} sold"),
         Refusal::NotAdmitted(mode) => format!("not admitted by the {}", to_words(mode)),
         Refusal::ListFull { limit } => format!("list full, the limit is {limit}"),
+        Refusal::WrongLane { lanes } => format!("wrong lane of {lanes}"),
         other => to_words(other),
     }
 }
@@ -325,6 +337,8 @@ fn conflict(status: &ConflictState) -> String {
         | ConflictState::BuyerHasOpenHold
         | ConflictState::BuyerHasOpenPayment
         | ConflictState::BuyerIsWaiting
+        | ConflictState::LanesWithGroupLimit
+        | ConflictState::LanesWithWaitlist
         | ConflictState::BuyerCountsAgainstLimit => {
             format!("conflict, {}", to_words(status))
         }

@@ -125,6 +125,7 @@ impl World {
             "files" => self.archiver.describe(shard),
             "stats" => print::stats(&self.stats[&words.parse::<ProductId>("a product")]),
             "purge-time" => vec![shard.next_purge().map_or("none".into(), clock::format_time)],
+            "register" => vec![self.show(&Query::Register)],
             "can-erase" => vec![self.show(&Query::CanErase(words.parse("a buyer")))],
             "find" => {
                 let is_found = snapshot_contains(shard, words.parse::<String>("a text").as_bytes());

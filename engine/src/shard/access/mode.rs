@@ -57,7 +57,7 @@ fn check_replaceable(shard: &Shard, product: Slot, mode: &Mode, force: bool) -> 
         return Err(Refusal::Invalid(Field::Access(AccessField::DrawClosesAt)));
     }
     let is_restricted = *mode != Mode::Open;
-    if is_restricted && shard.products.in_group_of(product).any(|member| member.lane.is_some()) {
+    if is_restricted && shard.products.has_lanes_in_group_of(product) {
         return Err(conflict(AccessConflict::Lanes));
     }
     let waiting = |id| u64::from(shard.access.index(id).waiting.len());

@@ -1,4 +1,5 @@
-//! Adds units to a product, or removes available ones.
+//! Adds units to a product, or removes available ones. For a product with lanes, the quantities and results
+//! are those of the whole product, but the units to remove must be in lane 0.
 
 use super::product_edit;
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
@@ -25,11 +26,12 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
     let slot = product_edit::find(ctx, &command.product)?;
     let product = ctx.shard.products.at(slot);
     let (before, is_read_only) = (product.stock, product.archived || product.frozen);
-    let delta = resolve_delta(command.change, &before)?;
+    let whole = product.whole_view(ctx.now()).stock;
+    let delta = resolve_delta(command.change, &whole)?;
     ctx.check_key_unused()?;
     product_edit::check_revision(ctx, slot, command.if_revision)?;
-    if command.expected_sold.is_some_and(|sold| sold != before.sold) {
-        return Err(Refusal::SoldMismatch { sold: before.sold });
+    if command.expected_sold.is_some_and(|sold| sold != whole.sold) {
+        return Err(Refusal::SoldMismatch { sold: whole.sold });
     }
     if is_read_only {
         return product_edit::refuse_as_conflict(ctx, slot);
@@ -38,7 +40,7 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
         ctx.shard.check_not_drawing(slot)?;
     }
     let available = before.available.checked_add_signed(delta);
-    let available = available.ok_or(Refusal::StockCommitted { held: before.held, sold: before.sold })?;
+    let available = available.ok_or(Refusal::StockCommitted { held: whole.held, sold: whole.sold })?;
     ctx.or_freeze(slot, stock::check(&before))?;
 
     let mut adjustment = Box::new(Adjustment {
@@ -46,14 +48,14 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
         product: command.product.clone(),
         delta,
         reason: command.reason.clone(),
-        stock: before,
+        stock: whole,
         created_at: ctx.now(),
     });
     // A shop's periodic stock sync usually changes nothing. Emit no event in that case.
     if delta != 0 {
         let product = ctx.shard.products.change(slot);
         product.set_stock(Stock { total: before.total.saturating_add_signed(delta), available, ..before });
-        adjustment.stock = product.stock;
+        adjustment.stock = product.whole_view(adjustment.created_at).stock;
         ctx.emit(|_| EventPayload::Adjustment(adjustment.clone()));
     }
     Ok((Done::Adjusted(adjustment), CommandTarget::Admin))

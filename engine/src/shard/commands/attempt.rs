@@ -1,6 +1,7 @@
 //! Admission checks for reservation requests ([`Attempt`]). The leader runs them before proposing, and every
 //! replica when applying. A `Slot` is a record's index in the shard's storage.
 
+use crate::lanes::home_lane;
 use crate::shard::Shard;
 use crate::state::product::Product;
 use crate::state::{Slot, hashing};
@@ -42,8 +43,15 @@ pub(in crate::shard) fn find_product(
         return Err(Refusal::Invalid(Field::Quantity));
     }
     let slot = shard.products.find(secret, &command.product).ok_or(Refusal::NotFound)?;
-    let payment_mode = shard.products.at(slot).terms.payment;
-    if command.order_immediately && !attempt.has_payment_params && payment_mode == PaymentMode::Provider {
+    let Product { terms, lane, .. } = shard.products.at(slot);
+    // Buyer limits are exact only because all of a buyer's units are in one lane.
+    if lane
+        .as_ref()
+        .is_some_and(|lane| lane.index != home_lane(&command.product, &command.buyer, terms.lanes))
+    {
+        return Err(Refusal::WrongLane { lanes: terms.lanes });
+    }
+    if command.order_immediately && !attempt.has_payment_params && terms.payment == PaymentMode::Provider {
         return Err(Refusal::Invalid(Field::PaymentMethod));
     }
     Ok(slot)
@@ -192,6 +200,20 @@ fn check_conflicts(shard: &Shard, attempt: &Attempt<'_>, product: Slot) -> Resul
         return Err(Refusal::Conflict(ConflictState::Reservation(shard.reservations.at(slot).status)));
     }
     if becomes_order { super::order::check_id_unused(shard, command.order) } else { Ok(()) }
+}
+
+impl Shard {
+    /// Like [`Shard::check_attempt`] for a command that takes `units` of a product's stock, without any check or
+    /// buyer's limit. Returns `None` if the product is unknown.
+    pub fn stock_availability(&self, product: &str, units: u32) -> Option<Availability> {
+        let slot = self.products.find(self.secret.as_ref()?, product)?;
+        Some(Availability {
+            available: self.products.at(slot).stock.available,
+            allowance: u64::MAX,
+            group_allowance: None,
+            claim: Claim::new(units, slot, None, 0),
+        })
+    }
 }
 
 /// The stock and the buyer's allowances in the applied state, before the reservation request is counted.

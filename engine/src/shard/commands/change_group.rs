@@ -14,7 +14,11 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerR
     let mut edits = Vec::new();
     for slot in ctx.shard.products.of_group(&command.group) {
         let product = ctx.shard.products.at(slot);
+        if product.lane_index() > 0 {
+            return Err(Refusal::Invalid(Field::Lanes));
+        }
         summary.products += 1;
+        summary.has_lanes.0 |= product.lane.is_some();
         if product.archived || product.frozen {
             summary.skipped += 1;
             continue;

@@ -22,7 +22,7 @@ pub(super) fn run(
         if !product.archived {
             ctx.shard.check_not_drawing(slot)?;
             ctx.shard.products.unschedule(slot);
-            ctx.shard.products.change(slot).archived = true;
+            ctx.shard.products.edit(slot).archived = true;
             if ctx.has_rules_2() {
                 ctx.shard.products.date_archiving(slot, ctx.shard.now);
             }
@@ -31,7 +31,7 @@ pub(super) fn run(
     } else if product.archived || product.frozen {
         return product_edit::refuse_as_conflict(ctx, slot);
     } else if product.paused != paused {
-        ctx.shard.products.change(slot).paused = paused;
+        ctx.shard.products.edit(slot).paused = paused;
         ctx.emit_product(slot);
     }
     product_edit::product_result(ctx, slot, false)

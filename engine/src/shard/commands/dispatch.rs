@@ -2,8 +2,8 @@
 
 use super::{
     abandon_payment, activate_rules, adjust_stock, archive, cancel, change_group, change_status, checkout,
-    confirm, consumers, edit_reservation, erase_buyer, init_shard, pay, provider_event, purchase,
-    put_product, refund, release, report, reserve, return_units, sync_order, transfer,
+    confirm, consumers, edit_reservation, erase_buyer, init_shard, lanes, pay, provider_event, purchase,
+    put_product, refund, release, report, reserve, return_units, set_register, sync_order, transfer,
 };
 use crate::shard::access;
 use crate::shard::context::{ApplyContext, HandlerResult};
@@ -30,7 +30,8 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::Purchase(command) => purchase::run(ctx, command),
         Command::Report(command) => report::run(ctx, command),
         Command::ProviderEvent(command) => provider_event::run(ctx, command),
-        Command::PutLane(command) => put_product::put_lane(ctx, command),
+        Command::SyncLane(command) => lanes::sync(ctx, command),
+        Command::ReportLanes(product, reports) => lanes::report(ctx, product, reports),
         Command::SendUnits(transfer) => transfer::send(ctx, transfer),
         Command::ReceiveUnits(transfer) => transfer::receive(ctx, transfer),
         Command::SettleUnits(transfer) => transfer::settle(ctx, transfer),
@@ -55,5 +56,6 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::RewriteArchiveFile(file) => archive::rewrite_file(ctx, *file),
         Command::EraseBuyer(buyer) => erase_buyer::run(ctx, buyer),
         Command::Access(command) => access::run(ctx, command),
+        Command::SetRegister(register) => set_register::run(ctx, register),
     }
 }

@@ -15,6 +15,7 @@ mod dispatch;
 mod edit_reservation;
 pub(super) mod erase_buyer;
 mod init_shard;
+mod lanes;
 pub(super) mod order;
 mod pay;
 mod product_edit;
@@ -26,6 +27,7 @@ mod release;
 mod report;
 pub(super) mod reserve;
 mod return_units;
+mod set_register;
 mod sync_order;
 mod transfer;
 

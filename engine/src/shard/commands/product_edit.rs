@@ -2,9 +2,15 @@
 
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::state::Slot;
-use crate::types::{ConflictState, Details, Done, ProductId, Refusal, SaleTerms};
+use crate::types::{ConflictState, Details, Done, Field, ProductId, Refusal, SaleTerms};
 
+/// Finds a product to edit. Of a product's lanes, only lane 0 accepts edits.
 pub(super) fn find(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<Slot, Refusal> {
+    let slot = find_any_lane(ctx, product)?;
+    if ctx.shard.products.at(slot).lane_index() == 0 { Ok(slot) } else { Err(Refusal::Invalid(Field::Lanes)) }
+}
+
+pub(super) fn find_any_lane(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<Slot, Refusal> {
     let secret = ctx.shard.secret.as_ref().ok_or(Refusal::NotReady)?;
     ctx.shard.products.find(secret, product).ok_or(Refusal::NotFound)
 }
@@ -40,7 +46,7 @@ pub(super) fn edit(
         return false;
     }
     ctx.shard.products.unschedule(slot);
-    let product = ctx.shard.products.change(slot);
+    let product = ctx.shard.products.edit(slot);
     product.paused = paused;
     if is_revised {
         product.revise(terms.clone(), details);
@@ -51,11 +57,11 @@ pub(super) fn edit(
 }
 
 pub(super) fn refuse_as_conflict(ctx: &ApplyContext<'_>, product: Slot) -> HandlerResult {
-    let status = ctx.shard.products.at(product).status(ctx.now());
+    let status = ctx.shard.products.at(product).whole_view(ctx.now()).status;
     Err(Refusal::Conflict(ConflictState::Product(status)))
 }
 
 pub(super) fn product_result(ctx: &ApplyContext<'_>, product: Slot, created: bool) -> HandlerResult {
-    let product = Box::new(ctx.shard.products.at(product).view(ctx.now()));
+    let product = Box::new(ctx.shard.products.at(product).whole_view(ctx.now()));
     Ok((Done::Product { created, product }, CommandTarget::Admin))
 }

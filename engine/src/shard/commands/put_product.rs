@@ -1,18 +1,19 @@
-//! Creates or updates a product, or one lane of it. A lane is one shard's share of a product's stock.
+//! Creates or updates a product. If its stock is split into lanes, this is lane 0, which starts with all of it.
 
 use super::product_edit::{self, product_result};
+use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::state::Slot;
+use crate::state::lane::Lane;
 use crate::state::product::Product;
 use crate::types::access::AccessField;
-use crate::types::command::{PutLane, PutProduct, SaveProduct};
+use crate::types::command::{PutProduct, SaveProduct};
 use crate::types::limits::{AMOUNT_MAX, HOLD_MIN, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX};
-use crate::types::{Details, Field, Refusal, SaleTerms};
+use crate::types::{ConflictState, Details, Field, Refusal, SaleTerms};
 
-/// The fields that [`SaveProduct`] and [`PutLane`] add to [`PutProduct`].
+/// The fields that [`SaveProduct`] adds to [`PutProduct`].
 #[derive(Clone, Copy, Default)]
 struct Options<'a> {
-    lane: Option<u16>,
     details: Option<&'a Details>,
     paused: Option<bool>,
 }
@@ -22,22 +23,19 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &PutProduct) -> HandlerRe
 }
 
 pub(super) fn save(ctx: &mut ApplyContext<'_>, command: &SaveProduct) -> HandlerResult {
-    put(ctx, &command.put, Options { lane: None, details: Some(&command.details), paused: command.paused })
-}
-
-pub(super) fn put_lane(ctx: &mut ApplyContext<'_>, command: &PutLane) -> HandlerResult {
-    put(ctx, &command.put, Options { lane: Some(command.lane), ..Options::default() })
+    put(ctx, &command.put, Options { details: Some(&command.details), paused: command.paused })
 }
 
 fn put(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>) -> HandlerResult {
     ctx.check_operator_key_limit()?;
-    validate(&command.terms, options.lane)?;
+    validate(&command.terms)?;
     let offer = options.details.and_then(|details| details.offer);
     if offer.is_some_and(|offer| !(HOLD_MIN..=command.terms.payment.hold_max()).contains(&offer)) {
         return Err(Refusal::Invalid(Field::Access(AccessField::OfferSeconds)));
     }
     match product_edit::find(ctx, &command.product) {
-        Err(_) => create(ctx, command, options),
+        Err(Refusal::NotFound) => create(ctx, command, options),
+        Err(refusal) => Err(refusal),
         Ok(slot) => update(ctx, command, options, slot),
     }
 }
@@ -50,19 +48,15 @@ fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>
     if command.if_revision.is_some_and(|revision| revision != 0) {
         return Err(Refusal::RevisionMismatch { revision: 0 });
     }
-    if options.lane.is_some() {
-        ctx.shard.check_lanes_allowed(command.product.group())?;
-    }
+    check_lanes(ctx.shard, command, options)?;
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
     let now = ctx.now();
-    let (id, terms) = (command.product.clone(), command.terms.clone());
-    let product = match options.lane {
-        Some(lane) => Product::new_lane(id, terms, lane, now),
-        None => Product::new(id, terms, now),
-    };
     let details = options.details.cloned().unwrap_or_default();
-    let product = Product { paused: options.paused == Some(true), ..product.with_details(details) };
-    let slot = ctx.shard.products.add(&secret, product);
+    let product = Product::new(command.product.clone(), command.terms.clone(), now).with_details(details);
+    let slot = ctx.shard.products.add(&secret, Product { paused: options.paused == Some(true), ..product });
+    if command.terms.lanes > 1 {
+        ctx.shard.products.set_lane(slot, Lane::new(0, command.terms.lanes));
+    }
     ctx.shard.products.schedule(slot, now);
     ctx.emit_product(slot);
     product_result(ctx, slot, true)
@@ -78,10 +72,10 @@ fn update(
     let product = ctx.shard.products.at(slot);
     let (old, new) = (&product.terms, &command.terms);
     product_edit::check_revision(ctx, slot, command.if_revision)?;
-    let lanes_differ = product.lane.as_ref().map(|lane| lane.index) != options.lane || old.lanes != new.lanes;
-    if product.archived || product.frozen || old.stock != new.stock || lanes_differ {
+    if product.archived || product.frozen || old.stock != new.stock || old.lanes != new.lanes {
         return product_edit::refuse_as_conflict(ctx, slot);
     }
+    check_lanes(ctx.shard, command, options)?;
     let draw_terms = |terms: &SaleTerms| (terms.price, terms.max_per_buyer, terms.max_per_buyer_in_group);
     if draw_terms(old) != draw_terms(new) {
         ctx.shard.check_not_drawing(slot)?;
@@ -90,8 +84,34 @@ fn update(
     product_result(ctx, slot, false)
 }
 
+/// Refuses to combine lanes with a feature that needs all units of the product or its group on one shard.
+fn check_lanes(shard: &Shard, command: &PutProduct, options: Options<'_>) -> Result<(), Refusal> {
+    let (products, has_lanes) = (&shard.products, command.terms.lanes > 1);
+    let member = products.first_of_group(command.product.group());
+    let group_has_lanes = member.is_some_and(|member| products.has_lanes_in_group_of(member));
+    let is_limited = |product: &Product| !product.archived && product.terms.max_per_buyer_in_group.is_some();
+    let conflicts_with_limit = if command.terms.max_per_buyer_in_group.is_some() {
+        has_lanes || group_has_lanes
+    } else {
+        // Only a group's first product with lanes needs the scan.
+        has_lanes
+            && !group_has_lanes
+            && member.is_some_and(|member| products.in_group_of(member).any(is_limited))
+    };
+    if conflicts_with_limit {
+        return Err(Refusal::Conflict(ConflictState::LanesWithGroupLimit));
+    }
+    if !has_lanes {
+        return Ok(());
+    }
+    if options.details.is_some_and(|details| details.waitlist) {
+        return Err(Refusal::Conflict(ConflictState::LanesWithWaitlist));
+    }
+    shard.check_lanes_allowed(command.product.group())
+}
+
 /// Validates the sale terms. If several fields are invalid, reports the one declared first in [`Field`].
-fn validate(terms: &SaleTerms, lane: Option<u16>) -> Result<(), Refusal> {
+pub(super) fn validate(terms: &SaleTerms) -> Result<(), Refusal> {
     let SaleTerms {
         price,
         stock,
@@ -110,18 +130,10 @@ fn validate(terms: &SaleTerms, lane: Option<u16>) -> Result<(), Refusal> {
         (*max_per_buyer_in_group == Some(0), Field::MaxPerBuyerInGroup),
         (!(HOLD_MIN..=terms.payment.hold_max()).contains(hold), Field::HoldSeconds),
         (closes_at.is_some_and(|closes_at| closes_at <= *opens_at), Field::ClosesAt),
-        (!are_lanes_valid(*lanes, lane), Field::Lanes),
+        (!(1..=LANES_MAX).contains(lanes), Field::Lanes),
     ];
     match checks.into_iter().find(|&(is_invalid, _)| is_invalid) {
         Some((_, field)) => Err(Refusal::Invalid(field)),
         None => Ok(()),
-    }
-}
-
-/// A whole product (`lane` is `None`) must have one lane. A split one needs several, with `lane` in range.
-fn are_lanes_valid(lane_count: u16, lane: Option<u16>) -> bool {
-    match lane {
-        None => lane_count == 1,
-        Some(lane) => (2..=LANES_MAX).contains(&lane_count) && lane < lane_count,
     }
 }

@@ -45,8 +45,7 @@ pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> Handle
         return refuse_mismatch(from.last_received);
     }
     let stock = ctx.shard.products.at(slot).stock;
-    // A product's initial stock fits within one lane's limit. So this fails only for a transfer that was
-    // never sent, or if stock adjustments have since pushed the sum of all lanes over that limit.
+    // A product's total fits within one lane's limit, so this fails only for a transfer that was never sent.
     if transfer.units > STOCK_MAX.saturating_sub(stock.total) {
         return Err(Refusal::Invalid(Field::Delta));
     }
@@ -88,7 +87,7 @@ fn find_neighbour(
     if !(1..=STOCK_MAX).contains(&transfer.units) {
         return Err(Refusal::Invalid(Field::Delta));
     }
-    let slot = product_edit::find(ctx, &transfer.product)?;
+    let slot = product_edit::find_any_lane(ctx, &transfer.product)?;
     let product = ctx.shard.products.at(slot);
     let lane = product.lane.as_ref().filter(|lane| lane.index == local);
     let neighbour = lane.and_then(|lane| lane.neighbour(peer)).ok_or(Refusal::Invalid(Field::Lanes))?;
@@ -106,6 +105,10 @@ fn update_lane(
     let stock_check = stock::check(&ctx.shard.products.at(slot).stock).and(stock::check(&stock));
     ctx.or_freeze(slot, stock_check)?;
     let product = ctx.shard.products.change(slot);
+    if let Some(lane) = &mut product.lane {
+        let sent = product.stock.total.checked_signed_diff(stock.total).unwrap_or(0);
+        lane.exported = lane.exported.saturating_add(sent);
+    }
     product.set_stock(stock);
     if let Some(neighbour) = product.lane.as_mut().and_then(|lane| lane.neighbour_mut(peer)) {
         update(neighbour);

@@ -3,13 +3,17 @@
 use bincode::{Decode, Encode};
 
 use super::PaymentStats;
+use crate::codec::Extension;
 use crate::snapshot::StateSnapshot;
+use crate::types::lane::LaneView;
 use crate::types::{ProductId, Stock};
 
 /// A product's stock counters and the result of the recount.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ProductAudit {
     pub product: ProductId,
+    /// Set if the counts are those of one lane of the product.
+    pub lane: Extension<Option<Box<LaneView>>>,
     /// The recorded stock counters.
     pub stock: Stock,
     /// Units in reservations that are held or being paid.
@@ -38,6 +42,7 @@ impl StateSnapshot {
     pub fn audit(&self, product: Option<&ProductId>) -> Vec<ProductAudit> {
         let audits = self.products.iter().map(|product| ProductAudit {
             product: product.id.clone(),
+            lane: Extension(product.lane.as_ref().map(|lane| Box::new(lane.view(product.stock)))),
             stock: product.stock,
             counted_held: 0,
             counted_sold: 0,

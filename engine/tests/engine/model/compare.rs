@@ -159,6 +159,7 @@ fn compare_provider_state(shop: &Shop, shard: &Shard) -> CheckResult {
         &expected,
         &(*alarms.disputed, alarms.refund_returned),
     )?;
+    check_eq("register", &shop.register, shard.register())?;
     shop.provider_cursors.iter().try_for_each(|(account, &cursor)| {
         check_eq("provider cursor", &Some(cursor), &shard.provider_cursor(account))
     })

@@ -147,6 +147,7 @@ fn checkout_action() -> impl Strategy<Value = Action> {
         4 => (pick(), 0..6_u8).prop_map(|(pick, event)| Action::PaymentChanged(pick, event)),
         10 => (pick(), sync_spec()).prop_map(|(pick, spec)| Action::ReportSync(pick, spec)),
         1 => (select(vec!["eu", "us"]), 0..100_000_u64).prop_map(|(account, age_ms)| Action::AdvanceCursor(account, age_ms)),
+        1 => (any::<u8>(), select(vec![0, 1, 1, 2])).prop_map(|(byte, ahead)| Action::SetRegister(byte, ahead)),
     ]
 }
 
@@ -250,7 +251,7 @@ pub(crate) fn change() -> impl Strategy<Value = TermsChange> {
         5 => soon().prop_map(TermsChange::Opens),
         7 => option::weighted(0.4, soon()).prop_map(TermsChange::Closes),
         4 => (0..3_u8).prop_map(TermsChange::Mode),
-        1 => select(vec![0, 1, 2]).prop_map(TermsChange::Lanes),
+        1 => select(vec![0, 1, 65]).prop_map(TermsChange::Lanes),
     ]
 }
 

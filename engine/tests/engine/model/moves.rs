@@ -126,6 +126,8 @@ pub(crate) enum Action {
     ReportSync(Pick, SyncSpec),
     /// Moves an account's cursor to this many milliseconds before now.
     AdvanceCursor(&'static str, u64),
+    /// Writes this byte to the register, with a version that is this far ahead of the current one.
+    SetRegister(u8, u64),
     History(HistoryAction),
     Access(AccessAction),
     /// Resends an earlier command. The flag says whether it keeps its generated ids.

@@ -152,6 +152,8 @@ const OUTCOMES: &[(&str, &str)] = &[
     ("PaymentChanged refused", "NotReady, NotFound, KeyReused, Conflict NoProviderPayment"),
     ("AdvanceProviderCursor done", "Internal"),
     ("AdvanceProviderCursor refused", "NotReady, KeyReused"),
+    ("SetRegister done", "Internal"),
+    ("SetRegister refused", "NotReady, RevisionMismatch"),
     ("ProviderEvent done", "Internal"),
     ("ProviderEvent replayed", "Internal"),
     ("ProviderEvent refused", "NotReady, TooLate, NotFound, KeyReused"),

@@ -2,7 +2,7 @@
 
 use engine::command::{
     AbandonPayment, ActivateRules, AdjustStock, Cancel, ChangeGroup, ChangeStatus, ChangeStock, Checkout,
-    Confirm, GroupChange, InitShard, Pay, Purchase, PutProduct, Release, Reserve, ReturnUnits, SaveProduct,
+    Confirm, GroupChange, InitShard, Pay, Purchase, PutProduct, Register, Release, Reserve, ReturnUnits, SaveProduct,
 };
 use engine::saga::{PaymentOptions, PaymentParams};
 use engine::view::ReservationStatus;
@@ -147,6 +147,10 @@ impl Resolver {
             Action::ReportSync(pick, spec) => syncs::report(*pick, spec, shop),
             Action::AdvanceCursor(account, age_ms) => {
                 Command::AdvanceProviderCursor(text(account), LogTime(shop.now.0 - age_ms))
+            }
+            Action::SetRegister(byte, ahead) => {
+                let version = shop.register.version + ahead;
+                Command::SetRegister(Box::new(Register { version, value: vec![*byte] }))
             }
             Action::Access(action) => action.command(shop),
             Action::History(_) | Action::Resend(..) => cancel(0),

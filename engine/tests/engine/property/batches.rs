@@ -261,7 +261,7 @@ fn put() -> impl Strategy<Value = Command> {
                     "card" if variant != 2 => PaymentMode::Provider,
                     _ => PaymentMode::External,
                 },
-                lanes: if variant == 1 { 2 } else { 1 },
+                lanes: if variant == 1 { 65 } else { 1 },
                 ..sale_terms(if variant == 0 { u64::MAX } else { 12 }, limit)
             };
             let put = PutProduct { product, terms, if_revision };

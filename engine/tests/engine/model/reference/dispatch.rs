@@ -112,6 +112,10 @@ impl Shop {
             Command::SyncOrder(order) => self.check_sync_request(Some(*order), refusals),
             Command::PaymentChanged(event) => self.check_sync_request(self.order_of_event(event), refusals),
             Command::AdvanceProviderCursor(..) => {}
+            Command::SetRegister(register) => {
+                let revision = self.register.version;
+                refusals.add_if(register.version != revision + 1, Refusal::RevisionMismatch { revision });
+            }
             Command::Report(report @ TaskReport { result: ProviderResult::Synced(payment), .. }) => {
                 self.check_sync(report, payment, refusals)
             }
@@ -168,6 +172,7 @@ impl Shop {
                 return Done::SyncRequested(Box::new(self.order_view(*order)));
             }
             Command::PaymentChanged(event) => self.payment_changed(event),
+            Command::SetRegister(register) => self.register.clone_from(register),
             Command::AdvanceProviderCursor(account, time) => {
                 let cursor = self.provider_cursors.entry(account.clone()).or_default();
                 *cursor = (*cursor).max(*time);
@@ -249,6 +254,7 @@ fn required_rules(command: &Command) -> u16 {
         | Command::SyncOrder(_)
         | Command::PaymentChanged(_)
         | Command::AdvanceProviderCursor(..)
+        | Command::SetRegister(_)
         | Command::ArchiveOrders(_)
         | Command::RestoreOrder(_)
         | Command::RewriteArchiveFile(_)

@@ -205,7 +205,7 @@ fn invalid_fields(terms: &SaleTerms) -> Vec<Field> {
         (terms.max_per_buyer_in_group == Some(0), Field::MaxPerBuyerInGroup),
         (terms.hold < shortest || terms.hold > longest, Field::HoldSeconds),
         (terms.closes_at.is_some_and(|closes| closes <= terms.opens_at), Field::ClosesAt),
-        (terms.lanes != 1, Field::Lanes),
+        (!(1..=64).contains(&terms.lanes), Field::Lanes),
     ];
     checks.into_iter().filter(|&(is_invalid, _)| is_invalid).map(|(_, field)| field).collect()
 }

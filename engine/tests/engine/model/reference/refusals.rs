@@ -34,7 +34,7 @@ fn rank(refusal: &Refusal) -> usize {
         Refusal::TooManyKeys => 2,
         Refusal::Invalid(_) => 3,
         Refusal::NotFound => 4,
-        Refusal::EditForbidden => 5,
+        Refusal::EditForbidden | Refusal::WrongLane { .. } => 5,
         Refusal::KeyReused => 6,
         Refusal::RevisionMismatch { .. } | Refusal::SoldMismatch { .. } | Refusal::AmountMismatch { .. } => 7,
         Refusal::NotAdmitted(_) => 8,

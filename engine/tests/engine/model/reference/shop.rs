@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use engine::command::Register;
 use engine::view::{OrderStatus, RefundStatus};
 use engine::{AccountName, BuyerId, EventPayload, LogTime, OrderId, ProductId, RefundId, ReservationId};
 
@@ -23,6 +24,7 @@ pub(crate) struct Shop {
     pub(crate) archive: Archive,
     pub(crate) idempotency_records: Vec<IdempotencyRecord>,
     pub(crate) provider_cursors: BTreeMap<AccountName, LogTime>,
+    pub(crate) register: Register,
     pub(crate) lists: Lists,
     /// The engine's events for the current batch. The model takes only ids from them, which are not specified:
     /// those of new outside refunds, and of the reservations and orders for offers and wins.

@@ -27,6 +27,7 @@ impl Shop {
             terms: product.terms.clone(),
             details: Extension(product.details.clone()),
             revision: product.revision,
+            lane: Extension(None),
             status: self.product_status(id),
             stock: self.stock(id),
             created_at: product.created_at,

@@ -1,0 +1,46 @@
+//! Combines the lanes of a product into one product.
+
+use crate::codec::Extension;
+use crate::types::lane::LaneUsage;
+use crate::types::view::ProductView;
+use crate::types::{ProductStatus, Stock};
+
+/// Returns the whole product, given views of its lanes in any order, or `None` if lane 0 is not among them.
+///
+/// The views need not be from one instant: the total depends only on lane 0, and transfers do not change it.
+/// A missing lane counts as one that has no buyers yet.
+pub fn merge<'a>(lanes: impl IntoIterator<Item = &'a ProductView>) -> Option<ProductView> {
+    let lanes: Vec<_> = lanes.into_iter().collect();
+    let first = *lanes.iter().find(|lane| lane.lane_index() == 0)?;
+    let others = lanes.iter().filter(|lane| lane.lane_index() > 0);
+    let mut product =
+        whole_product(first.clone(), others.map(|lane| LaneUsage::new(lane.lane_index(), lane.stock)));
+    let is_frozen = lanes.iter().any(|lane| lane.status == ProductStatus::Frozen);
+    if is_frozen && product.status != ProductStatus::Archived {
+        product.status = ProductStatus::Frozen;
+    }
+    Some(product)
+}
+
+/// Adds the other lanes to a view of lane 0. Returns the view of a whole product unchanged.
+pub(crate) fn whole_product(first: ProductView, others: impl Iterator<Item = LaneUsage>) -> ProductView {
+    let Some(lane) = first.lane.0 else { return first };
+    let total = first.stock.total.saturating_add_signed(lane.exported);
+    let Stock { mut held, mut sold, mut version, .. } = first.stock;
+    for other in others {
+        held = held.saturating_add(other.held);
+        sold = sold.saturating_add(other.sold);
+        version = version.saturating_add(other.version);
+    }
+    // Views from different instants count a unit twice if it was freed in one lane and taken in another.
+    let sold = sold.min(total);
+    let held = held.min(total - sold);
+    let available = total - sold - held;
+    let status = match first.status {
+        ProductStatus::Open | ProductStatus::SoldOut if available == 0 => ProductStatus::SoldOut,
+        ProductStatus::SoldOut => ProductStatus::Open,
+        status => status,
+    };
+    let stock = Stock { total, available, held, sold, version };
+    ProductView { lane: Extension(None), status, stock, ..first }
+}

@@ -1,0 +1,71 @@
+//! Copies a product's terms from lane 0 to the other lanes, and their counts back to lane 0. A lane is one
+//! shard's share of a product's stock.
+
+use super::{product_edit, put_product};
+use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
+use crate::state::Slot;
+use crate::state::lane::Lane;
+use crate::state::product::Product;
+use crate::types::lane::{LaneTerms, LaneUsage, SyncLane};
+use crate::types::{Field, ProductId, Refusal, Stock};
+
+/// Creates or updates a lane other than lane 0. The shard's limit on products does not apply: lane 0 has
+/// accepted the product, and its buyers need every lane.
+pub(super) fn sync(ctx: &mut ApplyContext<'_>, SyncLane { lane, source }: &SyncLane) -> HandlerResult {
+    ctx.check_operator_key_limit()?;
+    put_product::validate(&source.terms)?;
+    let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
+    let slot = ctx.shard.products.find(&secret, &source.product);
+    let stored = slot.map(|slot| ctx.shard.products.at(slot));
+    let is_other =
+        |stored: &Product| (stored.lane_index(), stored.terms.lanes) != (*lane, source.terms.lanes);
+    if !(1..source.terms.lanes).contains(lane) || stored.is_some_and(is_other) {
+        return Err(Refusal::Invalid(Field::Lanes));
+    }
+    ctx.check_key_unused()?;
+    if stored.and_then(|stored| stored.lane.as_ref()).is_some_and(|lane| lane.terms_version >= source.version)
+    {
+        return OK_NO_RESPONSE;
+    }
+    let slot = slot.unwrap_or_else(|| {
+        let product = Product::new(source.product.clone(), source.terms.clone(), source.created_at);
+        let slot = ctx.shard.products.add(&secret, Product { stock: Stock::default(), ..product });
+        ctx.shard.products.set_lane(slot, Lane::new(*lane, source.terms.lanes));
+        slot
+    });
+    copy_terms(ctx, slot, source);
+    OK_NO_RESPONSE
+}
+
+fn copy_terms(ctx: &mut ApplyContext<'_>, slot: Slot, source: &LaneTerms) {
+    let (now, products) = (ctx.now(), &mut ctx.shard.products);
+    products.unschedule(slot);
+    let product = products.change(slot);
+    product.revise(source.terms.clone(), source.details.clone());
+    (product.revision, product.paused) = (source.revision, source.paused);
+    product.archived |= source.archived;
+    if let Some(lane) = &mut product.lane {
+        lane.terms_version = source.version;
+    }
+    products.date_archiving(slot, now);
+    products.schedule(slot, now);
+}
+
+/// Records the other lanes' counts in lane 0, and ignores a report about lane 0 itself.
+pub(super) fn report(
+    ctx: &mut ApplyContext<'_>,
+    product: &ProductId,
+    reports: &[LaneUsage],
+) -> HandlerResult {
+    ctx.check_operator_key_limit()?;
+    let slot = product_edit::find(ctx, product)?;
+    let lane_count = ctx.shard.products.at(slot).terms.lanes;
+    if lane_count == 1 || reports.iter().any(|report| report.lane >= lane_count) {
+        return Err(Refusal::Invalid(Field::Lanes));
+    }
+    ctx.check_key_unused()?;
+    if let Some(lane) = &mut ctx.shard.products.change_silently(slot).lane {
+        reports.iter().filter(|report| report.lane > 0).for_each(|report| lane.record(*report));
+    }
+    OK_NO_RESPONSE
+}
