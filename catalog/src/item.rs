@@ -140,6 +140,7 @@ impl Item {
             ("require_charges", json!(record.parse("require_charges", parse_bool)?)),
             ("waitlist", json!(record.parse("waitlist", parse_bool)?)),
             ("offer_seconds", json!(read_seconds("offer_seconds")?)),
+            ("lanes", json!(read_count("lanes", 1..=limits::LANES_MAX.into())?)),
         ];
         let is_cleared =
             |field: &str| CLEARABLE_FIELDS.contains(&field) && record.kind(field) == Some(CellKind::Null);

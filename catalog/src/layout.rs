@@ -73,6 +73,7 @@ const SHARED: Aliases = &[
     ("require_charges", &["requirecharges"]),
     ("waitlist", &["waitlist"]),
     ("offer_seconds", &["offerseconds"]),
+    ("lanes", &["lanes"]),
     ("expected_sold", &["expectedsold"]),
     ("metadata", &["metadata"]),
 ];

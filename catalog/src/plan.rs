@@ -208,6 +208,11 @@ impl<'a> Planner<'a> {
     fn update(&self, item: &mut Item, product: &Product) -> Result<Action, FieldError> {
         let old = json!(product);
         let mut body = self.build_body(item, Some(product))?;
+        if body.get("lanes").is_some_and(|lanes| *lanes != product.lanes) {
+            let message =
+                format!("cannot be changed after creation; use {} or leave it empty", product.lanes);
+            return Err(("lanes", message));
+        }
         let is_read_only = matches!(product.status.as_str(), "archived" | "frozen");
         match (item.paused, product.status == "paused") {
             (Some(true), false) if !is_read_only => {
@@ -377,6 +382,14 @@ impl<'a> Planner<'a> {
             && closes <= opens
         {
             return Err(("closes_at", format!("must be after the opening time, {opens}")));
+        }
+        let (lanes, shards) = (product["lanes"].as_u64().unwrap_or(1), self.cluster.shards.get());
+        if lanes > u64::from(shards) {
+            return Err(("lanes", format!("must be at most {shards}, the cluster's number of shards")));
+        }
+        if lanes > 1 && (product["waitlist"] == true || !product["max_per_buyer_in_group"].is_null()) {
+            let message = "a product with lanes cannot have a waitlist or a group limit; remove one of them";
+            return Err(("lanes", message.to_owned()));
         }
         let hold_max = limits::HOLD_MAX.0 / 1_000;
         for field in ["hold_seconds", "offer_seconds"] {

@@ -30,10 +30,16 @@ pub struct Product {
     #[serde(default)]
     pub waitlist: bool,
     pub offer_seconds: Option<u64>,
+    #[serde(default = "one_lane")]
+    pub lanes: u16,
     pub opens_at: Option<String>,
     pub closes_at: Option<String>,
     pub current_stock: Stock,
     pub revision: u64,
+}
+
+fn one_lane() -> u16 {
+    1
 }
 
 /// The price of one unit.

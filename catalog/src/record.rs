@@ -97,7 +97,7 @@ pub(crate) fn is_rounded_number(text: &str) -> bool {
 }
 
 /// Fields that a variant inherits from the row of its article (parent product) if its own cell is empty.
-const INHERITED_FIELDS: [&str; 15] = [
+const INHERITED_FIELDS: [&str; 16] = [
     "name",
     "description",
     "summary",
@@ -113,6 +113,7 @@ const INHERITED_FIELDS: [&str; 15] = [
     "require_charges",
     "waitlist",
     "offer_seconds",
+    "lanes",
 ];
 
 /// A row, accessed by field name.

@@ -137,8 +137,10 @@ impl<P: Ports> Context<P> {
             BatchSubmission { shard, commands, arrived_at: self.arrival_time(deadline), deadline };
         let results = with_deadline(deadline, self.ports.inventory().submit_all(submission)).await;
         let results = results.unwrap_or_else(|| vec![Err(SubmitError::OutcomeUnknown); count]);
-        if results.iter().any(|result| matches!(result, Ok(CommandResult::Done { .. }))) {
-            self.load_ticket_key(shard).await;
+        for result in &results {
+            if let Ok(CommandResult::Done { response, .. }) = result {
+                self.load_ticket_key(shard_of_response(response, shard)).await;
+            }
         }
         results.into_iter().map(move |result| self.to_output(shard, result))
     }
@@ -178,7 +180,7 @@ impl<P: Ports> Context<P> {
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
         with_deadline(deadline, result).then(async move |result| {
             let output = self.to_output(shard, result.unwrap_or(Err(SubmitError::OutcomeUnknown)))?;
-            self.load_ticket_key(shard).await;
+            self.load_ticket_key(shard_of_response(&output.response, shard)).await;
             Ok(output)
         })
     }
@@ -253,6 +255,11 @@ impl<P: Ports> Context<P> {
         }
         self.ticket_keys.has_key(shard)
     }
+}
+
+/// Returns the shard that executed a command sent to `shard`. They differ if it was resent to another lane.
+fn shard_of_response(response: &ShardResponse, shard: ShardId) -> ShardId {
+    if let ShardResponse::Reservation(reservation) = response { reservation.id.shard() } else { shard }
 }
 
 /// Awaits a backend call until [`DEADLINE_GRACE`] after the deadline. Returns `None` on timeout.

@@ -24,6 +24,7 @@ mod idempotency;
 mod identity;
 mod ids;
 mod json;
+mod lanes;
 mod limits;
 mod list;
 mod metrics;

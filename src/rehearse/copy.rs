@@ -40,6 +40,7 @@ impl ProductCopy {
             "stock": original["current_stock"]["available"],
             "max_per_buyer": original["max_per_buyer"],
             "max_per_buyer_in_group": original["max_per_buyer_in_group"],
+            "lanes": original["lanes"],
             "hold_seconds": original["hold_seconds"],
             "closes_at": humantime::format_rfc3339_seconds(closes_at).to_string(),
             // The copy is public. With external payment, a real buyer who finds it cannot pay for it.

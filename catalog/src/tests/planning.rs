@@ -45,6 +45,7 @@ fn rows_that_the_server_would_reject_are_invalid() {
         ("hold_seconds", "2d", "86400 unless the payment is external"),
         ("hold_seconds", "15d", "1209600"),
         ("offer_seconds", "2d", "86400 unless the payment is external"),
+        ("lanes", "2", "at most 1, the cluster's number of shards"),
         ("waitlist", "maybe", "true or false"),
         ("buyer_can_edit", "maybe", "true or false"),
         ("closes_at", "2030-01-01", "after the opening"),
@@ -142,4 +143,11 @@ fn a_sku_does_not_take_over_a_product_with_that_id() {
     assert_warns(&import("sku,price\nmug,600"), "gets this SKU");
     assert_eq!(pluck(&import("sku,name\nmug,A"), "/patch"), json!([{"sku": "mug"}]));
     assert_eq!(pluck(&import("id,sku,name\nmug,mug,Other"), "/patch/name"), json!(["Other"]));
+}
+
+#[test]
+fn lanes_of_an_existing_product_cannot_change() {
+    let plan = |lanes| reimport(&format!("sku,name,lanes\na,A,{lanes}"), "open", Options::default());
+    assert_invalid(&plan(2), 2, "lanes", "cannot be changed");
+    assert_eq!(plan(1)["invalid"], json!([]));
 }

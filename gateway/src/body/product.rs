@@ -1,6 +1,4 @@
 //! The bodies of `PUT /v1/products/{id}` and `POST /v1/groups/{group}/schedule`.
-//!
-//! `lanes` is the number of shards that share a product's stock. The API accepts only 1.
 
 use std::str::FromStr;
 
@@ -58,7 +56,8 @@ pub(crate) struct ProductForm {
     closes_at: Option<String>,
     #[schema(schema_with = schemas::enum_or_null::<PaymentMode>)]
     payment: Option<String>,
-    #[schema(minimum = 1, maximum = 1)]
+    /// The number of shards that share the stock, at most the cluster's number of shards. It cannot be changed.
+    #[schema(minimum = 1, maximum = 64)]
     #[serde(default, deserialize_with = "integer_or_null")]
     lanes: Option<u64>,
     #[schema(schema_with = schemas::sku_or_null)]
@@ -176,7 +175,10 @@ impl Form for ProductForm {
         OPENS_AT,
         CLOSES_AT,
         ("payment", "one of \"provider\", \"external\", \"none\", or null for the default of \"provider\""),
-        ("lanes", "1 in this version, which does not support multiple lanes"),
+        (
+            "lanes",
+            "an integer from 1 to 64 and at most the cluster's number of shards, or null for the default of 1",
+        ),
         ("sku", Sku::EXPECTED),
         ("description", LongText::EXPECTED),
         ("image_url", ImageUrl::EXPECTED),
@@ -256,7 +258,8 @@ impl ProductForm {
             Some(mode) => PaymentMode::from_api_name(mode).ok_or_else(|| Self::invalid_field("payment"))?,
         };
         let hold = parse_hold_duration(self.hold_seconds, payment)?;
-        Self::check("lanes", matches!(self.lanes, None | Some(1)))?;
+        let lanes = u16::try_from(self.lanes.unwrap_or(1)).unwrap_or(u16::MAX);
+        Self::check("lanes", (1..=limits::LANES_MAX).contains(&lanes))?;
         Ok(SaleTerms {
             name,
             price,
@@ -267,7 +270,7 @@ impl ProductForm {
             opens_at,
             closes_at,
             payment,
-            lanes: 1,
+            lanes,
         })
     }
 }

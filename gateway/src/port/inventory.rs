@@ -38,7 +38,7 @@ pub trait Inventory: Send + Sync + 'static {
     fn shard_count(&self) -> u16;
 
     /// Proposes a command and waits for its result. After an unknown outcome, retries with the same
-    /// idempotency key until the deadline.
+    /// idempotency key until the deadline. An attempt at the wrong lane is resent to the buyer's home lane.
     fn submit(
         &self,
         submission: Submission,
@@ -81,9 +81,27 @@ pub trait Inventory: Send + Sync + 'static {
     /// node knows, or zero if there were none. Costs a few atomic loads.
     fn queue_delay(&self, shard: ShardId) -> Duration;
 
-    /// Returns a product from this node's cache, which can be about a second out of date. Costs one map
-    /// lookup.
+    /// Returns a product from this node's cache, which can be about a second out of date. Its lanes are
+    /// merged. Costs one map lookup.
     fn product(&self, product: &ProductId) -> Option<Arc<ProductView>>;
+
+    /// Returns the product's number of lanes, or 1 if it is not in this node's cache. Called for every attempt.
+    fn lane_count(&self, product: &ProductId) -> u16;
+
+    /// Waits until every lane of the product exists and has the terms that lane 0 had before this call.
+    fn sync_lanes(
+        &self,
+        product: &ProductId,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<(), SubmitError>> + Send;
+
+    /// Moves units to lane 0 until it has `units` available, unless the whole product has fewer.
+    fn gather_units(
+        &self,
+        product: &ProductId,
+        units: u64,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<(), SubmitError>> + Send;
 
     /// Returns up to `limit` matching products from this node's cache, sorted by id, starting after `after`.
     fn products(

@@ -59,8 +59,8 @@ pub(super) fn conflict(conflict: AccessConflict) -> Problem {
             "the group's queue or draw was replaced during the request; retrieve it and retry"
         }
         AccessConflict::Lanes => {
-            "a queue or draw cannot include a product that has several lanes; use another group for that \
-             product"
+            "a group cannot have both a queue or draw and a product with `lanes` above 1, because those control \
+             the units of one shard; give the product with lanes its own group"
         }
     };
     Problem::new(Code::Conflict, detail)

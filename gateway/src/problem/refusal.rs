@@ -72,6 +72,8 @@ impl From<Refusal> for Problem {
             }
             Refusal::NotAdmitted(mode) => access::not_admitted(mode),
             Refusal::ListFull { limit } => access::list_full(limit),
+            // The backend resends such an attempt to the right lane, so clients should never see it.
+            Refusal::WrongLane { .. } => SubmitError::Unavailable.into(),
         }
     }
 }
@@ -201,6 +203,20 @@ fn conflict(state: ConflictState) -> Problem {
                  with DELETE, or wait until it ends",
             );
         }
+        ConflictState::LanesWithGroupLimit => {
+            return Problem::new(
+                Code::Conflict,
+                "a group cannot have both `max_per_buyer_in_group` and a product with `lanes` above 1, because the \
+                 limit is counted on one shard; remove the group limit, or give the product with lanes its own group",
+            );
+        }
+        ConflictState::LanesWithWaitlist => {
+            return Problem::new(
+                Code::Conflict,
+                "a product with `lanes` above 1 cannot have a `waitlist`, because a waitlist offers the units of one \
+                 shard; set `waitlist` to false, or use a product with one lane",
+            );
+        }
         ConflictState::Access(conflict) => return access::conflict(conflict),
         // Only the node's own commands cause this, so clients should never see it.
         ConflictState::ArchiveChanged => {
@@ -271,7 +287,7 @@ fn invalid(field: Field) -> Problem {
             "an integer from 1 to 86400, or to 1209600 if `payment` is \"external\"",
         ),
         Field::ClosesAt => Problem::invalid_field("closes_at", "a time after `opens_at`, or null"),
-        Field::Lanes => Problem::invalid_field("lanes", "1 in this version"),
+        Field::Lanes => Problem::invalid_field("lanes", "an integer from 1 to 64"),
         Field::Delta => Problem::invalid_field(
             "delta",
             "an integer other than 0 that does not raise the stock above 1000000000",
@@ -322,6 +338,7 @@ fn invalid(field: Field) -> Problem {
         Field::ProviderCursors => Problem::invalid_field("account", "one of at most 10000 provider accounts"),
         Field::Buyer => Problem::invalid_field("buyer", "the id of a buyer, not the placeholder `[erased]`"),
         Field::Erasures => Problem::invalid_field("buyer", "one of at most 10000000 erased buyers"),
+        Field::Register => Problem::invalid_field("nodes", "a cluster layout of at most 256 KiB"),
         Field::Access(field) => access::invalid(field),
     }
 }

@@ -158,6 +158,10 @@ impl Problem {
         self.code
     }
 
+    pub(crate) fn has_current_status(&self) -> bool {
+        matches!(self.extension, ProblemExtension::CurrentStatus(_))
+    }
+
     /// Serializes the problem, or reuses the cached `sold_out` body. Serialization is not expected to fail;
     /// if it does, the body is empty.
     fn body(&self) -> Bytes {

@@ -177,7 +177,7 @@ impl<P: Ports> Batch<'_, P> {
     fn admit<'a>(&self, attempt: &'a RawValue) -> Result<ValidAttempt<'a>, Problem> {
         let BatchAttempt { product, buyer, key, fields, solution } =
             BatchAttempt::parse(attempt, self.context.body_bytes_max)?;
-        let shard = self.context.shard_of(&product);
+        let shard = self.context.shard_of_attempt(&product, buyer.as_ref().ok());
         let admission = Admission::admit(self.context, shard, buyer.as_ref().ok(), self.client)?;
         let (fields, key, buyer) = (fields?, key?, buyer?);
         let attempt = Attempt { shard, product, buyer, fields, kind: AttemptKind::Hold };

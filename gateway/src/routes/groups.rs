@@ -80,9 +80,12 @@ async fn submit<P: Ports>(
     let command = Command::ChangeGroup(ChangeGroup { group: group.clone(), change });
     let output =
         context.submit(shard, command, Some(scope), call.deadline).await.map_err(add_group_detail)?;
-    let ShardResponse::Group(GroupSummary { products, changed, skipped }) = output.response else {
+    let ShardResponse::Group(GroupSummary { products, has_lanes, changed, skipped }) = output.response else {
         return Err(Problem::unexpected(&output.response));
     };
+    if *has_lanes {
+        context.sync_group(&call.headers, &group, call.deadline).await?;
+    }
     let response = json(StatusCode::OK, &GroupJson { group: &group, products, changed, skipped });
     Ok(responses::replayed(response, output.replayed))
 }

@@ -9,7 +9,7 @@ use engine::command::{ChangeStatus, PutProduct, SaveProduct, StatusChange};
 use engine::view::ProductView;
 use engine::{Command, ProductId};
 
-use super::products::{self, ETAG};
+use super::products::ETAG;
 use super::table::{RouteGroup, RouteTable};
 use crate::backend::Ports;
 use crate::body::{ProductForm, ProductInput, ProductPatch};
@@ -109,12 +109,11 @@ async fn replace<P: Ports>(
         (precondition, _) => precondition,
     };
     context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    context.check_lane_count(input.terms.lanes)?;
     price_limits::check(context.ports.payments(), &input.terms)?;
     let result = if input.has_only_terms() || precondition == Precondition::Absent {
         let if_revision = required_revision(&context, &id, call.deadline, &precondition).await?;
-        context
-            .submit(context.shard_of(&id), build_command(&id, input, None, if_revision), None, call.deadline)
-            .await
+        context.submit_edit(&id, build_command(&id, input, None, if_revision), None, call.deadline).await
     } else {
         compare_and_swap(&context, &id, &precondition, call.deadline, |_| Ok(input.clone())).await
     };
@@ -160,14 +159,14 @@ async fn change_status<P: Ports>(
         StatusChange::Archive => "archive",
     };
     let scope = key.scope(operator.role.principal(), format!("POST /v1/products/{product}/{action}"));
-    let shard = context.shard_of(&product);
+    let id = product.clone();
     let command = match (required_revision(&context, &product, call.deadline, &precondition).await?, change) {
         (Some(if_revision), _) => Command::ChangeStatus(ChangeStatus { product, change, if_revision }),
         (None, StatusChange::Pause) => Command::PauseProduct(product),
         (None, StatusChange::Resume) => Command::ResumeProduct(product),
         (None, StatusChange::Archive) => Command::ArchiveProduct(product),
     };
-    let output = context.submit(shard, command, Some(scope), call.deadline).await?;
+    let output = context.submit_edit(&id, command, Some(scope), call.deadline).await?;
     let (product, _) = responses::expect_product(output.response)?;
     Ok(responses::replayed(responses::product(StatusCode::OK, &product, &context.signer()), output.replayed))
 }
@@ -191,12 +190,12 @@ async fn compare_and_swap<P: Ports>(
     edit: impl Fn(Option<&ProductView>) -> Result<ProductInput, Problem>,
 ) -> Result<CommandOutput, Problem> {
     while Instant::now() < deadline {
-        let stored = find_product(context, id, deadline).await?;
+        let stored = context.read_lane(id, 0, deadline).await?;
         let input = edit(stored.as_deref())?;
         let revision = stored.as_ref().map_or(0, |stored| stored.revision);
         precondition.check(revision)?;
         let command = build_command(id, input, stored.as_deref(), Some(revision));
-        match context.submit(context.shard_of(id), command, None, deadline).await {
+        match context.submit_edit(id, command, None, deadline).await {
             Err(problem) if problem.code() == Code::PreconditionFailed => {}
             result => return result,
         }
@@ -246,22 +245,11 @@ pub(super) async fn required_revision<P: Ports>(
         Precondition::Absent => Ok(Some(0)),
         Precondition::OneOf(revisions) if revisions.len() == 1 => Ok(revisions.first().copied()),
         _ => {
-            let revision = find_product(context, id, deadline).await?.map_or(0, |product| product.revision);
+            let revision = context.read_lane(id, 0, deadline).await?.map_or(0, |product| product.revision);
             precondition.check(revision)?;
             // Products are never deleted, so `If-Match: *` stays true.
             Ok((*precondition != Precondition::Present).then_some(revision))
         }
-    }
-}
-
-async fn find_product<P: Ports>(
-    context: &Context<P>,
-    id: &ProductId,
-    deadline: Instant,
-) -> Result<Option<Box<ProductView>>, Problem> {
-    match products::read_from_leader(context, id.clone(), deadline).await {
-        Err(problem) if problem.code() == Code::NotFound => Ok(None),
-        result => result.map(Some),
     }
 }
 
@@ -281,7 +269,7 @@ fn check_addressable(id: &ProductId) -> Result<(), Problem> {
 /// reveal.
 fn explain_conflict(problem: Problem) -> Problem {
     match problem.code() {
-        Code::Conflict => problem.detail(
+        Code::Conflict if problem.has_current_status() => problem.detail(
             "`stock` (the initial stock) and `lanes` cannot be changed after creation, and an archived or \
              frozen product cannot be changed at all; to change the stock, use the stock-adjustments \
              endpoint or `flashsale product adjust`",

@@ -5,8 +5,7 @@ use std::time::Instant;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::view::ProductView;
-use engine::{ProductFilter, ProductId, Query, Sku, Stock};
+use engine::{ProductFilter, ProductId, Sku, Stock};
 
 use super::table::{RouteGroup, RouteTable};
 use crate::backend::Ports;
@@ -76,18 +75,8 @@ async fn show<P: Ports>(
     call: Call,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_catalog_read(&call.headers)?;
-    let product = read_from_leader(&context, id, call.deadline).await?;
+    let product = context.read_product(&id, call.deadline).await?;
     Ok(responses::product(StatusCode::OK, &product, &context.signer()))
-}
-
-/// Reads a product from its shard's leader.
-pub(super) async fn read_from_leader<P: Ports>(
-    context: &Context<P>,
-    id: ProductId,
-    deadline: Instant,
-) -> Result<Box<ProductView>, Problem> {
-    let response = context.query(context.shard_of(&id), Query::Product(id), deadline).await?;
-    responses::expect_product(response).map(|(product, _)| product)
 }
 
 /// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with the
@@ -99,7 +88,7 @@ pub(super) async fn check_exists<P: Ports>(
 ) -> Result<(), Problem> {
     match context.ports.inventory().product(id) {
         Some(_) => Ok(()),
-        None => read_from_leader(context, id.clone(), deadline).await.map(|_| ()),
+        None => context.read_lane(id, 0, deadline).await?.map(drop).ok_or_else(Problem::not_found),
     }
 }
 
@@ -111,6 +100,6 @@ pub(super) async fn read_stock<P: Ports>(
 ) -> Result<Stock, Problem> {
     match context.ports.inventory().product(id) {
         Some(product) => Ok(product.stock),
-        None => Ok(read_from_leader(context, id.clone(), deadline).await?.stock),
+        None => Ok(context.read_product(id, deadline).await?.stock),
     }
 }

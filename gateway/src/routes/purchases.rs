@@ -49,7 +49,8 @@ async fn create<P: Ports>(
     mut call: Call,
 ) -> Response {
     let buyer = context.authenticator.authorize_buyer(&call.headers);
-    match Admission::admit(&context, context.shard_of(&product), buyer.as_ref().ok(), call.client) {
+    let shard = context.shard_of_attempt(&product, buyer.as_ref().ok());
+    match Admission::admit(&context, shard, buyer.as_ref().ok(), call.client) {
         Ok(admission) => {
             let result = purchase(&context, product, buyer, &mut call, &admission).await;
             admission.finish(record_and_respond(&context, result))

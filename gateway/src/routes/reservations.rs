@@ -86,7 +86,8 @@ pub(super) fn create<P: Ports>(
 ) -> impl Future<Output = Response> {
     async move {
         let buyer = context.authenticator.authorize_buyer(&call.headers);
-        match Admission::admit(&context, context.shard_of(&product), buyer.as_ref().ok(), call.client) {
+        let shard = context.shard_of_attempt(&product, buyer.as_ref().ok());
+        match Admission::admit(&context, shard, buyer.as_ref().ok(), call.client) {
             Ok(admission) => {
                 let result = reserve(&context, product, buyer, &mut call, &admission).await;
                 admission.finish(record_and_respond(&context, result))

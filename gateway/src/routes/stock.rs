@@ -74,25 +74,24 @@ async fn adjust<P: Ports>(
     let operator = context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let scope =
         key.scope(operator.role.principal(), format!("POST /v1/products/{product}/stock-adjustments"));
-    let shard = context.shard_of(&product);
     let if_revision = required_revision(&context, &product, call.deadline, &precondition).await?;
-    let id = ids::new_adjustment(shard);
+    let id = ids::new_adjustment(context.shard_of(&product));
     let command = match (change, expected_sold, if_revision) {
         // Prefer the older `AdjustStock` command. Nodes that are not upgraded yet support it, and it matches
         // the idempotency records that they stored.
         (StockChange::Delta(delta), None, None) => {
-            Command::AdjustStock(AdjustStock { id, product, delta, reason })
+            Command::AdjustStock(AdjustStock { id, product: product.clone(), delta, reason })
         }
         _ => Command::ChangeStock(Box::new(ChangeStock {
             id,
-            product,
+            product: product.clone(),
             change,
             reason,
             expected_sold,
             if_revision,
         })),
     };
-    let output = context.submit(shard, command, Some(scope), call.deadline).await?;
+    let output = context.submit_adjustment(&product, change, (command, scope), call.deadline).await?;
     let ShardResponse::Adjustment(adjustment) = output.response else {
         return Err(Problem::unexpected(&output.response));
     };

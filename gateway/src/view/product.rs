@@ -29,6 +29,7 @@ pub(crate) struct ProductJson<'a> {
     /// The way that payment is collected.
     #[schema(schema_with = schemas::enum_of::<PaymentMode>)]
     payment: &'static str,
+    /// The number of shards that share the stock.
     lanes: u16,
     #[schema(schema_with = schemas::enum_of::<ProductStatus>)]
     status: &'static str,

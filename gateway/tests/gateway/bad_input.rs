@@ -151,9 +151,10 @@ async fn invalid_product_fields_are_rejected() {
         ),
         (json!({ "payment": "cash" }), ["`payment`", "one of \"provider\""]),
         (json!({ "payment": 1 }), ["`payment`", "one of \"provider\""]),
-        (json!({ "lanes": 2 }), ["`lanes`", "1 in this version"]),
-        (json!({ "lanes": 0 }), ["`lanes`", "1 in this version"]),
-        (json!({ "lanes": "1" }), ["`lanes`", "1 in this version"]),
+        (json!({ "lanes": 4 }), ["`lanes`", "at most 3, the cluster's number of shards"]),
+        (json!({ "lanes": 65_537 }), ["`lanes`", "1 to 64"]),
+        (json!({ "lanes": 0 }), ["`lanes`", "1 to 64"]),
+        (json!({ "lanes": "1" }), ["`lanes`", "1 to 64"]),
         (json!({ "status": "open" }), ["`status`", "set `paused` or `opens_at`"]),
         (json!({ "colour": "red" }), ["unknown field `colour`", "`hold_seconds`"]),
     ] {

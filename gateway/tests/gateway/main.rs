@@ -29,6 +29,7 @@ mod idempotency;
 mod identity;
 mod imports;
 mod jwt;
+mod lanes;
 mod limits;
 mod lists;
 mod openapi;

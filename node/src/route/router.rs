@@ -6,10 +6,18 @@ use std::time::Duration;
 use engine::{CommandResult, Refusal, ShardId, SubmitError};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use raft::peer::Peers;
+use raft::process::abort_on_panic;
 use tokio::time::{Instant, sleep, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
+use super::forward::Forwarder;
+use super::leader_cache::LeaderCache;
+use super::home_lane::{self, Next};
 use super::pause_detector::PauseDetector;
 use super::send::{Route, SendOutcome, time_left};
+use crate::replicas::{Replicas, Slot};
 use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
 
@@ -29,9 +37,26 @@ pub struct Router {
 }
 
 impl Router {
-    /// Creates a router from `routes`, indexed by shard. The caller must run `pause_detector`.
-    pub fn new(routes: Vec<Route>, pause_detector: Arc<PauseDetector>) -> Router {
-        Router { routes: routes.into(), pause_detector }
+    /// Creates a router to all shards. Its tasks finish once `stop` is cancelled and the router is dropped.
+    pub(crate) fn start(replicas: &Replicas, peers: &Peers, tasks: &TaskTracker, stop: &CancellationToken) -> Router {
+        let pause_detector = Arc::new(PauseDetector::new(ClockReading::now()));
+        let (detector, stop) = (Arc::clone(&pause_detector), stop.clone());
+        tasks.spawn(abort_on_panic(async move { detector.run(stop).await }));
+        let route = |slot: &Slot| {
+            let (leader, stats) = (slot.leader.subscribe(), Arc::clone(&slot.stats));
+            let leader_cache = Arc::new(LeaderCache::new(slot.shard, slot.leader_info.clone(), peers.clone()));
+            let (forwarder, forward_task) = Forwarder::new(
+                slot.shard,
+                peers.clone(),
+                Arc::clone(&leader_cache),
+                slot.log.clone(),
+                leader.clone(),
+                Arc::clone(&stats),
+            );
+            tasks.spawn(abort_on_panic(forward_task.run()));
+            Route { inbox: Arc::clone(&slot.inbox), leader, leader_cache, forwarder, stats }
+        };
+        Router { routes: replicas.slots().iter().map(route).collect(), pause_detector }
     }
 
     /// Returns whether this process was just paused, so that requests are dated to the start of the pause
@@ -91,24 +116,30 @@ impl Router {
         // A late reply must not cost the caller the results that are already known.
         let give_up_at = deadline + RESPONSE_GRACE;
         let (mut results, mut unsettled) = (Vec::with_capacity(ops.len()), Vec::new());
-        for (op, send) in ops.into_iter().zip(sends) {
+        for (mut op, send) in ops.into_iter().zip(sends) {
             let outcome = match send {
                 Some(send) => timeout_at(give_up_at, send.outcome()).await.unwrap_or(SendOutcome::Unknown),
                 None => SendOutcome::NotExecuted,
             };
             let mut may_have_executed = false;
             let result = outcome.settle(&op, &mut may_have_executed);
-            if result.is_none() {
-                unsettled.push((results.len(), op, may_have_executed));
+            match result
+                .map_or(Next::Resend(shard), |result| home_lane::after(&mut op, result, self.routes.len()))
+            {
+                Next::Reply(result) => results.push(result),
+                Next::Resend(shard) => {
+                    unsettled.push((results.len(), shard, op, may_have_executed));
+                    results.push(Err(SubmitError::OutcomeUnknown));
+                }
             }
-            results.push(result.unwrap_or(Err(SubmitError::OutcomeUnknown)));
         }
         let times = (arrived_at, ClockReading::now());
-        let mut retries =
-            FuturesUnordered::from_iter(unsettled.into_iter().map(|(index, op, may_have_executed)| {
+        let mut retries = FuturesUnordered::from_iter(unsettled.into_iter().map(
+            |(index, shard, op, may_have_executed)| {
                 self.send_with_retries(shard, op, times, may_have_executed, deadline)
                     .map(move |result| (index, result))
-            }));
+            },
+        ));
         while let Ok(Some((index, result))) = timeout_at(give_up_at, retries.next()).await {
             results[index] = result;
         }
@@ -119,15 +150,14 @@ impl Router {
     fn send_with_retries(
         &self,
         shard: ShardId,
-        op: ShardOp,
+        mut op: ShardOp,
         (arrived_at, mut send_time): (ClockReading, ClockReading),
         mut may_have_executed: bool,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
-        let route = self.routes.get(usize::from(shard.0));
         // Not an `async fn`, whose future would hold two copies of `op`. Every request allocates this future.
         async move {
-            let route = route.ok_or(SubmitError::Unavailable)?;
+            let mut route = self.routes.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
             while !route.has_rules_for(&op) {
                 if send_time.boot_ms.saturating_sub(arrived_at.boot_ms) >= ACTIVATION_WAIT_MS
                     || Instant::now() >= deadline
@@ -141,7 +171,10 @@ impl Router {
             while let Some(timeout) = time_left(deadline) {
                 let outcome = route.send(&op, (arrived_at, send_time), (deadline, timeout)).await;
                 if let Some(result) = outcome.settle(&op, &mut may_have_executed) {
-                    return result;
+                    match home_lane::after(&mut op, result, self.routes.len()) {
+                        Next::Reply(result) => return result,
+                        Next::Resend(shard) => route = &self.routes[usize::from(shard.0)],
+                    }
                 }
                 sleep(backoff.min(deadline.saturating_duration_since(Instant::now()))).await;
                 backoff = (backoff * 2).min(BACKOFF_MAX);

@@ -30,6 +30,7 @@ pub(super) fn format_product(product: Product) -> String {
     ];
     let optional = [
         ("per group", product.max_per_buyer_in_group.map(|units| units.to_string())),
+        ("lanes", (product.lanes > 1).then(|| product.lanes.to_string())),
         ("hold edits", product.buyer_can_edit.then(|| "allowed for buyers".to_owned())),
         ("charges", product.require_charges.then(|| "required before payment".to_owned())),
         ("waitlist", product.waitlist.then(|| "on".to_owned())),

@@ -25,6 +25,9 @@ pub(crate) struct PutArgs {
     /// The initial stock.
     #[arg(long, value_name = "UNITS", conflicts_with = "file")]
     stock: Option<u64>,
+    /// Split the stock over this many shards, for a product that one shard cannot serve; 1 if unset. It cannot be changed later.
+    #[arg(long, value_name = "COUNT", conflicts_with = "file")]
+    lanes: Option<u16>,
     #[command(flatten)]
     fields: Fields,
     /// Pause the product in the same write, so that a new one is never on sale.
@@ -82,6 +85,9 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     }
     if let Some(stock) = args.stock {
         body["stock"] = stock.into();
+    }
+    if let Some(lanes) = args.lanes {
+        body["lanes"] = lanes.into();
     }
     if args.paused || (input["status"] == "paused" && body.get("paused").is_none()) {
         body["paused"] = true.into();

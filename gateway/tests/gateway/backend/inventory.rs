@@ -4,6 +4,8 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use engine::lane::{SyncLane, Transfer};
+use engine::lanes::{lane_shard, merge};
 use engine::view::ProductView;
 use engine::{
     BuyerId, Command, Event, Fingerprint, LogTime, Outcome, ProductFilter, ProductId, Proposal, Query,
@@ -78,8 +80,30 @@ impl Inventory for FakeBackend {
     }
 
     fn product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
-        let shard = product.shard(SHARDS);
-        self.state().shards[usize::from(shard.0)].product(product).map(Arc::new)
+        let lanes: Vec<_> = self.state().shards.iter().filter_map(|shard| shard.product(product)).collect();
+        merge(&lanes).map(Arc::new)
+    }
+
+    fn lane_count(&self, product: &ProductId) -> u16 {
+        self.product(product).map_or(1, |product| product.terms.lanes)
+    }
+
+    async fn sync_lanes(&self, product: &ProductId, _: Instant) -> Result<(), SubmitError> {
+        if self.state().should_fail_syncs {
+            return Err(SubmitError::Unavailable);
+        }
+        let source = self.state().shards[usize::from(product.shard(SHARDS).0)].lane_terms(product);
+        let source = source.expect("the product has lanes");
+        for lane in 1..source.terms.lanes {
+            let command = Command::SyncLane(Box::new(SyncLane { lane, source: source.clone() }));
+            self.apply(lane_shard(product, lane, SHARDS), vec![Proposal::new(command)]);
+        }
+        Ok(())
+    }
+
+    async fn gather_units(&self, product: &ProductId, _: u64, _: Instant) -> Result<(), SubmitError> {
+        (1..self.lane_count(product)).for_each(|lane| self.move_all_units(product, lane, 0));
+        Ok(())
     }
 
     async fn catch_up(&self, _: ShardId, _: u64) -> Option<()> {
@@ -94,10 +118,10 @@ impl Inventory for FakeBackend {
     ) -> Vec<Arc<ProductView>> {
         let mut all: Vec<ProductView> =
             self.state().shards.iter().flat_map(engine::Shard::products).collect();
-        all.retain(|product| filter.matches(&product.id, &product.details));
+        all.retain(|product| product.lane_index() == 0 && filter.matches(&product.id, &product.details));
         all.sort_by(|a, b| a.id.cmp(&b.id));
         let remaining = all.into_iter().filter(|product| after.is_none_or(|after| product.id > *after));
-        remaining.take(limit).map(Arc::new).collect()
+        remaining.take(limit).filter_map(|product| self.product(&product.id)).collect()
     }
 
     async fn next_changes(&self) -> StateChanges {
@@ -136,6 +160,21 @@ impl Inventory for FakeBackend {
 }
 
 impl FakeBackend {
+    /// Moves all available units of one lane to another.
+    pub(crate) fn move_all_units(&self, product: &ProductId, from: u16, to: u16) {
+        let [source, target] = [from, to].map(|lane| lane_shard(product, lane, SHARDS));
+        let view = self.state().shards[usize::from(source.0)].lane(product).expect("the lane exists");
+        let number = view.neighbours[usize::from(to)].last_sent + 1;
+        let transfer = Transfer { product: product.clone(), from, to, number, units: view.stock.available };
+        self.apply(source, vec![Proposal::new(Command::SendUnits(transfer.clone()))]);
+        self.apply(target, vec![Proposal::new(Command::ReceiveUnits(transfer.clone()))]);
+        self.apply(source, vec![Proposal::new(Command::SettleUnits(transfer))]);
+    }
+
+    pub(crate) fn set_failing_syncs(&self, should_fail: bool) {
+        self.state().should_fail_syncs = should_fail;
+    }
+
     pub(crate) fn product_view(&self, id: &str) -> ProductView {
         let id = id.parse().expect("valid product id");
         self.product(&id).map(|product| (*product).clone()).expect("the product exists")

@@ -58,6 +58,7 @@ struct State {
     changed_reservations: Vec<ReservationId>,
     not_ready_reason: Option<String>,
     should_fail_lists: bool,
+    should_fail_syncs: bool,
     queue_delay: Duration,
     provider: FakeProvider,
     access: access::AccessState,

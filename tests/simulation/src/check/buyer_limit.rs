@@ -83,6 +83,7 @@ mod tests {
             terms: put.terms,
             details: Default::default(),
             revision: 1,
+            lane: Default::default(),
             status: engine::ProductStatus::Open,
             stock: engine::Stock { total: 9, available: 5, held: 4, sold: 0, version: 1 },
             created_at: LogTime(1),

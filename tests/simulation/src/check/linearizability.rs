@@ -199,7 +199,8 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
             _ => None,
         },
         ShardOp::Query(Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_)) => None,
-        ShardOp::Query(Query::Access(_) | Query::Entry(..)) => None,
+        ShardOp::Query(Query::Lane(_) | Query::LaneTerms(_)) => None,
+        ShardOp::Query(Query::Register | Query::Access(_) | Query::Entry(..)) => None,
     }
 }
 

@@ -1,0 +1,195 @@
+//! Presents a product whose stock is split into lanes as one product. A lane is one shard's share of the stock.
+//! Lane 0 is on the product's ordinary shard and receives every edit.
+
+use std::time::Instant;
+
+use axum::http::HeaderMap;
+use engine::command::StockChange;
+use engine::lane::LaneUsage;
+use engine::lanes::{home_lane, lane_shard, merge};
+use engine::view::ProductView;
+use engine::{
+    BuyerId, Command, GroupId, IdempotencyScope, ProductFilter, ProductId, Query, ShardId, ShardResponse,
+};
+use futures_util::future::try_join_all;
+
+use crate::backend::Ports;
+use crate::context::{CommandOutput, Context, with_deadline};
+use crate::port::{Inventory, SubmitError};
+use crate::problem::{Code, Problem};
+use crate::responses;
+
+/// How often a stock reduction gathers units that buyers then take before it is applied.
+const GATHERINGS_MAX: u32 = 8;
+/// The number of a group's products whose lanes are updated concurrently.
+const CONCURRENT_SYNCS: usize = 16;
+
+impl<P: Ports> Context<P> {
+    /// Returns the shard of the buyer's home lane. `buyer` is `None` if authentication failed.
+    pub(crate) fn shard_of_attempt(&self, product: &ProductId, buyer: Option<&BuyerId>) -> ShardId {
+        let inventory = self.ports.inventory();
+        match (inventory.lane_count(product), buyer) {
+            (lanes @ 2.., Some(buyer)) => {
+                lane_shard(product, home_lane(product, buyer, lanes), inventory.shard_count())
+            }
+            _ => self.shard_of(product),
+        }
+    }
+
+    pub(crate) fn check_lane_count(&self, lanes: u16) -> Result<(), Problem> {
+        let shards = self.ports.inventory().shard_count();
+        if lanes <= shards {
+            return Ok(());
+        }
+        Err(Problem::invalid(format!(
+            "`lanes` must be at most {shards}, the cluster's number of shards, because each lane needs its own; use \
+             fewer lanes, or a cluster with more shards"
+        )))
+    }
+
+    /// Reads one lane from its leader. Lane 0 has the current terms. Returns `None` if the lane does not exist.
+    pub(crate) async fn read_lane(
+        &self,
+        id: &ProductId,
+        lane: u16,
+        deadline: Instant,
+    ) -> Result<Option<Box<ProductView>>, Problem> {
+        let shard = lane_shard(id, lane, self.ports.inventory().shard_count());
+        match self.query(shard, Query::Product(id.clone()), deadline).await {
+            Err(problem) if problem.code() == Code::NotFound => Ok(None),
+            response => responses::expect_product(response?).map(|(view, _)| Some(view)),
+        }
+    }
+
+    /// Reads a whole product. It reflects every change that was acknowledged before the call.
+    pub(crate) async fn read_product(
+        &self,
+        id: &ProductId,
+        deadline: Instant,
+    ) -> Result<ProductView, Problem> {
+        let first = self.read_lane(id, 0, deadline).await?.ok_or_else(Problem::not_found)?;
+        let others = self.read_other_lanes(id, first.terms.lanes, deadline).await?;
+        merge(others.iter().chain([&*first])).ok_or_else(Problem::internal)
+    }
+
+    async fn read_other_lanes(
+        &self,
+        id: &ProductId,
+        lanes: u16,
+        deadline: Instant,
+    ) -> Result<Vec<ProductView>, Problem> {
+        let views = try_join_all((1..lanes).map(|lane| self.read_lane(id, lane, deadline))).await?;
+        Ok(views.into_iter().flatten().map(|view| *view).collect())
+    }
+
+    /// Records the other lanes' current counts in lane 0, so that its next results and events show the whole
+    /// product. Returns those lanes.
+    async fn report_lanes(
+        &self,
+        id: &ProductId,
+        lanes: u16,
+        deadline: Instant,
+    ) -> Result<Vec<ProductView>, Problem> {
+        let others = self.read_other_lanes(id, lanes, deadline).await?;
+        let reports = others.iter().map(|view| LaneUsage::new(view.lane_index(), view.stock)).collect();
+        let result =
+            self.submit(self.shard_of(id), Command::ReportLanes(id.clone(), reports), None, deadline).await;
+        result.map(|_| others).map_err(|_| SubmitError::Unavailable.into())
+    }
+
+    /// Submits a command that edits a product, and waits until all its lanes have the edit.
+    pub(crate) async fn submit_edit(
+        &self,
+        id: &ProductId,
+        command: Command,
+        scope: Option<IdempotencyScope>,
+        deadline: Instant,
+    ) -> Result<CommandOutput, Problem> {
+        let lanes = self.ports.inventory().lane_count(id);
+        if lanes > 1 {
+            // An unreachable lane must not prevent a pause. The result then has that lane's last known counts.
+            let now = Instant::now();
+            _ = self.report_lanes(id, lanes, now + deadline.saturating_duration_since(now) / 4).await;
+        }
+        let output = self.submit(self.shard_of(id), command, scope, deadline).await?;
+        if matches!(&output.response, ShardResponse::Product(product, _) if product.terms.lanes > 1) {
+            self.sync_lanes(id, deadline).await?;
+        }
+        Ok(output)
+    }
+
+    async fn sync_lanes(&self, id: &ProductId, deadline: Instant) -> Result<(), Problem> {
+        let result = with_deadline(deadline, self.ports.inventory().sync_lanes(id, deadline)).await;
+        result.and_then(Result::ok).ok_or_else(lanes_behind)
+    }
+
+    /// Waits until all lanes of a group's products have the group's last change.
+    pub(crate) async fn sync_group(
+        &self,
+        headers: &HeaderMap,
+        group: &GroupId,
+        deadline: Instant,
+    ) -> Result<(), Problem> {
+        // The cache may not have the group's newest products yet.
+        self.catch_up(headers, Some(ProductId::from(group)), deadline).await.map_err(|_| lanes_behind())?;
+        let filter = ProductFilter { sku: None, group: Some(group.clone()) };
+        let mut products = self.ports.inventory().products(&filter, None, usize::MAX);
+        products.retain(|product| product.terms.lanes > 1);
+        for products in products.chunks(CONCURRENT_SYNCS) {
+            let syncs: Vec<_> =
+                products.iter().map(|product| self.sync_lanes(&product.id, deadline)).collect();
+            try_join_all(syncs).await?;
+        }
+        Ok(())
+    }
+
+    /// Submits a command that applies `change` to a product's stock. Units to remove are first moved to lane 0.
+    pub(crate) async fn submit_adjustment(
+        &self,
+        id: &ProductId,
+        change: StockChange,
+        (command, scope): (Command, IdempotencyScope),
+        deadline: Instant,
+    ) -> Result<CommandOutput, Problem> {
+        let (inventory, shard) = (self.ports.inventory(), self.shard_of(id));
+        let lanes = match inventory.product(id) {
+            Some(product) => product.terms.lanes,
+            None => self.read_lane(id, 0, deadline).await?.map_or(1, |first| first.terms.lanes),
+        };
+        if lanes == 1 {
+            return self.submit(shard, command, Some(scope), deadline).await;
+        }
+        for _ in 0..GATHERINGS_MAX {
+            let others = self.report_lanes(id, lanes, deadline).await?;
+            let first = self.read_lane(id, 0, deadline).await?;
+            let stock = merge(others.iter().chain(first.as_deref())).ok_or_else(Problem::internal)?.stock;
+            let removed = match change {
+                StockChange::Delta(delta) => delta.min(0).unsigned_abs(),
+                StockChange::Total(total) => stock.total.saturating_sub(total),
+                StockChange::OnHand(units) => (stock.available + stock.held).saturating_sub(units),
+            };
+            let is_possible = removed <= stock.available;
+            if is_possible && removed > 0 {
+                // Lane 0 also gets its share of the rest, because its buyers take units meanwhile.
+                let units = removed + (stock.available - removed) / u64::from(lanes);
+                let gathered = with_deadline(deadline, inventory.gather_units(id, units, deadline)).await;
+                gathered.and_then(Result::ok).ok_or(SubmitError::Unavailable)?;
+            }
+            match self.submit(shard, command.clone(), Some(scope.clone()), deadline).await {
+                Err(problem) if is_possible && problem.code() == Code::StockCommitted => {}
+                result => return result,
+            }
+        }
+        Err(Problem::from(SubmitError::Unavailable).detail(
+            "buyers took the units while they were collected from the product's lanes; the request had no effect, so \
+             retry, or pause the product first",
+        ))
+    }
+}
+
+fn lanes_behind() -> Problem {
+    Problem::from(SubmitError::OutcomeUnknown).detail(
+        "the change is stored, but has not reached every lane yet; it will once their shards are available, and \
+         repeating the request waits for that",
+    )
+}

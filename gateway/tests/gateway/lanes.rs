@@ -1,0 +1,61 @@
+//! Products whose stock is split into lanes.
+
+use serde_json::{Value, json};
+
+use crate::fixture::{ADMIN, Fixture, open_mode};
+
+/// Creates `shoe` with 10 units, which are all in lane 1. That is the home lane of `dora` and `frank`.
+async fn shop_with_lanes() -> Fixture {
+    let shop = open_mode();
+    assert_eq!(shop.create_product("shoe", json!({ "lanes": 3 })).await["lanes"], 3);
+    shop.backend.move_all_units(&"shoe".parse().expect("valid id"), 0, 1);
+    shop
+}
+
+fn counts(stock: &Value) -> [u64; 4] {
+    ["total", "available", "held", "sold"].map(|name| stock[name].as_u64().expect("valid integer"))
+}
+
+#[tokio::test]
+async fn reads_edits_and_adjustments_show_the_whole_product() {
+    let shop = shop_with_lanes().await;
+    shop.buy("shoe", "dora").await;
+    shop.reserve("shoe", "frank").await;
+    let product = shop.get("/v1/products/shoe").await.assert_status(200);
+    assert_eq!((counts(&product["current_stock"]), &product["status"]), ([10, 8, 1, 1], &json!("open")));
+    let edited = shop.patch_product("shoe", &json!({ "max_per_buyer": 2 })).await.assert_status(200);
+    assert_eq!(counts(&edited["current_stock"]), [10, 8, 1, 1]);
+    shop.attempt("shoe", "frank", "second", 1).await.assert_status(201);
+
+    let adjust =
+        |key, body| shop.post("/v1/products/shoe/stock-adjustments").token(ADMIN).key(key).json(&body);
+    let count = json!({ "on_hand": 4, "expected_sold": 1, "reason": "recount" });
+    let adjustment = adjust("count", count.clone()).await.assert_status(201);
+    assert_eq!((counts(&adjustment["stock"]), &adjustment["delta"]), ([5, 2, 2, 1], &json!(-5)));
+    assert_eq!(adjust("count", count).await.assert_status(201), adjustment);
+    let refused =
+        adjust("lost", json!({ "delta": -3, "reason": "lost" })).await.assert_problem(409, "stock_committed");
+    assert_eq!((&refused["held"], &refused["sold"]), (&json!(2), &json!(1)));
+}
+
+#[tokio::test]
+async fn pause_succeeds_only_once_every_lane_has_it() {
+    for path in ["/v1/products/shoe/pause", "/v1/groups/shoe/pause"] {
+        let shop = shop_with_lanes().await;
+        shop.backend.set_failing_syncs(true);
+        shop.admin_post(path, "pause").await.assert_detail(504, "outcome_unknown", &["every lane"]);
+        shop.backend.set_failing_syncs(false);
+        shop.admin_post(path, "pause").await.assert_status(200);
+        shop.attempt("shoe", "dora", "late", 1).await.assert_problem(409, "sale_paused");
+    }
+}
+
+#[tokio::test]
+async fn incompatible_settings_are_refused_with_the_reason() {
+    let shop = shop_with_lanes().await;
+    let limit = json!({ "max_per_buyer_in_group": 1 });
+    shop.put_product("shoe.42", limit).await.assert_detail(409, "conflict", &["`lanes`", "group limit"]);
+    let waitlist = shop.patch_product("shoe", &json!({ "waitlist": true })).await;
+    waitlist.assert_detail(409, "conflict", &["`lanes`", "`waitlist`"]);
+    shop.put_product("shoe", json!({})).await.assert_detail(409, "conflict", &["`lanes` cannot be changed"]);
+}

@@ -1,0 +1,87 @@
+//! Corrects the route of a reservation request for a product with lanes. The sender chooses the lane from its
+//! product cache, which may not have a new product yet.
+//!
+//! This is part of the router because the request must keep its arrival time: the client may meanwhile have
+//! been refused through another node (see [`crate::shard::key_fence`]).
+
+use engine::lanes::{home_lane, lane_shard};
+use engine::{Command, CommandResult, OrderId, Refusal, ReservationId, ShardId, SubmitError};
+
+use crate::shard::request::ShardOp;
+
+pub(super) enum Next {
+    Reply(Result<CommandResult, SubmitError>),
+    /// Send the operation to this shard, to which its ids now belong.
+    Resend(ShardId),
+}
+
+/// Decides what follows the `result` of `op`.
+#[inline]
+pub(super) fn after(
+    op: &mut ShardOp,
+    result: Result<CommandResult, SubmitError>,
+    shard_count: usize,
+) -> Next {
+    let Ok(CommandResult::Refused(refusal @ (Refusal::WrongLane { .. } | Refusal::NotFound))) = &result
+    else {
+        return Next::Reply(result);
+    };
+    let reserve = match op {
+        ShardOp::Command(Command::Reserve(reserve), _) => reserve,
+        ShardOp::Command(Command::Purchase(purchase), _) => &mut purchase.reserve,
+        _ => return Next::Reply(result),
+    };
+    let (product, reservation, order) = (&reserve.product, reserve.reservation, reserve.order);
+    let shard_count = u16::try_from(shard_count).unwrap_or(u16::MAX);
+    let shard = match *refusal {
+        Refusal::WrongLane { lanes } => {
+            lane_shard(product, home_lane(product, &reserve.buyer, lanes), shard_count)
+        }
+        _ if reservation.shard() == product.shard(shard_count) => return Next::Reply(result),
+        // Only a known product is routed to another lane, so that lane is still being created.
+        _ => reservation.shard(),
+    };
+    if shard == reservation.shard() {
+        return Next::Reply(Err(SubmitError::Unavailable));
+    }
+    reserve.reservation = ReservationId::new(shard, reservation.millis(), reservation.random());
+    reserve.order = OrderId::new(shard, order.millis(), order.random());
+    Next::Resend(shard)
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::command::Reserve;
+
+    use super::*;
+
+    #[test]
+    fn attempt_moves_to_its_home_lane_which_is_never_an_unknown_product() {
+        // Of 16 lanes, this buyer's is lane 2.
+        let (product, buyer) = ("shoe.42".parse().expect("valid id"), "buyer-0".parse().expect("valid id"));
+        let [first, home] = [0, 2].map(|lane| lane_shard(&product, lane, 16));
+        let (reservation, order) = (ReservationId::new(first, 1, 2), OrderId::new(first, 1, 3));
+        let (metadata, reference) = (Default::default(), None);
+        let reserve = Reserve {
+            reservation,
+            order,
+            product,
+            buyer,
+            quantity: 1,
+            metadata,
+            reference,
+            order_immediately: false,
+        };
+        let mut op = ShardOp::Command(Command::Reserve(reserve), None);
+        let mut refuse = |refusal| after(&mut op, Ok(CommandResult::Refused(refusal)), 16);
+
+        assert!(matches!(refuse(Refusal::NotFound), Next::Reply(Ok(_))));
+        assert!(matches!(refuse(Refusal::WrongLane { lanes: 16 }), Next::Resend(shard) if shard == home));
+        assert!(matches!(refuse(Refusal::NotFound), Next::Reply(Err(SubmitError::Unavailable))));
+        let ShardOp::Command(Command::Reserve(moved), _) = op else { panic!("the command is a reserve") };
+        assert_eq!(
+            (moved.reservation, moved.order),
+            (ReservationId::new(home, 1, 2), OrderId::new(home, 1, 3))
+        );
+    }
+}
