@@ -214,7 +214,7 @@ impl Api {
                 Err(_) => return Ok(Err(timeout_message(REQUEST_TIMEOUT))),
             };
             if matches!(reply.status, 503 | 504) {
-                return Ok(Err(reply.status_and_code()));
+                return Ok(Err(reply.summary()));
             }
             return reply.error_for_status(&call.resource()).map(|_| Ok(()));
         }
@@ -236,7 +236,7 @@ impl Api {
         // 503 means that the request was not executed. 504 means that its outcome is unknown, but every
         // `Call` is safe to retry.
         if matches!(reply.status, 503 | 504) {
-            return Ok(Err(NodeFailure { reason: reply.status_and_code(), is_retryable: true }));
+            return Ok(Err(NodeFailure { reason: reply.summary(), is_retryable: true }));
         }
         Ok(Ok(reply))
     }

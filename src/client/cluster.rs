@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::responses::{ClusterStatus, Member, Replica, Shard};
 use super::table::Table;
-use super::{Api, Call, Error, Target, replace};
+use super::{Api, Call, Error, Target, cluster_change, replace};
 use crate::config::NO_FAILOVER_WARNING;
 use crate::output;
 
@@ -18,11 +18,13 @@ const ELECTION_WAIT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long `--check` waits for each node in total.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
+const SINGLE_REPLICA_WARNING: &str = "each shard has one replica, so there is no failover; with three storage nodes, \
+     run `flashsale cluster rebalance --replicas 3`";
 
 /// Subcommands of `flashsale cluster`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Shows nodes, shards, leaders and replication progress.
+    /// Shows nodes, shards, leaders, replication progress and the change in progress.
     Status {
         /// Exit with status 1 unless every shard has a leader and a reachable quorum.
         #[arg(long)]
@@ -30,6 +32,9 @@ pub(crate) enum Command {
         #[command(flatten)]
         target: Target,
     },
+    AddNode(cluster_change::AddNodeArgs),
+    RemoveNode(cluster_change::RemoveNodeArgs),
+    Rebalance(cluster_change::RebalanceArgs),
     Replace(replace::Args),
 }
 
@@ -39,6 +44,9 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Status { check: false, target } => {
             target.call_and_print(Call::get("/v1/cluster"), format_status).await
         }
+        Command::AddNode(args) => cluster_change::add_nodes(args).await,
+        Command::RemoveNode(args) => cluster_change::remove_node(args).await,
+        Command::Rebalance(args) => cluster_change::rebalance(args).await,
         Command::Replace(args) => replace::run(args).await,
     }
 }
@@ -98,12 +106,14 @@ fn has_reachable_quorum(shard: &Shard) -> bool {
 }
 
 fn format_status(cluster: ClusterStatus) -> String {
-    let warning =
-        if cluster.nodes.len() == 1 { format!("\n\nwarning: {NO_FAILOVER_WARNING}") } else { String::new() };
-    let mut nodes = Table::new(["node", "", "http", "peer"]);
+    let mut nodes = Table::new(["node", "", "http", "peer", "role", "zone", "replicas", "leads"]);
     for node in &cluster.nodes {
         let reachable = if node.reachable { "reachable" } else { "not reachable" };
-        nodes.row([&node.id, &reachable, &node.http, &node.peer]);
+        let (role, zone) = (node.role.as_deref().unwrap_or("storage"), node.zone.as_deref().unwrap_or("-"));
+        let members = cluster.shards.iter().flat_map(|shard| &shard.members);
+        let replicas = members.filter(|member| member.node == node.id).count();
+        let leads = cluster.shards.iter().filter(|shard| shard.leader == Some(node.id)).count();
+        nodes.row([&node.id, &reachable, &node.http, &node.peer, &role, &zone, &replicas, &leads]);
     }
     let mut shards = Table::new(["shard", "members", "leader", "term", "applied by node"]);
     for shard in &cluster.shards {
@@ -116,7 +126,18 @@ fn format_status(cluster: ClusterStatus) -> String {
         ]);
     }
     let heading = format!("cluster {}, as seen by node {}", cluster.name, cluster.answered_by);
-    format!("{heading}\n\n{}\n\n{}{warning}", nodes.render(), shards.render())
+    let mut sections = vec![heading, nodes.render(), shards.render()];
+    if let Some(change) = &cluster.change {
+        let (description, progress) =
+            (cluster_change::describe(change), cluster_change::format_progress(change));
+        sections.push(format!("in progress: {description}\n{progress}"));
+    }
+    if cluster.nodes.len() == 1 {
+        sections.push(format!("warning: {NO_FAILOVER_WARNING}"));
+    } else if cluster.shards.iter().any(|shard| shard.members.len() == 1) && cluster.change.is_none() {
+        sections.push(format!("warning: {SINGLE_REPLICA_WARNING}"));
+    }
+    sections.join("\n\n")
 }
 
 /// Formats a shard's members, with the role of each one that is not a plain voter.

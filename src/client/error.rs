@@ -27,6 +27,15 @@ pub(crate) enum Error {
     ProductFile { path: PathBuf, reason: String },
     #[error("node {new} has not replaced node {old} yet ({status}); run the same command again to resume")]
     ReplacementIncomplete { old: u64, new: u64, status: String },
+    #[error(
+        "the change is not complete yet ({status}); it continues, and the same command shows its progress"
+    )]
+    ChangeIncomplete { status: String },
+    #[error(
+        "the change has started, but no node reports its progress ({reasons}); run the same command with the --url \
+         of a running node"
+    )]
+    ChangeUnobserved { reasons: String },
     #[error("{0}")]
     Usage(String),
     #[error(

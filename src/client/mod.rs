@@ -6,6 +6,7 @@ mod audit;
 mod backup;
 mod buyer;
 mod cluster;
+mod cluster_change;
 mod connect;
 mod endpoint;
 mod error;
@@ -58,7 +59,7 @@ pub(crate) enum Command {
     Audit(audit::Args),
     Reconcile(reconcile::Args),
     Backup(backup::Args),
-    /// Shows cluster status and replaces nodes.
+    /// Shows cluster status; adds, removes and replaces nodes.
     #[command(subcommand)]
     Cluster(cluster::Command),
 }

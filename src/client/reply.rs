@@ -55,9 +55,12 @@ impl Reply {
             .map_err(|error| Error::InvalidResponse { url, reason: error.to_string() })
     }
 
-    /// Returns the status and problem code, such as `503 unavailable`.
-    pub(super) fn status_and_code(&self) -> String {
+    /// Returns the status, problem code and detail, such as `503 unavailable: this node is shutting down`.
+    pub(super) fn summary(&self) -> String {
         let code = self.body.get("code").and_then(Value::as_str).unwrap_or("no code");
-        format!("{} {code}", self.status)
+        match self.body.get("detail").and_then(Value::as_str) {
+            Some(detail) => format!("{} {code}: {detail}", self.status),
+            None => format!("{} {code}", self.status),
+        }
     }
 }

@@ -53,6 +53,8 @@ pub(crate) struct ClusterStatus {
     pub(crate) answered_by: u64,
     pub(crate) nodes: Vec<Node>,
     pub(crate) shards: Vec<Shard>,
+    /// The change in progress.
+    pub(crate) change: Option<ClusterChange>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -61,6 +63,9 @@ pub(crate) struct Node {
     pub(crate) http: String,
     pub(crate) peer: String,
     pub(crate) reachable: bool,
+    /// Older servers omit it.
+    pub(crate) role: Option<String>,
+    pub(crate) zone: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -77,6 +82,37 @@ pub(crate) struct Shard {
 pub(crate) struct Member {
     pub(crate) node: u64,
     pub(crate) role: String,
+}
+
+/// A change of the cluster's nodes or placement, and its progress.
+#[derive(Debug, Deserialize)]
+pub(crate) struct ClusterChange {
+    /// The nodes being added.
+    pub(crate) nodes: Vec<NewNode>,
+    /// The node being removed.
+    pub(crate) node: Option<u64>,
+    pub(crate) replicas: Option<u16>,
+    pub(crate) done: bool,
+    pub(crate) moves: Vec<ShardMove>,
+    /// The condition that the change is waiting for.
+    pub(crate) waiting: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct NewNode {
+    pub(crate) id: u64,
+}
+
+/// One shard's voters before and after a change, and its progress.
+#[derive(Debug, Deserialize)]
+pub(crate) struct ShardMove {
+    pub(crate) shard: u16,
+    pub(crate) from: Vec<u64>,
+    pub(crate) to: Vec<u64>,
+    pub(crate) stage: String,
+    /// The number of log entries that a new replica lacks.
+    pub(crate) behind: Option<u64>,
+    pub(crate) reason: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -1,4 +1,4 @@
-//! The gateway's operator backend: cluster status, audit, node replacement, snapshots and readiness.
+//! The gateway's operator backend: cluster status, audit, membership changes, snapshots and readiness.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,17 +11,15 @@ use engine::{ProductId, ShardId};
 use futures_util::future::join_all;
 use futures_util::stream::{StreamExt, try_unfold};
 use gateway::port::{
-    AuditReport, ClusterAdmin, ClusterStatus, MemberRole, MemberStatus, NodeStatus, Replacement,
-    ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus, ReplicaStatus, ShardSnapshot,
-    ShardStatus, SnapshotExportError,
+    AuditReport, ClusterAdmin, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus, Replacement,
+    ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus, ShardSnapshot, SnapshotExportError,
 };
 use node::restore::BackupReadError;
-use node::{BackupSnapshotError, Node, ReplaceError, ReplaceStage, ReplicaReport};
-use raft::members::Members;
+use node::{BackupSnapshotError, ChangeError, Node, ReplaceError, ReplaceStage, ReplicaReport};
 use raft::snapshot::SnapshotFile;
 use tokio::sync::Semaphore;
 
-use super::audit;
+use super::{audit, cluster_status};
 
 /// Maximum polls while waiting for the replicas to have a state hash at the same log index.
 const POLLS_MAX: u32 = 20;
@@ -72,36 +70,7 @@ impl NodeClusterAdmin {
 
 impl ClusterAdmin for NodeClusterAdmin {
     async fn cluster_status(&self) -> ClusterStatus {
-        let requests =
-            self.shards().map(|shard| async move { (shard, self.node.reports(shard, false, None).await) });
-        let (reports, topology) = tokio::join!(join_all(requests), self.node.topology());
-        let pids: BTreeMap<u64, u32> = reports
-            .iter()
-            .flat_map(|(_, reports)| reports.iter().map(|report| (report.node, report.pid)))
-            .collect();
-        let addresses: BTreeMap<u64, String> =
-            topology.members.values().flat_map(|members| members.addresses.clone()).collect();
-        let nodes = addresses.into_iter().map(|(id, raft_address)| NodeStatus {
-            id,
-            http: topology
-                .http_addresses
-                .get(&id)
-                .or_else(|| self.http_addresses.get(&id))
-                .cloned()
-                .unwrap_or_default(),
-            peer: self.node.config().members.get(&id).cloned().unwrap_or(raft_address),
-            reachable: pids.contains_key(&id),
-            pid: pids.get(&id).copied(),
-        });
-        let shards = reports
-            .iter()
-            .filter_map(|(shard, reports)| Some(shard_status(*shard, topology.members.get(shard)?, reports)));
-        ClusterStatus {
-            name: self.node.config().cluster.clone(),
-            answered_by: self.node.config().node,
-            nodes: nodes.collect(),
-            shards: shards.collect(),
-        }
+        cluster_status::collect(&self.node, &self.http_addresses).await
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {
@@ -121,6 +90,26 @@ impl ClusterAdmin for NodeClusterAdmin {
         report.violations.extend(self.node.audit_archive(product).await);
         report.ok &= report.violations.is_empty();
         report
+    }
+
+    async fn change_cluster(
+        &self,
+        change: ClusterChange,
+        is_dry_run: bool,
+    ) -> Result<ClusterChangeStatus, ClusterChangeError> {
+        let change = match change {
+            ClusterChange::AddNodes { nodes, replicas } => {
+                let nodes = nodes.into_iter().map(|node| (node.id, node.peer)).collect();
+                node::ClusterChange::Add { nodes, replicas }
+            }
+            ClusterChange::RemoveNode { node } => node::ClusterChange::Remove { node },
+            ClusterChange::Rebalance { replicas } => node::ClusterChange::Rebalance { replicas },
+        };
+        match self.node.change_cluster(&change, is_dry_run).await {
+            Ok(progress) => Ok(cluster_status::change_status(change, progress)),
+            Err(ChangeError::Refused(reason)) => Err(ClusterChangeError::Refused(reason)),
+            Err(ChangeError::Unavailable(reason)) => Err(ClusterChangeError::Unavailable(reason)),
+        }
     }
 
     async fn replace_node(&self, replacement: Replacement) -> Result<ReplacementStatus, ReplacementError> {
@@ -221,42 +210,6 @@ fn is_comparable(reports: &[ReplicaReport]) -> bool {
     reports.len() < 2 || audit::common_index(reports).is_some()
 }
 
-/// Builds a shard's status from its members and their reports.
-fn shard_status(shard: ShardId, members: &Members, reports: &[ReplicaReport]) -> ShardStatus {
-    let max_log_index = reports.iter().map(|report| report.last_log_index).max().unwrap_or(0);
-    // The replica with the highest term has the most recent view of the leader.
-    let newest = reports.iter().max_by_key(|report| (report.term, report.leader));
-    let leader = newest.and_then(|report| report.leader);
-    let is_reached = |leader: &u64| reports.iter().any(|report| report.node == *leader);
-    let has_quorum = members.is_quorum(&reports.iter().map(|report| report.node).collect());
-    ShardStatus {
-        id: shard.0,
-        leader: leader.filter(|leader| has_quorum && is_reached(leader)),
-        term: newest.map_or(0, |report| report.term),
-        members: members.nodes().map(|node| MemberStatus { node, role: role(members, node) }).collect(),
-        replicas: reports
-            .iter()
-            .map(|report| ReplicaStatus {
-                node: report.node,
-                last_log_index: report.last_log_index,
-                applied_index: report.applied_index,
-                lag: max_log_index.saturating_sub(report.applied_index),
-                snapshot_index: report.snapshot_index,
-            })
-            .collect(),
-    }
-}
-
-fn role(members: &Members, node: u64) -> MemberRole {
-    let target_voters = members.target_voters();
-    match (members.is_voter(node), target_voters.contains(&node)) {
-        (false, _) => MemberRole::Learner,
-        (true, false) => MemberRole::Leaving,
-        (true, true) if members.voter_sets.iter().all(|set| set.contains(&node)) => MemberRole::Voter,
-        (true, true) => MemberRole::Joining,
-    }
-}
-
 fn map_stage(stage: ReplaceStage) -> ReplacementStage {
     match stage {
         ReplaceStage::Done => ReplacementStage::Done,
@@ -274,59 +227,4 @@ async fn read_chunk(file: SnapshotFile, offset: u64) -> io::Result<(SnapshotFile
         Ok((file, chunk))
     });
     reading.await.map_err(io::Error::other)?
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn members(voters: &[&[u64]]) -> Members {
-        let voters: Vec<BTreeSet<u64>> = voters.iter().map(|set| set.iter().copied().collect()).collect();
-        let addresses = voters.iter().flatten().map(|&node| (node, String::new())).collect();
-        Members { log_index: Some(1), voter_sets: voters, addresses }
-    }
-
-    #[test]
-    fn roles_reflect_joint_consensus() {
-        let mut changing = members(&[&[1, 2, 3], &[1, 3, 4]]);
-        changing.addresses.insert(5, String::new());
-        let roles = changing.nodes().map(|node| role(&changing, node)).collect::<Vec<_>>();
-        use MemberRole::{Joining, Learner, Leaving, Voter};
-        assert_eq!(roles, [Voter, Leaving, Voter, Joining, Learner]);
-    }
-
-    fn report(node: u64, term: u64, leader: u64) -> ReplicaReport {
-        ReplicaReport {
-            node,
-            pid: 1,
-            leader: Some(leader),
-            term,
-            last_log_index: 9,
-            applied_index: 9 - node,
-            snapshot_index: 0,
-            audit: None,
-        }
-    }
-
-    fn leader(reports: &[ReplicaReport]) -> Option<u64> {
-        shard_status(ShardId(0), &members(&[&[1, 2, 3]]), reports).leader
-    }
-
-    #[test]
-    fn leader_comes_from_highest_term() {
-        assert_eq!(leader(&[report(1, 4, 1), report(2, 5, 2), report(3, 5, 2)]), Some(2));
-    }
-
-    #[test]
-    fn leader_is_hidden_if_unreachable_or_without_quorum() {
-        assert_eq!(leader(&[report(1, 4, 1)]), None);
-        assert_eq!(leader(&[report(1, 4, 2), report(3, 4, 2)]), None);
-        assert_eq!(leader(&[]), None);
-    }
-
-    #[test]
-    fn lag_is_relative_to_longest_log() {
-        let status = shard_status(ShardId(0), &members(&[&[1, 2, 3]]), &[report(1, 4, 1), report(2, 4, 1)]);
-        assert_eq!(status.replicas.iter().map(|replica| replica.lag).collect::<Vec<_>>(), [1, 2]);
-    }
 }

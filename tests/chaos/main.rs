@@ -6,6 +6,7 @@
 
 mod access;
 mod faults;
+mod growth;
 mod kills;
 mod mix;
 mod partitions;

@@ -45,6 +45,9 @@ const COMMANDS: &[&[&str]] = &[
     &["sink", "replay"],
     &["audit"],
     &["cluster", "status"],
+    &["cluster", "add-node"],
+    &["cluster", "remove-node"],
+    &["cluster", "rebalance"],
     &["simulator"],
 ];
 

@@ -39,7 +39,7 @@ impl ReplacementForm {
     }
 }
 
-fn is_address(text: &str) -> bool {
+pub(super) fn is_address(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
     let is_port_valid = port.parse::<u16>().is_ok_and(|port| port > 0) && !port.starts_with('+');
     is_port_valid

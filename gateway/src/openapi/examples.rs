@@ -57,6 +57,10 @@ fn requests() -> Vec<(&'static str, Value)> {
     vec![
         ("ProductDescription", product),
         ("ProductPatch", json!({"max_per_buyer": 1})),
+        (
+            "ClusterChange",
+            json!({"type": "add_nodes", "nodes": [{"id": 4, "peer": "10.0.0.4:9080"}], "dry_run": true}),
+        ),
         ("StockAdjustment", json!({"delta": 100, "reason": "Second delivery"})),
         ("Schedule", json!({"opens_at": "2026-11-27T18:00:00Z", "closes_at": "2026-11-29T18:00:00Z"})),
         ("Attempt", json!({"quantity": 1, "reference": "cart-77"})),

@@ -2,7 +2,7 @@
 
 use utoipa::ToSchema;
 
-use crate::port::{AuditReport, ClusterStatus, ReplacementStatus};
+use crate::port::{AuditReport, ClusterChangeStatus, ClusterStatus, ReplacementStatus};
 use crate::view::{
     AccessJson, AdjustmentJson, BatchJson, DrawEntryJson, EventJson, GroupJson, OrderJson, PlaceJson,
     ProductJson, RefundJson, ReservationJson, ReturnJson, StockJson, WaitlistEntryJson,
@@ -89,5 +89,6 @@ impl ResponseObject for StockJson {}
 impl ResponseObject for AdjustmentJson<'_> {}
 impl ResponseObject for EventJson<'_> {}
 impl ResponseObject for AuditReport {}
+impl ResponseObject for ClusterChangeStatus {}
 impl ResponseObject for ClusterStatus {}
 impl ResponseObject for ReplacementStatus {}

@@ -10,6 +10,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::audit::AuditReport;
+use super::cluster_change::{ClusterChange, ClusterChangeError, ClusterChangeStatus};
 use super::replacement::{Replacement, ReplacementError, ReplacementStatus};
 
 /// Backend of the operator routes and the readiness probe.
@@ -25,6 +26,17 @@ pub trait ClusterAdmin: Send + Sync + 'static {
         &self,
         replacement: Replacement,
     ) -> impl Future<Output = Result<ReplacementStatus, ReplacementError>> + Send;
+
+    /// Starts `change` unless it is in progress or complete, and returns its progress. The cluster finishes a
+    /// started change without further calls. A dry run only returns the planned moves. Cancel safe.
+    ///
+    /// # Errors
+    /// Fails if the change is not allowed, or cannot be recorded at the moment.
+    fn change_cluster(
+        &self,
+        change: ClusterChange,
+        is_dry_run: bool,
+    ) -> impl Future<Output = Result<ClusterChangeStatus, ClusterChangeError>> + Send;
 
     /// Returns a snapshot of a shard that includes every write acknowledged before the call.
     ///
@@ -77,6 +89,10 @@ pub struct ClusterStatus {
     pub nodes: Vec<NodeStatus>,
     /// The shards of the cluster.
     pub shards: Vec<ShardStatus>,
+    /// The number of replicas per shard.
+    pub replicas: u16,
+    /// The change in progress, if any.
+    pub change: Option<ClusterChangeStatus>,
 }
 
 /// The status of a node.
@@ -92,6 +108,20 @@ pub struct NodeStatus {
     pub reachable: bool,
     /// The node's process ID, if known.
     pub pid: Option<u32>,
+    /// Whether the node can hold replicas.
+    pub role: NodeRole,
+    /// The node's zone, if it has one.
+    pub zone: Option<String>,
+}
+
+/// The role of a node in the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeRole {
+    /// A node that holds replicas and serves requests.
+    Storage,
+    /// A node that only serves requests.
+    Gateway,
 }
 
 /// The status of a shard.

@@ -4,6 +4,7 @@
 mod access;
 mod audit;
 mod cluster_admin;
+mod cluster_change;
 mod imports;
 mod inventory;
 mod lists;
@@ -17,8 +18,11 @@ mod verifier;
 pub use access::{BeaconError, FairAccess};
 pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
 pub use cluster_admin::{
-    ClusterAdmin, ClusterStatus, MemberRole, MemberStatus, NodeStatus, ReplicaStatus, ShardSnapshot,
-    ShardStatus, SnapshotExportError,
+    ClusterAdmin, ClusterStatus, MemberRole, MemberStatus, NodeRole, NodeStatus, ReplicaStatus,
+    ShardSnapshot, ShardStatus, SnapshotExportError,
+};
+pub use cluster_change::{
+    ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterChangeType, MoveStage, NewNode, ShardMove,
 };
 pub use engine::{CommandResult, SubmitError};
 pub use imports::{

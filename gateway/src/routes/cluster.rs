@@ -15,15 +15,15 @@ use prometheus_client::registry::Registry;
 use super::products;
 use super::table::{RouteGroup, RouteSet, RouteTable};
 use crate::backend::Ports;
-use crate::body::ReplacementForm;
+use crate::body::{ClusterChangeForm, ReplacementForm};
 use crate::call::Call;
 use crate::context::{Context, with_deadline};
 use crate::identity::Role;
 use crate::openapi::{Access, get, parameters, put};
 use crate::path_id::{NodeId, PathId, ShardNumber};
 use crate::port::{
-    AuditReport, ClusterAdmin, ClusterStatus, Replacement, ReplacementError, ReplacementStatus,
-    SnapshotExportError, SubmitError,
+    AuditReport, ClusterAdmin, ClusterChangeError, ClusterChangeStatus, ClusterStatus, Replacement,
+    ReplacementError, ReplacementStatus, SnapshotExportError, SubmitError,
 };
 use crate::problem::{Code, Problem};
 use crate::responses::json;
@@ -55,6 +55,16 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         .access(Access::Role(Role::Viewer))
         .json_response::<ClusterStatus>(200, "Returns the nodes, shards and leaders as seen by this node.")
         .serve(table, RouteGroup::Operator, status);
+    put("/v1/cluster/change", "change_cluster", "Add nodes, remove a node or rebalance")
+        .access(Access::Role(Role::Admin))
+        .description(
+            "Starts the change, which the cluster then finishes on its own. Repeating the request returns \
+             the progress. Only one change can be in progress.",
+        )
+        .request_body::<ClusterChangeForm>()
+        .json_response::<ClusterChangeStatus>(200, "Returns the progress of the change.")
+        .errors(&[Code::Conflict])
+        .serve(table, RouteGroup::Operator, change_cluster);
     put("/v1/cluster/nodes/{id}/replacement", "replace_node", "Replace a node")
         .access(Access::Role(Role::Admin))
         .description(
@@ -122,6 +132,24 @@ async fn status<P: Ports>(State(context): State<Context<P>>, call: Call) -> Resu
     context.authenticator.authorize_operator(&call.headers, Role::Viewer)?;
     let status = with_deadline(call.deadline, context.ports.cluster_admin().cluster_status()).await;
     Ok(json(StatusCode::OK, &status.ok_or(SubmitError::Unavailable)?))
+}
+
+async fn change_cluster<P: Ports>(
+    State(context): State<Context<P>>,
+    mut call: Call,
+) -> Result<Response, Problem> {
+    let (change, is_dry_run) = call.parse_body::<ClusterChangeForm>().await?.validate()?;
+    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    let unavailable = |reason: String| Problem::new(Code::Unavailable, reason).retry_after(1);
+    let admin = context.ports.cluster_admin();
+    // A node that has not joined yet has an incomplete view of the cluster.
+    admin.check_ready().map_err(unavailable)?;
+    let result = with_deadline(call.deadline, admin.change_cluster(change, is_dry_run)).await;
+    let status = result.ok_or(SubmitError::OutcomeUnknown)?.map_err(|error| match error {
+        ClusterChangeError::Refused(reason) => Problem::new(Code::Conflict, reason),
+        ClusterChangeError::Unavailable(reason) => unavailable(reason),
+    })?;
+    Ok(json(StatusCode::OK, &status))
 }
 
 /// Advances a node replacement. The client repeats the request until it is done.

@@ -1,4 +1,4 @@
-//! Audit, cluster status, node replacement and snapshot routes.
+//! Audit, cluster status, cluster change, node replacement and snapshot routes.
 
 use engine::saga::ProviderResult;
 use serde_json::{Value, json};
@@ -89,6 +89,46 @@ async fn cluster_status_is_returned() {
     let shop = open_mode();
     let cluster = shop.get("/v1/cluster").token(VIEWER).await.assert_status(200);
     assert_eq!((&cluster["name"], &cluster["nodes"][0]["id"]), (&json!("test"), &json!(1)));
+}
+
+#[tokio::test]
+async fn cluster_change_is_validated_and_reports_its_moves() {
+    let shop = open_mode();
+    let put = |body: &Value| shop.put("/v1/cluster/change").token(ADMIN).json(body);
+    let node = json!({ "id": 4, "peer": "node-4:9080" });
+    let add = json!({ "type": "add_nodes", "nodes": [node], "replicas": 3 });
+    let moves =
+        json!([{ "shard": 0, "from": [1], "to": [4], "stage": "adding", "behind": null, "reason": null }]);
+    let expected = json!({
+        "type": "add_nodes", "nodes": [node], "node": null, "replicas": 3, "done": false, "moves": moves, "waiting": null,
+    });
+    assert_eq!(put(&add).await.assert_status(200), expected);
+    let plan = put(&json!({ "type": "rebalance", "dry_run": true })).await.assert_status(200);
+    assert_eq!(plan["moves"][0]["stage"], "waiting");
+
+    let remove = |node: u64| json!({ "type": "remove_node", "node": node });
+    assert_eq!(put(&remove(1)).await.assert_problem(409, "conflict")["detail"], "the last node");
+    assert_eq!(put(&remove(2)).await.assert_problem(503, "unavailable")["detail"], "no leader");
+    shop.put("/v1/cluster/change").token(VIEWER).json(&add).await.assert_problem(403, "forbidden");
+    let invalid = [
+        ("type", json!({})),
+        ("nodes", json!({ "type": "add_nodes", "nodes": [] })),
+        ("nodes", json!({ "type": "rebalance", "nodes": [node] })),
+        ("nodes[1].id", json!({ "type": "add_nodes", "nodes": [node, node] })),
+        (
+            "nodes[1].peer",
+            json!({ "type": "add_nodes", "nodes": [node, { "id": 5, "peer": "node-4:9080" }] }),
+        ),
+        ("nodes[0].peer", json!({ "type": "add_nodes", "nodes": [{ "id": 4, "peer": "node-4" }] })),
+        ("node", json!({ "type": "remove_node" })),
+        ("node", json!({ "type": "rebalance", "node": 3 })),
+        ("replicas", json!({ "type": "rebalance", "replicas": 2 })),
+        ("replicas", json!({ "type": "remove_node", "node": 3, "replicas": 1 })),
+    ];
+    for (field, body) in invalid {
+        let problem = put(&body).await.assert_problem(400, "invalid_request");
+        assert!(problem["detail"].to_string().contains(&format!("`{field}`")), "{body}: {problem}");
+    }
 }
 
 #[tokio::test]

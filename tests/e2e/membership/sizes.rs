@@ -48,20 +48,19 @@ async fn check_fails_as_soon_as_the_quorum_is_lost() {
 }
 
 #[tokio::test]
-async fn a_changed_node_count_is_refused_and_loses_nothing() {
+async fn a_changed_node_list_moves_nothing() {
     let mut cluster = Cluster::start(Settings { spare_nodes: &[4], ..Settings::default() }).await;
     let records = sell(&cluster, "shoe").await;
-    cluster.kill(&[1]);
     for nodes in [&[1][..], &[1, 2, 3, 4, 5]] {
+        cluster.kill(&[1]);
         configure(&cluster, nodes);
-        let exit = cluster.start_expecting_exit(1).await;
-        exit.assert_fails(1, "a 3-node cluster");
-        exit.assert_fails(1, "flashsale restore");
+        cluster.start_and_wait(&[1]).await;
+        assert_eq!(cluster.voters().await, vec![vec![1, 2, 3]; 3]);
     }
     cluster.start_node(4);
-    cluster.node(4).wait_for_log("the running cluster has 3 nodes").await;
+    cluster.node(4).wait_for_log("the cluster already exists").await;
     assert!(!cluster.api.is_ready(4).await);
-    cluster.kill(&[4]);
+    cluster.kill(&[1, 4]);
 
     configure(&cluster, &[5]);
     let run = cluster.cli(&[], "config check --config cluster.toml").await;

@@ -1,6 +1,13 @@
-// The cluster page: nodes, shards, event delivery and the audit.
+// The cluster page: nodes, shards, the change in progress, event delivery and the audit.
 
-import type { ClusterStatus, NodeStatus, ShardStatus, SinkStatus } from "@flashsale/client";
+import type {
+    ClusterChangeStatus,
+    ClusterStatus,
+    NodeStatus,
+    ShardMove,
+    ShardStatus,
+    SinkStatus,
+} from "@flashsale/client";
 import type { JSX } from "preact";
 import { Badge, Notice, type Tone } from "../shared/controls";
 import { count, label } from "../shared/format";
@@ -11,6 +18,8 @@ const POLL = { pollMs: 2000 };
 /** The thresholds of the alerts in deploy/prometheus/alerts.yml. */
 const LAGGING_ENTRIES = 1000;
 const LAGGING_SECONDS = 15 * 60;
+/** With more storage nodes, a column for each does not fit the page. */
+const NODE_COLUMNS_MAX = 7;
 
 export function ClusterPage(): JSX.Element {
     const cluster = useLoad("cluster", (signal) => client.cluster.retrieve({ signal, maxRetries: 0 }), POLL);
@@ -28,6 +37,7 @@ export function ClusterPage(): JSX.Element {
             <Loaded load={cluster} rows={8}>
                 {(status) => (
                     <>
+                        {status.change && <Change change={status.change} />}
                         <Nodes status={status} />
                         <Shards status={status} />
                         <Section title="Webhooks and sinks">
@@ -45,7 +55,7 @@ export function ClusterPage(): JSX.Element {
 
 const hasLeader = ({ leader }: ShardStatus): boolean => typeof leader === "number";
 
-function assess({ nodes, shards }: ClusterStatus): { tone: Tone; name: string; advice?: string } {
+function assess({ nodes, shards, change }: ClusterStatus): { tone: Tone; name: string; advice?: string } {
     const down = nodes.filter((node) => !node.reachable).map(({ id }) => id);
     const unreachable = down.length ? `Cannot reach ${nodeNames(down)}. ` : "";
     const leaderless = shards.filter((shard) => !hasLeader(shard)).length;
@@ -54,9 +64,11 @@ function assess({ nodes, shards }: ClusterStatus): { tone: Tone; name: string; a
         return { tone: "danger", name: "Unavailable", advice };
     }
     if (down.length) {
-        const advice = `${unreachable}Sales continue, but the cluster tolerates fewer failures. Start a stopped node, and it catches up. If its machine is lost, replace the node.`;
+        const advice = `${unreachable}Sales continue, but the cluster tolerates fewer failures. Start a stopped node, and it catches up. If its machine is lost, replace or remove the node.`;
         return { tone: "warning", name: "Degraded", advice };
     }
+    // New replicas are behind during a change, which needs no attention.
+    if (change) return { tone: "info", name: "Moving replicas" };
     const lagging = shards.flatMap(({ replicas }) => replicas.filter(({ lag }) => lag > LAGGING_ENTRIES));
     const behind = nodes.map(({ id }) => id).filter((id) => lagging.some(({ node }) => node === id));
     if (behind.length) {
@@ -66,8 +78,57 @@ function assess({ nodes, shards }: ClusterStatus): { tone: Tone; name: string; a
     return { tone: "success", name: "Healthy" };
 }
 
+const STAGES: Record<ShardMove["stage"], string> = {
+    waiting: "Waiting",
+    adding: "Adding replicas",
+    catching_up: "Catching up",
+    handing_over: "Transferring leadership",
+    swapping: "Changing voters",
+    done: "Done",
+};
+
+function describeChange({ nodes, node, replicas }: ClusterChangeStatus): string {
+    const suffix = replicas ? `, with ${replicas} ${replicas === 1 ? "replica" : "replicas"} per shard` : "";
+    if (nodes.length) return `Adding ${nodeNames(nodes.map(({ id }) => id))}${suffix}`;
+    return node ? `Removing node ${node}` : `Rebalancing${suffix}`;
+}
+
+function describeStage({ stage, behind, reason }: ShardMove): string {
+    const detail = behind ? `${count(behind)} behind` : reason;
+    return detail ? `${STAGES[stage]}: ${detail}` : STAGES[stage];
+}
+
+function Change({ change }: { change: ClusterChangeStatus }): JSX.Element {
+    const { moves, waiting } = change;
+    const remaining = moves.filter(({ stage }) => stage !== "done");
+    return (
+        <Section
+            title={describeChange(change)}
+            description={`${moves.length - remaining.length} of ${moves.length} shards have moved. Sales continue meanwhile.`}
+        >
+            {waiting && <Notice tone="info">Waiting: {waiting}</Notice>}
+            {remaining.length > 0 && (
+                <Table
+                    label="Remaining moves"
+                    rows={remaining}
+                    rowKey={({ shard }) => shard}
+                    columns={[
+                        { header: "Shard", cell: ({ shard }) => `Shard ${shard}` },
+                        { header: "From", cell: ({ from }) => label(nodeNames(from)), secondary: true },
+                        { header: "To", cell: ({ to }) => label(nodeNames(to)) },
+                        { header: "Stage", cell: describeStage },
+                    ]}
+                />
+            )}
+        </Section>
+    );
+}
+
 function Nodes({ status: { nodes, shards } }: { status: ClusterStatus }): JSX.Element {
     const led = (node: NodeStatus): number => shards.filter(({ leader }) => leader === node.id).length;
+    const held = ({ id }: NodeStatus): number =>
+        shards.filter(({ members }) => members.some(({ node }) => node === id)).length;
+    const zoneColumn = { header: "Zone", cell: ({ zone }: NodeStatus) => zone, secondary: true };
     return (
         <Section title="Nodes">
             <Table
@@ -75,7 +136,10 @@ function Nodes({ status: { nodes, shards } }: { status: ClusterStatus }): JSX.El
                 rows={nodes}
                 rowKey={({ id }) => id}
                 columns={[
-                    { header: "Node", cell: ({ id }) => `Node ${id}` },
+                    {
+                        header: "Node",
+                        cell: ({ id, role }) => `Node ${id}${role === "gateway" ? " (gateway)" : ""}`,
+                    },
                     {
                         header: "Status",
                         cell: ({ reachable }) =>
@@ -85,12 +149,14 @@ function Nodes({ status: { nodes, shards } }: { status: ClusterStatus }): JSX.El
                                 <Badge tone="danger">Unreachable</Badge>
                             ),
                     },
+                    ...(nodes.some(({ zone }) => zone) ? [zoneColumn] : []),
                     { header: "HTTP address", cell: ({ http }) => http && <code>{http}</code> },
                     {
                         header: "Peer address",
                         cell: ({ peer }) => peer && <code>{peer}</code>,
                         secondary: true,
                     },
+                    { header: "Replicas", cell: held, numeric: true, secondary: true },
                     { header: "Shards led", cell: led, numeric: true },
                 ]}
             />
@@ -99,6 +165,21 @@ function Nodes({ status: { nodes, shards } }: { status: ClusterStatus }): JSX.El
 }
 
 function Shards({ status: { nodes, shards } }: { status: ClusterStatus }): JSX.Element {
+    const nodeColumns = nodes
+        .filter(({ role }) => role === "storage")
+        .map(({ id }) => ({
+            header: `Node ${id}`,
+            cell: (shard: ShardStatus) => <Replica shard={shard} node={id} />,
+        }));
+    const listColumn = {
+        header: "Replicas",
+        cell: (shard: ShardStatus) =>
+            shard.members.map(({ node }) => (
+                <div key={node}>
+                    Node {node}: <Replica shard={shard} node={node} />
+                </div>
+            )),
+    };
     return (
         <Section
             title="Shards"
@@ -116,10 +197,7 @@ function Shards({ status: { nodes, shards } }: { status: ClusterStatus }): JSX.E
                             hasLeader(shard) ? `Node ${shard.leader}` : <Badge tone="danger">None</Badge>,
                     },
                     { header: "Term", cell: ({ term }) => count(term), secondary: true },
-                    ...nodes.map(({ id }) => ({
-                        header: `Node ${id}`,
-                        cell: (shard: ShardStatus) => <Replica shard={shard} node={id} />,
-                    })),
+                    ...(nodeColumns.length > NODE_COLUMNS_MAX ? [listColumn] : nodeColumns),
                 ]}
             />
         </Section>

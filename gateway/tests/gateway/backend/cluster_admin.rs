@@ -8,8 +8,9 @@ use engine::ProductId;
 use engine::snapshot::{OpenAlarms, PaymentStats};
 use futures_util::StreamExt;
 use gateway::port::{
-    AuditReport, ClusterAdmin, ClusterStatus, NodeStatus, PaymentAudit, PaymentCounts, ProductAudit,
-    Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus, ShardSnapshot,
+    AuditReport, ClusterAdmin, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus,
+    MoveStage, NodeRole, NodeStatus, PaymentAudit, PaymentCounts, ProductAudit, Replacement,
+    ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus, ShardMove, ShardSnapshot,
     SnapshotExportError,
 };
 
@@ -32,8 +33,39 @@ impl ClusterAdmin for FakeBackend {
                 peer: "127.0.0.1:9080".to_owned(),
                 reachable: true,
                 pid: None,
+                role: NodeRole::Storage,
+                zone: None,
             }],
             shards: Vec::new(),
+            replicas: 1,
+            change: None,
+        }
+    }
+
+    async fn change_cluster(
+        &self,
+        change: ClusterChange,
+        is_dry_run: bool,
+    ) -> Result<ClusterChangeStatus, ClusterChangeError> {
+        match change {
+            ClusterChange::RemoveNode { node: 1 } => {
+                Err(ClusterChangeError::Refused("the last node".to_owned()))
+            }
+            ClusterChange::RemoveNode { node: 2 } => {
+                Err(ClusterChangeError::Unavailable("no leader".to_owned()))
+            }
+            change => {
+                let stage = if is_dry_run { MoveStage::Waiting } else { MoveStage::Adding };
+                let moves = vec![ShardMove {
+                    shard: 0,
+                    from: vec![1],
+                    to: vec![4],
+                    stage,
+                    behind: None,
+                    reason: None,
+                }];
+                Ok(ClusterChangeStatus::new(change, false, moves, None))
+            }
         }
     }
 

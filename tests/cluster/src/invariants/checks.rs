@@ -11,9 +11,9 @@ use super::{
     unit_counts,
 };
 use crate::api::ShardState;
+use crate::client::ApiRequest;
 use crate::local::Cluster;
 use crate::order::{Order, list_orders};
-use crate::product::SHARDS;
 use crate::provider::ProviderSimulator;
 use crate::record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
 use crate::report::assert_no_violations;
@@ -40,6 +40,7 @@ pub async fn check_state(cluster: &Cluster, records: &[AttemptRecord]) {
     // stall the network proxies, which run on this thread.
     let lookups = durability::read_all(&cluster.api, records).await;
     let members = cluster.api.client.members();
+    let replicas = replica_count(cluster).await;
     let mut audits = Vec::new();
     for &node in &members {
         let audit = until_some("a node returns an audit", WAIT_TIMEOUT, || cluster.api.audit(node)).await;
@@ -51,7 +52,7 @@ pub async fn check_state(cluster: &Cluster, records: &[AttemptRecord]) {
     let products: BTreeSet<&str> = records.iter().map(|record| record.product.as_str()).collect();
     for (node, audit) in audits {
         violations.extend(clean_audit::violations(node, &audit));
-        violations.extend(replica_hashes::violations(&audit, usize::from(SHARDS), members.len()));
+        violations.extend(replica_hashes::violations(&audit, usize::from(cluster.shard_count()), replicas));
         for product in &products {
             let units = audited_units(&audit, node, product);
             let units =
@@ -88,6 +89,7 @@ pub fn unknown_outcomes(records: &[AttemptRecord]) -> Vec<String> {
 /// Waits until every replica has applied all acknowledged writes.
 pub async fn wait_until_caught_up(cluster: &Cluster) {
     let members = cluster.api.client.members();
+    let replicas = replica_count(cluster).await;
     let read_shards = || cluster.api.shards(members[0]);
     let last_index = |shard: &ShardState| shard.replicas.iter().map(|replica| replica.last_log_index).max();
     let shards = until_some("a node reports its shards", WAIT_TIMEOUT, read_shards).await;
@@ -95,7 +97,7 @@ pub async fn wait_until_caught_up(cluster: &Cluster) {
     until("every replica has caught up", WAIT_TIMEOUT, || async {
         let shards = read_shards().await.unwrap_or_default();
         let is_caught_up = |(shard, target): (&ShardState, &u64)| {
-            shard.replicas.len() == members.len()
+            shard.replicas.len() == replicas
                 && shard.replicas.iter().all(|replica| replica.applied_index >= *target)
         };
         !shards.is_empty() && shards.iter().zip(&targets).all(is_caught_up)
@@ -103,11 +105,18 @@ pub async fn wait_until_caught_up(cluster: &Cluster) {
     .await;
 }
 
+/// Returns the number of replicas per shard. The released binary does not report it, and has one on every node.
+async fn replica_count(cluster: &Cluster) -> usize {
+    let (members, request) = (cluster.api.client.members(), ApiRequest::get("/v1/cluster").admin());
+    let read_status = || cluster.api.read(members[0], &request);
+    let status = until_some("a node reports the status", WAIT_TIMEOUT, read_status).await;
+    status["replicas"].as_u64().and_then(|count| count.try_into().ok()).unwrap_or(members.len())
+}
+
+/// Returns the counts of `product` on `node`, or on another node if `node` does not hold its shard.
 fn audited_units(audit: &Value, node: u64, product: &str) -> Option<Units> {
-    let row = audit["products"]
-        .as_array()?
-        .iter()
-        .find(|row| row["node"] == node && row["product_id"] == product)?;
+    let rows = audit["products"].as_array()?.iter().filter(|row| row["product_id"] == product);
+    let row = rows.max_by_key(|row| row["node"] == node)?;
     Some(Units { held: row["held"].as_u64()?, sold: row["sold"].as_u64()? })
 }
 

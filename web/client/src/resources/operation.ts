@@ -35,6 +35,10 @@ export const cluster = (transport: Transport) => ({
     audit: (query?: api.AuditQuery, options?: RequestOptions): Promise<api.AuditReport> =>
         transport.send({ method: "GET", path: v1`/audit`, query, timeout: 120_000 }, options),
 
+    /** Starts adding nodes, removing a node or rebalancing. Repeating the call returns the progress. */
+    change: (body: api.ClusterChange, options?: RequestOptions): Promise<api.ClusterChangeStatus> =>
+        transport.send({ method: "PUT", path: v1`/cluster/change`, body }, options),
+
     /** Advances the replacement of node `id`. Repeat the call until `done` is true. */
     replaceNode: (
         id: number,

@@ -1,0 +1,96 @@
+//! The body of `PUT /v1/cluster/change`.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use super::fields::{integer, integer_or_null};
+use super::form::{Field, Form, Object};
+use super::replacement::is_address;
+use crate::port::{ClusterChange, ClusterChangeType, NewNode};
+use crate::problem::Problem;
+use crate::schemas;
+
+/// Parameters for changing the nodes of the cluster or the placement of its replicas.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = ClusterChange)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ClusterChangeForm {
+    /// The kind of change.
+    #[serde(rename = "type")]
+    kind: ClusterChangeType,
+    /// The nodes to add. Required for `add_nodes`.
+    #[schema(value_type = Option<Vec<NewNodeForm>>, min_items = 1)]
+    nodes: Option<Vec<Object<NewNodeForm>>>,
+    /// The ID of the node to remove. Required for `remove_node`.
+    #[schema(minimum = 1, maximum = 4_294_967_295_u64)]
+    #[serde(default, deserialize_with = "integer_or_null")]
+    node: Option<u32>,
+    /// The new number of replicas per shard: 1, 3, 5 or 7. Optional for `add_nodes` and `rebalance`.
+    #[schema(minimum = 1, maximum = 7)]
+    #[serde(default, deserialize_with = "integer_or_null")]
+    replicas: Option<u16>,
+    /// Whether to only check the change and return its moves.
+    dry_run: Option<bool>,
+}
+
+/// A node to add. It must be running with an empty data directory.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = NewNodeRequest)]
+#[serde(deny_unknown_fields)]
+struct NewNodeForm {
+    /// An ID that the cluster has never used.
+    #[schema(minimum = 1, maximum = 4_294_967_295_u64)]
+    #[serde(deserialize_with = "integer")]
+    id: u32,
+    #[schema(schema_with = schemas::address)]
+    peer: String,
+}
+
+impl Form for ClusterChangeForm {
+    const FIELDS: &'static [Field] = &[
+        ("type", "`add_nodes`, `remove_node` or `rebalance`"),
+        (
+            "nodes",
+            "a non-empty list of objects with `id` and `peer` if `type` is `add_nodes`, and omitted otherwise",
+        ),
+        ("nodes.id", "the ID of a new node, from 1 to 4294967295, listed once"),
+        ("nodes.peer", "the node's own peer address as host:port, with a port from 1 to 65535"),
+        ("node", "a node ID from 1 to 4294967295 if `type` is `remove_node`, and omitted otherwise"),
+        ("replicas", "1, 3, 5 or 7, and omitted if `type` is `remove_node`"),
+        ("dry_run", "true or false"),
+    ];
+}
+
+impl ClusterChangeForm {
+    /// Validates the fields, and returns the change and whether it is a dry run.
+    pub(crate) fn validate(self) -> Result<(ClusterChange, bool), Problem> {
+        let ClusterChangeForm { kind, nodes, node, replicas, dry_run } = self;
+        let nodes = nodes.unwrap_or_default();
+        Self::check("nodes", nodes.is_empty() != (kind == ClusterChangeType::AddNodes))?;
+        Self::check("replicas", replicas.is_none_or(|count| matches!(count, 1 | 3 | 5 | 7)))?;
+        let change = match (kind, node) {
+            (ClusterChangeType::AddNodes, None) => {
+                ClusterChange::AddNodes { nodes: Self::validate_nodes(nodes)?, replicas }
+            }
+            (ClusterChangeType::Rebalance, None) => ClusterChange::Rebalance { replicas },
+            (ClusterChangeType::RemoveNode, Some(node @ 1..)) => {
+                Self::check("replicas", replicas.is_none())?;
+                ClusterChange::RemoveNode { node: node.into() }
+            }
+            _ => return Err(Self::invalid_field("node")),
+        };
+        Ok((change, dry_run.unwrap_or(false)))
+    }
+
+    fn validate_nodes(forms: Vec<Object<NewNodeForm>>) -> Result<Vec<NewNode>, Problem> {
+        let (mut ids, mut peers) = (BTreeSet::new(), BTreeSet::new());
+        let validate = |(index, Object(NewNodeForm { id, peer }))| {
+            Self::check(&format!("nodes[{index}].id"), id > 0 && ids.insert(id))?;
+            Self::check(&format!("nodes[{index}].peer"), is_address(&peer) && peers.insert(peer.clone()))?;
+            Ok(NewNode { id: id.into(), peer })
+        };
+        forms.into_iter().enumerate().map(validate).collect()
+    }
+}

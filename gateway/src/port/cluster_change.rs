@@ -1,0 +1,110 @@
+//! Requests and progress reports for adding nodes, removing a node and rebalancing.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A change to the nodes of the cluster or to the placement of its replicas.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ClusterChange {
+    AddNodes { nodes: Vec<NewNode>, replicas: Option<u16> },
+    RemoveNode { node: u64 },
+    Rebalance { replicas: Option<u16> },
+}
+
+/// A node that a change adds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct NewNode {
+    /// The ID of the node.
+    pub id: u64,
+    /// The address that other nodes connect to.
+    pub peer: String,
+}
+
+/// The kind of a cluster change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ClusterChangeType {
+    AddNodes,
+    RemoveNode,
+    Rebalance,
+}
+
+/// A cluster change and its progress.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ClusterChangeStatus {
+    /// The kind of change.
+    #[serde(rename = "type")]
+    pub kind: ClusterChangeType,
+    /// The nodes being added. Empty unless `type` is `add_nodes`.
+    pub nodes: Vec<NewNode>,
+    /// The ID of the node being removed. Null unless `type` is `remove_node`.
+    pub node: Option<u64>,
+    /// The requested number of replicas per shard. Null if the change keeps the number.
+    pub replicas: Option<u16>,
+    /// Whether the change is complete.
+    pub done: bool,
+    /// The shards whose voters change.
+    pub moves: Vec<ShardMove>,
+    /// The condition that the change as a whole is waiting for, if any.
+    pub waiting: Option<String>,
+}
+
+impl ClusterChangeStatus {
+    pub fn new(change: ClusterChange, done: bool, moves: Vec<ShardMove>, waiting: Option<String>) -> Self {
+        let (kind, nodes, node, replicas) = match change {
+            ClusterChange::AddNodes { nodes, replicas } => {
+                (ClusterChangeType::AddNodes, nodes, None, replicas)
+            }
+            ClusterChange::RemoveNode { node } => {
+                (ClusterChangeType::RemoveNode, Vec::new(), Some(node), None)
+            }
+            ClusterChange::Rebalance { replicas } => {
+                (ClusterChangeType::Rebalance, Vec::new(), None, replicas)
+            }
+        };
+        ClusterChangeStatus { kind, nodes, node, replicas, done, moves, waiting }
+    }
+}
+
+/// The move of one shard's replicas.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ShardMove {
+    /// The shard number.
+    pub shard: u16,
+    /// The IDs of the voters before the move.
+    pub from: Vec<u64>,
+    /// The IDs of the voters after the move.
+    pub to: Vec<u64>,
+    /// The current stage.
+    pub stage: MoveStage,
+    /// The number of log entries that a new replica is missing, if the stage is `catching_up` and it is known.
+    pub behind: Option<u64>,
+    /// The condition that the move is waiting for, if the stage is `waiting`.
+    pub reason: Option<String>,
+}
+
+/// The stage of a shard's move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum MoveStage {
+    /// The move has not started, or is blocked until a condition is met.
+    Waiting,
+    /// The new replicas are being added as learners.
+    Adding,
+    /// The new replicas are catching up with the log.
+    CatchingUp,
+    /// A leader that leaves the shard is transferring leadership.
+    HandingOver,
+    /// The voters are changing.
+    Swapping,
+    /// The shard has its new voters.
+    Done,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ClusterChangeError {
+    /// The change is not allowed, and nothing has changed. Contains the reason and the remedy.
+    Refused(String),
+    /// The change cannot be recorded or read at the moment. Contains the reason.
+    Unavailable(String),
+}

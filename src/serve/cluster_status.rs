@@ -1,0 +1,199 @@
+//! Builds the cluster status from the replicas' reports, the shards' memberships and the layout.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use engine::ShardId;
+use futures_util::future::join_all;
+use gateway::port::{
+    ClusterChange, ClusterChangeStatus, ClusterStatus, MemberRole, MemberStatus, MoveStage, NewNode,
+    NodeRole, NodeStatus, ReplicaStatus, ShardMove, ShardStatus,
+};
+use node::{ChangeProgress, Node, ReplaceStage, ReplicaReport, Role};
+use raft::members::Members;
+
+/// Operators need the status most during an outage, so it does not wait longer than this for the layout.
+const LAYOUT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns the status as seen by `node`. `configured_http` has the HTTP address of each configured node.
+pub(super) async fn collect(node: &Node, configured_http: &BTreeMap<u64, String>) -> ClusterStatus {
+    let config = node.config();
+    let requests = (0..config.shards)
+        .map(ShardId)
+        .map(|shard| async move { (shard, node.reports(shard, false, None).await) });
+    let layout = tokio::time::timeout(LAYOUT_TIMEOUT, node.cluster_layout());
+    let (reports, topology, layout) = tokio::join!(join_all(requests), node.topology(), layout);
+    let (layout, progress) = layout.ok().and_then(Result::ok).unzip();
+    let pids: BTreeMap<u64, u32> = reports
+        .iter()
+        .flat_map(|(_, reports)| reports.iter().map(|report| (report.node, report.pid)))
+        .collect();
+
+    // Only the layout lists nodes without replicas, and only the memberships list a replacement in progress.
+    let listed =
+        layout.iter().flat_map(|layout| &layout.nodes).map(|(&id, listed)| (id, listed.peer.clone()));
+    let members = topology.members.values().flat_map(|members| members.addresses.clone());
+    let peers: BTreeMap<u64, String> = members.chain(listed).collect();
+    let nodes = peers.into_iter().map(|(id, peer)| {
+        let listed = layout.as_ref().and_then(|layout| layout.nodes.get(&id));
+        let configured = config.attributes.get(&id).cloned().unwrap_or_default();
+        let (role, zone) =
+            listed.map_or((configured.role, configured.zone), |listed| (listed.role, listed.zone.clone()));
+        let reported_http = topology.http_addresses.get(&id);
+        let http = reported_http.or_else(|| configured_http.get(&id)).or(listed.map(|listed| &listed.http));
+        NodeStatus {
+            id,
+            http: http.cloned().unwrap_or_default(),
+            peer: config.members.get(&id).cloned().unwrap_or(peer),
+            reachable: reported_http.is_some() || pids.contains_key(&id),
+            pid: pids.get(&id).copied(),
+            role: match role {
+                Role::Storage => NodeRole::Storage,
+                Role::Gateway => NodeRole::Gateway,
+            },
+            zone,
+        }
+    });
+    let shards = reports
+        .iter()
+        .filter_map(|(shard, reports)| Some(shard_status(*shard, topology.members.get(shard)?, reports)));
+    let voter_count = || {
+        let members = topology.members.values().next()?;
+        u16::try_from(members.target_voters().len()).ok()
+    };
+    ClusterStatus {
+        name: config.cluster.clone(),
+        answered_by: config.node,
+        nodes: nodes.collect(),
+        shards: shards.collect(),
+        replicas: layout
+            .as_ref()
+            .map(|layout| layout.replicas)
+            .or_else(voter_count)
+            .unwrap_or(config.replicas),
+        change: progress
+            .filter(|progress| !progress.is_done)
+            .and_then(|progress| Some(change_status(progress.change.clone()?, progress))),
+    }
+}
+
+pub(super) fn change_status(change: node::ClusterChange, progress: ChangeProgress) -> ClusterChangeStatus {
+    let change = match change {
+        node::ClusterChange::Add { nodes, replicas } => {
+            let nodes = nodes.into_iter().map(|(id, peer)| NewNode { id, peer }).collect();
+            ClusterChange::AddNodes { nodes, replicas }
+        }
+        node::ClusterChange::Remove { node } => ClusterChange::RemoveNode { node },
+        node::ClusterChange::Rebalance { replicas } => ClusterChange::Rebalance { replicas },
+    };
+    let moves = progress.moves.into_iter().map(move_status).collect();
+    ClusterChangeStatus::new(change, progress.is_done, moves, progress.wait_reason)
+}
+
+fn move_status(shard_move: node::ShardMove) -> ShardMove {
+    let node::ShardMove { shard, from, to, stage } = shard_move;
+    let (stage, behind, reason) = match stage {
+        ReplaceStage::Done => (MoveStage::Done, None, None),
+        ReplaceStage::Adding => (MoveStage::Adding, None, None),
+        ReplaceStage::CatchingUp(behind) => (MoveStage::CatchingUp, behind, None),
+        ReplaceStage::TransferringLeadership => (MoveStage::HandingOver, None, None),
+        ReplaceStage::Swapping => (MoveStage::Swapping, None, None),
+        ReplaceStage::Waiting(reason) | ReplaceStage::Refused(reason) => {
+            (MoveStage::Waiting, None, Some(reason))
+        }
+    };
+    ShardMove { shard: shard.0, from: Vec::from_iter(from), to: Vec::from_iter(to), stage, behind, reason }
+}
+
+/// Builds a shard's status from its members and their reports.
+fn shard_status(shard: ShardId, members: &Members, reports: &[ReplicaReport]) -> ShardStatus {
+    let max_log_index = reports.iter().map(|report| report.last_log_index).max().unwrap_or(0);
+    // The replica with the highest term has the most recent view of the leader.
+    let newest = reports.iter().max_by_key(|report| (report.term, report.leader));
+    let leader = newest.and_then(|report| report.leader);
+    let is_reached = |leader: &u64| reports.iter().any(|report| report.node == *leader);
+    let has_quorum = members.is_quorum(&reports.iter().map(|report| report.node).collect());
+    ShardStatus {
+        id: shard.0,
+        leader: leader.filter(|leader| has_quorum && is_reached(leader)),
+        term: newest.map_or(0, |report| report.term),
+        members: members.nodes().map(|node| MemberStatus { node, role: role(members, node) }).collect(),
+        replicas: reports
+            .iter()
+            .map(|report| ReplicaStatus {
+                node: report.node,
+                last_log_index: report.last_log_index,
+                applied_index: report.applied_index,
+                lag: max_log_index.saturating_sub(report.applied_index),
+                snapshot_index: report.snapshot_index,
+            })
+            .collect(),
+    }
+}
+
+fn role(members: &Members, node: u64) -> MemberRole {
+    let target_voters = members.target_voters();
+    match (members.is_voter(node), target_voters.contains(&node)) {
+        (false, _) => MemberRole::Learner,
+        (true, false) => MemberRole::Leaving,
+        (true, true) if members.voter_sets.iter().all(|set| set.contains(&node)) => MemberRole::Voter,
+        (true, true) => MemberRole::Joining,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    fn members(voters: &[&[u64]]) -> Members {
+        let voters: Vec<BTreeSet<u64>> = voters.iter().map(|set| set.iter().copied().collect()).collect();
+        let addresses = voters.iter().flatten().map(|&node| (node, String::new())).collect();
+        Members { log_index: Some(1), voter_sets: voters, addresses }
+    }
+
+    #[test]
+    fn roles_reflect_joint_consensus() {
+        let mut changing = members(&[&[1, 2, 3], &[1, 3, 4]]);
+        changing.addresses.insert(5, String::new());
+        let roles = changing.nodes().map(|node| role(&changing, node)).collect::<Vec<_>>();
+        use MemberRole::{Joining, Learner, Leaving, Voter};
+        assert_eq!(roles, [Voter, Leaving, Voter, Joining, Learner]);
+    }
+
+    fn report(node: u64, term: u64, leader: u64) -> ReplicaReport {
+        ReplicaReport {
+            node,
+            pid: 1,
+            leader: Some(leader),
+            term,
+            last_log_index: 9,
+            applied_index: 9 - node,
+            snapshot_index: 0,
+            audit: None,
+        }
+    }
+
+    fn leader(reports: &[ReplicaReport]) -> Option<u64> {
+        shard_status(ShardId(0), &members(&[&[1, 2, 3]]), reports).leader
+    }
+
+    #[test]
+    fn leader_comes_from_highest_term() {
+        assert_eq!(leader(&[report(1, 4, 1), report(2, 5, 2), report(3, 5, 2)]), Some(2));
+    }
+
+    #[test]
+    fn leader_is_hidden_if_unreachable_or_without_quorum() {
+        assert_eq!(leader(&[report(1, 4, 1)]), None);
+        assert_eq!(leader(&[report(1, 4, 2), report(3, 4, 2)]), None);
+        assert_eq!(leader(&[]), None);
+    }
+
+    #[test]
+    fn lag_is_relative_to_longest_log() {
+        let status = shard_status(ShardId(0), &members(&[&[1, 2, 3]]), &[report(1, 4, 1), report(2, 4, 1)]);
+        assert_eq!(status.replicas.iter().map(|replica| replica.lag).collect::<Vec<_>>(), [1, 2]);
+    }
+}

@@ -1,0 +1,164 @@
+//! Grows and shrinks a cluster under card purchases, and kills nodes during every change.
+//!
+//! For the long version, run `FLASHSALE_CHANGES=100 FLASHSALE_SEED=7 cargo test --test chaos growth:: --
+//! --nocapture`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use cluster::invariants::{check_settled, unknown_outcomes};
+use cluster::{
+    AttemptRecord, AvailabilityProbe, BackgroundTask, Card, CardSale, Checkout, Cluster, Customer,
+    MachineShare, Product, Role, Settings, TestRng, env_number, let_time_pass, sized, until, until_empty,
+};
+use futures_util::future::join_all;
+use serde_json::json;
+
+const STOCK: u64 = 1_000_000;
+/// Ids are never reused, so a long run starts a new cluster when these are used up.
+const SPARE_NODES: &[u64] = &[4, 5, 6, 7, 8, 9, 10, 11, 12];
+const NODES_MIN: usize = 3;
+const NODES_MAX: usize = 6;
+const CUSTOMERS_AT_ONCE: usize = 4;
+/// Upper bound of the random delay between the start of a change and the kill.
+const DELAY_MS_MAX: u64 = 600;
+/// Upper bound of the random downtime.
+const DOWNTIME_MS_MAX: u64 = 1_500;
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn purchases_survive_growing_and_shrinking_under_kills() {
+    let changes = env_number("FLASHSALE_CHANGES").unwrap_or(sized(2, 8));
+    let mut changes_done = 0;
+    while changes_done < changes {
+        changes_done += run_cluster(changes_done, changes - changes_done).await;
+        eprintln!("{changes_done} of {changes} changes");
+    }
+}
+
+/// Makes up to `changes_max` changes to a new cluster, checks it, and returns the number of changes.
+async fn run_cluster(rng_stream: u64, changes_max: u64) -> u64 {
+    let settings = Settings {
+        spare_nodes: SPARE_NODES,
+        has_provider: true,
+        share: MachineShare::Half,
+        ..Settings::small()
+    };
+    let CardSale { mut cluster, provider, checkout, sampler } =
+        CardSale::start_with(settings, STOCK, |_| String::new()).await;
+    let mut products = vec![cluster::PRODUCT.to_owned()];
+    for shard in (0..cluster.shard_count()).filter(|&shard| shard != cluster.shard_of(cluster::PRODUCT)) {
+        let product = Product::on_shard(shard, "boot", STOCK).with_provider_payment();
+        cluster.api.put_product(&product).await;
+        products.push(product.id);
+    }
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let mut rng = TestRng::new(cluster.seed, u64::MAX - rng_stream);
+    let started = Arc::new(AtomicUsize::new(0));
+    let purchases = start_purchases(checkout, products.clone(), Arc::clone(&started));
+
+    let (mut spare_nodes, mut changes) = (SPARE_NODES, 0);
+    while changes < changes_max && !spare_nodes.is_empty() {
+        let goal = started.load(Relaxed) + 2 * CUSTOMERS_AT_ONCE;
+        until("purchases continue", TIMEOUT, || std::future::ready(started.load(Relaxed) >= goal)).await;
+        let size = cluster.api.client.members().len();
+        // Growing and shrinking mostly alternate, so that the shortest run does both.
+        if size == NODES_MIN || (size < NODES_MAX && changes % 2 == 0) {
+            let count = rng.pick(&[1, 2]).min(NODES_MAX - size).min(spare_nodes.len());
+            let added;
+            (added, spare_nodes) = spare_nodes.split_at(count);
+            grow(&mut cluster, &mut probe, &mut rng, added).await;
+        } else {
+            shrink(&mut cluster, &mut probe, &mut rng).await;
+        }
+        changes += 1;
+    }
+
+    let records = purchases.stop().await;
+    sampler.stop_and_check().await;
+    provider.assert_no_violations(&unknown_outcomes(&records));
+    provider.wait_until_settled().await;
+    let products: Vec<&str> = products.iter().map(String::as_str).collect();
+    check_settled(&cluster, &provider, &products, &records).await;
+    check_order_events(&cluster, &records).await;
+    changes
+}
+
+/// Buys `products` in turn until it is stopped. `started` counts the customers.
+fn start_purchases(
+    checkout: Checkout,
+    products: Vec<String>,
+    started: Arc<AtomicUsize>,
+) -> BackgroundTask<Vec<AttemptRecord>> {
+    BackgroundTask::spawn(|stop| async move {
+        let buy_repeatedly = |_| async {
+            let mut records = Vec::new();
+            while !stop.is_set() {
+                let number = started.fetch_add(1, Relaxed);
+                let customer = Customer::new(&products[number % products.len()], number, &[Card::GOOD]);
+                let customer = if number.is_multiple_of(2) { customer.single_request() } else { customer };
+                records.push(checkout.run(&customer, number as u64).await);
+            }
+            records
+        };
+        join_all((0..CUSTOMERS_AT_ONCE).map(buy_repeatedly)).await.concat()
+    })
+}
+
+async fn grow(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut TestRng, added: &[u64]) {
+    cluster.start_joining(added, Role::Storage).await;
+    cluster.start_adding(added).await;
+    kill_and_restart(cluster, probe, rng).await;
+    cluster.api.client.set_members([cluster.api.client.members().as_slice(), added].concat());
+    cluster.wait_until_changed().await;
+}
+
+async fn shrink(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut TestRng) {
+    let members = cluster.api.client.members();
+    let removed = rng.pick(&members);
+    cluster.api.client.set_members(members.into_iter().filter(|&node| node != removed));
+    let is_lost = rng.below(3) == 0;
+    if is_lost {
+        cluster.kill(&[removed]);
+    }
+    cluster.start_change(json!({ "type": "remove_node", "node": removed })).await;
+    kill_and_restart(cluster, probe, rng).await;
+    cluster.wait_until_changed().await;
+    if !is_lost {
+        let status = cluster.node(removed).wait_for_exit().await;
+        assert_eq!(status.code(), Some(1), "node {removed} should exit after its removal: {status}");
+    }
+}
+
+/// Kills the node that drives the change (40%), any one node (40%) or all nodes (20%), and restarts them.
+async fn kill_and_restart(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut TestRng) {
+    let_time_pass(Duration::from_millis(rng.below(DELAY_MS_MAX))).await;
+    let running = cluster.running_nodes();
+    let victims = match rng.below(5) {
+        0 | 1 => vec![cluster.leader_among(0, &running).await],
+        2 | 3 => vec![rng.pick(&running)],
+        _ => running,
+    };
+    cluster.kill(&victims);
+    let_time_pass(Duration::from_millis(rng.below(DOWNTIME_MS_MAX))).await;
+    victims.into_iter().for_each(|victim| cluster.start_node(victim));
+    probe.assert_recovers(Instant::now()).await;
+}
+
+/// Checks that the journals moved with the replicas: every node serves an event for every order.
+async fn check_order_events(cluster: &Cluster, records: &[AttemptRecord]) {
+    let orders: Vec<&str> = records.iter().filter_map(AttemptRecord::order).collect();
+    assert!(!orders.is_empty(), "nothing was sold");
+    for node in cluster.api.client.members() {
+        until_empty(&format!("node {node} serves an event for these orders"), TIMEOUT, || async {
+            let events = cluster.events(node).await.unwrap_or_default();
+            let ids: BTreeSet<&str> =
+                events.iter().filter_map(|event| event["data"]["id"].as_str()).collect();
+            orders.iter().filter(|&&order| !ids.contains(order)).map(|&order| order.to_owned()).collect()
+        })
+        .await;
+    }
+}

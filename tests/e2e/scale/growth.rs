@@ -1,0 +1,204 @@
+//! Adds and removes nodes of a running cluster.
+
+use std::collections::BTreeSet;
+use std::future::ready;
+use std::time::Duration;
+
+use cluster::{
+    ApiRequest, BuyerLoad, Cluster, LoadProfile, NODES, Product, Role, Settings, until, until_some,
+};
+use serde_json::{Value, json};
+
+use crate::archive::past_sale::{PastSale, files_under, id_of};
+
+const TIMEOUT: Duration = Duration::from_secs(40);
+
+async fn start_sale(cluster: &Cluster) -> BuyerLoad {
+    let profile = LoadProfile { buyers: 4, ..LoadProfile::default() };
+    let load = BuyerLoad::start_sampled(cluster, Product::new("shoe", 40), profile).await;
+    load.wait_for_grants(20).await;
+    load
+}
+
+async fn status(cluster: &Cluster, node: u64) -> Value {
+    let request = ApiRequest::get("/v1/cluster").admin();
+    until_some("the node reports the status", TIMEOUT, || cluster.api.read(node, &request)).await
+}
+
+/// Runs a command that must be refused with all of `expected`, and must leave the cluster as it was.
+async fn assert_refused(cluster: &Cluster, args: &str, expected: &[&str]) {
+    let layout = async || {
+        let status = status(cluster, 1).await;
+        let nodes = status["nodes"].as_array().expect("JSON array").iter().map(|node| node["id"].clone());
+        (Vec::from_iter(nodes), status["replicas"].clone(), status["change"]["type"].clone())
+    };
+    let before = layout().await;
+    cluster.cli(&[1], args).await.assert_one_line_error(1, &[["409 conflict"].as_slice(), expected].concat());
+    assert_eq!(layout().await, before, "{args}");
+}
+
+#[tokio::test]
+async fn one_node_grows_to_three_and_six_during_a_sale() {
+    let settings =
+        Settings { nodes: 1, shards: 6, zones: true, spare_nodes: &[2, 3, 4, 5, 6, 7], ..Settings::small() };
+    let mut cluster = Cluster::start(settings).await;
+    let load = start_sale(&cluster).await;
+
+    cluster.start_joining(&[2, 3], Role::Storage).await;
+    assert!(!cluster.api.is_ready(2).await, "node 2 must not be ready before it is added");
+    let plan = cluster.cli(&[1], &format!("{} --replicas 3 --dry-run", cluster.add_node_args(&[2, 3]))).await;
+    assert_eq!(plan.stdout.matches("1, 2, 3").count(), 6, "{plan:?}");
+    assert_eq!(status(&cluster, 1).await["change"], Value::Null, "a dry run must start nothing");
+    let run = cluster.add_nodes(&[2, 3], "--replicas 3").await;
+    assert!(
+        run.stderr.contains("of 6 shards moved") && run.stdout.contains("done: add nodes 2, 3"),
+        "{run:?}"
+    );
+    assert_eq!(cluster.voters().await, vec![NODES.to_vec(); 6]);
+    cluster.kill(&[1]);
+    load.wait_for_grants(20).await;
+    // Its configuration still lists only itself.
+    cluster.start_node(1);
+    cluster.wait_until_changed().await;
+
+    cluster.start_joining(&[4, 5, 6], Role::Storage).await;
+    let result = cluster.add_nodes(&[4, 5, 6], "--json").await.json();
+    assert_eq!((&result["type"], &result["done"]), (&json!("add_nodes"), &json!(true)));
+    let voters = cluster.voters().await;
+    for node in 1..=6 {
+        assert_eq!(voters.iter().filter(|voters| voters.contains(&node)).count(), 3, "{voters:?}");
+    }
+    let zone_count = |voters: &Vec<u64>| voters.iter().map(|node| node % 3).collect::<BTreeSet<_>>().len();
+    assert!(voters.iter().all(|voters| zone_count(voters) == 3), "{voters:?}");
+    let leader_count =
+        async || cluster.api.leaders(6).await.into_iter().flatten().collect::<BTreeSet<_>>().len();
+    until("every node leads a shard", TIMEOUT, async || leader_count().await == 6).await;
+
+    cluster.start_joining(&[7], Role::Gateway).await;
+    cluster.add_nodes(&[7], "").await;
+    let gateway = &status(&cluster, 1).await["nodes"][6];
+    assert_eq!((&gateway["role"], &gateway["zone"]), (&json!("gateway"), &json!("zone-0")));
+    let plan = cluster.cli(&[7], "cluster rebalance --dry-run").await;
+    assert!(plan.stdout.contains("no replica moves"), "{plan:?}");
+    assert_eq!(cluster.voters().await, voters);
+    load.wait_for_grants(20).await;
+    load.stop_and_check(&cluster).await;
+}
+
+/// Waits until exactly the voters of each shard have its archive and journal files, and then checks that every
+/// node serves `orders` and `events`.
+async fn assert_history(sale: &PastSale, orders: &[Value], events: &[Value]) {
+    let cluster = &sale.cluster;
+    let voters = cluster.voters().await;
+    for node in cluster.api.client.members() {
+        for (shard, voters) in voters.iter().enumerate() {
+            for kind in ["archive", "journal"] {
+                let directory = cluster.data_dir(node).join(format!("{kind}/{shard}"));
+                let is_placed = || ready(files_under(&directory).is_empty() != voters.contains(&node));
+                until(&format!("{} matches the voters {voters:?}", directory.display()), TIMEOUT, is_placed)
+                    .await;
+            }
+        }
+        for order in orders {
+            let request = ApiRequest::get(format!("/v1/orders/{}", id_of(order))).admin();
+            assert_eq!(sale.read_from(node, &request).await, *order, "node {node}");
+        }
+        let has_events = async || cluster.events(node).await.is_some_and(|served| served == events);
+        until(&format!("node {node} serves every event"), TIMEOUT, has_events).await;
+    }
+}
+
+#[tokio::test]
+async fn journal_and_archive_move_away_and_back() {
+    let mut sale = PastSale::start(Settings { spare_nodes: &[4], ..Settings::light() }).await;
+    let ids = [0, 1, 2].map(|shard| Product::on_shard(shard, "shoe", 1).id);
+    let products = ids.each_ref().map(String::as_str);
+    for product in products {
+        sale.put_product(product, json!({})).await;
+        sale.buy(product, "ann", product).await;
+    }
+    let orders = sale.all_orders(1).await;
+    sale.finish(&products, 3).await;
+    let events = until_some("node 1 serves the events", TIMEOUT, || sale.cluster.events(1)).await;
+    assert!(events.len() > orders.len(), "{events:?}");
+
+    sale.cluster.start_joining(&[4], Role::Storage).await;
+    sale.cluster.add_nodes(&[4], "").await;
+    let voters = sale.cluster.voters().await;
+    assert_eq!(voters.iter().filter(|voters| voters.contains(&4)).count(), 2, "{voters:?}");
+    assert_history(&sale, &orders, &events).await;
+
+    sale.cluster.remove_node(4).await;
+    assert_eq!(sale.cluster.node(4).wait_for_exit().await.code(), Some(1));
+    assert_eq!(sale.cluster.voters().await, vec![NODES.to_vec(); 3]);
+    assert_history(&sale, &orders, &events).await;
+    sale.assert_clean_audit().await;
+}
+
+#[tokio::test]
+async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
+    let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5], ..Settings::small() }).await;
+    let load = start_sale(&cluster).await;
+    cluster.start_joining(&[4], Role::Storage).await;
+    assert_eq!(cluster.start_adding(&[4]).await["done"], false);
+    cluster.kill(&[4, 1, 2, 3]);
+    cluster.start_and_wait(&NODES).await;
+    load.wait_for_grants(20).await;
+
+    // The change cannot finish without node 4.
+    let printed = cluster.cli(&[2], "cluster status").await.stdout;
+    assert!(printed.contains("in progress: add node 4"), "{printed}");
+    let follow = format!("{} --within 0", cluster.add_node_args(&[4]));
+    cluster.cli(&[3], &follow).await.assert_last_line(1, &["not complete yet", "shards moved"]);
+    assert_refused(&cluster, "cluster rebalance", &["in progress"]).await;
+    let replace = format!("cluster replace --old 2 --new 5 --peer {}", cluster.ports.peer(5));
+    assert_refused(&cluster, &replace, &["in progress"]).await;
+
+    // No client drives the rest.
+    cluster.start_node(4);
+    cluster.api.client.set_members(1..=4);
+    cluster.wait_until_changed().await;
+    cluster.cli(&[4], &follow).await.assert_success();
+
+    cluster.start_joining(&[5], Role::Storage).await;
+    cluster.start_adding(&[5]).await;
+    cluster.kill(&[5]);
+    cluster.remove_node(5).await;
+    load.wait_for_grants(20).await;
+    load.stop_and_check(&cluster).await;
+}
+
+#[tokio::test]
+async fn unsafe_changes_are_refused() {
+    let mut cluster = Cluster::start(Settings { nodes: 4, spare_nodes: &[5, 6], ..Settings::light() }).await;
+    let voters = cluster.voters().await;
+    let add = [3, 4, 5, 6].map(|node| cluster.add_node_args(&[node]));
+    let [add_3, add_4, add_5, add_6] = add.each_ref().map(String::as_str);
+    assert_refused(&cluster, add_3, &["node 3", "already"]).await;
+    assert_refused(&cluster, add_5, &["node 5 cannot join"]).await;
+    assert_refused(&cluster, "cluster remove-node 9", &["node 9"]).await;
+    assert_refused(&cluster, "cluster rebalance --replicas 5", &["5 replicas"]).await;
+    cluster.cli(&[1], "cluster rebalance --replicas 2").await.assert_fails(2, "1, 3, 5, 7");
+
+    // Node 5 has another cluster name. Node 6 has the same name, and the data of a cluster of its own.
+    let foreign = [(5, "another"), (6, "test")]
+        .map(|(node, name)| (node, cluster.other_cluster_config(name, &[node], false)));
+    foreign.iter().for_each(|(node, config)| cluster.start_node_with(*node, config));
+    cluster.wait_until_ready().await;
+    assert_refused(&cluster, add_5, &["node 5", "cluster \"another\""]).await;
+    assert_refused(&cluster, add_6, &["node 6", "different history"]).await;
+    cluster.kill(&[5, 6]);
+
+    // With one replica of a shard down, its quorum needs both others.
+    let mut others = voters[1].iter().copied().filter(|&node| node != 1);
+    let (stopped, needed) = (others.next().expect("three voters"), others.next().expect("three voters"));
+    cluster.kill(&[stopped]);
+    assert_refused(&cluster, &format!("cluster remove-node {needed}"), &["quorum"]).await;
+    cluster.start_node(stopped);
+    cluster.wait_until_changed().await;
+    assert_eq!(cluster.voters().await, voters);
+
+    cluster.remove_node(4).await;
+    assert_refused(&cluster, add_4, &["node 4", "reused"]).await;
+    assert_refused(&cluster, "cluster remove-node 3", &["3 replicas"]).await;
+}
