@@ -1,7 +1,7 @@
 //! Storage and transport for openraft. Each shard is one Raft group. Log entries and snapshots are opaque
 //! bytes to this crate.
 //!
-//! - [`disk`], [`log`], [`snapshot`], [`data_dir`]: durable storage.
+//! - [`disk`], [`log`], [`snapshot`], [`tombstone`], [`data_dir`]: durable storage.
 //! - [`peer`]: transport between nodes.
 //! - [`members`], [`replacement_history`]: the current and former members of a Raft group.
 
@@ -23,5 +23,6 @@ pub mod samples;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 pub mod snapshot;
+pub mod tombstone;
 pub mod types;
 mod wire_types;

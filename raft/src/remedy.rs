@@ -9,6 +9,3 @@ pub const MISSING: &str = "if the files were only moved, put them back (never an
 /// Advice for corrupt files.
 pub(crate) const DAMAGED: &str = "do not restore an older copy; replace this node with a new one; the other nodes continue without it \
      (on a single node, use `flashsale restore`)";
-/// Advice for a configured node count that differs from the cluster's.
-pub const RESIZE: &str =
-    "to change the number of nodes, run `flashsale backup`, then `flashsale restore` into a new cluster";

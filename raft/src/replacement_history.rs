@@ -91,6 +91,11 @@ impl ReplacementHistory {
         self.pairs.iter().any(|&(_, new)| new == node)
     }
 
+    /// Returns whether another node has replaced, or is replacing, `node`.
+    pub fn is_replaced(&self, node: NodeId) -> bool {
+        self.successor(node).is_some()
+    }
+
     /// Returns the nodes to remove when `new` replaces `old`: every other node in their lineage.
     ///
     /// # Errors

@@ -25,6 +25,7 @@ const MEMBERSHIP: u8 = 5;
 const TRUNCATE_AFTER: u8 = 6;
 const PURGE: u8 = 7;
 const CHECKPOINT: u8 = 8;
+const RESET: u8 = 9;
 
 /// One change in a shard's ordered record stream.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,6 +39,8 @@ pub(super) enum Record {
     TruncateAfter(Option<LogId>),
     Purge(LogId),
     Checkpoint(Checkpoint),
+    /// Removes everything but the vote, because the replica was deleted.
+    Reset,
 }
 
 impl Record {
@@ -55,6 +58,7 @@ impl Record {
             Record::TruncateAfter(_) => TRUNCATE_AFTER,
             Record::Purge(_) => PURGE,
             Record::Checkpoint(_) => CHECKPOINT,
+            Record::Reset => RESET,
         }
     }
 
@@ -86,6 +90,7 @@ impl Record {
             Record::Purge(last) => encode_log_id(*last, buffer),
             Record::Append(entry) | Record::Relocated(entry) => encode_entry(entry, buffer),
             Record::Checkpoint(checkpoint) => buffer.extend_from_slice(&codec::encode(checkpoint)),
+            Record::Reset => {}
         }
     }
 
@@ -121,6 +126,7 @@ fn decode_body(kind: u8, mut body: Bytes) -> Result<Record, String> {
         COMMITTED => Record::Committed(decode_optional_log_id(&mut body)?),
         TRUNCATE_AFTER => Record::TruncateAfter(decode_optional_log_id(&mut body)?),
         PURGE => Record::Purge(decode_log_id(&mut body)?),
+        RESET => Record::Reset,
         BLANK | NORMAL | MEMBERSHIP => Record::Append(decode_entry(kind, &mut body)?),
         CHECKPOINT => {
             let encoded = body.split_to(body.len());

@@ -110,6 +110,9 @@ impl Replay {
         let view = self.views.entry(shard).or_default();
         view.apply(record, location.segment.number, location.bytes.into())?;
         let entries = self.entry_locations.entry(shard).or_default();
+        if matches!(record, Record::Reset) {
+            entries.locations.clear();
+        }
         entries.resize_to(view);
         if let Record::Append(entry) | Record::Relocated(entry) = record {
             entries.set(entry.log_id.index, location);

@@ -117,6 +117,11 @@ impl State {
         self.trim_to_extent();
     }
 
+    /// Removes everything but the vote. Append ids stay unique, because earlier appends may still be queued.
+    pub(super) fn reset(&mut self) {
+        *self = State { vote: self.vote, last_append_id: self.last_append_id, ..State::default() };
+    }
+
     /// Drops trailing slots and any cached entries that are outside the extent.
     fn trim_to_extent(&mut self) {
         let len = usize::try_from(self.extent.next - self.extent.first).expect("entry count fits in usize");

@@ -8,6 +8,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 
 use super::driver::Driver;
+use super::extent::Extent;
 use super::queue::{Request, Waiter, closed_error};
 use super::record::Record;
 use super::shard::{Shard, State, entry_bytes};
@@ -38,6 +39,21 @@ impl ShardLog {
     /// been removed.
     pub fn latest_membership(&self) -> Option<LogId> {
         self.shard.state().latest_membership
+    }
+
+    /// Returns the id of the last entry, even if it is purged.
+    pub fn last_log_id(&self) -> Option<LogId> {
+        self.shard.state().extent.last_log_id()
+    }
+
+    /// Durably removes everything but the vote, so that the log can start again at any index. No openraft
+    /// group may be using the log.
+    pub async fn reset(&self) -> io::Result<()> {
+        let is_empty = {
+            let state = self.shard.state();
+            state.extent == Extent::default() && state.committed.is_none()
+        };
+        if is_empty { Ok(()) } else { self.update_synced(Record::Reset, State::reset).await }
     }
 
     /// Atomically updates the shard and queues `record`, preceded by the commit index if that has changed.

@@ -79,6 +79,7 @@ impl ShardView {
                 self.extent.purge(*last);
                 self.trim_to_extent();
             }
+            Record::Reset => *self = ShardView { vote: self.vote, ..ShardView::default() },
             Record::Checkpoint(_) => return Err("unexpected checkpoint record".to_owned()),
         }
         Ok(())

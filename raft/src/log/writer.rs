@@ -169,7 +169,9 @@ impl Writer {
                 offset,
                 bytes,
             }),
-            Record::Purge(_) | Record::TruncateAfter(_) => self.builder.may_free_segments = true,
+            Record::Purge(_) | Record::TruncateAfter(_) | Record::Reset => {
+                self.builder.may_free_segments = true
+            }
             _ => {}
         }
         true

@@ -82,6 +82,26 @@ impl Directory {
         Ok(true)
     }
 
+    /// Removes the current and temporary files of `shard`.
+    pub(super) fn remove(&self, shard: ShardId) -> Result<(), Error> {
+        let mut cached = lock(&self.current);
+        // Closing the last handle frees the file's blocks, which is slow, so that happens after the unlock.
+        let handle = cached.remove(&shard);
+        let prefix = format!("shard-{:05}.", shard.0);
+        let mut names = self.disk.list(&self.path).map_err(Error::io("list", &self.path))?;
+        names.retain(|name| name.starts_with(&prefix));
+        for path in names.iter().map(|name| self.path.join(name)) {
+            match self.disk.remove(&path) {
+                // A writer has discarded its temporary file.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                removed => removed.map_err(Error::io("remove", &path))?,
+            }
+        }
+        drop(cached);
+        drop(handle);
+        self.disk.sync_dir(&self.path).map_err(Error::sync(&self.path))
+    }
+
     /// Removes a temporary file. If that fails, the next [`Directory::open`] removes it.
     pub(super) fn discard(&self, path: &Path) {
         if let Err(error) = self.disk.remove(path)

@@ -57,4 +57,9 @@ impl SnapshotStore {
     pub fn current(&self, shard: ShardId) -> Result<Option<SnapshotFile>, Error> {
         self.directory.current(shard)
     }
+
+    /// Durably removes the snapshot of `shard`. Snapshots of it that are being written will fail to finish.
+    pub fn remove(&self, shard: ShardId) -> Result<(), Error> {
+        self.directory.remove(shard)
+    }
 }

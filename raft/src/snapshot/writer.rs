@@ -96,6 +96,20 @@ impl SnapshotWriter {
     /// After an I/O error, the store still returns the previous snapshot and no temporary file remains. If
     /// only the directory sync failed, either snapshot may be current after a restart.
     pub fn finish(mut self) -> Result<SnapshotFile, Error> {
+        let file = self.complete()?;
+        self.is_published = self.directory.publish(self.shard, &self.temp_path, &file)?;
+        Ok(file)
+    }
+
+    /// Returns a snapshot that does not replace the current one. It exists until its last clone is dropped.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn finish_unlinked(mut self) -> Result<SnapshotFile, Error> {
+        self.complete()
+    }
+
+    fn complete(&mut self) -> Result<SnapshotFile, Error> {
         if self.bytes_in_chunk() > 0 {
             self.finish_chunk();
         }
@@ -110,9 +124,7 @@ impl SnapshotWriter {
             chunks_offset: self.chunks_offset,
             content_bytes: self.content_bytes,
         };
-        let file = SnapshotFile::new(inner);
-        self.is_published = self.directory.publish(self.shard, &self.temp_path, &file)?;
-        Ok(file)
+        Ok(SnapshotFile::new(inner))
     }
 
     /// Returns the number of content bytes in the current chunk.

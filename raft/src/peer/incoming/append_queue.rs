@@ -61,6 +61,7 @@ async fn serve<H: Handler>(handler: Arc<H>, shard: u16, mut queued: mpsc::Receiv
             continue;
         }
         let Some(raft) = handler.raft(shard) else {
+            handler.on_unknown_shard(shard, true);
             incoming.responder.refuse(&Refusal::UnknownShard).await;
             next_append = queued.recv().await;
             continue;

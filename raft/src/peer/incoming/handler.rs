@@ -9,7 +9,7 @@ use openraft::storage::RaftStateMachine;
 
 use super::responder::CallResponder;
 use crate::peer::{CallKind, Refusal, SnapshotSink};
-use crate::types::{NodeId, SnapshotMeta, Types, Vote};
+use crate::types::{LogId, NodeId, SnapshotMeta, Types, Vote};
 
 /// An application-level RPC (a *call*) from a peer.
 #[derive(Debug)]
@@ -35,6 +35,15 @@ pub trait Handler: Send + Sync + 'static {
     /// Returns this node's latest vote in `shard`, even if no peer has seen it yet. The outer `None` means
     /// that the shard is not hosted here. Must be cheap: it runs in the connection's read loop.
     fn vote(&self, shard: u16) -> Option<Option<Vote>>;
+
+    /// Reports that a leader or a candidate addressed a shard that is not hosted here. The request is refused,
+    /// and its sender retries. Must be cheap: it runs in the connection's read loop.
+    fn on_unknown_shard(&self, _shard: u16, _is_from_leader: bool) {}
+
+    /// Returns whether openraft may consider a vote or pre-vote for a candidate whose log ends at the given id.
+    fn may_vote_for(&self, _shard: u16, _last_log_id: Option<LogId>) -> bool {
+        true
+    }
 
     /// Creates the sink for an incoming snapshot of `shard`. An aborted transfer drops the sink.
     fn receive_snapshot(

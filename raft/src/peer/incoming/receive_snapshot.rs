@@ -87,6 +87,7 @@ async fn receive<H: Handler>(
     limits: TransferLimits,
 ) {
     let Some(raft) = handler.raft(info.shard) else {
+        handler.on_unknown_shard(info.shard, true);
         return responder.refuse(&Refusal::UnknownShard).await;
     };
     let mut sink = match handler.receive_snapshot(info.shard, &info.meta).await {

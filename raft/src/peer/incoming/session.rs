@@ -232,6 +232,7 @@ impl<H: Handler> Session<H> {
         let shard = header.shard;
         if !self.append_queues.contains_key(&shard) {
             if self.handler.raft(shard).is_none() {
+                self.handler.on_unknown_shard(shard, true);
                 responder.refuse_now(&Refusal::UnknownShard);
                 return Ok(());
             }
@@ -275,12 +276,17 @@ impl<H: Handler> Session<H> {
         let Some(responder) = self.admit(header, &self.urgent_budget, Priority::Urgent, 0) else {
             return;
         };
-        match self.handler.raft(header.shard) {
-            Some(raft) => {
-                self.tasks.spawn(handle_raft_request(raft, request, responder, header.time_left()));
-            }
-            None => responder.refuse_now(&Refusal::UnknownShard),
+        let Some(raft) = self.handler.raft(header.shard) else {
+            self.handler.on_unknown_shard(header.shard, matches!(request, RaftRequest::Heartbeat(_)));
+            return responder.refuse_now(&Refusal::UnknownShard);
+        };
+        if let RaftRequest::Vote(vote) | RaftRequest::PreVote(vote) = &request
+            && !self.handler.may_vote_for(header.shard, vote.last_log_id.map(Into::into))
+        {
+            return responder
+                .refuse_now(&Refusal::failed("this node once had a newer log than the candidate"));
         }
+        self.tasks.spawn(handle_raft_request(raft, request, responder, header.time_left()));
     }
 
     fn respond_with_vote(&self, header: Header) {

@@ -76,6 +76,9 @@ impl<S: SnapshotSource> RaftNetworkFactory<Types> for NetworkFactory<S> {
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &BasicNode) -> Network<S> {
+        // openraft creates one per follower when it becomes the leader or the follower joins the group. A
+        // follower that joins again in the same term has deleted what it acknowledged before.
+        self.peers.reset_match_index(target, self.shard);
         self.client(target, node, Purpose::Heartbeat)
     }
 }

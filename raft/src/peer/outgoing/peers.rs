@@ -73,6 +73,11 @@ impl Peers {
         Arc::clone(lock(&self.inner.match_indexes).entry((node, shard)).or_default())
     }
 
+    /// Forgets what `node` has acknowledged for `shard`. Late responses update only the previous tracker.
+    pub(super) fn reset_match_index(&self, node: NodeId, shard: u16) {
+        lock(&self.inner.match_indexes).remove(&(node, shard));
+    }
+
     pub(super) fn next_stream_id(&self) -> u64 {
         self.inner.next_stream_id.fetch_add(1, Ordering::Relaxed)
     }

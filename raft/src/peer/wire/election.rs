@@ -10,7 +10,7 @@ use crate::wire_types::{LogId, Vote};
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct VoteRequest {
     pub(crate) vote: Vote,
-    last_log_id: Option<LogId>,
+    pub(crate) last_log_id: Option<LogId>,
     is_leadership_transfer: bool,
 }
 

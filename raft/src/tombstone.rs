@@ -1,0 +1,99 @@
+//! What a node remembers of a replica that it has deleted.
+//!
+//! Raft assumes that a member never forgets its log. A member that missed some membership changes may still
+//! count this node as a voter, and with this node's empty log the two could form a quorum of that old
+//! membership and overwrite committed entries. The tombstone prevents that. The node's vote stays in the log.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use primitives::ShardId;
+
+use crate::disk::Disk;
+use crate::disk::atomic_file::{self, AtomicFile};
+use crate::types::LogId;
+use crate::{remedy, wire_types};
+
+const DIRECTORY: &str = "tombstones";
+const MAGIC: [u8; 8] = *b"FLASHTOM";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tombstone {
+    /// The newest entry of any deleted replica of the shard.
+    pub last_log_id: Option<LogId>,
+    /// Index of a committed membership that excluded this node after it had last acknowledged an entry.
+    pub removal_index: u64,
+    /// Whether the shard's data belongs to a later replica. Otherwise it is left over and must be removed.
+    pub is_reopened: bool,
+}
+
+impl Tombstone {
+    /// Returns whether the deleted replica's log would have allowed a vote for a candidate with this log.
+    pub fn allows_vote_for(&self, candidate_last_log_id: Option<LogId>) -> bool {
+        candidate_last_log_id >= self.last_log_id
+    }
+
+    /// Returns whether the membership entry `log_id` follows the removal. A reopened replica replays the earlier
+    /// ones, and must neither start an election nor serve because one of them lists it.
+    pub fn precedes_membership(&self, log_id: Option<LogId>) -> bool {
+        log_id > self.last_log_id && log_id.is_some_and(|log_id| log_id.index > self.removal_index)
+    }
+
+    /// Returns whether the entry at `index` was deleted on purpose.
+    pub fn covers(&self, index: u64) -> bool {
+        self.last_log_id.is_some_and(|last| index <= last.index)
+    }
+}
+
+/// The stored form of a [`Tombstone`].
+type Stored = (Option<wire_types::LogId>, u64, bool);
+
+/// A node's tombstones, one file per shard. All methods block.
+#[derive(Clone)]
+pub struct TombstoneStore {
+    disk: Arc<dyn Disk>,
+    dir: PathBuf,
+}
+
+impl TombstoneStore {
+    pub fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> TombstoneStore {
+        TombstoneStore { disk, dir: data_dir.join(DIRECTORY) }
+    }
+
+    /// Reads all tombstones. They are durable when this returns.
+    pub fn load(&self) -> io::Result<BTreeMap<ShardId, Tombstone>> {
+        let names = match self.disk.list(&self.dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
+            names => names?,
+        };
+        // The previous process may have exited between a rename and its sync.
+        self.disk.sync_dir(&self.dir)?;
+        let mut tombstones = BTreeMap::new();
+        for shard in names.iter().filter_map(|name| name.parse().ok()).map(ShardId) {
+            let stored = self.file(shard).read::<Stored>(&*self.disk).map_err(|error| match error {
+                atomic_file::Error::Corrupt { .. } => {
+                    io::Error::other(format!("{error}; {}", remedy::DAMAGED))
+                }
+                atomic_file::Error::Io { .. } => io::Error::other(error),
+            })?;
+            tombstones.extend(stored.map(|(last_log_id, removal_index, is_reopened)| {
+                (shard, Tombstone { last_log_id: last_log_id.map(Into::into), removal_index, is_reopened })
+            }));
+        }
+        Ok(tombstones)
+    }
+
+    /// Durably replaces the tombstone of `shard`. After an error, a restart may find either version.
+    pub fn save(&self, shard: ShardId, tombstone: Tombstone) -> io::Result<()> {
+        let Tombstone { last_log_id, removal_index, is_reopened } = tombstone;
+        let stored: Stored = (last_log_id.map(Into::into), removal_index, is_reopened);
+        self.disk.create_dir(&self.dir)?;
+        self.file(shard).write(&*self.disk, &stored).map_err(io::Error::other)
+    }
+
+    fn file(&self, shard: ShardId) -> AtomicFile {
+        AtomicFile { magic: MAGIC, path: self.dir.join(shard.0.to_string()) }
+    }
+}
