@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use engine::ShardId;
 use raft::remedy;
-use raft::types::NodeId;
 
 /// Error starting a node.
 #[derive(Debug, thiserror::Error)]
@@ -41,22 +40,9 @@ pub enum Error {
         purged_index: u64,
         path: PathBuf,
     },
-    /// The configuration has a different number of nodes than the stored membership.
-    #[error(
-        "{path} belongs to a {size}-node cluster (ids {stored_voters:?}), but the configuration lists {configured}; start it with \
-         the previous [[node]] sections; {remedy}",
-        path = .path.display(),
-        size = .stored_voters.len(),
-        remedy = remedy::RESIZE
-    )]
-    ClusterSizeMismatch {
-        /// The data directory.
-        path: PathBuf,
-        /// The voters in the stored membership.
-        stored_voters: Vec<NodeId>,
-        /// The number of configured nodes.
-        configured: usize,
-    },
+    /// A tombstone cannot be read or written, or the data of a deleted replica cannot be removed.
+    #[error("cannot complete the deletion of a replica: {0}")]
+    Deletion(#[source] io::Error),
     #[error("invalid election timing: {0}")]
     Timing(#[from] openraft::ConfigError),
     #[error("shard {shard} failed to start: {reason}")]

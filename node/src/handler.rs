@@ -9,7 +9,7 @@ use engine::{ShardId, codec};
 use raft::blocking;
 use raft::peer::{CallKind, CallResponder, Handler, IncomingCall, PeerRegistry, Peers, Refusal};
 use raft::snapshot::{SnapshotStore, SnapshotWriter};
-use raft::types::{NodeId, SnapshotMeta, Vote};
+use raft::types::{LogId, NodeId, SnapshotMeta, Vote};
 use telemetry::traces::{Span, TraceParent};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -19,10 +19,14 @@ use crate::attempt_counts::AttemptSource;
 use crate::audit::{consistency_check, log_loss_check, report};
 use crate::call;
 use crate::delivery::DeliveryStatus;
+use crate::directory::Directory;
 use crate::failover::disk_space::{DiskShortage, is_journal_failing};
 use crate::journal::repair;
+use crate::lanes::Lanes;
 use crate::membership::{replace, status};
+use crate::mirror::Mirror;
 use crate::replica::Replica;
+use crate::replicas::{Replicas, Slot};
 use crate::route::{ForwardRequest, ForwardResponse};
 use crate::shard::clock::{ClockReading, NodeTime};
 use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
@@ -35,11 +39,14 @@ pub(crate) struct NodeHandler {
     /// HTTP address for clients.
     pub(crate) http: String,
     pub(crate) max_rules: u16,
-    pub(crate) replicas: Arc<[Replica]>,
+    pub(crate) replicas: Replicas,
+    pub(crate) directory: Directory,
     pub(crate) peers: Peers,
     pub(crate) registry: PeerRegistry,
     pub(crate) snapshots: SnapshotStore,
     pub(crate) archive: Archive,
+    pub(crate) mirror: Mirror,
+    pub(crate) lanes: Lanes,
     pub(crate) delivery_status: DeliveryStatus,
     pub(crate) attempt_source: AttemptSource,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
@@ -49,8 +56,8 @@ pub(crate) struct NodeHandler {
 }
 
 impl NodeHandler {
-    fn replica(&self, shard: u16) -> Option<&Replica> {
-        self.replicas.get(usize::from(shard))
+    fn replica(&self, shard: u16) -> Option<Arc<Replica>> {
+        self.replicas.get(ShardId(shard))
     }
 
     fn can_accept_leadership(&self) -> bool {
@@ -67,9 +74,42 @@ impl NodeHandler {
 
     async fn handle_status(&self, body: &[u8]) -> Result<Bytes, Refusal> {
         let request = codec::decode(body).map_err(Refusal::failed)?;
-        let status =
-            status::local(self.node, &self.http, &self.peers, &self.registry, &self.replicas, request).await;
+        let status = status::local(
+            self.node,
+            &self.http,
+            &self.peers,
+            &self.registry,
+            &self.replicas,
+            &self.directory,
+            request,
+        )
+        .await;
         Ok(codec::encode(&status).into())
+    }
+
+    /// Handles the calls that need an open replica.
+    async fn call_replica(
+        &self,
+        replica: &Replica,
+        from: NodeId,
+        kind: CallKind,
+        body: &Bytes,
+    ) -> Result<Bytes, Refusal> {
+        match kind {
+            call::LEADER_INFO => Ok(codec::encode(&leader_info_response(&replica.leader_info)).into()),
+            call::NODE_TIME => Ok(codec::encode(&node_time(replica).await?).into()),
+            call::STATE_HASHES => consistency_check::handle_request(replica, body).await,
+            call::MATCH_INDEX => Ok(codec::encode(&self.match_index(from, replica.shard.0)).into()),
+            call::JOURNAL => repair::handle_call(replica, body).await,
+            call::ARCHIVE => self.archive.handle_call(replica, body).await,
+            call::DELIVERY_STATUS => self.delivery_status.handle_call(replica.shard, body),
+            call::REPORT => report::handle_request(replica, body).await,
+            call::REPORT_PAGE => report::handle_page_request(replica, body),
+            call::MEMBERSHIP_CHANGE => {
+                replace::handle_request(replica, &self.peers, &self.archive, body).await
+            }
+            _ => Err(Refusal::UnknownCallKind),
+        }
     }
 }
 
@@ -83,6 +123,19 @@ impl Handler for NodeHandler {
 
     fn vote(&self, shard: u16) -> Option<Option<Vote>> {
         self.replica(shard).map(|replica| replica.leadership_check.vote())
+    }
+
+    fn on_unknown_shard(&self, shard: u16, is_from_leader: bool) {
+        // The first election of a new group needs the votes of empty replicas. A deleted replica does not vote.
+        let slot = self.replicas.slot(ShardId(shard));
+        if let Some(slot) = slot.filter(|slot| is_from_leader || !slot.is_deleted()) {
+            slot.open_requests.notify_one();
+        }
+    }
+
+    fn may_vote_for(&self, shard: u16, last_log_id: Option<LogId>) -> bool {
+        let tombstone = self.replicas.slot(ShardId(shard)).and_then(Slot::tombstone);
+        tombstone.is_none_or(|tombstone| tombstone.allows_vote_for(last_log_id))
     }
 
     async fn receive_snapshot(&self, shard: u16, meta: &SnapshotMeta) -> io::Result<SnapshotWriter> {
@@ -102,7 +155,7 @@ impl Handler for NodeHandler {
             return Some((incoming, responder));
         }
         match self.replica(incoming.shard) {
-            Some(replica) => handle_forwarded(replica, incoming.from, &incoming.body, responder),
+            Some(replica) => handle_forwarded(&replica, incoming.from, &incoming.body, responder),
             None => responder.send_now(Err(Refusal::UnknownShard)),
         }
         None
@@ -111,7 +164,15 @@ impl Handler for NodeHandler {
     async fn call(&self, from: NodeId, shard: u16, kind: CallKind, body: Bytes) -> Result<Bytes, Refusal> {
         match kind {
             call::NODE_STATUS => return self.handle_status(&body).await,
+            call::DIRECTORY | call::CONFIRMED_MEMBERS => {
+                return self.directory.handle_call(from, ShardId(shard), kind, &body).await;
+            }
+            call::CACHE_CHANGES | call::LOCAL_QUERIES | call::ACCESS_VIEWS | call::DRAW_PROOF => {
+                return self.mirror.handle_call(ShardId(shard), kind, &body).await;
+            }
             call::RULES_VERSION => return Ok(codec::encode(&self.max_rules).into()),
+            call::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),
+            call::LANE_UNITS => return self.lanes.handle_call(&body).await,
             call::ATTEMPT_COUNTS => return self.attempt_source.handle_call(),
             call::MEMORY_SHORTAGE => {
                 return Ok(codec::encode(&self.is_short_of_memory.load(Ordering::Relaxed)).into());
@@ -125,22 +186,8 @@ impl Handler for NodeHandler {
             _ => {}
         }
         let replica = self.replica(shard).ok_or(Refusal::UnknownShard)?;
-        match kind {
-            call::LEADER_INFO => Ok(codec::encode(&leader_info_response(&replica.leader_info)).into()),
-            call::NODE_TIME => Ok(codec::encode(&node_time(replica).await?).into()),
-            call::STATE_HASHES => consistency_check::handle_request(replica, &body).await,
-            call::MATCH_INDEX => Ok(codec::encode(&self.match_index(from, shard)).into()),
-            call::CAN_LEAD => Ok(codec::encode(&self.can_accept_leadership()).into()),
-            call::JOURNAL => repair::handle_call(replica, &body).await,
-            call::ARCHIVE => self.archive.handle_call(replica, &body).await,
-            call::DELIVERY_STATUS => self.delivery_status.handle_call(replica.shard, &body),
-            call::REPORT => report::handle_request(replica, &body).await,
-            call::REPORT_PAGE => report::handle_page_request(replica, &body),
-            call::MEMBERSHIP_CHANGE => {
-                replace::handle_request(replica, &self.peers, &self.archive, &body).await
-            }
-            _ => Err(Refusal::UnknownCallKind),
-        }
+        let response = replica.while_open(self.call_replica(&replica, from, kind, &body)).await;
+        response.unwrap_or(Err(Refusal::Abandoned))
     }
 }
 

@@ -1,4 +1,4 @@
-//! A cluster node, with one replica of every shard. A shard is a Raft group that owns some of the products.
+//! A cluster node, with replicas of some or all shards. A shard is a Raft group that owns some of the products.
 //!
 //! - [`actors`]: the inventory, expiry and payment saga actors.
 //! - [`shard`]: the logic that admits requests and applies committed entries.
@@ -6,6 +6,9 @@
 //! - [`payments`], [`provider_events`], [`delivery`]: calls that a leader makes to external services.
 //! - [`access`]: the leader's part of shuffles and draws.
 //! - [`product_cache`], [`changes`]: local reads and change notifications.
+//! - `lanes`: the coordination of products whose stock is split across shards.
+//! - `mirror`: cached reads of the shards that this node does not hold.
+//! - `replicas`: the open replicas, and how they open and are deleted as shards move.
 //! - `membership`, `failover`, `audit`: cluster management.
 //! - [`Node`] assembles these parts on top of the `raft` crate.
 
@@ -19,6 +22,7 @@ pub mod call;
 pub mod changes;
 mod config;
 pub mod delivery;
+mod directory;
 pub mod entry;
 mod error;
 mod failover;
@@ -27,13 +31,18 @@ pub mod fuzzing;
 mod handler;
 mod inspect;
 pub mod journal;
+mod lanes;
 mod membership;
 mod memory;
+mod mirror;
+mod node;
 pub mod payment_tasks;
 pub mod payments;
 pub mod product_cache;
 pub mod provider_events;
+mod remote;
 mod replica;
+mod replicas;
 pub mod restore;
 pub mod route;
 #[cfg(test)]
@@ -48,10 +57,13 @@ mod windowed_min;
 
 pub use audit::report::{AuditResult, ReplicaReport};
 pub use backup::BackupSnapshotError;
-pub use config::{Config, Env, Timing};
+pub use backup::cut::CaptureId;
+pub use backup::download::SnapshotDownload;
+pub use remote::{LocalLists, PageQuery};
+pub use config::{Config, Env, NodeAttributes, Role, Timing};
 pub use error::Error;
 pub use failover::leadership::GroupStatus;
 pub use membership::change::ReplaceStage;
 pub use membership::replace::{ReplaceError, ReplaceProgress, Replacement};
 pub use membership::status::ClusterTopology;
-pub use start::Node;
+pub use node::Node;

@@ -1,6 +1,7 @@
-//! Stops new holds and joins while any node is short of memory. Every node stores all of them, so the
-//! leader's own memory is not enough to decide.
+//! Stops a shard's new holds and joins while any of its members is short of memory. Every member stores them,
+//! so the leader's own memory is not enough to decide.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -13,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::replica::Replica;
+use crate::replicas::Replicas;
 use crate::shard::inbox::Work;
 use crate::shard::message::Message;
 use crate::{Node, call};
@@ -32,22 +33,29 @@ impl Node {
 pub(crate) async fn run(
     own_id: NodeId,
     is_short_of_memory: Arc<AtomicBool>,
-    replicas: Arc<[Replica]>,
+    replicas: Replicas,
     peers: Peers,
     stop: CancellationToken,
 ) {
     let mut was_short = false;
     while stop.run_until_cancelled(sleep(POLL_INTERVAL)).await.is_some() {
-        let polls = peers.connected_nodes().into_iter().map(|node| poll(&peers, node));
+        let groups =
+            Vec::from_iter(replicas.all().into_iter().map(|replica| (replica.membership.get(), replica)));
+        let is_member = |node: &NodeId| groups.iter().any(|(members, _)| members.contains(*node));
+        let polls = peers.connected_nodes().into_iter().filter(is_member).map(|node| poll(&peers, node));
         let Some(short_peers) = stop.run_until_cancelled(join_all(polls)).await else { return };
-        let own = is_short_of_memory.load(Ordering::Relaxed).then_some(own_id);
-        let short_node = own.or(short_peers.into_iter().flatten().next());
-        if short_node.is_some() == was_short {
-            continue;
+        let own = is_short_of_memory.load(Ordering::Relaxed).then_some(own_id).filter(is_member);
+        let short_nodes: BTreeSet<NodeId> = short_peers.into_iter().flatten().chain(own).collect();
+        for (members, replica) in &groups {
+            let is_short = members.nodes().any(|node| short_nodes.contains(&node));
+            if replica.is_short_of_memory.swap(is_short, Ordering::Relaxed) != is_short {
+                let message = Work::Message(Message::MemoryShortage(is_short));
+                replica.while_open(async { replica.inbox.push_work(message) }).await;
+            }
         }
-        was_short = short_node.is_some();
-        for replica in replicas.iter() {
-            replica.inbox.push_work(Work::Message(Message::MemoryShortage(was_short)));
+        let short_node = own.or(short_nodes.first().copied());
+        if std::mem::replace(&mut was_short, short_node.is_some()) == short_node.is_some() {
+            continue;
         }
         match short_node {
             Some(short_node) => warn!(short_node, "refusing new holds, because a node is short of memory"),

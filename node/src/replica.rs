@@ -1,5 +1,6 @@
 //! A shard's local replica: its actors, inbox and Raft group.
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use engine::ShardId;
@@ -7,13 +8,15 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use openraft::storage::RaftLogStorage;
 use raft::blocking;
 use raft::disk::Disk;
-use raft::log::Log;
-use raft::members::{Members, SharedMembership};
+use raft::members::SharedMembership;
 use raft::peer::{NetworkFactory, Peers};
 use raft::snapshot::{SnapshotFile, SnapshotStore};
+use raft::tombstone::Tombstone;
 use raft::types::NodeId;
 use tokio::sync::{oneshot, watch};
 use tokio::task::spawn_local;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 use crate::access::local_reads::LocalReads;
 use crate::access::published::{AccessPublisher, PublishedAccess};
@@ -22,8 +25,10 @@ use crate::actors::expiry::ExpiryActor;
 use crate::actors::inventory::{InventoryActor, InventoryDeps};
 use crate::audit::pages::AuditPageCache;
 use crate::journal::Journal;
+use crate::lanes::Lanes;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
+use crate::replicas::Slot;
 use crate::shard::clock_poller::ClockPoller;
 use crate::shard::core::{Core, Randomness};
 use crate::shard::inbox::{Inbox, Work};
@@ -39,7 +44,8 @@ use crate::{Config, Error, actors};
 /// Number of snapshots that load at the same time at startup.
 const CONCURRENT_LOADS_MAX: usize = 8;
 
-/// The local replica of one shard.
+/// The local replica of one shard. After it closes, its inbox may belong to a later replica; see
+/// [`Replica::while_open`].
 pub(crate) struct Replica {
     pub(crate) shard: ShardId,
     pub(crate) inbox: Arc<Inbox>,
@@ -54,19 +60,28 @@ pub(crate) struct Replica {
     pub(crate) access: PublishedAccess,
     pub(crate) access_views: AccessViews,
     pub(crate) local_reads: LocalReads,
+    /// `Some` if this node has deleted an earlier replica of the shard.
+    pub(crate) tombstone: Option<Tombstone>,
+    /// What the actor was last told about the memory of the shard's members.
+    pub(crate) is_short_of_memory: AtomicBool,
+    closed: CancellationToken,
+    /// The futures in [`Replica::while_open`].
+    users: TaskTracker,
+    state_machine_dropped: CancellationToken,
 }
 
 /// Dependencies shared by all replicas of a node.
-pub(crate) struct ReplicaDeps<'a> {
-    pub(crate) config: &'a Config,
-    pub(crate) raft_config: Arc<openraft::Config>,
-    pub(crate) disk: &'a Arc<dyn Disk>,
-    pub(crate) log: &'a Log,
-    pub(crate) snapshots: &'a SnapshotStore,
-    pub(crate) peers: &'a Peers,
-    pub(crate) product_cache: &'a Arc<ProductCache>,
-    pub(crate) payment_tasks: &'a Arc<PaymentTaskQueue>,
-    pub(crate) payment_admission: &'a SharedPaymentAdmission,
+pub(crate) struct ReplicaDeps {
+    pub(crate) config: Config,
+    pub(crate) raft_config: openraft::Config,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) entry_bytes_max: usize,
+    pub(crate) snapshots: SnapshotStore,
+    pub(crate) peers: Peers,
+    pub(crate) product_cache: Arc<ProductCache>,
+    pub(crate) lanes: Lanes,
+    pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
+    pub(crate) payment_admission: SharedPaymentAdmission,
 }
 
 /// A shard's state as of its snapshot, or an empty state if it has none.
@@ -81,17 +96,25 @@ impl SavedState {
         snapshots: &SnapshotStore,
         config: &Config,
     ) -> Result<Vec<SavedState>, Error> {
-        let loads = (0..config.shards).map(|shard| {
-            let (snapshots, max_rules) = (snapshots.clone(), config.max_rules);
-            async move {
-                let load = blocking::run(move || SavedState::load(&snapshots, ShardId(shard), max_rules));
-                load.await.map_err(|error| Error::State(error.into()))?
-            }
-        });
+        let loads = (0..config.shards).map(|shard| SavedState::load(snapshots, config, ShardId(shard)));
         stream::iter(loads).buffered(CONCURRENT_LOADS_MAX).try_collect().await
     }
 
-    fn load(snapshots: &SnapshotStore, shard: ShardId, max_rules: u16) -> Result<SavedState, Error> {
+    pub(crate) async fn load(
+        snapshots: &SnapshotStore,
+        config: &Config,
+        shard: ShardId,
+    ) -> Result<SavedState, Error> {
+        let (snapshots, max_rules) = (snapshots.clone(), config.max_rules);
+        let read = blocking::run(move || SavedState::read(&snapshots, shard, max_rules));
+        read.await.map_err(|error| Error::State(error.into()))?
+    }
+
+    pub(crate) fn has_snapshot(&self) -> bool {
+        self.snapshot.is_some()
+    }
+
+    fn read(snapshots: &SnapshotStore, shard: ShardId, max_rules: u16) -> Result<SavedState, Error> {
         let snapshot = snapshots.current(shard)?;
         let engine = match &snapshot {
             Some(file) => state_machine::load(shard, file, max_rules).map_err(Error::State)?,
@@ -103,12 +126,12 @@ impl SavedState {
 
 impl Replica {
     /// Starts the shard's actors and Raft group, and replays the committed entries that follow `state`.
-    pub(crate) async fn start(deps: &ReplicaDeps<'_>, state: SavedState) -> Result<Replica, Error> {
+    pub(crate) async fn start(deps: &ReplicaDeps, slot: &Slot, state: SavedState) -> Result<Replica, Error> {
         let SavedState { engine, snapshot } = state;
         let shard = engine.id();
         let meta = snapshot.as_ref().map(|file| file.meta().clone());
         let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::file_bytes);
-        let mut shard_log = deps.log.shard(shard);
+        let mut shard_log = slot.log.clone();
         let purged = shard_log.get_log_state().await.map_err(Error::State)?.last_purged_log_id;
         let snapshot_end = meta.as_ref().and_then(|meta| meta.last_log_id);
         if let Some(purged) =
@@ -118,30 +141,30 @@ impl Replica {
             return Err(Error::MissingSnapshot { shard, purged_index: purged.index, path });
         }
         let core = Core::new(*engine, snapshot_end, randomness())
-            .with_entry_bytes_max(deps.log.entry_bytes_max())
-            .with_payment_admission(SharedPaymentAdmission::clone(deps.payment_admission));
+            .with_entry_bytes_max(deps.entry_bytes_max)
+            .with_payment_admission(SharedPaymentAdmission::clone(&deps.payment_admission));
         let journal =
-            Journal::open(Arc::clone(deps.disk), deps.config, shard).await.map_err(Error::Journal)?;
-        let inbox = Arc::new(Inbox::default());
+            Journal::open(Arc::clone(&deps.disk), &deps.config, shard).await.map_err(Error::Journal)?;
+        let (inbox, stats) = (Arc::clone(&slot.inbox), Arc::clone(&slot.stats));
+        inbox.open();
         let raft_cell = Arc::new(OnceLock::new());
-        let stats = Arc::new(ShardStats::default());
-        let (leader_info_tx, leader_info_rx) = watch::channel(None);
-        let membership = SharedMembership::new(Members::from_config(deps.config.members.clone()));
+        let (leader_info, membership) = (slot.leader_info.clone(), slot.membership.clone());
         let raft = Arc::clone(&raft_cell);
         let leadership_check =
             LeadershipCheck::new(deps.peers.clone(), shard, deps.config.node, shard_log.clone(), raft);
         let leadership_check = Arc::new(leadership_check);
-        let (expiry, deadlines) = ExpiryActor::new(Arc::clone(&inbox), leader_info_rx.clone());
+        let (expiry, deadlines) = ExpiryActor::new(Arc::clone(&inbox), leader_info.clone());
         let inventory_deps = InventoryDeps {
             shard,
             inbox: Arc::clone(&inbox),
             raft: Arc::clone(&raft_cell),
             clock_poller: ClockPoller::new(deps.peers.clone(), shard, deps.config.node, membership.clone()),
             leadership_check: Arc::clone(&leadership_check),
-            product_cache: Arc::clone(deps.product_cache),
+            product_cache: Arc::clone(&deps.product_cache),
+            lanes: deps.lanes.clone(),
             journal: journal.clone(),
-            payment_tasks: Arc::clone(deps.payment_tasks),
-            leader_info: leader_info_tx,
+            payment_tasks: Arc::clone(&deps.payment_tasks),
+            leader_info: slot.leader_info_sender.clone(),
             deadlines,
             access: AccessPublisher::default(),
             stats: Arc::clone(&stats),
@@ -163,47 +186,84 @@ impl Replica {
             meta.as_ref(),
         )
         .with_max_rules(deps.config.max_rules);
-        let raft = Raft::new(
+        let (state_machine_dropped, tombstone) = (machine.dropped(), slot.tombstone());
+        // `MembershipPublisher` enables elections once the replica has a current membership.
+        let raft_config = openraft::Config { enable_elect: tombstone.is_none(), ..deps.raft_config.clone() };
+        let started = Raft::new(
             deps.config.node,
-            Arc::clone(&deps.raft_config),
+            Arc::new(raft_config),
             NetworkFactory::<SnapshotFile>::new(deps.peers.clone(), shard.0, membership.clone()),
             shard_log,
             machine,
         )
-        .await
-        .map_err(|fatal| Error::Raft { shard, reason: fatal.to_string() })?;
+        .await;
+        let raft = match started {
+            Ok(raft) => raft,
+            Err(fatal) => {
+                stop_actor(shard, &inbox, &journal).await;
+                return Err(Error::Raft { shard, reason: fatal.to_string() });
+            }
+        };
         assert!(raft_cell.set(raft.clone()).is_ok(), "the Raft handle is set only once");
-        let leader = watch::Sender::new(None);
-        let (leader_info, audit_pages) = (leader_info_rx, AuditPageCache::default());
         Ok(Replica {
             shard,
             inbox,
             raft,
             leader_info,
-            leader,
+            leader: slot.leader.clone(),
             stats,
             journal,
-            audit_pages,
+            audit_pages: AuditPageCache::default(),
             membership,
             leadership_check,
             access,
             access_views: AccessViews::default(),
             local_reads: LocalReads::default(),
+            tombstone,
+            is_short_of_memory: AtomicBool::new(false),
+            closed: CancellationToken::new(),
+            users: TaskTracker::new(),
+            state_machine_dropped,
         })
     }
 
-    /// Stops the Raft group and the inventory actor, then closes the journal. The expiry actor stops too.
+    /// Runs `future` unless the replica closes first, in which case it is dropped before the replica stops.
+    pub(crate) async fn while_open<F: Future>(&self, future: F) -> Option<F::Output> {
+        let _user = self.users.token();
+        tokio::select! {
+            biased;
+            () = self.closed.cancelled() => None,
+            output = future => Some(output),
+        }
+    }
+
+    /// Stops the replica's tasks, its Raft group and its actors, then closes the journal.
     pub(crate) async fn stop(&self) {
+        self.closed.cancel();
+        self.users.close();
+        self.users.wait().await;
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(shard = %self.shard, %error, "the Raft group did not shut down cleanly");
         }
-        let (done, stopped) = oneshot::channel();
-        self.inbox.push_work(Work::Stop(done));
-        if stopped.await.is_err() {
-            tracing::warn!(shard = %self.shard, "the inventory actor had already stopped");
-        }
-        self.journal.close().await;
+        stop_actor(self.shard, &self.inbox, &self.journal).await;
     }
+
+    /// After [`Replica::stop`], waits until openraft can no longer send entries or a snapshot to the inbox. Only
+    /// then may another replica use it.
+    pub(crate) async fn wait_for_release(&self) {
+        self.state_machine_dropped.cancelled().await;
+    }
+}
+
+/// Stops the inventory actor, which stops the expiry actor, and closes the journal.
+async fn stop_actor(shard: ShardId, inbox: &Inbox, journal: &Journal) {
+    let (done, stopped) = oneshot::channel();
+    inbox.push_work(Work::Stop(done));
+    if stopped.await.is_err() {
+        tracing::warn!(%shard, "the inventory actor had already stopped");
+    }
+    inbox.close();
+    journal.close().await;
 }
 
 fn randomness() -> Randomness {

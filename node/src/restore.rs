@@ -9,13 +9,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use engine::archive::ArchiveFile;
-use engine::{INITIAL_RULES_VERSION, MAX_RULES_VERSION, ShardId};
+use engine::lane::LaneView;
+use engine::{INITIAL_RULES_VERSION, MAX_RULES_VERSION, ProductId, ShardId};
 use openraft::BasicNode;
 use raft::data_dir::{DataDir, Owner};
 use raft::disk::{Disk, RealDisk};
 use raft::snapshot::{self, SnapshotFile, SnapshotStore};
 use raft::types::{LeaderId, LogId, NodeId, SnapshotMeta, StoredMembership};
 
+use crate::Config;
 pub use crate::backup::BackupReadError;
 use crate::backup::acknowledged_sequence;
 pub use crate::backup::journal_page::JournalPage;
@@ -29,6 +31,10 @@ pub enum Error {
     /// The target directory is not empty.
     #[error("{path} already exists: restore creates a new data directory; move it away, or choose another path", path = .path.display())]
     NotEmpty { path: PathBuf },
+    #[error(
+        "the configuration has too few storage nodes for {replicas} replicas; add nodes or lower cluster.replicas"
+    )]
+    TooFewNodes { replicas: u16 },
     /// A snapshot is corrupt, or cannot be read or written.
     #[error(transparent)]
     Snapshot(#[from] snapshot::Error),
@@ -56,6 +62,7 @@ pub struct VerifiedSnapshot {
     /// False under rules version 1, whose snapshots contain the pending events.
     pub needs_journal: bool,
     pub archive_files: Vec<Arc<ArchiveFile>>,
+    pub lanes: Vec<(ProductId, LaneView)>,
 }
 
 /// The verified files of a backup.
@@ -64,7 +71,7 @@ pub struct BackupFiles {
     pub dir: PathBuf,
     /// One file per shard, in shard order.
     pub snapshots: Vec<PathBuf>,
-    /// Journal and archive files. Their paths are relative, and the same in `dir` and in a data directory.
+    /// Journal and archive files, in directories named after their shard. Their paths are relative, and the same in `dir` and in a data directory.
     pub history: Vec<PathBuf>,
 }
 
@@ -101,19 +108,20 @@ pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, 
         acknowledged: acknowledged_sequence(&state),
         needs_journal: state.rules_version() > INITIAL_RULES_VERSION,
         archive_files: state.archive().files().cloned().collect(),
+        lanes: state.products().filter_map(|view| state.lane(&view.id).map(|lane| (view.id, lane))).collect(),
     })
 }
 
-/// Atomically creates the data directory `target` for `owner`, with `members` as voters. Blocks the thread.
+/// Atomically creates the data directory of the node in `config`, with the shards that a new cluster places on
+/// it. Blocks the thread.
 ///
 /// # Errors
-/// Fails if `target` is not empty or a snapshot is invalid, and on I/O errors.
-pub fn restore(
-    target: &Path,
-    owner: &Owner,
-    members: &BTreeMap<NodeId, String>,
-    backup: &BackupFiles,
-) -> Result<(), Error> {
+/// Fails if the directory is not empty, a snapshot is invalid or the nodes are too few, and on I/O errors.
+pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
+    let target = config.data_dir.as_path();
+    if !config.can_found() {
+        return Err(Error::TooFewNodes { replicas: config.replicas });
+    }
     if std::fs::read_dir(target).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(Error::NotEmpty { path: target.to_owned() });
     }
@@ -127,14 +135,22 @@ pub fn restore(
     if staging.exists() {
         std::fs::remove_dir_all(&staging).map_err(io_error("remove", &staging))?;
     }
-    let data_dir = DataDir::open(&disk, &staging, owner)?;
+    let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
+    let data_dir = DataDir::open(&disk, &staging, &owner)?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
-    for (shard_index, path) in (0..).zip(&backup.snapshots) {
-        copy_snapshot(&store, path, ShardId(shard_index), members)?;
-    }
-    for file in &backup.history {
-        let source = backup.dir.join(file);
-        copy_file(&source, &staging.join(file)).map_err(io_error("copy", &source))?;
+    let shards = (0..).map(ShardId).zip(&backup.snapshots).zip(config.founding_placement());
+    for ((shard, path), placement) in shards.filter(|(_, placement)| placement.voters.contains(&config.node))
+    {
+        let mut members = config.members.clone();
+        members.retain(|node, _| placement.voters.contains(node));
+        copy_snapshot(&store, path, shard, &members)?;
+        let shard_dir = shard.0.to_string();
+        for file in
+            backup.history.iter().filter(|file| file.parent().is_some_and(|dir| dir.ends_with(&shard_dir)))
+        {
+            let source = backup.dir.join(file);
+            copy_file(&source, &staging.join(file)).map_err(io_error("copy", &source))?;
+        }
     }
     drop((store, data_dir));
     if target.exists() {

@@ -3,19 +3,19 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use raft::data_dir::Owner;
 use serde_json::json;
 
 use super::{Error, Manifest};
 use crate::config::{Config, NodeSection};
 use crate::output;
+use crate::serve::node_config;
 
 /// Connect timeout for probing a node of the old cluster.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Creates the data directories of a new cluster from a backup.
 ///
-/// The new cluster needs a different name, the same number of shards, and 1, 3, 5 or 7 nodes. Restore the
+/// The new cluster needs a different name and the same number of shards. Each node gets the shards that it holds. Restore the
 /// same backup on each machine with `--node`, then start the nodes as usual. Writes acknowledged after the
 /// backup are lost, and overdue reservations expire immediately. In-flight payments resume with the same
 /// idempotency keys at the payment provider, so the old cluster must never run alongside the new one.
@@ -52,11 +52,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     if config.payment.is_some() {
         ensure_old_cluster_stopped(&manifest)?;
     }
-    let members = config.members();
     for node in &nodes {
-        let owner =
-            Owner { cluster: config.cluster.name.clone(), node: node.id, shards: config.cluster.shards };
-        node::restore::restore(&node.data_dir, &owner, &members, &files)?;
+        node::restore::restore(&node_config::build(&config, node), &files)?;
         if !args.json {
             output::line(format!("node {}: {}", node.id, node.data_dir.display()));
         }

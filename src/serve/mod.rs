@@ -94,7 +94,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let settings = config.node(id)?;
     let mut stop = pin!(signals::shutdown_signal().map_err(Error::Signals)?);
     let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
-    let listeners = Listeners::bind(settings).await?;
+    let listeners = Listeners::bind(settings, config.nodes.len() == 1).await?;
     let memory_limit = memory::limit(config.limits.memory_bytes);
     // Prefault (touch memory in advance) after binding, so that a duplicate process fails before it takes
     // memory from the running one. Do it before loading the state, which uses that memory.
@@ -256,7 +256,7 @@ struct Listeners {
 }
 
 impl Listeners {
-    async fn bind(node: &NodeSettings) -> Result<Listeners, Error> {
+    async fn bind(node: &NodeSettings, is_single: bool) -> Result<Listeners, Error> {
         let admin = match &node.admin {
             Some(admin) => Some(listen("admin", node.id, admin.listen).await?),
             None => None,
@@ -264,7 +264,13 @@ impl Listeners {
         Ok(Listeners {
             http: listen("http", node.id, node.http.listen).await?,
             peer: match &node.peer {
-                Some(peer) => Some(listen("peer", node.id, peer.listen).await?),
+                Some(peer) => match listen("peer", node.id, peer.listen).await {
+                    Err(error) if is_single => {
+                        tracing::warn!(%error, "running without a peer port, so no node can be added");
+                        None
+                    }
+                    result => Some(result?),
+                },
                 None => None,
             },
             admin,

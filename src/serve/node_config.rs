@@ -4,12 +4,14 @@ use node::{Config as NodeConfig, Timing};
 
 use crate::config::{Config, NodeSection};
 
-pub(super) fn build(config: &Config, node: &NodeSection) -> NodeConfig {
+pub(crate) fn build(config: &Config, node: &NodeSection) -> NodeConfig {
     NodeConfig {
         cluster: config.cluster.name.clone(),
         node: node.id,
         http: node.http.advertise.clone(),
         members: config.members(),
+        attributes: config.nodes.iter().map(|node| (node.id, node.attributes.clone())).collect(),
+        replicas: config.replicas(),
         shards: config.cluster.shards,
         data_dir: node.data_dir.clone(),
         timing: Timing {

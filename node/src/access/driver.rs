@@ -12,7 +12,6 @@ use draw::Signature;
 use engine::access::{AccessCommand, AccessTask, DrawContents, DrawPhase, DrawView, ListId};
 use engine::{Command, CommandResult, GroupId, LogTime, ShardResponse};
 use futures_util::StreamExt;
-use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use raft::blocking;
 use tokio::sync::{Mutex, Semaphore};
@@ -23,6 +22,7 @@ use tracing::{debug, info, warn};
 use super::{Beacon, FetchStats, proof};
 use crate::Node;
 use crate::replica::Replica;
+use crate::replicas::Replicas;
 use crate::route::Router;
 use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
@@ -40,7 +40,7 @@ const WARN_INTERVAL_MS: u64 = 300_000;
 const THREADS_MAX: usize = 2;
 
 pub(crate) struct Driver {
-    replicas: Arc<[Replica]>,
+    replicas: Replicas,
     router: Router,
     beacon: Beacon,
     fetch_stats: Arc<FetchStats>,
@@ -63,7 +63,7 @@ impl Node {
 impl Driver {
     pub(crate) fn new(node: &Node, allocation_entries: usize) -> Driver {
         Driver {
-            replicas: Arc::clone(&node.replicas),
+            replicas: node.replicas.clone(),
             router: node.router().clone(),
             beacon: node.beacon.clone(),
             fetch_stats: Arc::clone(&node.beacon_fetch_stats),
@@ -75,11 +75,12 @@ impl Driver {
 
     /// Runs until `stop` is cancelled.
     pub(crate) async fn run(self, stop: CancellationToken) {
-        stop.run_until_cancelled(join_all(self.replicas.iter().map(|replica| self.drive(replica)))).await;
+        stop.run_until_cancelled(self.replicas.for_each(|replica| self.drive(replica))).await;
     }
 
     /// Keeps one job running for each published task of `replica`.
-    async fn drive(&self, replica: &Replica) {
+    async fn drive(&self, replica: Arc<Replica>) {
+        let replica = &*replica;
         let (mut published, allocating) = (replica.access.tasks.clone(), Mutex::new(()));
         let mut running = BTreeMap::<JobKey, CancellationToken>::new();
         let mut jobs = FuturesUnordered::new();

@@ -55,10 +55,11 @@ pub(super) async fn run(context: &Context, archive_after: Option<Duration>) {
 impl Archiver<'_> {
     async fn keep_archiving(&self, archive_after: Duration) {
         let check_interval = archive_after.clamp(POLL_INTERVAL, CHECK_INTERVAL_MAX);
-        let mut schedules = vec![(Instant::now(), check_interval); self.context.replicas.len()];
+        let mut schedules = vec![(Instant::now(), check_interval); self.context.replicas.slots().len()];
         loop {
             sleep(POLL_INTERVAL).await;
-            for (replica, (due_at, interval)) in self.context.replicas.iter().zip(&mut schedules) {
+            for replica in &self.context.replicas.all() {
+                let (due_at, interval) = &mut schedules[usize::from(replica.shard.0)];
                 let shard = self.context.archive.shard(replica.shard);
                 let outage = &shard.archiver_outage;
                 let Some(now) = leader_time(replica) else {
@@ -74,7 +75,8 @@ impl Archiver<'_> {
                 let archived_by = LogTime(now.0.saturating_sub(after_ms));
                 let is_due = replica.inbox.inspect(move |core| core.engine().has_finished_sales(archived_by));
                 *interval = if is_due.await == Some(true) {
-                    let result = self.archive(replica, now, archived_by).await;
+                    let result =
+                        replica.while_open(self.archive(replica, now, archived_by)).await.unwrap_or(Ok(()));
                     outage.record(replica.shard, "writing archive files", &result);
                     (*interval * 2).min(if result.is_ok() { SCAN_INTERVAL_MAX } else { CHECK_INTERVAL_MAX })
                 } else {
@@ -149,14 +151,11 @@ impl Archiver<'_> {
     async fn keep_rewriting(&self) {
         loop {
             sleep(POLL_INTERVAL).await;
-            for replica in self.context.replicas.iter().filter(|replica| leader_time(replica).is_some()) {
+            for replica in &self.context.replicas.all() {
                 let shard = self.context.archive.shard(replica.shard);
-                if shard.needs_rewrite.load(Ordering::Relaxed) {
-                    shard.archiver_outage.record(
-                        replica.shard,
-                        "writing archive files",
-                        &self.rewrite(replica).await,
-                    );
+                if leader_time(replica).is_some() && shard.needs_rewrite.load(Ordering::Relaxed) {
+                    let result = replica.while_open(self.rewrite(replica)).await.unwrap_or(Ok(()));
+                    shard.archiver_outage.record(replica.shard, "writing archive files", &result);
                 }
             }
         }

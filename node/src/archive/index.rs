@@ -238,6 +238,22 @@ impl Index {
         })
     }
 
+    /// Removes all entries of `shard`.
+    pub(super) fn remove_shard(&self, shard: ShardId) -> io::Result<()> {
+        let [first, last] = [0, u8::MAX].map(|filler| {
+            let mut entry: Entry = [filler; size_of::<Entry>()];
+            entry[..2].copy_from_slice(&shard.0.to_be_bytes());
+            entry
+        });
+        self.with_open(|open| {
+            let transaction = open.database.begin_write()?;
+            transaction.open_table(ENTRIES)?.retain_in(&first..=&last, |_, ()| false)?;
+            transaction.open_table(FILES)?.retain_in((shard.0, 0)..=(shard.0, u64::MAX), |_, _| false)?;
+            lock(&open.coverage).remove(&shard.0);
+            Ok(transaction.commit()?)
+        })
+    }
+
     /// Runs `work` on the open index, and closes the index if that fails.
     fn with_open<T>(&self, work: impl FnOnce(&OpenIndex) -> Result<T, redb::Error>) -> io::Result<T> {
         let open = self.open.read().unwrap_or_else(PoisonError::into_inner);

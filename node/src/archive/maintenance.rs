@@ -1,10 +1,10 @@
 //! Every replica's work: brings the files, the index and the snapshot in step with the shard's manifest, and
 //! slowly rereads the files to find damage.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use engine::archive::{ArchiveFile, ArchiveFileId};
@@ -34,8 +34,9 @@ const SNAPSHOT_DELAY_MAX: Duration = Duration::from_secs(300);
 /// Time between two such snapshots per order in memory, so that a large state is not written continuously.
 const SNAPSHOT_INTERVAL_PER_ORDER: Duration = Duration::from_micros(100);
 
-/// The progress of one shard's maintenance.
+/// The progress of one replica's maintenance.
 struct Progress {
+    replica: Weak<Replica>,
     /// The applied log index at which the last round left nothing to do.
     idle_at: Option<u64>,
     /// The earliest time of the next round. A failure delays it.
@@ -47,6 +48,20 @@ struct Progress {
     next_snapshot_at: Instant,
 }
 
+impl Progress {
+    fn new(replica: &Arc<Replica>) -> Progress {
+        Progress {
+            replica: Arc::downgrade(replica),
+            idle_at: None,
+            retry_at: Instant::now(),
+            generation: 0,
+            order_count: 0,
+            pending_snapshot: None,
+            next_snapshot_at: Instant::now(),
+        }
+    }
+}
+
 /// Changes of the archive that no snapshot covers yet.
 struct PendingSnapshot {
     log_index: u64,
@@ -56,37 +71,17 @@ struct PendingSnapshot {
 
 /// Runs until it is cancelled. An idle shard costs no message to its actor.
 pub(super) async fn run(context: &Context) {
-    let now = Instant::now();
-    let start = |_| Progress {
-        idle_at: None,
-        retry_at: now,
-        generation: 0,
-        order_count: 0,
-        pending_snapshot: None,
-        next_snapshot_at: now,
-    };
-    let mut shards: Vec<Progress> = context.replicas.iter().map(start).collect();
+    let mut shards: BTreeMap<ShardId, Progress> = BTreeMap::new();
     let mut is_reader_waiting = false;
     loop {
         let mut has_more = false;
-        for (replica, progress) in context.replicas.iter().zip(&mut shards) {
-            let shard = context.archive.shard(replica.shard);
-            let applied = replica.raft.metrics().borrow_watched().last_applied.map_or(0, |last| last.index);
-            // A reader may have closed the index.
-            let needs_index = is_reader_waiting && progress.generation > 0;
-            if shard.files.take_changed() || needs_index || progress.idle_at != Some(applied) {
-                progress.idle_at = None;
+        for replica in context.replicas.all() {
+            let progress = shards.entry(replica.shard).or_insert_with(|| Progress::new(&replica));
+            if progress.replica.as_ptr() != Arc::as_ptr(&replica) {
+                *progress = Progress::new(&replica);
             }
-            if progress.idle_at.is_none() && Instant::now() >= progress.retry_at {
-                let result = sync(context, replica, progress).await;
-                shard.maintenance_outage.record(shard.id, "updating the archive", &result);
-                match result {
-                    Ok(true) => progress.idle_at = Some(applied),
-                    Ok(false) => has_more = true,
-                    Err(_) => progress.retry_at = Instant::now() + POLL_INTERVAL,
-                }
-            }
-            snapshot_if_due(replica, progress).await;
+            let round = maintain(context, &replica, progress, is_reader_waiting);
+            has_more |= replica.while_open(round).await == Some(true);
         }
         if has_more {
             sleep(PAUSE_MIN).await;
@@ -97,6 +92,34 @@ pub(super) async fn run(context: &Context) {
             }
         }
     }
+}
+
+/// Does what is due for one replica. Returns whether more can be done at once.
+async fn maintain(
+    context: &Context,
+    replica: &Replica,
+    progress: &mut Progress,
+    is_reader_waiting: bool,
+) -> bool {
+    let shard = context.archive.shard(replica.shard);
+    let applied = replica.raft.metrics().borrow_watched().last_applied.map_or(0, |last| last.index);
+    // A reader may have closed the index.
+    let needs_index = is_reader_waiting && progress.generation > 0;
+    if shard.files.take_changed() || needs_index || progress.idle_at != Some(applied) {
+        progress.idle_at = None;
+    }
+    let mut has_more = false;
+    if progress.idle_at.is_none() && Instant::now() >= progress.retry_at {
+        let result = sync(context, replica, progress).await;
+        shard.maintenance_outage.record(shard.id, "updating the archive", &result);
+        match result {
+            Ok(true) => progress.idle_at = Some(applied),
+            Ok(false) => has_more = true,
+            Err(_) => progress.retry_at = Instant::now() + POLL_INTERVAL,
+        }
+    }
+    snapshot_if_due(replica, progress).await;
+    has_more
 }
 
 /// Runs one round for a shard. Returns whether it left nothing to do.
@@ -292,9 +315,9 @@ async fn snapshot_if_due(replica: &Replica, progress: &mut Progress) {
 pub(super) async fn scrub(context: &Context) {
     loop {
         sleep(SCRUB_INTERVAL).await;
-        for replica in context.replicas.iter() {
+        for replica in context.replicas.all() {
             if lock(&context.archive.shard(replica.shard).stats).orders > 0 {
-                scrub_next_file(context, replica).await;
+                replica.while_open(scrub_next_file(context, &replica)).await;
                 sleep(SCRUB_INTERVAL).await;
             }
         }

@@ -30,13 +30,14 @@ use raft::blocking;
 use raft::disk::Disk;
 use raft::peer::Peers;
 pub use read::ArchiveView;
+pub(crate) use requests::Target;
 use store::FileStore;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use crate::Node;
-use crate::replica::Replica;
+use crate::replicas::Replicas;
 use crate::route::Router;
 
 /// The archive's subdirectory of the data directory.
@@ -128,7 +129,7 @@ impl Outage {
 /// What the background work needs.
 struct Context {
     archive: Archive,
-    replicas: Arc<[Replica]>,
+    replicas: Replicas,
     peers: Peers,
     router: Router,
 }
@@ -167,7 +168,7 @@ impl Archive {
     /// Runs the background work of all shards until `stop` is cancelled.
     pub(crate) async fn run(
         self,
-        replicas: Arc<[Replica]>,
+        replicas: Replicas,
         peers: Peers,
         router: Router,
         archive_after: Option<Duration>,
@@ -183,6 +184,27 @@ impl Archive {
         let index = Arc::clone(&context.archive.index);
         drop(context);
         drop(blocking::run(move || index.close()).await);
+    }
+
+    /// Durably removes the files and index entries of a shard whose replica is closed.
+    pub(crate) async fn remove_shard(&self, shard: ShardId) -> io::Result<()> {
+        let removal = self.on_disk(shard, |shard, index| {
+            shard.synced_generation.send_replace(0);
+            shard.needs_rewrite.store(false, Ordering::Relaxed);
+            *lock(&shard.stats) = ArchiveStats::default();
+            shard.archiver_outage.clear();
+            shard.maintenance_outage.clear();
+            let ids = shard.files.ids();
+            // The entries go first, because after a crash only the files show that there is work left. A failing
+            // index must not keep orders on disk: readers verify what an entry points to.
+            if !ids.is_empty()
+                && let Err(error) = index.open().and_then(|()| index.remove_shard(shard.id))
+            {
+                warn!(shard = %shard.id, "the archive index keeps unused entries: {error}");
+            }
+            ids.into_iter().try_for_each(|id| shard.files.remove(id))
+        });
+        removal.await
     }
 
     fn shard(&self, shard: ShardId) -> &ShardArchive {

@@ -172,3 +172,28 @@ fn rewrite_removes_the_old_file_and_its_entries() {
         "the old state has an order that is gone"
     );
 }
+
+#[tokio::test]
+async fn removed_shard_leaves_no_files_or_entries() {
+    let (fixture, dir) = (Fixture::new(), tempfile::tempdir().expect("a directory"));
+    let archive = Archive::open(Arc::new(RealDisk), dir.path(), 2, IndexStorage::Memory).expect("opens");
+    let (index, manifest) = (&*archive.index, fixture.shard.archive());
+    let builders = [BUILDER, EntryBuilder { shard: ShardId(1), ..BUILDER }];
+    for builder in builders {
+        let shard = archive.shard(builder.shard);
+        shard.files.write(fixture.file().id, &fixture.bytes).expect("written");
+        maintenance::update_index_and_delete(shard, index, builder, manifest).expect("indexed");
+    }
+    archive.remove_shard(SHARD).await.expect("removed");
+    let key = Key::Buyer(fixture.orders[0].buyer().clone());
+    assert_eq!(builders.map(|builder| archive.shard(builder.shard).files.ids().len()), [0, 1]);
+    assert_eq!(
+        builders.map(|builder| index.find(builder, manifest, &key).is_ok()),
+        [false, true],
+        "coverage"
+    );
+    let no_files = Shard::new(SHARD);
+    let entries =
+        builders.map(|builder| index.find(builder, no_files.archive(), &key).expect("covered").len());
+    assert_eq!(entries, [0, 1]);
+}

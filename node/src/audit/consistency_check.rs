@@ -18,6 +18,7 @@ use tracing::{error, info};
 use crate::audit::hash_comparison::{self, Comparison, HashSamples, Verdict};
 use crate::call;
 use crate::replica::Replica;
+use crate::replicas::Replicas;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a peer's hashes. A slower peer is skipped until the next check.
@@ -29,36 +30,27 @@ const INDEXES_MAX: usize = 64;
 
 /// Checks every shard until `stop` is cancelled, with one small call per shard and peer each second. Before a
 /// diverged node exits, it writes `marker`, which prevents it from starting again.
-pub(crate) async fn run(
-    replicas: Arc<[Replica]>,
-    peers: Peers,
-    marker: DivergenceMarker,
-    stop: CancellationToken,
-) {
+pub(crate) async fn run(replicas: Replicas, peers: Peers, marker: DivergenceMarker, stop: CancellationToken) {
+    stop.run_until_cancelled(replicas.for_each(|replica| keep_comparing(replica, &peers, &marker))).await;
+}
+
+async fn keep_comparing(replica: Arc<Replica>, peers: &Peers, marker: &DivergenceMarker) {
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut logged_at: Vec<Option<Instant>> = vec![None; replicas.len()];
+    let mut logged_at = None;
     loop {
-        tokio::select! {
-            _ = ticks.tick() => {}
-            () = stop.cancelled() => return,
-        }
-        let comparisons = join_all(replicas.iter().map(|replica| compare(replica, &peers)));
-        let comparisons = tokio::select! {
-            comparisons = comparisons => comparisons,
-            () = stop.cancelled() => return,
-        };
-        for ((replica, logged_at), comparison) in replicas.iter().zip(&mut logged_at).zip(comparisons) {
-            if let Some(comparison) = comparison {
-                handle_comparison(replica, &comparison, &marker, logged_at);
-            }
+        ticks.tick().await;
+        if let Some(comparison) = compare(&replica, peers).await {
+            handle_comparison(&replica, &comparison, marker, &mut logged_at);
         }
     }
 }
 
-/// Compares one shard with all connected peers. Returns `None` if they share too few hashes for a result.
+/// Compares one shard with its connected members. Returns `None` if they share too few hashes for a result.
 async fn compare(replica: &Replica, peers: &Peers) -> Option<Comparison> {
-    let (own_id, peer_ids) = (*replica.raft.node_id(), peers.connected_nodes());
+    let (own_id, members, mut peer_ids) =
+        (*replica.raft.node_id(), replica.membership.get(), peers.connected_nodes());
+    peer_ids.retain(|&node| members.contains(node));
     if peer_ids.is_empty() {
         return None;
     }

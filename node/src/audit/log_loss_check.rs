@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::codec;
-use futures_util::future::join_all;
 use raft::data_dir::DivergenceMarker;
 use raft::peer::Peers;
 use raft::process;
@@ -16,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::call;
 use crate::replica::Replica;
+use crate::replicas::Replicas;
 use crate::shard::request::LeaderTerm;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,30 +42,20 @@ impl LogLoss {
 
 /// Checks every shard led by another node until `stop` is cancelled, with one small call per shard each
 /// second. Before exiting, writes `marker`, which prevents the node from starting again.
-pub(crate) async fn run(
-    replicas: Arc<[Replica]>,
-    peers: Peers,
-    marker: DivergenceMarker,
-    stop: CancellationToken,
-) {
-    let mut previous: Vec<Option<LogLoss>> = vec![None; replicas.len()];
+pub(crate) async fn run(replicas: Replicas, peers: Peers, marker: DivergenceMarker, stop: CancellationToken) {
+    stop.run_until_cancelled(replicas.for_each(|replica| keep_checking(replica, &peers, &marker))).await;
+}
+
+async fn keep_checking(replica: Arc<Replica>, peers: &Peers, marker: &DivergenceMarker) {
+    let mut previous = None;
     loop {
-        tokio::select! {
-            () = sleep(CHECK_INTERVAL) => {}
-            () = stop.cancelled() => return,
+        sleep(CHECK_INTERVAL).await;
+        let loss = check(&replica, peers).await;
+        if let Some(loss) = loss.filter(|loss| previous.is_some_and(|previous| loss.persists_since(previous)))
+        {
+            exit_on_loss(&replica, loss, marker);
         }
-        let losses = tokio::select! {
-            loss = join_all(replicas.iter().map(|replica| check(replica, &peers))) => loss,
-            () = stop.cancelled() => return,
-        };
-        for ((replica, previous), loss) in replicas.iter().zip(&mut previous).zip(losses) {
-            if let Some(loss) =
-                loss.filter(|loss| previous.is_some_and(|previous| loss.persists_since(previous)))
-            {
-                exit_on_loss(replica, loss, &marker);
-            }
-            *previous = loss;
-        }
+        previous = loss;
     }
 }
 
@@ -76,6 +66,10 @@ async fn check(replica: &Replica, peers: &Peers) -> Option<LogLoss> {
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let response = peers.call(leader, replica.shard.0, call::MATCH_INDEX, Vec::new().into(), deadline);
     let (leader_term, acked_index) = codec::decode::<MatchIndexResponse>(&response.await.ok()?).ok()??;
+    // A leader that has missed this node's removal still remembers what the deleted replica acknowledged.
+    if replica.tombstone.is_some_and(|tombstone| tombstone.covers(acked_index)) {
+        return None;
+    }
     let raft_state = replica
         .raft
         .with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().map(|last| last.index)));

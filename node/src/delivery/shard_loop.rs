@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use engine::command::Acknowledge;
 use engine::{Command, ConsumerName, Extension, ShardId};
-use futures_util::future::join_all;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
@@ -25,8 +24,8 @@ const MONITOR_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum batches of one consumer that are in memory at once.
 const BATCHES_MAX: usize = 64;
 
-/// Delivers to `destination` the events of the shards that this node leads, until the future is dropped or the
-/// node stops. Delivery starts once [`super::sync_subscriptions`] has subscribed `consumer`.
+/// Delivers to `destination` the events of the shards that this node leads, until the future is dropped.
+/// Delivery starts once [`super::sync_subscriptions`] has subscribed `consumer`.
 pub async fn deliver(
     node: &Node,
     consumer: &Consumer,
@@ -35,10 +34,13 @@ pub async fn deliver(
 ) {
     let progress = &*node.delivery_status.register(consumer, node.config.shards);
     let (name, batches) = (&consumer.cursor_name(), &Semaphore::new(BATCHES_MAX));
-    let loops = node.replicas.iter().map(|replica| {
-        ShardLoop { node, replica, shard: replica.shard, name, destination, policy, progress, batches }.run()
+    let loops = node.replicas.for_each(|replica| async move {
+        let replica = &*replica;
+        ShardLoop { node, replica, shard: replica.shard, name, destination, policy, progress, batches }
+            .run()
+            .await;
     });
-    join_all(loops).await;
+    loops.await;
 }
 
 struct ShardLoop<'a, D> {

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use crate::failover::leadership;
-use crate::replica::Replica;
+use crate::replicas::Replicas;
 
 /// Interval between leadership transfer retries while disk space is short.
 const TRANSFER_INTERVAL: Duration = Duration::from_millis(500);
@@ -41,16 +41,16 @@ impl DiskSpaceMonitor {
     ///
     /// The node keeps leading if no caught-up peer has disk space. It also still takes part in elections,
     /// because it may be the only node with all acknowledged entries.
-    pub(crate) async fn run(mut self, replicas: Arc<[Replica]>, peers: Peers, stop: CancellationToken) {
+    pub(crate) async fn run(mut self, replicas: Replicas, peers: Peers, stop: CancellationToken) {
         tokio::select! {
-                    () = self.monitor(&replicas, &peers) => {}
-        () = monitor_journals(&replicas, &peers) => {}
-                    () = stop.cancelled() => {}
-                }
+            () = self.monitor(&replicas, &peers) => {}
+            () = monitor_journals(&replicas, &peers) => {}
+            () = stop.cancelled() => {}
+        }
     }
 
     /// Runs until the log is closed.
-    async fn monitor(&mut self, replicas: &[Replica], peers: &Peers) {
+    async fn monitor(&mut self, replicas: &Replicas, peers: &Peers) {
         while let Some(reason) = self.wait_for_shortage().await {
             error!(
                 "cannot allocate the next log segment: {reason}; if the disk is full, free some space; until \
@@ -89,7 +89,7 @@ async fn wait_for_recovery(log_shortage: &mut DiskShortage) {
     }
 }
 
-async fn keep_transferring_leadership(replicas: &[Replica], peers: &Peers) {
+async fn keep_transferring_leadership(replicas: &Replicas, peers: &Peers) {
     let mut ticks = tokio::time::interval(TRANSFER_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -98,7 +98,7 @@ async fn keep_transferring_leadership(replicas: &[Replica], peers: &Peers) {
     }
 }
 
-async fn monitor_journals(replicas: &[Replica], peers: &Peers) {
+async fn monitor_journals(replicas: &Replicas, peers: &Peers) {
     loop {
         tokio::time::sleep(JOURNAL_CHECK_INTERVAL).await;
         if is_journal_failing(replicas) {
@@ -108,12 +108,12 @@ async fn monitor_journals(replicas: &[Replica], peers: &Peers) {
 }
 
 /// Returns whether the latest write to any shard's journal failed.
-pub(crate) fn is_journal_failing(replicas: &[Replica]) -> bool {
-    replicas.iter().any(|replica| replica.journal.is_write_failing())
+pub(crate) fn is_journal_failing(replicas: &Replicas) -> bool {
+    replicas.all().iter().any(|replica| replica.journal.is_write_failing())
 }
 
 /// Starts transfers to the peers that can accept them.
-async fn transfer_leadership(replicas: &[Replica], peers: &Peers) {
+async fn transfer_leadership(replicas: &Replicas, peers: &Peers) {
     let connected = peers.connected_nodes().into_iter();
     let requests =
         connected.map(|node| async move { leadership::can_lead(peers, node).await.then_some(node) });

@@ -9,14 +9,13 @@
 //! may be late. If only a minority of followers is mistaken, their Pre-Vote fails and nothing changes. If a
 //! quorum cannot hear the leader, it could not serve requests anyway.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::Instant as _;
 use openraft::alias::InstantOf;
 use openraft::errors::Fatal;
 use openraft::raft::TransferLeaderRequest;
-use raft::peer::RefusedDialTimes;
+use raft::peer::{Peers, RefusedDialTimes};
 use raft::types::{NodeId, Types, Vote};
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, interval_at, sleep};
@@ -24,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use crate::replica::Replica;
+use crate::replicas::Replicas;
 use crate::shard::state_machine::Raft;
 
 /// Heartbeat intervals of silence before the leader may count as dead. Heartbeats can be up to 20% late.
@@ -33,28 +33,28 @@ const FIRST_CANDIDATE_DELAY: Duration = Duration::from_millis(10);
 /// Delay between successive candidates. An earlier candidate may lose because its log is behind.
 const CANDIDATE_STAGGER: Duration = Duration::from_millis(50);
 
-/// Monitors one shard's leader until `stop` is cancelled. Once `draining` is cancelled (at shutdown), this
+/// Monitors each shard's leader until `stop` is cancelled. Once `draining` is cancelled (at shutdown), this
 /// node starts no elections. It still releases the lease, because the others need its vote.
 pub(crate) async fn run(
-    replicas: Arc<[Replica]>,
-    shard: usize,
-    refused_dials: Receiver<RefusedDialTimes>,
+    replicas: Replicas,
+    peers: Peers,
     draining: CancellationToken,
     stop: CancellationToken,
 ) {
-    let replica = &replicas[shard];
-    tokio::select! {
-        () = stop.cancelled() => {}
-        result = monitor_leader(replica, refused_dials, &draining) => if let Err(error) = result {
+    let (replicas, peers, draining) = (&replicas, &peers, &draining);
+    let monitors = replicas.for_each(|replica| async move {
+        let may_elect = || !draining.is_cancelled() && replicas.serving(replica.shard).is_some();
+        if let Err(error) = monitor_leader(&replica, peers.refused_dials(), &may_elect).await {
             tracing::debug!(shard = %replica.shard, %error, "fast failover stopped: the group is shutting down");
         }
-    }
+    });
+    stop.run_until_cancelled(monitors).await;
 }
 
 async fn monitor_leader(
     replica: &Replica,
     mut refused_dials: Receiver<RefusedDialTimes>,
-    draining: &CancellationToken,
+    may_elect: &(dyn Fn() -> bool + Sync),
 ) -> Result<(), Fatal<Types>> {
     let raft = &replica.raft;
     let heartbeat = Duration::from_millis(raft.config().heartbeat_interval);
@@ -68,7 +68,7 @@ async fn monitor_leader(
         };
         sleep(grace).await;
         if last_contact(raft).await? == Some(contact) {
-            fail_over(replica, contact, draining).await?;
+            fail_over(replica, contact, may_elect).await?;
         }
     }
     Ok(())
@@ -112,7 +112,7 @@ fn grace_period(since_contact: Duration, since_refusal: Duration, heartbeat: Dur
 async fn fail_over(
     replica: &Replica,
     contact: LeaderContact,
-    draining: &CancellationToken,
+    may_elect: &(dyn Fn() -> bool + Sync),
 ) -> Result<(), Fatal<Types>> {
     let (raft, gone) = (&replica.raft, contact.leader());
     let election_timeout = Duration::from_millis(raft.config().election_timeout_max);
@@ -132,7 +132,7 @@ async fn fail_over(
         ticks.tick().await;
         let is_over =
             contact.received_at.elapsed() >= election_timeout || last_contact(raft).await? != Some(contact);
-        if is_over || draining.is_cancelled() {
+        if is_over || !may_elect() {
             return Ok(());
         }
         info!(shard = %replica.shard, gone, "starting election: the leader's process is gone");

@@ -1,4 +1,4 @@
-//! Notifies shard actors of leader changes, balances leaders across nodes and transfers leadership.
+//! Publishes changes of leader and membership, balances leaders across nodes and transfers leadership.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,8 +15,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
 use crate::call;
-use crate::config::preferred_leader;
+use crate::directory::Directory;
+use crate::membership::members::MembershipPublisher;
 use crate::replica::Replica;
+use crate::replicas::Replicas;
 use crate::shard::inbox::Work;
 use crate::shard::message::Message;
 use crate::shard::request::LeaderTerm;
@@ -33,65 +35,64 @@ const CAN_LEAD_TIMEOUT: Duration = Duration::from_millis(400);
 /// Timeout for transferring all shards at shutdown.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Forwards one group's leader changes to its actor until `stop` is cancelled.
-pub(crate) async fn watch_leader(replicas: Arc<[Replica]>, shard: usize, stop: CancellationToken) {
-    let replica = &replicas[shard];
+/// Publishes each group's leader and membership until `stop` is cancelled.
+pub(crate) async fn watch_groups(
+    replicas: Replicas,
+    publisher: MembershipPublisher,
+    stop: CancellationToken,
+) {
+    stop.run_until_cancelled(replicas.for_each(|replica| watch_group(replica, &publisher))).await;
+}
+
+/// Exits the process if the group stops while its replica is open. The replica would no longer vote or apply
+/// entries, and a restart recovers it.
+async fn watch_group(replica: Arc<Replica>, publisher: &MembershipPublisher) {
     let mut metrics = replica.raft.server_metrics();
     loop {
-        let (leader_term, own_term, leader) = {
+        let (leader_term, own_term, leader, membership) = {
             let metrics = metrics.borrow_and_update();
             let is_leader = metrics.state == ServerState::Leader;
             let leader_term = metrics.vote.committed.then(|| LeaderTerm::from(metrics.vote.leader_id));
-            (leader_term, leader_term.filter(|_| is_leader), metrics.current_leader)
+            let membership = Arc::clone(&metrics.membership_config);
+            (leader_term, leader_term.filter(|_| is_leader), metrics.current_leader, membership)
         };
+        let is_serving = publisher.publish(&replica, &membership);
         replica.inbox.push_work(Work::Message(Message::LeaderChanged(leader_term)));
         replica.inbox.push_work(Work::Message(Message::LocalLeaderChanged(own_term)));
-        replica.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
-        tokio::select! {
-            () = stop.cancelled() => return,
-            changed = metrics.changed() => if changed.is_err() {
-                return exit_on_group_failure(replica, &stop);
-            },
+        // A replica that is catching up may not know the leader, while the node knows it from its peers.
+        if is_serving || (leader.is_some() && membership.log_id().is_some()) {
+            replica.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
+        }
+        if metrics.changed().await.is_err() {
+            let state = replica.raft.metrics().borrow_watched().running_state.clone();
+            let shard = replica.shard;
+            process::fail(&format!(
+                "the Raft group of shard {shard} stopped unexpectedly, exiting: {state:?}"
+            ));
         }
     }
 }
 
-/// Exits the process if a Raft group stops while the node is running. The replica would no longer vote or
-/// apply entries, and a restart recovers it.
-fn exit_on_group_failure(replica: &Replica, stop: &CancellationToken) {
-    if stop.is_cancelled() {
-        return;
-    }
-    let state = replica.raft.metrics().borrow_watched().running_state.clone();
-    let shard = replica.shard;
-    process::fail(&format!("the Raft group of shard {shard} stopped unexpectedly, exiting: {state:?}"));
+/// Transfers each shard to its preferred leader whenever that node is healthy, until `stop` is cancelled.
+pub(crate) async fn balance(replicas: Replicas, directory: Directory, peers: Peers, stop: CancellationToken) {
+    stop.run_until_cancelled(replicas.for_each(|replica| balance_shard(replica, &directory, &peers))).await;
 }
 
-/// Transfers a shard to its preferred leader whenever that node is healthy, until `stop` is cancelled. The
-/// preference is derived from the membership in the log, so nodes with different configurations agree on it.
-pub(crate) async fn balance(replicas: Arc<[Replica]>, shard: usize, peers: Peers, stop: CancellationToken) {
-    let replica = &replicas[shard];
+async fn balance_shard(replica: Arc<Replica>, directory: &Directory, peers: &Peers) {
     let raft = &replica.raft;
     let mut ticks = tokio::time::interval(BALANCE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut healthy_checks = 0;
     loop {
-        tokio::select! {
-            _ = ticks.tick() => {}
-            () = stop.cancelled() => return,
-        }
-        let members = replica.membership.get();
-        let preferred = if members.is_joint() {
-            None
-        } else {
-            preferred_leader(members.target_voters(), replica.shard.0)
-        };
-        let target = preferred.filter(|&node| node != *raft.node_id() && raft.is_leader());
-        let healthy_target = target.filter(|&node| is_healthy(raft, node, &peers));
+        ticks.tick().await;
+        let may_transfer = raft.is_leader() && !replica.membership.get().is_joint();
+        let preferred = if may_transfer { directory.preferred_leader(replica.shard) } else { None };
+        let healthy_target =
+            preferred.filter(|&node| node != *raft.node_id() && is_healthy(raft, node, peers));
         healthy_checks = if healthy_target.is_some() { healthy_checks + 1 } else { 0 };
         if let Some(node) = healthy_target.filter(|_| healthy_checks == HEALTHY_CHECKS_MIN) {
             healthy_checks = 0;
-            if !can_lead(&peers, node).await {
+            if !can_lead(peers, node).await {
                 continue;
             }
             info!(shard = %replica.shard, to = node, "transferring leadership to the preferred leader");
@@ -158,8 +159,8 @@ pub(crate) fn lags(raft: &Raft) -> Vec<(NodeId, u64)> {
 
 /// Starts transferring every shard that this node leads to the most up-to-date of `nodes`, without waiting.
 /// Skips nodes that lag far behind, because the shard would be unavailable until they caught up.
-pub(crate) async fn start_transfers(replicas: &[Replica], nodes: &BTreeSet<NodeId>) {
-    for replica in replicas.iter().filter(|replica| replica.raft.is_leader()) {
+pub(crate) async fn start_transfers(replicas: &Replicas, nodes: &BTreeSet<NodeId>) {
+    for replica in replicas.all().into_iter().filter(|replica| replica.raft.is_leader()) {
         let voters = replica.membership.get().all_voters();
         let candidates = nodes.intersection(&voters).filter(|&&node| is_caught_up(&replica.raft, node));
         if let Some(node) = least_lagging(&replica.raft, candidates.copied()) {
@@ -181,9 +182,12 @@ pub(crate) async fn transfer(raft: &Raft, to: NodeId) {
 
 /// Transfers every shard that this node leads to the most up-to-date connected voter, and waits until other
 /// nodes lead them or the timeout expires.
-pub(crate) async fn transfer_all(replicas: &[Replica], peers: &Peers) {
+pub(crate) async fn transfer_all(replicas: &Replicas, peers: &Peers) {
     let deadline = Instant::now() + TRANSFER_TIMEOUT;
-    for replica in replicas {
+    let mut replicas = replicas.all();
+    // A sole voter has no successor to wait for.
+    replicas.retain(|replica| replica.membership.get().all_voters().len() > 1);
+    for replica in &replicas {
         let members = replica.membership.get();
         // On an idle shard a dead node shows no lag, so lag alone could select it.
         let target = least_lagging(

@@ -14,6 +14,7 @@ use tracing::warn;
 use super::contents::Contents;
 use super::{Journal, Retention};
 use crate::Config;
+use crate::replicas::Replicas;
 use crate::shard::clock::ClockReading;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -106,12 +107,13 @@ pub(super) fn plan(journals: &[Journal], retention: Retention, now: LogTime, sho
     plan
 }
 
-/// Enforces the retention of all `journals`. Never returns.
-pub(super) async fn run(journals: &[Journal], disk: &Arc<dyn Disk>, config: &Config) {
+/// Enforces the retention of all open journals. Never returns.
+pub(super) async fn run(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &Config) {
     let free_bytes_min = FREE_LOG_SEGMENTS_MIN * u64::from(config.segment_bytes);
     let (mut previous_bytes, mut next_space_check, mut next_warning) = (0, Instant::now(), Instant::now());
     loop {
         sleep(CHECK_INTERVAL).await;
+        let journals = Vec::from_iter(replicas.all().iter().map(|replica| replica.journal.clone()));
         let bytes: u64 = journals.iter().map(|journal| journal.store.contents().stats().bytes).sum();
         let mut shortage_bytes = 0;
         if bytes > 0 && (bytes != previous_bytes || Instant::now() >= next_space_check) {
@@ -119,7 +121,7 @@ pub(super) async fn run(journals: &[Journal], disk: &Arc<dyn Disk>, config: &Con
             shortage_bytes = free_bytes.map_or(0, |free_bytes| free_bytes_min.saturating_sub(free_bytes));
             (previous_bytes, next_space_check) = (bytes, Instant::now() + IDLE_SPACE_INTERVAL);
         }
-        let plan = plan(journals, config.journal, LogTime(ClockReading::now().wall_ms), shortage_bytes);
+        let plan = plan(&journals, config.journal, LogTime(ClockReading::now().wall_ms), shortage_bytes);
         if let Some(warning) = plan.warning.filter(|_| Instant::now() >= next_warning) {
             warn!("{warning}");
             next_warning = Instant::now() + WARNING_INTERVAL;

@@ -62,7 +62,7 @@ impl Store {
         let store = Store {
             shard,
             disk,
-            dir: data_dir.join("journal").join(shard.0.to_string()),
+            dir: directory(data_dir, shard),
             segment_bytes,
             contents: Mutex::default(),
             files: Mutex::default(),
@@ -440,6 +440,10 @@ impl Store {
 }
 
 /// Ignores poisoning, since no code panics while it holds these locks.
+pub(super) fn directory(data_dir: &Path, shard: ShardId) -> PathBuf {
+    data_dir.join("journal").join(shard.0.to_string())
+}
+
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,111 +1,136 @@
-//! Initializes the Raft groups of a new cluster, one per shard. Each group's preferred leader (assigned
-//! round-robin) bootstraps it; after a delay, any node does.
+//! Initializes the Raft groups of a new cluster, one per shard. Each group's preferred leader bootstraps it;
+//! after a delay, any of its founding voters does.
 //!
-//! An empty node does not imply a new cluster: it may be about to replace a member of a running one, or its
-//! disk may not be mounted. A group is therefore bootstrapped only after every configured node reports that
-//! it does not have the group. A quorum is not enough: two empty nodes would form a quorum while the third
+//! An empty node does not imply a new cluster: it may be about to join a running one, or its disk may not be
+//! mounted. A group is therefore bootstrapped only after every configured storage node reports that it neither
+//! has the group nor knows of it. A quorum is not enough: two empty nodes would form a quorum while the third
 //! node, which has all the data, restarts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::BasicNode;
 use raft::peer::Peers;
-use raft::remedy;
-use tokio::time::Instant;
+use raft::types::NodeId;
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use crate::Config;
+use crate::config::Role;
+use crate::directory::Directory;
+use crate::membership::placement::ShardPlacement;
 use crate::membership::status::{self, PeerStatus, StatusRequest};
 use crate::replica::Replica;
+use crate::replicas::Replicas;
 
 /// Delay before a node that is not the preferred leader bootstraps a group.
 const FALLBACK_DELAY: Duration = Duration::from_secs(3);
 /// Retry interval while any group is new or its state is unknown.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// Interval between checks for whether this node has been added to the existing groups.
-const JOIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Cluster-wide state of a group that is not initialized on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum GroupState {
-    /// At least one peer has the group.
+    /// At least one peer has the group or knows of it.
     Exists,
-    /// No node has the group.
     New,
-    /// No responding peer has the group, but some peers did not respond.
+    /// No responding peer knows of the group, but some storage nodes did not respond.
     Unknown,
 }
 
-/// Bootstraps new groups until this node belongs to every group or `stop` is cancelled.
-pub(crate) async fn run(config: Config, replicas: Arc<[Replica]>, peers: Peers, stop: CancellationToken) {
-    tokio::select! {
-        () = bootstrap_groups(&config, &replicas, &peers) => {}
-        () = stop.cancelled() => {}
-    }
+/// Bootstraps the new groups that this node founds, then logs what a node outside the cluster is waiting for.
+pub(crate) async fn run(
+    config: Config,
+    replicas: Replicas,
+    directory: Directory,
+    peers: Peers,
+    stop: CancellationToken,
+) {
+    let bootstrap = async {
+        let fallback_at = Instant::now() + FALLBACK_DELAY;
+        let has_found_cluster =
+            config.can_found() && bootstrap_groups(&config, &replicas, &directory, &peers, fallback_at).await;
+        // Log only after a delay: in a new cluster, this node soon joins groups bootstrapped by peers.
+        sleep_until(fallback_at).await;
+        if !directory.is_member() {
+            let knows_cluster = replicas.slots().iter().any(|slot| directory.knows(slot.shard));
+            log_wait_reason(&config, has_found_cluster || knows_cluster);
+        }
+    };
+    stop.run_until_cancelled(bootstrap).await;
 }
 
-async fn bootstrap_groups(config: &Config, replicas: &[Replica], peers: &Peers) {
-    let (started_at, mut logged_all_exist) = (Instant::now(), None);
+/// Runs until all groups that this node would found exist. Returns whether a peer reported one of them.
+async fn bootstrap_groups(
+    config: &Config,
+    replicas: &Replicas,
+    directory: &Directory,
+    peers: &Peers,
+    fallback_at: Instant,
+) -> bool {
+    let founding = config.founding_placement();
+    let mut storage_peers = BTreeSet::from_iter(config.peer_ids());
+    storage_peers.retain(|&node| config.attributes_of(node).role == Role::Storage);
+    let mut has_logged = false;
     loop {
-        let mut uninitialized = Vec::new();
-        for replica in replicas {
-            if !replica.raft.is_initialized().await.unwrap_or(true) {
-                uninitialized.push(replica);
+        let mut candidates: Vec<(Arc<Replica>, &ShardPlacement)> = Vec::new();
+        for (slot, placement) in replicas.slots().iter().zip(&founding) {
+            if placement.voters.contains(&config.node)
+                && !slot.has_tombstone()
+                && !directory.knows(slot.shard)
+                && let Some(replica) = slot.replica()
+                && !replica.raft.is_initialized().await.unwrap_or(true)
+            {
+                candidates.push((replica, placement));
             }
         }
-        if uninitialized.is_empty() {
-            return;
+        if candidates.is_empty() {
+            return false;
         }
         let statuses = fetch_statuses(config, peers).await;
-        let mut existing_count = 0;
-        for replica in &uninitialized {
-            let is_preferred = config.preferred_leader(replica.shard.0) == config.node;
-            match group_state(&statuses, usize::from(replica.shard.0), config.members.len()) {
-                GroupState::Exists => existing_count += 1,
-                GroupState::New if is_preferred || started_at.elapsed() >= FALLBACK_DELAY => {
-                    initialize_group(config, replica).await
-                }
-                GroupState::New | GroupState::Unknown => {}
+        let (is_late, mut all_exist) = (Instant::now() >= fallback_at, true);
+        for (replica, placement) in candidates {
+            let state = group_state(&statuses, usize::from(replica.shard.0), &storage_peers);
+            all_exist &= state == GroupState::Exists;
+            if state == GroupState::New && (placement.leader == config.node || is_late) {
+                initialize_group(config, &replica, &placement.voters).await;
             }
         }
-        let all_exist = existing_count == uninitialized.len();
-        // Log only after a delay: in a new cluster, this node soon joins groups bootstrapped by peers.
-        if logged_all_exist != Some(all_exist) && started_at.elapsed() >= FALLBACK_DELAY {
-            logged_all_exist = Some(all_exist);
-            log_wait_reason(config, &statuses, all_exist);
+        if all_exist {
+            return true;
         }
-        tokio::time::sleep(if all_exist { JOIN_POLL_INTERVAL } else { RETRY_INTERVAL }).await;
+        let is_silent = |peer: &&NodeId| statuses.iter().all(|status| status.node != **peer);
+        let silent = Vec::from_iter(storage_peers.iter().filter(is_silent));
+        if is_late && !silent.is_empty() && !std::mem::replace(&mut has_logged, true) {
+            let node = config.node;
+            info!(
+                node,
+                ?silent,
+                "waiting for all configured nodes to respond before bootstrapping the cluster"
+            );
+        }
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
-fn log_wait_reason(config: &Config, statuses: &[PeerStatus], all_exist: bool) {
+fn log_wait_reason(config: &Config, cluster_exists: bool) {
     let node = config.node;
-    let configured = config.members.len();
-    let memberships =
-        statuses.iter().flat_map(|status| &status.shards).filter_map(|shard| shard.members.as_ref());
-    if let Some(size) =
-        memberships.map(|members| members.target_voters().len()).find(|&size| size != configured)
-    {
-        return warn!(
+    if cluster_exists {
+        info!(
             node,
-            "the running cluster has {size} nodes, but the configuration lists {configured}; {}",
-            remedy::RESIZE
+            "the cluster already exists; add this node with `flashsale cluster replace --new {node}` in place of \
+             another, or with `flashsale cluster add-node`"
         );
-    }
-    if all_exist {
-        return info!(
+    } else if !config.can_found() {
+        warn!(
             node,
-            "the cluster already exists; add this node with `flashsale cluster replace --new {node}`"
+            "the configuration has too few storage nodes for {} replicas, so this node can only join a running \
+             cluster; to start a new one, add nodes or lower cluster.replicas",
+            config.replicas
         );
-    }
-    let mut silent = config.peer_ids();
-    silent.retain(|peer| statuses.iter().all(|status| status.node != *peer));
-    if !silent.is_empty() {
-        info!(node, ?silent, "waiting for all configured nodes to respond before bootstrapping the cluster");
     }
 }
 
@@ -117,17 +142,18 @@ async fn fetch_statuses(config: &Config, peers: &Peers) -> Vec<PeerStatus> {
 }
 
 /// Derives the state of a group that this node lacks from its peers' `statuses`.
-fn group_state(statuses: &[PeerStatus], shard: usize, cluster_size: usize) -> GroupState {
-    let shard_statuses = || statuses.iter().filter_map(|status| status.shards.get(shard));
-    if shard_statuses().any(|status| status.members.is_some()) {
+fn group_state(statuses: &[PeerStatus], shard: usize, storage_peers: &BTreeSet<NodeId>) -> GroupState {
+    let reports = || statuses.iter().filter_map(|status| Some((status.node, status.shards.get(shard)?)));
+    if reports().any(|(_, report)| report.members.is_some()) {
         return GroupState::Exists;
     }
-    if shard_statuses().count() + 1 >= cluster_size { GroupState::New } else { GroupState::Unknown }
+    let responders: BTreeSet<NodeId> = reports().map(|(node, _)| node).collect();
+    if responders.is_superset(storage_peers) { GroupState::New } else { GroupState::Unknown }
 }
 
-async fn initialize_group(config: &Config, replica: &Replica) {
-    let nodes: BTreeMap<_, _> =
-        config.members.iter().map(|(&node, address)| (node, BasicNode::new(address))).collect();
+async fn initialize_group(config: &Config, replica: &Replica, voters: &BTreeSet<NodeId>) {
+    let founders = config.members.iter().filter(|(node, _)| voters.contains(node));
+    let nodes: BTreeMap<_, _> = founders.map(|(&node, address)| (node, BasicNode::new(address))).collect();
     if let Err(error) = replica.raft.initialize(nodes).await {
         debug!(shard = %replica.shard, %error, "group is already initialized");
     }
@@ -140,11 +166,11 @@ mod tests {
     use super::*;
     use crate::membership::status::PeerShardStatus;
 
-    fn peer_status(has_group: bool) -> PeerStatus {
+    fn peer_status((node, has_group): (NodeId, bool)) -> PeerStatus {
         let members = has_group.then(Members::default);
         let shards = vec![PeerShardStatus { members, secret: None }];
         PeerStatus {
-            node: 9,
+            node,
             http: String::new(),
             connected: Default::default(),
             replacements: Default::default(),
@@ -154,19 +180,19 @@ mod tests {
 
     #[test]
     fn group_is_new_only_if_no_node_has_it() {
-        assert_eq!(group_state(&[], 0, 3), GroupState::Unknown);
+        // Nodes 2 and 3 store shards, and node 4 is a gateway.
+        let state = |reports: &[(NodeId, bool)], shard| {
+            group_state(&Vec::from_iter(reports.iter().copied().map(peer_status)), shard, &[2, 3].into())
+        };
+        assert_eq!(state(&[], 0), GroupState::Unknown);
+        assert_eq!(state(&[(2, false), (4, false)], 0), GroupState::Unknown, "node 3 may have the data");
+        assert_eq!(state(&[(2, false), (3, false)], 0), GroupState::New);
+        assert_eq!(state(&[(2, false), (3, false), (4, true)], 0), GroupState::Exists);
+        assert_eq!(state(&[(3, true)], 0), GroupState::Exists);
         assert_eq!(
-            group_state(&[peer_status(false)], 0, 3),
+            state(&[(2, false), (3, false)], 1),
             GroupState::Unknown,
-            "the third node may have the data"
-        );
-        assert_eq!(group_state(&[peer_status(false), peer_status(false)], 0, 3), GroupState::New);
-        assert_eq!(group_state(&[peer_status(false), peer_status(true)], 0, 3), GroupState::Exists);
-        assert_eq!(group_state(&[peer_status(true)], 0, 3), GroupState::Exists);
-        assert_eq!(
-            group_state(&[peer_status(false), peer_status(false)], 1, 3),
-            GroupState::Unknown,
-            "a peer with fewer shards does not count"
+            "peers with fewer shards do not count"
         );
     }
 }

@@ -1,69 +1,49 @@
-//! Keeps each shard's [`SharedMembership`](raft::members::SharedMembership) in sync with its Raft log.
+//! Publishes the membership in a replica's Raft log to the rest of the node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use openraft::async_runtime::watch::WatchReceiver;
 use raft::members::Members;
 use raft::peer::Peers;
-use raft::types::NodeId;
-use tokio_util::sync::CancellationToken;
+use raft::types::{NodeId, StoredMembership};
 
 use crate::replica::Replica;
-use crate::{Config, Error};
+use crate::replicas::Replicas;
 
-/// Rejects a configuration whose node count differs from the stored membership's. The stored membership would
-/// stay in effect, so the cluster might tolerate fewer failures than the operator expects. Node ids may
-/// differ, because replacing a node changes them.
-pub(crate) async fn check_size(config: &Config, replicas: &[Replica]) -> Result<(), Error> {
-    let configured = config.members.len();
-    for replica in replicas {
-        let voters = replica.raft.with_raft_state(|state| {
-            state.membership_state.effective().membership().get_joint_config().last().cloned()
-        });
-        let voters =
-            voters.await.map_err(|fatal| Error::Raft { shard: replica.shard, reason: fatal.to_string() })?;
-        if let Some(stored) = voters.filter(|voters| !voters.is_empty() && voters.len() != configured) {
-            return Err(Error::ClusterSizeMismatch {
-                path: config.data_dir.clone(),
-                stored_voters: Vec::from_iter(stored),
-                configured,
-            });
-        }
-    }
-    Ok(())
+#[derive(Clone)]
+pub(crate) struct MembershipPublisher {
+    pub(crate) replicas: Replicas,
+    pub(crate) peers: Peers,
+    /// These take precedence over the addresses in the log.
+    pub(crate) configured_addresses: Arc<BTreeMap<NodeId, String>>,
 }
 
-/// Updates one shard's shared membership and connects to new members until `stop` is cancelled.
-/// `configured_addresses` take precedence over the addresses in the log.
-pub(crate) async fn sync(
-    replicas: Arc<[Replica]>,
-    shard: usize,
-    configured_addresses: Arc<BTreeMap<NodeId, String>>,
-    peers: Peers,
-    stop: CancellationToken,
-) {
-    let replica = &replicas[shard];
-    let mut metrics = replica.raft.server_metrics();
-    loop {
-        let members = Members::from_log(&metrics.borrow_and_update().membership_config);
-        if let Some(members) = members
-            && replica.membership.set(members.clone())
-        {
-            let own_id = *replica.raft.node_id();
+impl MembershipPublisher {
+    /// Updates the shard's shared membership, whether the replica serves and whether it may start elections, and
+    /// connects to new members. Returns whether the replica serves.
+    pub(crate) fn publish(&self, replica: &Replica, stored: &StoredMembership) -> bool {
+        let Some((members, slot)) = Members::from_log(stored).zip(self.replicas.slot(replica.shard)) else {
+            return false;
+        };
+        let own_id = *replica.raft.node_id();
+        let is_current =
+            replica.tombstone.is_none_or(|tombstone| tombstone.precedes_membership(*stored.log_id()));
+        if replica.tombstone.is_some() {
+            replica.raft.runtime_config().elect(is_current);
+        }
+        let is_serving = is_current && members.is_voter(own_id);
+        // A learner replays memberships that are older than the one that the node knows from its peers.
+        let is_newest = is_serving || members.log_index >= slot.membership.get().log_index;
+        if is_newest && slot.membership.set(members.clone()) {
             for (node, address) in members.addresses.iter().filter(|(node, _)| **node != own_id) {
-                if !configured_addresses.contains_key(node) {
-                    peers.set_address(*node, address);
+                if !self.configured_addresses.contains_key(node) {
+                    self.peers.set_address(*node, address);
                 }
             }
             // Connecting fails only during shutdown.
-            drop(peers.connect_all());
+            drop(self.peers.connect_all());
         }
-        tokio::select! {
-            () = stop.cancelled() => return,
-            changed = metrics.changed() => if changed.is_err() {
-                return;
-            },
-        }
+        self.replicas.set_serving(slot, is_serving);
+        is_serving
     }
 }

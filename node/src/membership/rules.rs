@@ -19,6 +19,7 @@ use tracing::info;
 
 use crate::call;
 use crate::replica::Replica;
+use crate::replicas::Replicas;
 use crate::shard::clock::ClockReading;
 use crate::shard::reply::ReplyTo;
 use crate::shard::request::{Reply, Request, ShardOp};
@@ -30,16 +31,15 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled. `max_rules` is
 /// this node's newest rules version. No requests are sent for a shard that already runs it.
-pub(crate) async fn run(replicas: Arc<[Replica]>, peers: Peers, max_rules: u16, stop: CancellationToken) {
-    let upgrades = replicas.iter().map(|replica| upgrade(replica, &peers, max_rules));
-    stop.run_until_cancelled(join_all(upgrades)).await;
+pub(crate) async fn run(replicas: Replicas, peers: Peers, max_rules: u16, stop: CancellationToken) {
+    stop.run_until_cancelled(replicas.for_each(|replica| upgrade(replica, &peers, max_rules))).await;
 }
 
 /// Returns once the shard runs version `max_rules`. Tries to activate it whenever this node leads the shard.
-async fn upgrade(replica: &Replica, peers: &Peers, max_rules: u16) {
+async fn upgrade(replica: Arc<Replica>, peers: &Peers, max_rules: u16) {
     let (mut leader_info, mut backoff) = (replica.leader_info.clone(), RETRY_MIN);
     while leader_info.wait_for(Option::is_some).await.is_ok() && replica.stats.active_rules() < max_rules {
-        try_upgrade(replica, peers, max_rules).await;
+        try_upgrade(&replica, peers, max_rules).await;
         sleep(backoff).await;
         backoff = (backoff * 2).min(RETRY_MAX);
     }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::iter;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use engine::Shard;
 use raft::types::LogId;
@@ -13,7 +13,7 @@ use super::clock::boot_us;
 use super::core::Core;
 use super::message::{CommittedEntry, Message};
 use super::reply::ReplyTo;
-use super::request::Request;
+use super::request::{NotExecutedReason, Reply, Request};
 
 /// Queue length beyond which requests are shed. Draining a full queue takes tens of milliseconds.
 const REQUESTS_MAX: usize = 100_000;
@@ -58,7 +58,9 @@ pub struct Inbox {
     work: Mutex<VecDeque<Work>>,
     requests: Mutex<RequestQueue>,
     is_woken: AtomicBool,
-    waker: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    /// Set while no actor drains the queues. Changed only with both of them locked.
+    is_closed: AtomicBool,
+    waker: Mutex<Option<Box<dyn Fn() + Send + Sync>>>,
 }
 
 /// Consecutive requests that the actor admits together.
@@ -113,16 +115,39 @@ impl Inbox {
         receiver.await.ok()
     }
 
-    /// Sets the callback that wakes the actor. Must be called once, when the actor starts.
+    /// Sets the callback that wakes the actor. Must be called when the actor starts.
     pub fn set_waker(&self, waker: impl Fn() + Send + Sync + 'static) {
-        assert!(self.waker.set(Box::new(waker)).is_ok(), "an inbox belongs to one actor");
+        *locked(&self.waker) = Some(Box::new(waker));
+        self.rearm();
         self.wake();
+    }
+
+    /// Accepts work and requests again, for a new actor.
+    pub(crate) fn open(&self) {
+        let _queues = (locked(&self.work), locked(&self.requests));
+        self.is_closed.store(false, Ordering::Relaxed);
+    }
+
+    /// Drops all work and replies `NotLeader` to all requests, queued or later, until [`Inbox::open`].
+    pub(crate) fn close(&self) {
+        let (_work, queue) = {
+            let (mut work, mut requests) = (locked(&self.work), locked(&self.requests));
+            self.is_closed.store(true, Ordering::Relaxed);
+            (std::mem::take(&mut *work), std::mem::take(&mut *requests))
+        };
+        *locked(&self.waker) = None;
+        reply_not_leader(queue.groups.into_iter().flat_map(|group| group.requests));
     }
 
     /// Queues internal work. The queue needs no limit: each sender either waits for completion or sends one
     /// item per batch, leadership check, snapshot, leader change or expiry poll.
     pub fn push_work(&self, work: Work) {
-        locked(&self.work).push_back(work);
+        let mut queue = locked(&self.work);
+        if self.is_closed.load(Ordering::Relaxed) {
+            return;
+        }
+        queue.push_back(work);
+        drop(queue);
         self.wake();
     }
 
@@ -142,19 +167,23 @@ impl Inbox {
     where
         I: ExactSizeIterator<Item = (Request, ReplyTo)>,
     {
-        locked(&self.requests).extend(&mut requests, is_confirmed);
+        let mut queue = locked(&self.requests);
+        if self.is_closed.load(Ordering::Relaxed) {
+            drop(queue);
+            reply_not_leader(&mut requests);
+            return requests;
+        }
+        queue.extend(&mut requests, is_confirmed);
+        drop(queue);
         self.wake();
         requests
     }
 
     fn wake(&self) {
         if !self.is_woken.swap(true, Ordering::AcqRel)
-            && let Some(waker) = self.waker.get()
+            && let Some(waker) = &*locked(&self.waker)
         {
             waker();
-        } else if self.waker.get().is_none() {
-            // No waker yet. Setting one triggers a wakeup.
-            self.is_woken.store(false, Ordering::Release);
         }
     }
 
@@ -178,6 +207,11 @@ impl Inbox {
         queue.request_count -= count;
         (groups, !queue.groups.is_empty())
     }
+}
+
+#[cold]
+fn reply_not_leader(requests: impl Iterator<Item = (Request, ReplyTo)>) {
+    requests.for_each(|(_, reply_to)| reply_to.send(Reply::NotExecuted(NotExecutedReason::NotLeader)));
 }
 
 /// Ignores poisoning, since no code panics while it holds these locks.
@@ -214,6 +248,26 @@ mod tests {
         let groups: Vec<_> =
             groups.iter().map(|group| (numbers(&group.requests).collect(), group.is_confirmed)).collect();
         assert_eq!(groups, [(vec![0, 1, 2], true), (vec![3, 4, 5], false), (vec![6], true)]);
+    }
+
+    #[tokio::test]
+    async fn closed_inbox_keeps_nothing_for_the_next_actor() {
+        let inbox = Inbox::default();
+        let send = || {
+            let (reply_to, reply) = ReplyTo::local();
+            assert!(inbox.request(request(0).0, reply_to).is_ok());
+            inbox.push_work(Work::SnapshotSaved(0));
+            reply
+        };
+        let queued = send();
+        inbox.close();
+        for mut reply in [queued, send()] {
+            assert_eq!(reply.try_recv(), Ok(Reply::NotExecuted(NotExecutedReason::NotLeader)));
+        }
+        assert_eq!(inbox.inspect(|_| ()).await, None);
+        inbox.open();
+        send();
+        assert_eq!((inbox.take_work().len(), inbox.take_requests(usize::MAX).0[0].requests.len()), (1, 1));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use raft::io_throttle::IoThrottle;
-use raft::snapshot::{self, SnapshotFile, SnapshotStore};
+use raft::snapshot::{self, SnapshotFile, SnapshotStore, SnapshotWriter};
 use raft::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types};
 use raft::{blocking, process};
 use tokio::sync::oneshot;
@@ -79,6 +79,11 @@ impl ShardStateMachine {
     pub fn with_max_rules(mut self, max_rules: u16) -> ShardStateMachine {
         self.max_rules = max_rules;
         self
+    }
+
+    /// Returns a token that is cancelled when openraft drops the state machine, which can be after its shutdown.
+    pub(crate) fn dropped(&self) -> CancellationToken {
+        self.shutdown.clone()
     }
 
     async fn apply_pending(&mut self, pending: &mut Vec<PendingEntry>, bytes: u64) -> io::Result<()> {
@@ -319,6 +324,17 @@ fn write_snapshot(
     chunks: impl Iterator<Item = Vec<u8>>,
     shutdown: &CancellationToken,
 ) -> Result<Option<SnapshotFile>, snapshot::Error> {
+    write_chunks(snapshots, shard, meta, chunks, shutdown)?.map(SnapshotWriter::finish).transpose()
+}
+
+/// Like [`write_snapshot`], but leaves it to the caller to finish the file.
+pub(crate) fn write_chunks(
+    snapshots: &SnapshotStore,
+    shard: ShardId,
+    meta: SnapshotMeta,
+    chunks: impl Iterator<Item = Vec<u8>>,
+    shutdown: &CancellationToken,
+) -> Result<Option<SnapshotWriter>, snapshot::Error> {
     let mut writer = snapshots.create(shard, meta)?;
     let mut throttle = IoThrottle::new(snapshots.throttle_bypass());
     for chunk in chunks {
@@ -334,7 +350,7 @@ fn write_snapshot(
         }
         throttle.pause();
     }
-    writer.finish().map(Some)
+    Ok(Some(writer))
 }
 
 /// Reads and decodes the whole state in `snapshot`, on a node that supports rules versions up to `max_rules`.

@@ -139,8 +139,9 @@ impl ShardStats {
         self.differing_replicas.store(u64::try_from(differing_count).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
+    /// Keeps the highest version, because a replica that is catching up passes through earlier ones.
     pub(crate) fn set_active_rules(&self, version: u16) {
-        self.active_rules.store(version, Ordering::Relaxed);
+        self.active_rules.fetch_max(version, Ordering::Relaxed);
     }
 
     /// Records the newest rules version that all members support. Returns whether it changed.

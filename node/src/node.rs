@@ -1,0 +1,199 @@
+//! A running node: its accessors and its shutdown.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use engine::{CommandResult, LogTime, ShardId, SubmitError};
+use raft::data_dir::DataDir;
+use raft::log::{self, Log};
+use raft::members::Members;
+use raft::peer::{PeerRegistry, Peers, Server};
+use raft::snapshot::SnapshotStore;
+use raft::types::NodeId;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::Config;
+use crate::access::{Beacon, FetchStats};
+use crate::archive::Archive;
+use crate::attempt_counts::AttemptSource;
+use crate::delivery::DeliveryStatus;
+use crate::directory::Directory;
+use crate::failover::disk_space::DiskShortage;
+use crate::failover::leadership;
+use crate::lanes::Lanes;
+use crate::mirror::Mirror;
+use crate::payment_tasks::PaymentTaskQueue;
+use crate::product_cache::ProductCache;
+use crate::replicas::{Replicas, Slot};
+use crate::route::Router;
+use crate::shard::clock::ClockReading;
+use crate::shard::request::ShardOp;
+use crate::shard::stats::ShardStats;
+
+/// Interval between checks for connected peers during the shutdown leadership transfer.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+pub struct Node {
+    pub(crate) config: Config,
+    pub(crate) replicas: Replicas,
+    pub(crate) directory: Directory,
+    pub(crate) router: Router,
+    pub(crate) product_cache: Arc<ProductCache>,
+    pub(crate) mirror: Mirror,
+    pub(crate) lanes: Lanes,
+    pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
+    pub(crate) peers: Peers,
+    pub(crate) registry: PeerRegistry,
+    pub(crate) server: Server,
+    pub(crate) log: Log,
+    pub(crate) disk_shortage: DiskShortage,
+    pub(crate) snapshots: SnapshotStore,
+    pub(crate) archive: Archive,
+    pub(crate) delivery_status: DeliveryStatus,
+    pub(crate) attempt_source: AttemptSource,
+    pub(crate) is_short_of_memory: Arc<AtomicBool>,
+    pub(crate) beacon: Beacon,
+    pub(crate) beacon_fetch_stats: Arc<FetchStats>,
+    /// The task that opens and deletes replicas.
+    pub(crate) lifecycle: JoinHandle<()>,
+    pub(crate) tasks: TaskTracker,
+    pub(crate) stop: CancellationToken,
+    /// Cancelled at the start of shutdown. Disables leader balancing and incoming leadership transfers.
+    pub(crate) draining: CancellationToken,
+    // Holds the directory lock for the lifetime of the node.
+    pub(crate) data_dir: DataDir,
+}
+
+impl Node {
+    /// Sends an operation to the leader of `shard`; see [`Router::request`].
+    ///
+    /// # Errors
+    /// [`SubmitError`] indicates whether the operation may have taken effect.
+    pub async fn request(
+        &self,
+        shard: ShardId,
+        op: ShardOp,
+        deadline: Instant,
+    ) -> Result<CommandResult, SubmitError> {
+        self.router.request(shard, op, deadline).await
+    }
+
+    /// Returns the router to the shard leaders.
+    pub fn router(&self) -> &Router {
+        &self.router
+    }
+
+    /// Returns whether this process was just paused; see [`Router::was_recently_paused`].
+    pub fn was_recently_paused(&self) -> bool {
+        self.router.was_recently_paused()
+    }
+
+    /// Returns the local product cache, which may be stale.
+    pub fn product_cache(&self) -> &ProductCache {
+        &self.product_cache
+    }
+
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// Returns the statistics of every shard, including those that this node does not hold.
+    pub fn shard_stats(&self) -> impl Iterator<Item = (ShardId, &ShardStats)> {
+        self.replicas.slots().iter().map(|slot| (slot.shard, &*slot.stats))
+    }
+
+    pub fn log_stats(&self) -> log::Stats {
+        self.log.stats()
+    }
+
+    /// Returns the reason the next log segment cannot be allocated, if any. During a shortage the node
+    /// transfers leadership where possible, and it exits when the current segment is full.
+    pub fn disk_shortage(&self) -> Option<Arc<str>> {
+        self.disk_shortage.borrow().clone()
+    }
+
+    /// Returns the outgoing peer connections.
+    pub fn peers(&self) -> &Peers {
+        &self.peers
+    }
+
+    /// Returns the last known leader of each shard.
+    pub fn leaders(&self) -> impl Iterator<Item = (ShardId, Option<NodeId>)> {
+        self.replicas.slots().iter().map(|slot| (slot.shard, *slot.leader.borrow()))
+    }
+
+    /// Returns the shard's log time (the clock that timestamps its log entries) if this node leads it, and
+    /// the wall clock time otherwise.
+    pub fn log_time(&self, shard: ShardId) -> LogTime {
+        let reading = ClockReading::now();
+        let leader_time = self.replicas.slot(shard).and_then(|slot| {
+            slot.leader_info.borrow().as_ref().map(|leader_info| leader_info.clock.now(reading))
+        });
+        leader_time.unwrap_or(LogTime(reading.wall_ms))
+    }
+
+    /// Waits until a peer reports that this node was replaced or is registered with a different data
+    /// directory, and returns the reason. The node's data is then invalid, so the process must exit.
+    pub async fn wait_for_eviction(&self) -> String {
+        self.registry.wait_for_eviction().await
+    }
+
+    /// Returns whether this node and its connected peers form a quorum of at least one shard. If not, the
+    /// node cannot serve any shard.
+    pub fn can_reach_quorum(&self) -> bool {
+        let reachable = self.peers.connected_nodes().into_iter().chain([self.config.node]).collect();
+        self.replicas.slots().iter().any(|slot| slot.membership.get().is_quorum(&reachable))
+    }
+
+    /// Returns the locally known membership of `shard`.
+    pub fn members(&self, shard: ShardId) -> Members {
+        self.replicas.slot(shard).map(|slot| slot.membership.get()).unwrap_or_default()
+    }
+
+    /// Returns whether this node belongs to the cluster.
+    pub fn is_member(&self) -> bool {
+        self.directory.is_member()
+    }
+
+    /// Returns whether this node has a voting replica of `shard`, whose state reads may use.
+    pub fn holds(&self, shard: ShardId) -> bool {
+        self.replicas.slot(shard).is_some_and(Slot::is_serving)
+    }
+
+    /// Transfers leadership of all shards to other nodes, as the first step of a graceful shutdown. Returns
+    /// early if no peer is connected, as when the whole cluster stops at once.
+    pub async fn transfer_leadership(&self) {
+        self.draining.cancel();
+        tokio::select! {
+            () = leadership::transfer_all(&self.replicas, &self.peers) => {}
+            () = self.wait_until_isolated() => tracing::info!("skipping leadership transfer: no peer is connected"),
+        }
+    }
+
+    async fn wait_until_isolated(&self) {
+        let mut ticks = tokio::time::interval(POLL_INTERVAL);
+        while !self.peers.connected_nodes().is_empty() {
+            ticks.tick().await;
+        }
+    }
+
+    /// Stops all components in order and waits for them. All acknowledged writes are on disk.
+    pub async fn stop(self) {
+        self.stop.cancel();
+        self.server.shutdown().await;
+        // A panic in the task aborts the process, so an error means that its runtime is gone.
+        let _finished = self.lifecycle.await;
+        for replica in self.replicas.all() {
+            replica.stop().await;
+        }
+        self.peers.shutdown().await;
+        drop(self.router);
+        self.tasks.close();
+        self.tasks.wait().await;
+        self.log.close().await;
+    }
+}

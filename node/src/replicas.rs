@@ -1,0 +1,182 @@
+//! The replicas that are open on this node. They open and close as shards move between nodes.
+
+pub(crate) mod lifecycle;
+pub(crate) mod store;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "tests may panic")]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError, RwLock, Weak};
+
+use engine::ShardId;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use raft::log::{Log, ShardLog};
+use raft::members::{Members, SharedMembership};
+use raft::tombstone::Tombstone;
+use raft::types::NodeId;
+use tokio::sync::{Notify, watch};
+
+use crate::Config;
+use crate::replica::Replica;
+use crate::shard::inbox::Inbox;
+use crate::shard::leader_info::LeaderInfo;
+use crate::shard::stats::ShardStats;
+
+/// The handles of one shard that exist whether or not this node has a replica of it. An open replica shares
+/// them, so that a request is routed without looking the replica up.
+pub(crate) struct Slot {
+    pub(crate) shard: ShardId,
+    /// Closed unless a replica is open.
+    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) stats: Arc<ShardStats>,
+    /// Set by the replica while it serves, and otherwise by the directory.
+    pub(crate) leader: watch::Sender<Option<NodeId>>,
+    /// `Some` while this node leads the shard and is ready.
+    pub(crate) leader_info: watch::Receiver<Option<LeaderInfo>>,
+    pub(crate) leader_info_sender: watch::Sender<Option<LeaderInfo>>,
+    /// Set by the open replica, and otherwise by the directory. The founding voters until then.
+    pub(crate) membership: SharedMembership,
+    /// The shard's part of the write-ahead log. It keeps this node's vote when the replica is deleted.
+    pub(crate) log: ShardLog,
+    /// `Some` if this node has ever deleted a replica of the shard.
+    pub(crate) tombstone: watch::Sender<Option<Tombstone>>,
+    /// Notified when another node addresses the shard's Raft group while no replica is open.
+    pub(crate) open_requests: Notify,
+    serving: watch::Sender<bool>,
+    replica: RwLock<Option<Arc<Replica>>>,
+}
+
+impl Slot {
+    fn new(shard: ShardId, log: ShardLog, founders: BTreeMap<NodeId, String>) -> Slot {
+        let (leader_info_sender, leader_info) = watch::channel(None);
+        let inbox = Arc::new(Inbox::default());
+        inbox.close();
+        Slot {
+            shard,
+            inbox,
+            stats: Arc::default(),
+            leader: watch::Sender::new(None),
+            leader_info,
+            leader_info_sender,
+            membership: SharedMembership::new(Members::from_config(founders)),
+            log,
+            tombstone: watch::Sender::new(None),
+            open_requests: Notify::new(),
+            serving: watch::Sender::new(false),
+            replica: RwLock::default(),
+        }
+    }
+
+    pub(crate) fn replica(&self) -> Option<Arc<Replica>> {
+        self.replica.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns whether the replica votes, so that reads may use its state.
+    pub(crate) fn is_serving(&self) -> bool {
+        *self.serving.borrow()
+    }
+
+    pub(crate) fn watch_serving(&self) -> watch::Receiver<bool> {
+        self.serving.subscribe()
+    }
+
+    pub(crate) fn tombstone(&self) -> Option<Tombstone> {
+        *self.tombstone.borrow()
+    }
+
+    /// Returns whether this node has deleted its replica and has not opened another since.
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.tombstone().is_some_and(|tombstone| !tombstone.is_reopened)
+    }
+
+    /// Returns whether this node has ever deleted a replica of the shard, which proves that its group exists.
+    pub(crate) fn has_tombstone(&self) -> bool {
+        self.tombstone.borrow().is_some()
+    }
+}
+
+/// One [`Slot`] per shard. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Replicas {
+    slots: Arc<[Slot]>,
+    changes: watch::Sender<()>,
+}
+
+impl Replicas {
+    /// Creates the slots, with no replica open.
+    pub(crate) fn new(config: &Config, log: &Log) -> Replicas {
+        let founding = config.founding_placement();
+        let slots = (0..config.shards).map(ShardId).map(|shard| {
+            let (mut founders, placement) = (config.members.clone(), founding.get(usize::from(shard.0)));
+            founders.retain(|node, _| placement.is_some_and(|placement| placement.voters.contains(node)));
+            Slot::new(shard, log.shard(shard), founders)
+        });
+        Replicas { slots: slots.collect(), changes: watch::Sender::new(()) }
+    }
+
+    pub(crate) fn slot(&self, shard: ShardId) -> Option<&Slot> {
+        self.slots.get(usize::from(shard.0))
+    }
+
+    pub(crate) fn slots(&self) -> &[Slot] {
+        &self.slots
+    }
+
+    /// Returns the open replica of `shard`, which may be a learner that is catching up.
+    pub(crate) fn get(&self, shard: ShardId) -> Option<Arc<Replica>> {
+        self.slot(shard)?.replica()
+    }
+
+    /// Returns the replica of `shard` if it is open and votes, so that reads may use its state.
+    pub(crate) fn serving(&self, shard: ShardId) -> Option<Arc<Replica>> {
+        self.slot(shard).filter(|slot| slot.is_serving())?.replica()
+    }
+
+    /// Returns the open replicas, in shard order.
+    pub(crate) fn all(&self) -> Vec<Arc<Replica>> {
+        self.slots.iter().filter_map(Slot::replica).collect()
+    }
+
+    /// Returns a receiver that changes when a replica opens, closes, or starts or stops serving.
+    pub(crate) fn watch(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    /// Runs `task` once for each replica that is open or opens later, and drops its future when the replica
+    /// closes. Never returns. The caller must keep polling it, because a replica that closes waits for the drop.
+    pub(crate) async fn for_each<F: Future<Output = ()>>(&self, task: impl Fn(Arc<Replica>) -> F) {
+        let mut changes = self.watch();
+        let mut started: BTreeMap<ShardId, Weak<Replica>> = BTreeMap::new();
+        let mut running = FuturesUnordered::new();
+        loop {
+            for replica in self.all() {
+                let previous = started.insert(replica.shard, Arc::downgrade(&replica));
+                if previous.is_none_or(|previous| previous.as_ptr() != Arc::as_ptr(&replica)) {
+                    let future = task(Arc::clone(&replica));
+                    running.push(async move { replica.while_open(future).await });
+                }
+            }
+            loop {
+                tokio::select! {
+                    biased;
+                    _ = changes.changed() => break,
+                    Some(_) = running.next() => {}
+                }
+            }
+        }
+    }
+
+    /// Publishes the replica of `slot`, or that it has none.
+    pub(crate) fn set(&self, slot: &Slot, replica: Option<Arc<Replica>>) {
+        *slot.replica.write().unwrap_or_else(PoisonError::into_inner) = replica;
+        self.changes.send_replace(());
+    }
+
+    pub(crate) fn set_serving(&self, slot: &Slot, is_serving: bool) {
+        if slot.serving.send_if_modified(|current| std::mem::replace(current, is_serving) != is_serving) {
+            self.changes.send_replace(());
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Opens a replica when its shard moves to this node, and deletes it when the shard has moved away.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::ShardId;
+use futures_util::FutureExt;
+use futures_util::future::join_all;
+use raft::peer::PeerRegistry;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tracing::{error, info};
+
+use crate::Error;
+use crate::config::Role;
+use crate::directory::Directory;
+use crate::membership::members::MembershipPublisher;
+use crate::replica::{Replica, ReplicaDeps, SavedState};
+use crate::replicas::store::ReplicaStore;
+use crate::replicas::{Replicas, Slot};
+
+/// Interval between checks for whether a replica is still a member. A voter checks only local state.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// Pause after a replica has failed to open or to be deleted.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(crate) struct Lifecycle {
+    pub(crate) deps: ReplicaDeps,
+    pub(crate) store: ReplicaStore,
+    pub(crate) replicas: Replicas,
+    pub(crate) directory: Directory,
+    pub(crate) registry: PeerRegistry,
+    pub(crate) publisher: MembershipPublisher,
+}
+
+impl Lifecycle {
+    /// Opens the replicas that have data, and those that this node may have to found. `states` is in shard order.
+    pub(crate) async fn open_at_startup(&self, states: Vec<SavedState>) -> Result<(), Error> {
+        let config = &self.deps.config;
+        let founding = config.founding_placement();
+        for (slot, state) in self.replicas.slots().iter().zip(states).filter(|(slot, _)| !slot.is_deleted()) {
+            let is_founder = config.can_found()
+                && founding
+                    .get(usize::from(slot.shard.0))
+                    .is_some_and(|shard| shard.voters.contains(&config.node));
+            if state.has_snapshot() || !is_unused(slot) || (is_founder && !self.directory.knows(slot.shard)) {
+                self.start(slot, state).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs until `stop` is cancelled. It then finishes what it has begun, and leaves the replicas open.
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        join_all(self.replicas.slots().iter().map(|slot| self.run_slot(slot, &stop))).await;
+    }
+
+    async fn run_slot(&self, slot: &Slot, stop: &CancellationToken) {
+        while let Some(mut result) = self.next_transition(slot, stop).await {
+            while let Err(error) = result {
+                error!(shard = %slot.shard, "cannot move the shard to or from this node, retrying: {error}");
+                if stop.run_until_cancelled(sleep(RETRY_INTERVAL)).await.is_none() {
+                    return;
+                }
+                result = self.store.finish_deletion(slot).await.map_err(Error::Deletion);
+            }
+        }
+    }
+
+    /// Waits for a reason to open or close the replica, and does so. Returns `None` once `stop` is cancelled.
+    async fn next_transition(&self, slot: &Slot, stop: &CancellationToken) -> Option<Result<(), Error>> {
+        let Some(replica) = slot.replica() else {
+            stop.run_until_cancelled(slot.open_requests.notified()).await?;
+            return Some(if self.deps.config.role() == Role::Storage {
+                self.open(slot).await
+            } else {
+                Ok(())
+            });
+        };
+        stop.run_until_cancelled(self.wait_for_removal(slot)).await?;
+        self.replicas.set(slot, None);
+        replica.stop().await;
+        // After the stop, when the replica's tasks can no longer set it.
+        self.replicas.set_serving(slot, false);
+        stop.run_until_cancelled(replica.wait_for_release()).await?;
+        drop(replica);
+        // Only a confirmation that follows the stop counts. Until then, the leader could have added the replica
+        // again and relied on what it acknowledged.
+        let Some(removal_index) = stop.run_until_cancelled(self.confirm_removal(slot.shard)).await? else {
+            return Some(self.open(slot).await);
+        };
+        let mut result = Ok(());
+        if !is_unused(slot) {
+            result = self.store.delete(slot, removal_index).await.map_err(Error::Deletion);
+            if result.is_ok() {
+                info!(shard = %slot.shard, "deleted the replica, because the shard has moved to other nodes");
+            }
+        }
+        // A request that arrived meanwhile may predate the removal. A leader that needs the replica retries.
+        let _stale = slot.open_requests.notified().now_or_never();
+        Some(result)
+    }
+
+    async fn wait_for_removal(&self, slot: &Slot) {
+        let node = self.deps.config.node;
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            // The leader may stop replicating to a removed voter before that voter has the entry that removes it.
+            let is_in_doubt = !slot.is_serving() || !self.directory.members(slot.shard).contains(node);
+            // A node that is being replaced is about to exit, and its directory is left to the operator.
+            if is_in_doubt
+                && !self.registry.replacements().is_replaced(node)
+                && self.confirm_removal(slot.shard).await.is_some()
+            {
+                return;
+            }
+        }
+    }
+
+    /// Returns the index of the shard's current membership, if its leader confirms that it excludes this node.
+    async fn confirm_removal(&self, shard: ShardId) -> Option<u64> {
+        let members = self.directory.confirmed_members(shard).await?;
+        members.log_index.filter(|_| !members.contains(self.deps.config.node))
+    }
+
+    async fn open(&self, slot: &Slot) -> Result<(), Error> {
+        self.store.prepare_to_open(slot).await.map_err(Error::Deletion)?;
+        let state = SavedState::load(&self.deps.snapshots, &self.deps.config, slot.shard).await?;
+        self.start(slot, state).await?;
+        info!(shard = %slot.shard, "opened a replica");
+        Ok(())
+    }
+
+    async fn start(&self, slot: &Slot, state: SavedState) -> Result<(), Error> {
+        let replica = Arc::new(Replica::start(&self.deps, slot, state).await?);
+        // The Raft metrics do not show the stored membership yet. If the group has failed, its watcher exits.
+        let stored =
+            replica.raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;
+        if let Ok(stored) = stored {
+            self.publisher.publish(&replica, &stored);
+        }
+        self.replicas.set(slot, Some(replica));
+        Ok(())
+    }
+}
+
+/// Returns whether this node has never voted or stored an entry in the shard's group.
+fn is_unused(slot: &Slot) -> bool {
+    slot.log.vote().is_none() && slot.log.last_log_id().is_none() && !slot.has_tombstone()
+}

@@ -1,0 +1,42 @@
+mod deletion;
+mod moves;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use engine::ShardId;
+use raft::types::{LeaderId, LogId, NodeId};
+
+use crate::{Config, Timing};
+
+const SHARD: ShardId = ShardId(0);
+
+fn config(node: NodeId, members: BTreeMap<NodeId, String>, replicas: u16, data_dir: &Path) -> Config {
+    Config {
+        cluster: "test".to_owned(),
+        node,
+        http: String::new(),
+        members,
+        attributes: BTreeMap::new(),
+        replicas,
+        shards: 1,
+        data_dir: data_dir.to_owned(),
+        timing: Timing {
+            heartbeat: Duration::from_millis(100),
+            election_min: Duration::from_secs(1),
+            election_max: Duration::from_secs(2),
+        },
+        segment_bytes: 1 << 20,
+        cache_bytes: 1 << 20,
+        snapshot_log_bytes: 64 << 20,
+        retained_entries: Config::RETAINED_ENTRIES,
+        journal: crate::journal::Retention::default(),
+        archive_after: None,
+        max_rules: engine::MAX_RULES_VERSION,
+    }
+}
+
+fn log_id(term: u64, index: u64) -> LogId {
+    LogId { leader_id: LeaderId { term, node_id: 1 }, index }
+}

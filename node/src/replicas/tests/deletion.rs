@@ -1,0 +1,221 @@
+//! Deleting and reopening a replica's data on a simulated disk that fails at every possible point.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use engine::ShardId;
+use engine::archive::ArchiveFileId;
+use openraft::EntryPayload;
+use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
+use raft::disk::SimDisk;
+use raft::log::{self, Log, OnFatal, WriteMode};
+use raft::snapshot::SnapshotStore;
+use raft::tombstone::Tombstone;
+use raft::types::{Entry, SnapshotMeta, Vote};
+
+use super::{SHARD, config, log_id};
+use crate::Config;
+use crate::archive::{self, Archive, IndexStorage};
+use crate::replicas::store::ReplicaStore;
+use crate::replicas::{Replicas, Slot};
+
+const DATA_DIR: &str = "/data";
+/// A shard that stays on the node.
+const OTHER: ShardId = ShardId(1);
+const REMOVAL_INDEX: u64 = 12;
+
+/// The storage of a node with two shards.
+struct Storage {
+    disk: SimDisk,
+    store: ReplicaStore,
+    replicas: Replicas,
+    _log: Log,
+}
+
+/// What a shard has on disk.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Data {
+    entries: Vec<u64>,
+    committed: Option<u64>,
+    has_snapshot: bool,
+    files: Vec<PathBuf>,
+}
+
+impl Storage {
+    /// Opens the storage, without completing interrupted deletions.
+    fn open(disk: &SimDisk) -> Storage {
+        let (handle, data_dir) = (disk.process_handle(), Path::new(DATA_DIR));
+        let options = log::Options {
+            segment_bytes: 64 << 10,
+            write_mode: WriteMode::Caller,
+            on_fatal: OnFatal::new(|_| ()),
+            ..log::Options::default()
+        };
+        let log = Log::open(handle.clone(), &data_dir.join("log"), options).unwrap();
+        let config = Config { shards: 2, ..config(1, [(1, String::new())].into(), 1, data_dir) };
+        let store = ReplicaStore {
+            data_dir: data_dir.to_owned(),
+            snapshots: SnapshotStore::open(handle.clone(), &data_dir.join("snapshots")).unwrap(),
+            archive: Archive::open(handle.clone(), data_dir, 2, IndexStorage::Memory).unwrap(),
+            disk: handle,
+        };
+        Storage { disk: disk.clone(), store, replicas: Replicas::new(&config, &log), _log: log }
+    }
+
+    /// Creates a node whose shards both have a vote, entries 5 to 9, a snapshot, a journal and an archive.
+    async fn populated() -> Storage {
+        let storage = Storage::open(&SimDisk::new());
+        for shard in [SHARD, OTHER] {
+            let mut log = storage.slot(shard).log.clone();
+            storage.append(shard, 0..10).await.unwrap();
+            let meta = SnapshotMeta { last_log_id: Some(log_id(2, 4)), ..SnapshotMeta::default() };
+            storage.store.snapshots.create(shard, meta).unwrap().finish().unwrap();
+            log.save_committed(Some(log_id(2, 8))).await.unwrap();
+            log.purge(log_id(2, 4)).await.unwrap();
+            log.save_vote(&vote()).await.unwrap();
+            let [journal_dir, archive_dir] = directories(shard);
+            for number in 1..=2 {
+                let name = archive::file_name(ArchiveFileId { number, version: number, checksum: [0; 16] });
+                for (dir, name) in [(&journal_dir, format!("{number}.open")), (&archive_dir, name)] {
+                    let disk = &storage.store.disk;
+                    disk.create_dir(dir).unwrap();
+                    disk.create(&dir.join(name)).unwrap().sync().unwrap();
+                    disk.sync_dir(dir).unwrap();
+                }
+            }
+        }
+        storage.crash(1).recovered().await
+    }
+
+    /// Restarts after a power loss, or after a kill if `seed` is 0.
+    fn crash(self, seed: u64) -> Storage {
+        let disk = self.disk.clone();
+        if seed == 0 {
+            disk.kill();
+        } else {
+            disk.crash(seed);
+        }
+        drop(self);
+        Storage::open(&disk)
+    }
+
+    async fn recovered(self) -> Storage {
+        self.store.recover(self.replicas.slots()).await.unwrap();
+        self
+    }
+
+    fn slot(&self, shard: ShardId) -> &Slot {
+        self.replicas.slot(shard).unwrap()
+    }
+
+    async fn append(&self, shard: ShardId, indexes: std::ops::Range<u64>) -> io::Result<()> {
+        let entries = indexes.map(|index| Entry { log_id: log_id(2, index), payload: EntryPayload::Blank });
+        self.slot(shard).log.clone().blocking_append(entries).await.map_err(io::Error::other)
+    }
+
+    async fn data(&self, shard: ShardId) -> Data {
+        let mut log = self.slot(shard).log.clone();
+        let entries = log.try_get_log_entries(..).await.unwrap();
+        let mut files = self.disk.files();
+        files.retain(|file| directories(shard).iter().any(|dir| file.starts_with(dir)));
+        Data {
+            entries: entries.iter().map(|entry| entry.log_id.index).collect(),
+            committed: log.read_committed().await.unwrap().map(|committed| committed.index),
+            has_snapshot: self.store.snapshots.current(shard).unwrap().is_some(),
+            files,
+        }
+    }
+}
+
+fn directories(shard: ShardId) -> [PathBuf; 2] {
+    ["journal", "archive"].map(|name| Path::new(DATA_DIR).join(name).join(shard.0.to_string()))
+}
+
+fn vote() -> Vote {
+    Vote::new_committed(3, 2)
+}
+
+fn tombstone(is_reopened: bool) -> Option<Tombstone> {
+    Some(Tombstone { last_log_id: Some(log_id(2, 9)), removal_index: REMOVAL_INDEX, is_reopened })
+}
+
+#[tokio::test]
+async fn crash_at_any_step_of_a_deletion_leaves_the_replica_or_its_tombstone() {
+    let (mut kept_count, mut interrupted_count) = (0, 0);
+    for operations in 0.. {
+        let mut is_complete = false;
+        for seed in 0..4 {
+            let storage = Storage::populated().await;
+            let (before, other_before) = (storage.data(SHARD).await, storage.data(OTHER).await);
+            assert_eq!((before.entries.len(), before.has_snapshot, before.files.len()), (5, true, 4));
+            storage.disk.cut_power_after(operations);
+            is_complete = storage.store.delete(storage.slot(SHARD), REMOVAL_INDEX).await.is_ok();
+            let storage = storage.crash(seed);
+            let left_over = storage.data(SHARD).await;
+
+            // The recovery is interrupted too, by a power loss that also undoes what a kill left unsynced.
+            storage.disk.cut_power_after(operations / 2 + seed);
+            let _interrupted = storage.store.recover(storage.replicas.slots()).await;
+            let storage = storage.crash(seed + 100).recovered().await;
+
+            let (slot, case) = (storage.slot(SHARD), format!("{operations} operations, seed {seed}"));
+            if slot.has_tombstone() {
+                assert_eq!(
+                    (slot.tombstone(), storage.data(SHARD).await),
+                    (tombstone(false), Data::default()),
+                    "{case}"
+                );
+                assert_eq!(slot.log.last_log_id(), None, "{case}");
+                interrupted_count += usize::from(left_over != Data::default());
+            } else {
+                assert_eq!(storage.data(SHARD).await, before, "{case}");
+                kept_count += 1;
+            }
+            assert!(!is_complete || (slot.has_tombstone() && left_over == Data::default()), "{case}");
+            assert_eq!((slot.log.vote(), storage.data(OTHER).await), (Some(vote()), other_before), "{case}");
+        }
+        if is_complete {
+            break;
+        }
+    }
+    assert!(kept_count > 0 && interrupted_count > 0, "both outcomes occur");
+}
+
+#[tokio::test]
+async fn crash_at_any_step_of_a_reopening_keeps_the_tombstone_and_the_new_entries() {
+    for operations in 0.. {
+        let mut is_acknowledged = false;
+        for seed in 0..4 {
+            let storage = Storage::populated().await;
+            storage.store.delete(storage.slot(SHARD), REMOVAL_INDEX).await.unwrap();
+            storage.disk.cut_power_after(operations);
+            is_acknowledged = storage.store.prepare_to_open(storage.slot(SHARD)).await.is_ok()
+                && storage.append(SHARD, 0..3).await.is_ok();
+            let storage = storage.crash(seed).recovered().await;
+
+            let (slot, case) = (storage.slot(SHARD), format!("{operations} operations, seed {seed}"));
+            assert_eq!(slot.tombstone(), tombstone(!slot.is_deleted()), "{case}");
+            if is_acknowledged {
+                assert_eq!(
+                    storage.data(SHARD).await,
+                    Data { entries: vec![0, 1, 2], ..Data::default() },
+                    "{case}"
+                );
+                storage.store.delete(slot, REMOVAL_INDEX).await.unwrap();
+                assert_eq!(slot.tombstone(), tombstone(false), "a shorter log does not lower the tombstone");
+            }
+        }
+        if is_acknowledged {
+            break;
+        }
+    }
+}
+
+#[tokio::test]
+async fn snapshot_in_progress_does_not_outlive_the_replica() {
+    let storage = Storage::populated().await;
+    let writer = storage.store.snapshots.create(SHARD, SnapshotMeta::default()).unwrap();
+    storage.store.delete(storage.slot(SHARD), REMOVAL_INDEX).await.unwrap();
+    assert!(writer.finish().is_err());
+    assert_eq!(storage.data(SHARD).await, Data::default());
+}

@@ -1,0 +1,216 @@
+//! Moving a shard between nodes in one process, with loopback networking and real disks. The tests change the
+//! membership through openraft, so that they can leave a member behind.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
+use openraft::storage::RaftLogReader;
+use openraft::{BasicNode, ChangeMembers};
+use raft::members::SharedMembership;
+use raft::peer::NetworkFactory;
+use raft::snapshot::SnapshotFile;
+use raft::types::{NodeId, Vote};
+use tempfile::TempDir;
+use tokio::net::TcpListener;
+use tokio::time::{sleep, timeout};
+
+use super::{SHARD, config};
+use crate::Node;
+use crate::failover::leadership;
+use crate::replica::Replica;
+use crate::replicas::Slot;
+use crate::shard::payment_admission::AdmitAll;
+
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A cluster with one shard, founded by node 1.
+struct Cluster {
+    nodes: BTreeMap<NodeId, Node>,
+    members: BTreeMap<NodeId, String>,
+    replicas: u16,
+    dir: TempDir,
+}
+
+impl Cluster {
+    async fn start(node_count: NodeId, replicas: u16) -> Cluster {
+        let mut listeners = BTreeMap::new();
+        for node in 1..=node_count {
+            listeners.insert(node, TcpListener::bind("127.0.0.1:0").await.unwrap());
+        }
+        let members =
+            listeners.iter().map(|(&node, listener)| (node, listener.local_addr().unwrap().to_string()));
+        let (members, dir) = (members.collect(), tempfile::tempdir().unwrap());
+        let mut cluster = Cluster { nodes: BTreeMap::new(), members, replicas, dir };
+        for (node, listener) in listeners {
+            cluster.start_node(node, listener).await;
+        }
+        wait_until("the founders serve and the rules are active", async || {
+            let is_ready =
+                |slot: &Slot| slot.is_serving() && slot.stats.active_rules() == engine::MAX_RULES_VERSION;
+            (1..=replicas).all(|node| is_ready(cluster.slot(node.into())))
+        })
+        .await;
+        cluster
+    }
+
+    async fn start_node(&mut self, id: NodeId, listener: TcpListener) {
+        let config = config(id, self.members.clone(), self.replicas, &self.dir.path().join(id.to_string()));
+        let node = Node::start(config, listener, Arc::new(AdmitAll)).await.unwrap();
+        // Disables leader balancing.
+        node.draining.cancel();
+        self.nodes.insert(id, node);
+    }
+
+    async fn restart(&mut self, node: NodeId) {
+        self.stop(node).await;
+        self.start_node(node, TcpListener::bind(&self.members[&node]).await.unwrap()).await;
+    }
+
+    async fn stop(&mut self, node: NodeId) {
+        if let Some(node) = self.nodes.remove(&node) {
+            node.stop().await;
+        }
+    }
+
+    async fn stop_all(self) {
+        for node in self.nodes.into_values() {
+            node.stop().await;
+        }
+    }
+
+    fn slot(&self, node: NodeId) -> &Slot {
+        self.nodes[&node].replicas.slot(SHARD).unwrap()
+    }
+
+    async fn make_leader(&self, node: NodeId) {
+        wait_until("the node leads", async || {
+            for replica in
+                self.nodes.keys().filter(|&&id| id != node).filter_map(|&id| self.slot(id).replica())
+            {
+                if replica.raft.is_leader() {
+                    leadership::transfer(&replica.raft, node).await;
+                }
+            }
+            self.slot(node).leader_info.borrow().is_some()
+        })
+        .await;
+    }
+
+    /// Has `leader` make `voters` the only members. Waits until they serve and the others have deleted the shard.
+    async fn set_voters(&self, leader: NodeId, voters: &[NodeId]) {
+        self.make_leader(leader).await;
+        let raft = self.slot(leader).replica().unwrap().raft.clone();
+        let learners = voters.iter().map(|&node| (node, BasicNode::new(&self.members[&node]))).collect();
+        let change = async {
+            raft.change_membership(ChangeMembers::AddNodes(learners), false).await.unwrap();
+            raft.change_membership(BTreeSet::from_iter(voters.iter().copied()), false).await.unwrap();
+        };
+        timeout(TEST_TIMEOUT, change).await.expect("the new voters catch up");
+        for &node in self.nodes.keys() {
+            if voters.contains(&node) {
+                wait_until("the voter serves", async || self.slot(node).is_serving()).await;
+            } else {
+                self.wait_for_deletion(node).await;
+            }
+        }
+    }
+
+    async fn wait_for_deletion(&self, node: NodeId) {
+        let slot = self.slot(node);
+        wait_until("the replica is deleted", async || slot.is_deleted() && slot.log.last_log_id().is_none())
+            .await;
+        assert!(slot.replica().is_none() && !slot.is_serving());
+    }
+
+    /// Opens an empty replica, as a leader's delayed append does.
+    async fn reopen(&self, node: NodeId) -> Arc<Replica> {
+        wait_until("the replica opens", async || {
+            self.slot(node).open_requests.notify_one();
+            self.slot(node).replica().is_some()
+        })
+        .await;
+        self.slot(node).replica().unwrap()
+    }
+}
+
+async fn wait_until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
+    let wait = timeout(TEST_TIMEOUT, async {
+        while !condition().await {
+            sleep(Duration::from_millis(10)).await;
+        }
+    });
+    wait.await.unwrap_or_else(|_| panic!("timed out waiting until {description}"));
+}
+
+/// Nodes 2 and 3 would be a quorum of the only membership that node 3 knows.
+#[tokio::test(flavor = "local")]
+async fn emptied_replica_does_not_elect_a_stale_member() {
+    let mut cluster = Cluster::start(3, 3).await;
+    cluster.make_leader(1).await;
+    cluster.stop(3).await;
+    cluster.set_voters(1, &[1, 2]).await;
+    cluster.set_voters(1, &[1]).await;
+    let (current_log, vote) = (cluster.slot(1).log.last_log_id(), cluster.slot(2).log.vote());
+    cluster.stop(1).await;
+    cluster.restart(2).await;
+    cluster.restart(3).await;
+    let stale_log = cluster.slot(3).log.last_log_id();
+
+    let peers = cluster.nodes[&3].peers.clone();
+    wait_until("node 3 reaches node 2", async || peers.connected_nodes().contains(&2)).await;
+    let mut factory = NetworkFactory::<SnapshotFile>::new(peers, SHARD.0, SharedMembership::default());
+    let mut node_2 = factory.new_client(2, &BasicNode::new(&cluster.members[&2])).await;
+    let mut request_votes = async |last_log_id| {
+        let request = || VoteRequest::new(Vote::new(1_000, 3), last_log_id);
+        let pre_vote = node_2.pre_vote(request(), RPCOption::new(TEST_TIMEOUT)).await;
+        let vote = node_2.vote(request(), RPCOption::new(TEST_TIMEOUT)).await;
+        [pre_vote, vote].map(|response| response.is_ok_and(|response| response.vote_granted))
+    };
+    assert_eq!(request_votes(current_log).await, [false, false], "a closed replica does not vote");
+    assert!(cluster.slot(2).replica().is_none());
+    let reopened = cluster.reopen(2).await;
+    assert_eq!(reopened.raft.with_raft_state(|state| *state.vote_ref()).await.ok(), vote);
+    assert_eq!(request_votes(stale_log).await, [false, false]);
+    assert_eq!(request_votes(current_log).await, [true, true]);
+    cluster.stop_all().await;
+}
+
+/// The log starts with a membership in which node 1 is a quorum by itself.
+#[tokio::test(flavor = "local")]
+async fn emptied_replica_ignores_the_memberships_that_it_replays() {
+    let cluster = Cluster::start(2, 1).await;
+    cluster.set_voters(1, &[1, 2]).await;
+    cluster.set_voters(2, &[2]).await;
+    let (mut leader_log, serving) = (cluster.slot(2).log.clone(), cluster.slot(1).watch_serving());
+    let (vote, entries) = (leader_log.vote().unwrap(), leader_log.try_get_log_entries(0..2).await.unwrap());
+
+    let reopened = cluster.reopen(1).await;
+    let append = AppendEntriesRequest { vote, prev_log_id: None, entries, leader_commit: None };
+    // On a slow disk, the replica can close again before it responds.
+    assert!(reopened.raft.append_entries(append).await.ok().is_none_or(|response| response.is_success()));
+    // A sole voter elects itself at its next tick, well before the replica finds that it is not a member.
+    cluster.wait_for_deletion(1).await;
+    assert_eq!(cluster.slot(1).log.vote(), Some(vote), "the replica started no election");
+    assert!(!serving.has_changed().unwrap(), "the replica never served");
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn shard_moves_away_and_back_in_one_term() {
+    let mut cluster = Cluster::start(2, 1).await;
+    assert!(cluster.slot(2).replica().is_none(), "node 2 is not a founder");
+    cluster.set_voters(1, &[1, 2]).await;
+    cluster.set_voters(1, &[1]).await;
+    cluster.set_voters(1, &[1, 2]).await;
+    cluster.set_voters(2, &[2]).await;
+
+    cluster.stop(1).await;
+    cluster.restart(2).await;
+    cluster.make_leader(2).await;
+    cluster.restart(1).await;
+    assert!(cluster.slot(1).replica().is_none(), "a founder does not found the group again");
+    cluster.stop_all().await;
+}
