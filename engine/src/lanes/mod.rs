@@ -5,11 +5,13 @@
 //! [`Rebalancer`] turns a read of all lanes into transfers and a bound on the stock. The caller may
 //! crash at any point, and a new rebalancer can start from scratch.
 
+mod cut;
 mod home;
 mod merge;
 mod rebalancer;
 mod totals;
 
+pub use cut::{CutError, check_cut};
 pub use home::{home_lane, lane_shard};
 pub use merge::merge;
 pub(crate) use merge::whole_product;

@@ -1,162 +1,106 @@
-//! Moves units to a lane that has run out, or proves that the product is sold out. A lane is one shard's
-//! share of a product's stock, and the home lane is the one that needs the units.
+//! Decides which units to move between lanes. A lane is one shard's share of a product's stock.
 
-use super::totals::{self, StockCheck};
-use crate::types::command::Command;
+use bincode::{Decode, Encode};
+
+use super::totals::{StockBound, bound_stock};
+use crate::types::ProductId;
 use crate::types::lane::{LaneView, Transfer};
-use crate::types::{Outcome, ProductId};
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RebalanceAction {
-    /// Read this lane linearizably and pass the view to [`Rebalancer::on_read`].
-    Read(u16),
-    /// Propose the command on this lane's shard, retrying until its outcome is known. Then call
-    /// [`Rebalancer::on_outcome`].
-    Propose(u16, Command),
-    /// The home lane had enough units when it was last read: retry the reservation request.
-    Available,
-    /// Refuse the reservation request: at some instant since the rebalancer started, all lanes together had
-    /// too few units. This also holds for requests of at least the same quantity that were waiting at the
-    /// start.
-    SoldOut {
-        /// An upper bound on the units available at that instant.
-        available: u64,
-        /// Whether any units could become available again.
-        may_return: bool,
-    },
+/// The units that the requests waiting at one lane need.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Demand {
+    pub lane: u16,
+    /// The units of the first request. Fewer are of no use, because the others wait behind it.
+    pub quantity: u64,
+    /// The units that the other requests can use.
+    pub extra: u64,
 }
 
-/// Finds units for the reservation requests waiting at the home lane. One rebalancer serves all requests for
-/// `quantity` units or more.
+/// The result of one round of reads. Its transfers can run concurrently.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    /// Applies to the demands that arrived before the round started.
+    pub bound: Option<StockBound>,
+    /// Transfers that were sent and not settled. They continue with `ReceiveUnits`.
+    pub unfinished: Vec<Transfer>,
+    /// Transfers that start with `SendUnits`.
+    pub new: Vec<Transfer>,
+}
+
+/// Plans the transfers of one product.
 ///
-/// Concurrent rebalancers are safe, but two for different lanes could livelock by taking the same units from
-/// each other. Run one at a time per product, for example on the leader of the shard that has lane 0.
+/// Concurrent rebalancers are safe, but they could take the same units from each other indefinitely. Run one at
+/// a time per product.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rebalancer {
     product: ProductId,
-    home: u16,
-    lane_count: u16,
-    quantity: u32,
-    phase: Phase,
+    /// The last round that read every lane.
+    previous: Vec<LaneView>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Phase {
-    /// Reading all lanes. `previous` holds the preceding round of reads, if any.
-    Collect {
-        previous: Option<Vec<LaneView>>,
-        views: Vec<LaneView>,
-    },
-    /// Driving a transfer to completion.
-    Transfer(Transfer, TransferStep),
-    Finished(StockCheck),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum TransferStep {
-    Send,
-    Receive,
-    Settle,
+/// Returns whether a lane with `available` units should be refilled to an even `share`. Waiting until half of
+/// it is gone keeps transfers rare, and leaves time to complete them.
+pub fn is_low(available: u64, share: u64) -> bool {
+    available < share.div_ceil(2)
 }
 
 impl Rebalancer {
-    /// Creates a rebalancer that looks for `quantity` units for lane `home`.
-    ///
-    /// # Panics
-    /// Panics if `home` is not less than `lane_count`.
-    pub fn new(product: ProductId, lane_count: u16, home: u16, quantity: u32) -> Rebalancer {
-        assert!(home < lane_count, "lane {home} is out of range for {lane_count} lanes");
-        Rebalancer { product, home, lane_count, quantity, phase: Phase::collect(None) }
+    pub fn new(product: ProductId) -> Rebalancer {
+        Rebalancer { product, previous: Vec::new() }
     }
 
-    /// Returns the action that the caller must perform next.
-    pub fn next_action(&self) -> RebalanceAction {
-        match &self.phase {
-            Phase::Collect { views, .. } => {
-                RebalanceAction::Read(u16::try_from(views.len()).unwrap_or(u16::MAX))
+    /// Handles a round of linearizable reads, which must have started after the previous round ended. `views`
+    /// has one entry per lane, `None` if the lane could not be read. Earlier `demands` are served first.
+    pub fn on_round(&mut self, views: &[Option<LaneView>], demands: &[Demand]) -> Plan {
+        let lanes: Vec<&LaneView> = views.iter().flatten().collect();
+        let mut bound = None;
+        if lanes.len() == views.len() {
+            let current: Vec<LaneView> = lanes.iter().copied().cloned().collect();
+            bound = bound_stock(&self.previous, &current);
+            self.previous = current;
+        }
+        Plan { bound, unfinished: self.unfinished(&lanes), new: self.refill(&lanes, demands) }
+    }
+
+    fn unfinished(&self, lanes: &[&LaneView]) -> Vec<Transfer> {
+        let pairs = lanes.iter().flat_map(|from| lanes.iter().map(move |to| (from, to.lane)));
+        let transfers = pairs.filter_map(|(from, to)| {
+            let link = from.neighbours.get(usize::from(to)).filter(|link| link.in_transit > 0)?;
+            Some(self.transfer(from.lane, to, link.last_sent, link.in_transit))
+        });
+        transfers.collect()
+    }
+
+    /// A lane's target is what its demands are granted, plus an even share of the remaining units. Lanes that
+    /// are well below their target get units from those that are furthest above theirs.
+    fn refill(&self, lanes: &[&LaneView], demands: &[Demand]) -> Vec<Transfer> {
+        let (granted, remaining) = grant(lanes, demands);
+        let share = remaining.checked_div(lanes.len() as u64).unwrap_or(0);
+        let above_target =
+            |(lane, granted): (&&LaneView, &u64)| lane.stock.available.saturating_sub(granted + share);
+        let mut surplus: Vec<u64> = lanes.iter().zip(&granted).map(above_target).collect();
+        let mut transfers = Vec::new();
+        for (to, &granted) in lanes.iter().zip(&granted) {
+            if to.stock.available.checked_sub(granted).is_some_and(|spare| !is_low(spare, share)) {
+                continue;
             }
-            Phase::Transfer(transfer, step) => {
-                let transfer = transfer.clone();
-                match step {
-                    TransferStep::Send => {
-                        RebalanceAction::Propose(transfer.from, Command::SendUnits(transfer))
-                    }
-                    TransferStep::Receive => {
-                        RebalanceAction::Propose(transfer.to, Command::ReceiveUnits(transfer))
-                    }
-                    TransferStep::Settle => {
-                        RebalanceAction::Propose(transfer.from, Command::SettleUnits(transfer))
-                    }
-                }
+            let mut missing = granted + share - to.stock.available;
+            while missing > 0 {
+                // A pair of lanes has one transfer at a time.
+                let sources = lanes.iter().zip(&mut surplus).filter_map(|(from, surplus)| {
+                    let link = from.neighbours.get(usize::from(to.lane))?;
+                    (*surplus > 0 && link.in_transit == 0).then_some((from.lane, link.last_sent + 1, surplus))
+                });
+                let Some((from, number, surplus)) = sources.max_by_key(|(_, _, surplus)| **surplus) else {
+                    break;
+                };
+                let units = missing.min(*surplus);
+                *surplus -= units;
+                missing -= units;
+                transfers.push(self.transfer(from, to.lane, number, units));
             }
-            Phase::Finished(StockCheck::SoldOut { available, may_return }) => {
-                RebalanceAction::SoldOut { available: *available, may_return: *may_return }
-            }
-            Phase::Finished(_) => RebalanceAction::Available,
         }
-    }
-
-    /// Handles the result of a [`RebalanceAction::Read`]. Ignores a view that was not requested.
-    pub fn on_read(&mut self, view: LaneView) {
-        if self.next_action() != RebalanceAction::Read(view.lane) {
-            return;
-        }
-        let Phase::Collect { views, previous } = &mut self.phase else { return };
-        views.push(view);
-        if views.len() == usize::from(self.lane_count) {
-            let (previous, views) = (previous.take(), std::mem::take(views));
-            self.phase = self.decide(previous, views);
-        }
-    }
-
-    /// Handles the outcome of a [`RebalanceAction::Propose`]. Does nothing if no proposal is pending.
-    pub fn on_outcome(&mut self, outcome: &Outcome) {
-        let Phase::Transfer(transfer, step) = &self.phase else { return };
-        let is_done = matches!(outcome, Outcome::Done(_) | Outcome::Replayed(_));
-        self.phase = match step {
-            TransferStep::Send if is_done => Phase::Transfer(transfer.clone(), TransferStep::Receive),
-            TransferStep::Receive if is_done => Phase::Transfer(transfer.clone(), TransferStep::Settle),
-            // The transfer is complete, or another rebalancer took the units or sent it first. Read again.
-            _ => Phase::collect(None),
-        };
-    }
-
-    fn decide(&self, previous: Option<Vec<LaneView>>, views: Vec<LaneView>) -> Phase {
-        let home_units = views[usize::from(self.home)].stock.available;
-        let shortfall = u64::from(self.quantity).saturating_sub(home_units);
-        if shortfall == 0 {
-            return Phase::Finished(StockCheck::Enough);
-        }
-        if totals::available_units(&views) >= u64::from(self.quantity) {
-            return self.plan_transfer(shortfall, &views);
-        }
-        match previous.map(|previous| totals::check_sold_out(&previous, &views, self.quantity)) {
-            Some(check @ StockCheck::SoldOut { .. }) => Phase::Finished(check),
-            // The sold-out check needs two rounds of reads. Keep this round and read another.
-            _ => Phase::collect(Some(views)),
-        }
-    }
-
-    /// Chooses a transfer, given that enough units are in other lanes or in transit. Unfinished transfers
-    /// complete first, whatever their destination. Otherwise the lane with the most units sends `shortfall`
-    /// units or half its stock, whichever is more, so that later requests also find units.
-    fn plan_transfer(&self, shortfall: u64, views: &[LaneView]) -> Phase {
-        let pairs = views.iter().flat_map(|from| (0..).zip(&from.neighbours).map(move |peer| (from, peer)));
-        let in_transit = pairs.filter(|(_, (_, neighbour))| neighbour.in_transit > 0);
-        // Prefer a transfer to the home lane: its source cannot send more units there until it is settled.
-        if let Some((from, (to, neighbour))) = in_transit.min_by_key(|(_, (to, _))| *to != self.home) {
-            let (number, units) = (neighbour.last_sent, neighbour.in_transit);
-            return Phase::Transfer(self.transfer(from.lane, to, number, units), TransferStep::Receive);
-        }
-        let other_lanes = views.iter().filter(|lane| lane.lane != self.home);
-        match other_lanes.max_by_key(|lane| lane.stock.available).filter(|lane| lane.stock.available > 0) {
-            Some(source) => {
-                let units = shortfall.max(source.stock.available / 2).min(source.stock.available);
-                let number = source.neighbours[usize::from(self.home)].last_sent + 1;
-                Phase::Transfer(self.transfer(source.lane, self.home, number, units), TransferStep::Send)
-            }
-            None => Phase::collect(None),
-        }
+        transfers
     }
 
     fn transfer(&self, from: u16, to: u16, number: u64, units: u64) -> Transfer {
@@ -164,8 +108,26 @@ impl Rebalancer {
     }
 }
 
-impl Phase {
-    fn collect(previous: Option<Vec<LaneView>>) -> Phase {
-        Phase::Collect { previous, views: Vec::new() }
+/// Assigns the available units to `demands`: first to each one's first request, in order, then evenly to their
+/// other requests. Returns the units for each of `lanes`, and the units that remain.
+fn grant(lanes: &[&LaneView], demands: &[Demand]) -> (Vec<u64>, u64) {
+    let mut remaining = lanes.iter().map(|lane| lane.stock.available).fold(0, u64::saturating_add);
+    let (mut granted, mut extras) = (vec![0; lanes.len()], Vec::new());
+    for demand in demands {
+        if let Some(index) = lanes.iter().position(|lane| lane.lane == demand.lane)
+            && demand.quantity <= remaining
+        {
+            remaining -= demand.quantity;
+            granted[index] += demand.quantity;
+            extras.push((demand.extra, index));
+        }
     }
+    // Smallest first, so that the larger demands share what the smaller ones leave.
+    extras.sort_unstable();
+    for (position, &(extra, index)) in extras.iter().enumerate() {
+        let units = extra.min(remaining / (extras.len() - position) as u64);
+        remaining -= units;
+        granted[index] += units;
+    }
+    (granted, remaining)
 }

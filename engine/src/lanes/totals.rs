@@ -1,43 +1,48 @@
 //! Totals across all lanes, and the sold-out check. A lane is one shard's share of a product's stock.
 
+use bincode::{Decode, Encode};
+
+use crate::types::Refusal;
 use crate::types::lane::LaneView;
 
-/// The result of [`check_sold_out`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StockCheck {
-    /// At some instant between the two rounds of reads, fewer units were available than requested.
-    SoldOut {
-        /// An upper bound on the units available at that instant.
-        available: u64,
-        /// Whether any units are held and could become available again.
-        may_return: bool,
-    },
-    /// Enough units may be available.
-    Enough,
-    /// A lane gained units between the two rounds of reads, so the check is inconclusive.
-    Changed,
+/// A limit on the units that all lanes together had at one instant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct StockBound {
+    available_max: u64,
+    /// The count of the second round, which is newer than the limit and therefore shown to buyers.
+    available: u64,
+    may_return: bool,
 }
 
-/// Checks whether fewer than `quantity` units are available, given two rounds of reads of every lane. All of
-/// `first` must have been read before any of `second`.
+impl StockBound {
+    /// Returns the refusal of a request for `quantity` units, if the bound proves that there were too few. It
+    /// applies only to requests that arrived before the second round of reads started.
+    pub fn refusal(self, quantity: u64) -> Option<Refusal> {
+        let StockBound { available_max, available, may_return } = self;
+        (available_max < quantity).then_some(Refusal::SoldOut { available, may_return })
+    }
+}
+
+/// Bounds the units that were available when the second of two rounds of reads started. Each round reads every
+/// lane, and `first` must have ended before that, by any length of time. Returns `None` if a lane gained units.
 ///
-/// Consider an instant between the rounds. If a lane's `gain_count` is the same in both, its available stock
-/// can only have decreased since `first`. Units in transit at that instant are counted in their source's
-/// first view, either as available or as in transit. So the sum over `first` is an upper bound at that
-/// instant. If it is below `quantity`, a refusal is linearizable.
+/// If a lane's `gain_count` is the same in both rounds, its available stock can only have decreased since
+/// `first`. Units in transit at that instant are counted in their source's first view, either as available or
+/// as in transit. So the sum over `first` is an upper bound, and a refusal based on it is linearizable.
 ///
 /// Two equal sums would not be enough: both rounds can miss a unit that is released in one lane just before
 /// one is reserved in another.
-pub fn check_sold_out(first: &[LaneView], second: &[LaneView], quantity: u32) -> StockCheck {
-    let upper_bound = available_units(first);
-    if upper_bound >= u64::from(quantity) {
-        return StockCheck::Enough;
-    }
+pub(super) fn bound_stock(first: &[LaneView], second: &[LaneView]) -> Option<StockBound> {
     let is_unchanged = |(first, second): (&LaneView, &LaneView)| first.gain_count == second.gain_count;
     if first.len() != second.len() || !first.iter().zip(second).all(is_unchanged) {
-        return StockCheck::Changed;
+        return None;
     }
-    StockCheck::SoldOut { available: upper_bound, may_return: second.iter().any(|lane| lane.stock.held > 0) }
+    let available_max = available_units(first);
+    Some(StockBound {
+        available_max,
+        available: available_units(second).min(available_max),
+        may_return: second.iter().any(|lane| lane.stock.held > 0),
+    })
 }
 
 /// Returns the units available across all lanes, including units in transit.

@@ -7,7 +7,6 @@ use super::world::{Move, Scenario, World};
 #[derive(Debug, Default)]
 pub(crate) struct Stats {
     pub(crate) states: usize,
-    pub(crate) final_states: usize,
     /// The largest number of transfers in any final state.
     pub(crate) max_transfers: u64,
     /// The largest numbers of granted and of refused buyers, each over all final states.
@@ -19,7 +18,6 @@ impl Stats {
     fn record(&mut self, world: &World) {
         self.states += 1;
         if world.is_final() {
-            self.final_states += 1;
             let (granted, refused) = world.granted_and_refused();
             self.max_transfers = self.max_transfers.max(world.transfers());
             self.max_granted = self.max_granted.max(granted);
@@ -27,12 +25,12 @@ impl Stats {
         }
     }
 
-    /// Asserts the maximum granted and refused counts, and that the search covered transfers and over 1,000
+    /// Asserts the maximum granted and refused counts, and that the search covered transfers and over 100
     /// states.
     #[track_caller]
     pub(crate) fn assert_outcomes(&self, max_granted: usize, max_refused: usize) {
         assert_eq!((self.max_granted, self.max_refused), (max_granted, max_refused), "{self:?}");
-        assert!(self.max_transfers > 0 && self.states > 1_000, "{self:?}");
+        assert!(self.max_transfers > 0 && self.states > 100, "{self:?}");
     }
 }
 
@@ -49,7 +47,7 @@ pub(crate) fn explore(scenario: &Scenario) -> Stats {
     let mut stack = vec![(0, initial)];
     while let Some((index, world)) = stack.pop() {
         stats.record(&world);
-        if world.is_final() || world.is_at_transfer_limit() {
+        if world.is_final() {
             graph.final_states.push(index);
         }
         for step in world.moves() {

@@ -1,16 +1,18 @@
-//! The system under exploration: the lanes of one product, each on its own shard, and a few buyers. A buyer
-//! whose home lane is empty runs a rebalancer. A move is one step of one buyer.
+//! The system under exploration: the lanes of one product, each on its own shard, a few buyers, and a coordinator
+//! that runs the rebalancer for the buyers whose home lane has too few units.
 
 use std::rc::Rc;
 
-use engine::command::{PutLane, PutProduct, Reserve};
-use engine::lane::LaneView;
-use engine::lanes::{RebalanceAction, Rebalancer, available_units, total_units};
+use engine::command::Reserve;
+use engine::lane::{LaneView, SyncLane, Transfer};
+use engine::lanes::{Demand, Rebalancer, available_units, home_lane, total_units};
 use engine::{Command, Outcome, ProductId, Proposal, Refusal, SaleTerms, Shard, ShardId};
 
-use crate::fixtures::{self, INIT, START, cancel, one_unit, sale_terms};
+use crate::fixtures::{self, ACTIVATE_RULES_2, INIT, START, cancel, one_unit, put_product, sale_terms, text};
 
 const PRODUCT: &str = "shoe";
+/// More transfers on one path mean that units move back and forth.
+const TRANSFERS_MAX: u64 = 16;
 
 /// The stock, lanes, buyers and fault budget of one exploration.
 #[derive(Clone, Debug)]
@@ -20,11 +22,8 @@ pub(crate) struct Scenario {
     pub(crate) buyers: Vec<BuyerPlan>,
     /// The total number of proposal responses that may be lost.
     pub(crate) lost_responses: u8,
-    /// The total number of times that a rebalancer may crash and restart.
-    pub(crate) crashes: u8,
-    /// The maximum number of transfers on one path. Concurrent rebalancers can take units from each other
-    /// forever.
-    pub(crate) max_transfers: u64,
+    /// The total number of times that a new coordinator may take over.
+    pub(crate) failovers: u8,
 }
 
 /// A buyer's request.
@@ -36,29 +35,47 @@ pub(crate) struct BuyerPlan {
     pub(crate) cancels: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum BuyerState {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum BuyerState {
     New,
-    /// The home lane had too few units. `min_available` is the lowest total availability of all lanes since
-    /// the request began.
-    Rebalancing {
-        rebalancer: Rebalancer,
-        min_available: u64,
+    /// The home lane had too few units.
+    Waiting {
+        /// Whether all lanes together have had too few at some instant since.
+        was_sold_out: bool,
     },
     Holding,
     Cancelled,
     Refused,
 }
 
-/// One step of the buyer with the given index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Move {
-    /// The buyer takes its next step.
-    Step(usize),
-    /// The buyer takes its next step, but the response to the proposal is lost.
+    /// The buyer with this index takes its next step.
+    Buyer(usize),
+    /// The coordinator reads this lane. The first read starts a round.
+    Read(u16),
+    /// The transfer with this index takes its next step.
+    Transfer(usize),
+    /// Like `Transfer`, but the response is lost, so the coordinator abandons the transfer.
     LoseResponse(usize),
-    /// The buyer's rebalancer crashes and restarts.
-    Crash(usize),
+    /// A new coordinator starts. The old one's transfers continue beside it.
+    Failover,
+}
+
+/// A round of reads in progress.
+#[derive(Clone, Debug)]
+struct Round {
+    /// The buyers that were waiting when it started.
+    buyers: Vec<usize>,
+    views: Vec<Option<LaneView>>,
+}
+
+/// The next command of a transfer.
+#[derive(Clone, Debug)]
+struct Step {
+    command: Command,
+    /// Whether a previous coordinator started it, so that the current one does not wait for it.
+    is_orphan: bool,
 }
 
 /// One state of the system.
@@ -67,71 +84,76 @@ pub(crate) struct World {
     scenario: Rc<Scenario>,
     /// The commands applied at each lane.
     logs: Vec<Rc<Vec<Command>>>,
-    /// The current view and state hash of each lane, derived from `logs`.
+    /// The current view of each lane, derived from `logs`.
     views: Vec<LaneView>,
-    hashes: Vec<u64>,
     buyers: Vec<BuyerState>,
+    rebalancer: Rebalancer,
+    round: Option<Round>,
+    steps: Vec<Step>,
     losses_left: u8,
-    crashes_left: u8,
+    failovers_left: u8,
 }
 
 impl World {
+    /// Creates the lanes and lets the coordinator share out the stock.
     pub(crate) fn new(scenario: Scenario) -> World {
-        let scenario = Rc::new(scenario);
+        let terms = SaleTerms { lanes: scenario.lanes, ..sale_terms(scenario.stock, 100) };
+        let mut logs = vec![vec![INIT, ACTIVATE_RULES_2, put_product(PRODUCT, terms)]];
+        let source = replay(0, &logs[0]).0.lane_terms(&product()).expect("lane 0 exists");
+        logs.extend((1..scenario.lanes).map(|lane| {
+            vec![
+                INIT,
+                ACTIVATE_RULES_2,
+                Command::SyncLane(Box::new(SyncLane { lane, source: source.clone() })),
+            ]
+        }));
         let mut world = World {
-            logs: (0..scenario.lanes).map(|_| Rc::default()).collect(),
-            views: Vec::new(),
-            hashes: Vec::new(),
+            views: (0..).zip(&logs).map(|(lane, log)| view(&replay(lane, log).0)).collect(),
+            logs: logs.into_iter().map(Rc::new).collect(),
             buyers: vec![BuyerState::New; scenario.buyers.len()],
+            rebalancer: Rebalancer::new(product()),
+            round: None,
+            steps: Vec::new(),
             losses_left: scenario.lost_responses,
-            crashes_left: scenario.crashes,
-            scenario,
+            failovers_left: scenario.failovers,
+            scenario: Rc::new(scenario),
         };
-        for lane in 0..world.scenario.lanes {
-            let terms = SaleTerms { lanes: world.scenario.lanes, ..sale_terms(world.scenario.stock, 100) };
-            let put = PutProduct { product: product(), terms, if_revision: None };
-            let log = vec![INIT, Command::PutLane(Box::new(PutLane { put, lane }))];
-            let (shard, outcomes) = replay(lane, &log);
-            assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
-            world.views.push(view(&shard));
-            world.hashes.push(shard.hash());
-            world.logs[usize::from(lane)] = Rc::new(log);
+        (0..world.scenario.lanes).for_each(|lane| world.read(lane).expect("no buyer is waiting"));
+        while !world.steps.is_empty() {
+            world.step(0, true);
         }
         world
     }
 
     /// Returns a key that identifies this state.
     pub(crate) fn key(&self) -> String {
-        format!("{:?} {:?} {} {}", self.hashes, self.buyers, self.losses_left, self.crashes_left)
+        let World { views, buyers, rebalancer, round, steps, losses_left, failovers_left, .. } = self;
+        format!("{views:?} {buyers:?} {rebalancer:?} {round:?} {steps:?} {losses_left} {failovers_left}")
     }
 
     pub(crate) fn moves(&self) -> Vec<Move> {
-        let mut moves = Vec::new();
-        for (index, buyer) in self.buyers.iter().enumerate() {
-            match buyer {
-                BuyerState::New => moves.push(Move::Step(index)),
-                BuyerState::Holding if self.scenario.buyers[index].cancels => moves.push(Move::Step(index)),
-                BuyerState::Holding | BuyerState::Cancelled | BuyerState::Refused => {}
-                BuyerState::Rebalancing { rebalancer, .. } => {
-                    let sends_units = matches!(
-                        rebalancer.next_action(),
-                        RebalanceAction::Propose(_, Command::SendUnits(_))
-                    );
-                    if sends_units && self.transfers() >= self.scenario.max_transfers {
-                        continue;
-                    }
-                    moves.push(Move::Step(index));
-                    if self.losses_left > 0
-                        && matches!(rebalancer.next_action(), RebalanceAction::Propose(..))
-                    {
-                        moves.push(Move::LoseResponse(index));
-                    }
-                    if self.crashes_left > 0 {
-                        moves.push(Move::Crash(index));
-                    }
+        let can_step = |&index: &usize| {
+            let plan = self.scenario.buyers[index];
+            match self.buyers[index] {
+                BuyerState::New => true,
+                BuyerState::Waiting { .. } => {
+                    self.views[usize::from(plan.home_lane)].stock.available >= u64::from(plan.quantity)
                 }
+                BuyerState::Holding => plan.cancels,
+                BuyerState::Cancelled | BuyerState::Refused => false,
             }
-        }
+        };
+        let mut moves: Vec<Move> = (0..self.buyers.len()).filter(can_step).map(Move::Buyer).collect();
+        let has_work = !self.waiting_buyers().is_empty() || self.has_unsettled_transfer();
+        let can_start = has_work && self.steps.iter().all(|step| step.is_orphan);
+        let is_unread = |&lane: &u16| {
+            self.round.as_ref().map_or(can_start, |round| round.views[usize::from(lane)].is_none())
+        };
+        moves.extend((0..self.scenario.lanes).filter(is_unread).map(Move::Read));
+        moves.extend((0..self.steps.len()).map(Move::Transfer));
+        moves.extend((0..self.steps.len()).filter(|_| self.losses_left > 0).map(Move::LoseResponse));
+        // At any other time, a failover only repeats reads.
+        moves.extend((self.failovers_left > 0 && !self.steps.is_empty()).then_some(Move::Failover));
         moves
     }
 
@@ -141,33 +163,32 @@ impl World {
     /// Returns a description of the violated invariant.
     pub(crate) fn apply_move(&mut self, step: Move) -> Result<(), String> {
         match step {
-            Move::Step(index) => self.step(index, true)?,
+            Move::Buyer(index) => self.buy_or_cancel(index),
+            Move::Read(lane) => self.read(lane)?,
+            Move::Transfer(index) => self.step(index, true),
             Move::LoseResponse(index) => {
                 self.losses_left -= 1;
-                self.step(index, false)?;
+                self.step(index, false);
             }
-            Move::Crash(index) => {
-                self.crashes_left -= 1;
-                if let BuyerState::Rebalancing { min_available, .. } = self.buyers[index] {
-                    self.buyers[index] =
-                        BuyerState::Rebalancing { rebalancer: self.rebalancer(index), min_available };
-                }
+            Move::Failover => {
+                self.failovers_left -= 1;
+                (self.rebalancer, self.round) = (Rebalancer::new(product()), None);
+                self.steps.iter_mut().for_each(|step| step.is_orphan = true);
             }
         }
-        let total_available = available_units(&self.views);
-        for buyer in &mut self.buyers {
-            if let BuyerState::Rebalancing { min_available, .. } = buyer {
-                *min_available = total_available.min(*min_available);
+        let available = available_units(&self.views);
+        for (buyer, plan) in self.buyers.iter_mut().zip(&self.scenario.buyers) {
+            if let BuyerState::Waiting { was_sold_out } = buyer {
+                *was_sold_out |= available < u64::from(plan.quantity);
             }
         }
         self.check()
     }
 
-    /// Returns whether every buyer has been granted or refused.
+    /// Returns whether every buyer has been granted or refused, and no unit is left in transit.
     pub(crate) fn is_final(&self) -> bool {
-        self.buyers
-            .iter()
-            .all(|buyer| matches!(buyer, BuyerState::Holding | BuyerState::Cancelled | BuyerState::Refused))
+        let (granted, refused) = self.granted_and_refused();
+        granted + refused == self.buyers.len() && !self.has_unsettled_transfer()
     }
 
     pub(crate) fn granted_and_refused(&self) -> (usize, usize) {
@@ -175,84 +196,103 @@ impl World {
         (count(BuyerState::Holding) + count(BuyerState::Cancelled), count(BuyerState::Refused))
     }
 
-    /// Returns whether the transfer limit is reached, which cuts the search short.
-    pub(crate) fn is_at_transfer_limit(&self) -> bool {
-        self.transfers() >= self.scenario.max_transfers
-    }
-
+    /// Returns the number of transfers after the initial ones.
     pub(crate) fn transfers(&self) -> u64 {
-        self.views.iter().flat_map(|view| &view.neighbours).map(|neighbour| neighbour.last_sent).sum()
+        let links = self.views.iter().flat_map(|view| &view.neighbours);
+        links.map(|link| link.last_sent).sum::<u64>() - u64::from(self.scenario.lanes - 1)
     }
 
-    fn step(&mut self, index: usize, gets_response: bool) -> Result<(), String> {
-        let plan = self.scenario.buyers[index];
-        match self.buyers[index].clone() {
-            BuyerState::New => self.reserve(index, plan),
-            BuyerState::Holding => {
-                self.apply(plan.home_lane, cancel(index as u64 + 1));
-                self.buyers[index] = BuyerState::Cancelled;
-            }
-            BuyerState::Cancelled | BuyerState::Refused => {}
-            BuyerState::Rebalancing { mut rebalancer, min_available } => match rebalancer.next_action() {
-                RebalanceAction::Read(lane) => {
-                    rebalancer.on_read(self.views[usize::from(lane)].clone());
-                    self.buyers[index] = BuyerState::Rebalancing { rebalancer, min_available };
-                }
-                RebalanceAction::Propose(lane, command) => {
-                    let outcome = self.apply(lane, command);
-                    if gets_response {
-                        rebalancer.on_outcome(&outcome);
-                    }
-                    self.buyers[index] = BuyerState::Rebalancing { rebalancer, min_available };
-                }
-                RebalanceAction::Available => self.reserve(index, plan),
-                RebalanceAction::SoldOut { available, .. } => {
-                    if min_available >= u64::from(plan.quantity) {
-                        return Err(format!(
-                            "buyer {index} was refused with {available} available, but at least {min_available} \
-                             were always available"
-                        ));
-                    }
-                    self.buyers[index] = BuyerState::Refused;
-                }
-            },
+    fn has_unsettled_transfer(&self) -> bool {
+        self.views.iter().flat_map(|view| &view.neighbours).any(|link| link.in_transit > 0)
+    }
+
+    fn waiting_buyers(&self) -> Vec<usize> {
+        (0..self.buyers.len())
+            .filter(|&index| matches!(self.buyers[index], BuyerState::Waiting { .. }))
+            .collect()
+    }
+
+    fn buy_or_cancel(&mut self, index: usize) {
+        let (plan, number) = (self.scenario.buyers[index], index as u64 + 1);
+        if self.buyers[index] == BuyerState::Holding {
+            self.apply(plan.home_lane, cancel(number));
+            self.buyers[index] = BuyerState::Cancelled;
+            return;
         }
-        Ok(())
-    }
-
-    fn reserve(&mut self, index: usize, plan: BuyerPlan) {
-        let reserve = one_unit(index as u64 + 1, PRODUCT, &format!("buyer-{index}"));
-        let reserve = Reserve { quantity: plan.quantity, ..reserve };
+        let is_at_home =
+            |name: &String| home_lane(&product(), &text(name), self.scenario.lanes) == plan.home_lane;
+        let name =
+            (0..).map(|suffix: u32| format!("buyer-{index}-{suffix}")).find(is_at_home).expect("a name");
+        let reserve = Reserve { quantity: plan.quantity, ..one_unit(number, PRODUCT, &name) };
         self.buyers[index] = match self.apply(plan.home_lane, Command::Reserve(reserve)) {
             Outcome::Done(_) => BuyerState::Holding,
-            Outcome::Refused(Refusal::SoldOut { .. }) => {
-                // The request is still in progress, so the current availability counts.
-                let min_available = available_units(&self.views);
-                BuyerState::Rebalancing { rebalancer: self.rebalancer(index), min_available }
-            }
+            Outcome::Refused(Refusal::SoldOut { .. }) => BuyerState::Waiting { was_sold_out: false },
             other => panic!("expected a hold or a sold-out refusal, got {other:?}"),
         };
     }
 
-    fn rebalancer(&self, index: usize) -> Rebalancer {
-        let BuyerPlan { home_lane, quantity, .. } = self.scenario.buyers[index];
-        Rebalancer::new(product(), self.scenario.lanes, home_lane, quantity)
+    /// Reads a lane. After the last read of a round, refuses buyers and starts transfers as planned.
+    fn read(&mut self, lane: u16) -> Result<(), String> {
+        let (started, lane) = (self.round.take(), usize::from(lane));
+        let mut round = started
+            .unwrap_or_else(|| Round { buyers: self.waiting_buyers(), views: vec![None; self.views.len()] });
+        round.views[lane] = Some(self.views[lane].clone());
+        if round.views.contains(&None) {
+            self.round = Some(round);
+            return Ok(());
+        }
+        let demand = |&index: &usize| {
+            let BuyerPlan { home_lane, quantity, .. } = self.scenario.buyers[index];
+            Demand { lane: home_lane, quantity: quantity.into(), extra: 0 }
+        };
+        let demands: Vec<Demand> = round.buyers.iter().map(demand).collect();
+        let plan = self.rebalancer.on_round(&round.views, &demands);
+        for (&index, demand) in round.buyers.iter().zip(&demands) {
+            if let BuyerState::Waiting { was_sold_out } = self.buyers[index]
+                && let Some(refusal) = plan.bound.and_then(|bound| bound.refusal(demand.quantity))
+            {
+                if !was_sold_out {
+                    return Err(format!(
+                        "buyer {index} got {refusal:?}, but enough units were always available"
+                    ));
+                }
+                self.buyers[index] = BuyerState::Refused;
+            }
+        }
+        let commands = plan.unfinished.into_iter().map(Command::ReceiveUnits);
+        let commands = commands.chain(plan.new.into_iter().map(Command::SendUnits));
+        self.steps.extend(commands.map(|command| Step { command, is_orphan: false }));
+        Ok(())
+    }
+
+    fn step(&mut self, index: usize, gets_response: bool) {
+        let command = self.steps[index].command.clone();
+        let (lane, next) = match command.clone() {
+            Command::SendUnits(transfer) => (transfer.from, Some(Command::ReceiveUnits(transfer))),
+            Command::ReceiveUnits(transfer) => (transfer.to, Some(Command::SettleUnits(transfer))),
+            Command::SettleUnits(Transfer { from, .. }) => (from, None),
+            other => panic!("expected a step of a transfer, got {other:?}"),
+        };
+        let is_done = matches!(self.apply(lane, command), Outcome::Done(_));
+        match next.filter(|_| is_done && gets_response) {
+            Some(next) => self.steps[index].command = next,
+            None => drop(self.steps.remove(index)),
+        }
     }
 
     fn apply(&mut self, lane: u16, command: Command) -> Outcome {
         let index = usize::from(lane);
         Rc::make_mut(&mut self.logs[index]).push(command);
         let (shard, outcomes) = replay(lane, &self.logs[index]);
-        (self.views[index], self.hashes[index]) = (view(&shard), shard.hash());
-        let outcome = outcomes.into_iter().next_back().expect("one outcome per command");
-        if matches!(outcome, Outcome::Refused(_)) {
-            // A refused command has no effect, so it need not be replayed.
+        let before = std::mem::replace(&mut self.views[index], view(&shard));
+        if before == self.views[index] {
+            // The command had no effect, so it need not be replayed.
             Rc::make_mut(&mut self.logs[index]).pop();
         }
-        outcome
+        outcomes.into_iter().next_back().expect("one outcome per command")
     }
 
-    /// Checks that units are conserved across the lanes and not oversold.
+    /// Checks that units are conserved across the lanes, are not oversold, and come to rest.
     fn check(&self) -> Result<(), String> {
         let (total, stock) = (total_units(&self.views), self.scenario.stock);
         if total != stock {
@@ -269,16 +309,22 @@ impl World {
                 "buyers hold {held} of {stock} units, but the lanes count {held_in_lanes} as held"
             ));
         }
+        if self.transfers() > TRANSFERS_MAX {
+            return Err(format!("more than {TRANSFERS_MAX} transfers"));
+        }
         Ok(())
     }
 }
 
 fn product() -> ProductId {
-    PRODUCT.parse().expect("an id")
+    text(PRODUCT)
 }
 
+/// Omits the version, which no decision depends on, so that more paths lead to the same state.
 fn view(shard: &Shard) -> LaneView {
-    shard.lane(&product()).expect("the lane exists")
+    let mut view = shard.lane(&product()).expect("the lane exists");
+    view.stock.version = 0;
+    view
 }
 
 fn replay(lane: u16, log: &[Command]) -> (Shard, Vec<Outcome>) {
