@@ -78,8 +78,8 @@ pub fn from_payload(payload: &Payload) -> Result<Arc<NumberedBatch>, Error> {
 
 #[cfg(test)]
 mod tests {
-    use engine::command::{AdjustStock, Confirm, Pay, ProviderEvent, Purchase, PutLane, PutProduct, Reserve};
-    use engine::lane::Transfer;
+    use engine::command::{AdjustStock, Confirm, Pay, ProviderEvent, Purchase, PutProduct, Reserve};
+    use engine::lane::{LaneTerms, SyncLane, Transfer};
     use engine::saga::{PaymentParams, ProviderResult, TaskReport};
     use engine::{
         AdjustmentId, Fingerprint, LogDuration, LogTime, Money, OrderId, PaymentMode, Proposal, RefundId,
@@ -143,6 +143,16 @@ mod tests {
             payment: PaymentMode::External,
             lanes: u16::MAX,
         };
+        let source = LaneTerms {
+            product: product(),
+            version: u64::MAX,
+            terms: terms.clone(),
+            details: Default::default(),
+            revision: u64::MAX,
+            paused: true,
+            archived: true,
+            created_at: LogTime(u64::MAX),
+        };
         let put = PutProduct { product: product(), terms, if_revision: Some(u64::MAX) };
         let reserve = Reserve {
             reservation: ReservationId([255; 16]),
@@ -170,11 +180,11 @@ mod tests {
         let transfer =
             Transfer { product: product(), from: 65_535, to: 65_535, number: u64::MAX, units: u64::MAX };
         [
-            Command::PutProduct(Box::new(put.clone())),
+            Command::PutProduct(Box::new(put)),
             Command::Reserve(reserve),
             Command::Confirm(confirm),
             Command::AdjustStock(adjust),
-            Command::PutLane(Box::new(PutLane { put, lane: u16::MAX })),
+            Command::SyncLane(Box::new(SyncLane { lane: u16::MAX, source })),
             Command::SendUnits(transfer),
         ]
     }

@@ -2,9 +2,9 @@
 //! batch or parked.
 //!
 //! A queued reservation request claims (sets aside) its units until it commits ([`super::claims`]). A request
-//! that needs claimed units is parked until the claim commits or fails ([`super::parked`]). The key fence
-//! rejects delayed duplicates of refused requests ([`super::key_fence`]). A payment slot is capacity reserved
-//! at the payment provider for one payment.
+//! that needs claimed units is parked until the claim commits or fails ([`super::parked`]), and so is one
+//! whose lane is short of units ([`super::shortage`]). The key fence rejects delayed duplicates of refused
+//! requests ([`super::key_fence`]). A payment slot is capacity reserved at the payment provider for one payment.
 
 use engine::access::AccessCommand;
 use engine::{Command, Fingerprint, LogTime, PREFETCH_WINDOW, Proposal, Refusal, Shard, ShardResponse};
@@ -16,6 +16,7 @@ use super::inflight_keys::{JoinResult, Waiter};
 use super::leader_state::LeaderState;
 use super::message::Context;
 use super::request::{NotExecutedReason, Reply, Request, ShardOp};
+use super::shortage::{is_lane_short, outgoing_claim};
 use super::stats::Stage;
 
 /// Maximum number of commands waiting to be proposed.
@@ -108,7 +109,7 @@ impl<R> LeaderState<R> {
     ) -> Option<(Waiter<R>, bool)> {
         let waiter = match key {
             Some(key) => {
-                let waiter = self.deduplicate(engine, ctx, key, waiter)?;
+                let waiter = self.deduplicate(engine, ctx, command, key, waiter)?;
                 if self.key_fence.is_fenced(&key.scope, sent_at) {
                     self.reject_superseded(engine, ctx, command, key, waiter);
                     return None;
@@ -134,7 +135,7 @@ impl<R> LeaderState<R> {
     }
 
     /// Queues a new command. A reservation request is parked instead if uncommitted requests have claimed the
-    /// units that it needs, or if others are already parked for its product.
+    /// units that it needs, if its lane is short of units, or if others are already parked for its product.
     ///
     /// Refusing here cannot leak a payment slot: only commands that the state allows are given one.
     fn enqueue_or_park(
@@ -149,17 +150,20 @@ impl<R> LeaderState<R> {
             if engine.is_target_missing(&proposal.command) {
                 return self.refuse(ctx, proposal.key.as_ref(), smallvec![waiter], &Refusal::NotFound);
             }
+            let claim = outgoing_claim(engine, &proposal.command);
             let pending = self.register(proposal, waiter, has_payment_slot);
-            return self.enqueue(pending, None);
+            return self.enqueue(pending, claim);
         };
         let product = &attempt.reserve.product;
         match engine.check_attempt(attempt, proposal.key.is_some()) {
-            Err(refusal) => self.refuse(ctx, proposal.key.as_ref(), smallvec![waiter], &refusal),
+            Err(refusal) if !is_lane_short(engine, product, &refusal) => {
+                self.refuse(ctx, proposal.key.as_ref(), smallvec![waiter], &refusal);
+            }
             Ok(availability) if !self.parked.has_product(product) && self.claims.allows(&availability) => {
                 let pending = self.register(proposal, waiter, has_payment_slot);
                 self.enqueue(pending, Some(availability.claim));
             }
-            Ok(_) => {
+            Ok(_) | Err(_) => {
                 let product = product.clone();
                 let pending = self.register(proposal, waiter, has_payment_slot);
                 self.parked.park(product, pending);
@@ -172,6 +176,7 @@ impl<R> LeaderState<R> {
         &mut self,
         engine: &Shard,
         ctx: &mut Context<'_, R>,
+        command: &Command,
         key: &Fingerprint,
         waiter: Waiter<R>,
     ) -> Option<Waiter<R>> {
@@ -193,7 +198,7 @@ impl<R> LeaderState<R> {
             return Some(waiter);
         }
         match self.inflight_keys.join(key, waiter) {
-            JoinResult::First | JoinResult::Joined => {}
+            JoinResult::First | JoinResult::Joined => self.record_duplicate(engine, command, key),
             JoinResult::KeyReused(waiter) => {
                 self.reply_when_confirmed(ctx, waiter, Reply::Refused(Refusal::KeyReused));
             }
@@ -217,8 +222,10 @@ impl<R> LeaderState<R> {
         key: &Fingerprint,
         waiter: Waiter<R>,
     ) {
-        match command.attempt().map(|attempt| engine.check_attempt(attempt, true)) {
-            Some(Err(refusal)) => self.refuse(ctx, Some(key), smallvec![waiter], &refusal),
+        match command.attempt().map(|attempt| (attempt.reserve, engine.check_attempt(attempt, true))) {
+            Some((reserve, Err(refusal))) if !is_lane_short(engine, &reserve.product, &refusal) => {
+                self.refuse(ctx, Some(key), smallvec![waiter], &refusal);
+            }
             _ => self.fence_and_reply(
                 ctx,
                 Some(key),

@@ -5,10 +5,11 @@ use std::hint::black_box;
 
 use engine::{Outcome, PREFETCH_WINDOW, Refusal, Shard};
 
-use super::inflight::InflightBatch;
+use super::inflight::{InflightBatch, PendingProposal};
 use super::leader_state::LeaderState;
 use super::message::Context;
 use super::request::{NotExecutedReason, Reply};
+use super::shortage::short_lane;
 
 /// Minimum batch size for prefetching. Applying a batch this large evicts the data that the replies need from
 /// the CPU caches.
@@ -37,6 +38,12 @@ impl<R> LeaderState<R> {
                 keys.for_each(|key| _ = black_box(self.inflight_keys.contains(key)));
             }
             if !matches!(outcome, Outcome::Done(_)) {
+                if let Outcome::Refused(refusal) = outcome
+                    && let Some(product) = short_lane(engine, &proposal.command, refusal)
+                {
+                    self.park_again(ctx, product, PendingProposal { proposal: proposal.clone(), meta });
+                    continue;
+                }
                 self.release_payment_slot(proposal, &meta);
             }
             let waiters = self.take_waiters(proposal, meta);

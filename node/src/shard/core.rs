@@ -55,6 +55,8 @@ pub struct Core<R> {
     /// Whether applying entries collects their events for live update streams.
     should_collect_events: bool,
     is_short_of_memory: bool,
+    /// Continues across leader states, so that a late answer to a request for units matches no newer request.
+    parked_sequence: u64,
 }
 
 impl<R> Core<R> {
@@ -78,6 +80,7 @@ impl<R> Core<R> {
             timeouts_checked_at_ms: 0,
             should_collect_events: true,
             is_short_of_memory: false,
+            parked_sequence: 0,
         }
     }
 
@@ -125,6 +128,12 @@ impl<R> Core<R> {
                 }
             }
             Message::MemoryShortage(is_short) => self.is_short_of_memory = is_short,
+            Message::UnitsAnswered { product, number, bound } => {
+                if let Some(leader) = &mut self.leader {
+                    leader.parked.record_answer(&product, number, bound);
+                    leader.unpark(&self.engine, &mut ctx);
+                }
+            }
             Message::Tick => self.on_tick(&mut ctx),
         }
     }
@@ -148,6 +157,7 @@ impl<R> Core<R> {
         }
         if let Some(leader) = self.leader.take() {
             self.randomness.nonce = leader.inflight.next_nonce();
+            self.parked_sequence = leader.parked.next_sequence();
             if let Some(clock) = &leader.clock {
                 self.leader_clock.record(ctx.reading, leader.leader_term, clock.now(ctx.reading));
             }
@@ -162,6 +172,7 @@ impl<R> Core<R> {
             leader_term,
             is_ready,
             self.randomness.nonce,
+            self.parked_sequence,
             self.batch_weight_max,
             SharedPaymentAdmission::clone(&self.payment_admission),
         ));
@@ -267,6 +278,8 @@ impl<R> Core<R> {
         if ctx.reading.boot_ms >= self.timeouts_checked_at_ms + TIMEOUT_CHECK_INTERVAL_MS {
             self.timeouts_checked_at_ms = ctx.reading.boot_ms;
             leader.time_out_requests(ctx);
+            // An expired request may have held up others, and a lane that is short of units commits nothing.
+            leader.unpark(&self.engine, ctx);
         }
     }
 

@@ -65,6 +65,7 @@ impl<R> LeaderState<R> {
         leader_term: LeaderTerm,
         is_ready: bool,
         nonce: u64,
+        parked_sequence: u64,
         batch_weight_max: usize,
         payment_admission: SharedPaymentAdmission,
     ) -> LeaderState<R> {
@@ -76,7 +77,7 @@ impl<R> LeaderState<R> {
             node_times: None,
             queued: VecDeque::new(),
             inflight: InflightBatches::new(nonce),
-            parked: ParkedRequests::default(),
+            parked: ParkedRequests::new(parked_sequence),
             claims: PendingClaims::default(),
             inflight_keys: InflightKeys::default(),
             unconfirmed: ConfirmQueue::default(),
@@ -222,35 +223,9 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Queues or refuses each product's parked requests in order, until one must still wait.
-    pub(super) fn unpark(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
-        let mut refused_arrivals = Vec::new();
-        for product in self.parked.products() {
-            while let Some(pending) = self.parked.head(&product) {
-                let has_key = pending.proposal.key.is_some();
-                let Some(attempt) = pending.proposal.command.attempt() else { break };
-                match engine.check_attempt(attempt, has_key) {
-                    Ok(availability) if self.claims.allows(&availability) => {
-                        let pending = self.parked.pop(&product).expect("queue has a head");
-                        self.enqueue(pending, Some(availability.claim));
-                    }
-                    Ok(_) => break,
-                    Err(refusal) => {
-                        let PendingProposal { proposal, meta } =
-                            self.parked.pop(&product).expect("queue has a head");
-                        self.release_payment_slot(&proposal, &meta);
-                        refused_arrivals.push(meta.arrived_at);
-                        let waiters = self.take_waiters(&proposal, meta);
-                        self.refuse(ctx, proposal.key.as_ref(), waiters, &refusal);
-                    }
-                }
-            }
-        }
-        ctx.record_dequeued(&refused_arrivals);
-    }
-
-    /// Starts a leadership check if replies are waiting for one, and proposes the queued commands.
+    /// Requests units and a leadership check if requests are waiting for them, and proposes the queued commands.
     pub(super) fn flush(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
+        self.request_units(engine, ctx);
         if let Some(round) = self.unconfirmed.start_round() {
             ctx.actions.push(Action::CheckLeadership { round, leader_term: self.leader_term });
         }
@@ -313,13 +288,7 @@ impl<R> LeaderState<R> {
         let mut expired = self.take_queued(|pending| pending.proposal.not_after < now);
         expired.append(&mut self.parked.take_expired(now));
         ctx.record_dequeued(&expired.iter().map(|pending| pending.meta.arrived_at).collect::<Vec<_>>());
-        for PendingProposal { proposal, meta } in expired {
-            self.release_payment_slot(&proposal, &meta);
-            let waiters = self.take_waiters(&proposal, meta);
-            waiters.into_iter().for_each(|waiter| {
-                ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::Expired))
-            });
-        }
+        expired.into_iter().for_each(|pending| self.reject(ctx, pending, NotExecutedReason::Expired));
         for pending in self.unconfirmed.take_expired(now) {
             ctx.reply(pending.waiter.reply_to, Reply::NotExecuted(NotExecutedReason::Expired));
         }
@@ -343,12 +312,8 @@ impl<R> LeaderState<R> {
     /// Ends the term. Waiters on in-flight batches get `Unknown`, and all others get `NotLeader`.
     pub(super) fn step_down(mut self, ctx: &mut Context<'_, R>) {
         let taken = self.take_queued(|_| true);
-        for PendingProposal { proposal, meta } in taken.into_iter().chain(self.parked.drain()) {
-            self.release_payment_slot(&proposal, &meta);
-            let waiters = self.take_waiters(&proposal, meta);
-            waiters.into_iter().for_each(|waiter| {
-                ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::NotLeader))
-            });
+        for pending in taken.into_iter().chain(self.parked.drain()) {
+            self.reject(ctx, pending, NotExecutedReason::NotLeader);
         }
         for pending in self.unconfirmed.drain() {
             ctx.reply(pending.waiter.reply_to, Reply::NotExecuted(NotExecutedReason::NotLeader));

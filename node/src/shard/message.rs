@@ -4,7 +4,8 @@
 
 use std::sync::Arc;
 
-use engine::{Event, LogTime};
+use engine::lanes::{Demand, StockBound};
+use engine::{Event, LogTime, ProductId};
 use raft::types::{LogId, Payload};
 
 use super::clock::{ClockReading, NodeTime};
@@ -54,6 +55,13 @@ pub enum Message<R> {
     AdvanceTime,
     /// Whether a node is short of memory. While one is, the leader refuses new holds and joins.
     MemoryShortage(bool),
+    /// An [`Action::RequestUnits`] ended.
+    UnitsAnswered {
+        product: ProductId,
+        number: u64,
+        /// Set if the product has too few units. Otherwise units have arrived, or the request failed.
+        bound: Option<StockBound>,
+    },
     Tick,
 }
 
@@ -86,6 +94,14 @@ pub enum Action<R> {
     PollNodeTimes,
     /// Polls the remote leader for its log time.
     PollLeaderTime(LeaderTerm),
+    /// Asks the product's coordinator for units for this shard's lane. The caller must always respond with
+    /// [`Message::UnitsAnswered`].
+    RequestUnits {
+        product: ProductId,
+        /// Identifies the request.
+        number: u64,
+        demand: Demand,
+    },
     Reply(R, Reply),
     /// Publishes new events. `None` means that events occurred but were not collected.
     PublishEvents(Option<Vec<Event>>),

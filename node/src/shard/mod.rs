@@ -27,6 +27,8 @@ mod prehashed;
 pub(crate) mod proposer;
 pub mod reply;
 pub mod request;
+mod shortage;
 pub mod snapshot_trigger;
 pub mod state_machine;
 pub mod stats;
+mod unpark;

@@ -1,91 +1,147 @@
-//! Parked requests: reservation requests that need units which an uncommitted request will take if it
-//! commits. They wait, in arrival order, until that outcome is known.
+//! Parked requests, which wait in arrival order for units: either until it is known whether an uncommitted
+//! request takes them, or until their lane's coordinator has answered ([`super::shortage`]).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
+use engine::lanes::StockBound;
 use engine::{LogTime, ProductId};
 
 use super::inflight::PendingProposal;
+use super::shortage::Inquiry;
 
 /// Maximum number of parked requests per shard.
 pub(super) const PARKED_MAX: usize = 100_000;
 
-/// Per-product FIFO queues of parked requests, with a deadline index. Only the head of each queue is checked
-/// against the stock again.
+/// Per-product FIFO queues of parked requests. Only the head of each queue is checked against the stock again.
 #[derive(Debug)]
 pub(super) struct ParkedRequests<R> {
-    /// Each queue is keyed by a sequence number, which increases with arrival order.
-    queues: BTreeMap<ProductId, BTreeMap<u64, PendingProposal<R>>>,
-    /// The product of each parked request, by deadline and sequence number.
-    deadlines: BTreeMap<(LogTime, u64), ProductId>,
+    /// No queue is empty.
+    queues: BTreeMap<ProductId, ParkedQueue<R>>,
+    len: usize,
+    /// Lower bound on the deadlines, used to skip expiry scans.
+    earliest_deadline: LogTime,
+    /// Numbers the parked requests and the inquiries, to tell which came first.
     next_sequence: u64,
 }
 
-impl<R> Default for ParkedRequests<R> {
-    fn default() -> ParkedRequests<R> {
-        ParkedRequests { queues: BTreeMap::new(), deadlines: BTreeMap::new(), next_sequence: 0 }
+/// The parked requests of one product, each with its sequence number.
+#[derive(Debug)]
+pub(super) struct ParkedQueue<R> {
+    /// Requests that were proposed and found their lane short of units. They arrived before all in `waiting`.
+    returned: VecDeque<(u64, PendingProposal<R>)>,
+    waiting: VecDeque<(u64, PendingProposal<R>)>,
+    pub(super) inquiry: Option<Inquiry>,
+}
+
+impl<R> ParkedQueue<R> {
+    pub(super) fn len(&self) -> usize {
+        self.returned.len() + self.waiting.len()
+    }
+
+    pub(super) fn head(&self) -> Option<&(u64, PendingProposal<R>)> {
+        self.returned.front().or_else(|| self.waiting.front())
+    }
+
+    pub(super) fn pop(&mut self) -> Option<PendingProposal<R>> {
+        self.returned.pop_front().or_else(|| self.waiting.pop_front()).map(|(_, pending)| pending)
     }
 }
 
 impl<R> ParkedRequests<R> {
+    pub(super) fn new(next_sequence: u64) -> ParkedRequests<R> {
+        ParkedRequests { queues: BTreeMap::new(), len: 0, earliest_deadline: LogTime::NEVER, next_sequence }
+    }
+
     pub(super) fn has_product(&self, product: &ProductId) -> bool {
         self.queues.contains_key(product)
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.len() >= PARKED_MAX
+        self.len >= PARKED_MAX
     }
 
     pub(super) fn len(&self) -> usize {
-        self.deadlines.len()
+        self.len
     }
 
-    /// Appends a request to its product's queue in O(log n).
-    pub(super) fn park(&mut self, product: ProductId, pending: PendingProposal<R>) {
-        let sequence = self.next_sequence;
+    pub(super) fn next_sequence(&self) -> u64 {
+        self.next_sequence
+    }
+
+    /// Returns a number above that of every request parked so far, and below that of every later one.
+    pub(super) fn take_sequence(&mut self) -> u64 {
         self.next_sequence += 1;
-        self.deadlines.insert((pending.proposal.not_after, sequence), product.clone());
-        self.queues.entry(product).or_default().insert(sequence, pending);
+        self.next_sequence - 1
     }
 
-    pub(super) fn products(&self) -> Vec<ProductId> {
-        self.queues.keys().cloned().collect()
+    /// Appends a request to its product's queue.
+    pub(super) fn park(&mut self, product: ProductId, pending: PendingProposal<R>) {
+        let (sequence, queue) = self.prepare(product, pending.proposal.not_after);
+        queue.waiting.push_back((sequence, pending));
     }
 
-    pub(super) fn head(&self, product: &ProductId) -> Option<&PendingProposal<R>> {
-        self.queues.get(product)?.first_key_value().map(|(_, pending)| pending)
+    /// Parks a request that has been proposed before, ahead of those that have not.
+    pub(super) fn park_returned(&mut self, product: ProductId, pending: PendingProposal<R>) {
+        let (sequence, queue) = self.prepare(product, pending.proposal.not_after);
+        queue.returned.push_back((sequence, pending));
     }
 
-    /// Removes the head of the product's queue in O(log n).
-    pub(super) fn pop(&mut self, product: &ProductId) -> Option<PendingProposal<R>> {
-        let sequence = *self.queues.get(product)?.first_key_value()?.0;
-        let pending = self.take(product, sequence)?;
-        self.deadlines.remove(&(pending.proposal.not_after, sequence));
-        Some(pending)
+    /// Counts a new request, and returns its sequence number and its queue.
+    fn prepare(&mut self, product: ProductId, deadline: LogTime) -> (u64, &mut ParkedQueue<R>) {
+        self.len += 1;
+        self.earliest_deadline = self.earliest_deadline.min(deadline);
+        let empty = || ParkedQueue { returned: VecDeque::new(), waiting: VecDeque::new(), inquiry: None };
+        (self.take_sequence(), self.queues.entry(product).or_insert_with(empty))
     }
 
-    /// Removes the requests whose deadline has passed, in O(log n) each.
+    pub(super) fn inquiry_mut(&mut self, product: &ProductId) -> Option<&mut Inquiry> {
+        self.queues.get_mut(product)?.inquiry.as_mut()
+    }
+
+    /// Records the answer to inquiry `number`, unless the requests that it was for are gone.
+    pub(super) fn record_answer(&mut self, product: &ProductId, number: u64, bound: Option<StockBound>) {
+        if let Some(inquiry) = self.inquiry_mut(product) {
+            inquiry.record_answer(number, bound);
+        }
+    }
+
+    /// Calls `update` for each queue, in product order. It may remove requests.
+    pub(super) fn update_queues(&mut self, mut update: impl FnMut(&ProductId, &mut ParkedQueue<R>)) {
+        self.len = 0;
+        self.queues.retain(|product, queue| {
+            update(product, queue);
+            self.len += queue.len();
+            queue.len() > 0
+        });
+    }
+
+    /// Removes the requests whose deadline has passed, in O(n) if there may be any.
     pub(super) fn take_expired(&mut self, now: LogTime) -> Vec<PendingProposal<R>> {
         let mut expired = Vec::new();
-        while let Some(first) = self.deadlines.first_entry().filter(|first| first.key().0 < now) {
-            let ((_, sequence), product) = first.remove_entry();
-            expired.extend(self.take(&product, sequence));
+        if now <= self.earliest_deadline {
+            return expired;
         }
+        let mut earliest_deadline = LogTime::NEVER;
+        self.update_queues(|_, queue| {
+            for requests in [&mut queue.returned, &mut queue.waiting] {
+                for (sequence, pending) in std::mem::take(requests) {
+                    if pending.proposal.not_after < now {
+                        expired.push(pending);
+                    } else {
+                        earliest_deadline = earliest_deadline.min(pending.proposal.not_after);
+                        requests.push_back((sequence, pending));
+                    }
+                }
+            }
+        });
+        self.earliest_deadline = earliest_deadline;
         expired
     }
 
     pub(super) fn drain(&mut self) -> Vec<PendingProposal<R>> {
-        self.deadlines.clear();
-        std::mem::take(&mut self.queues).into_values().flat_map(BTreeMap::into_values).collect()
-    }
-
-    fn take(&mut self, product: &ProductId, sequence: u64) -> Option<PendingProposal<R>> {
-        let queue = self.queues.get_mut(product)?;
-        let pending = queue.remove(&sequence);
-        if queue.is_empty() {
-            self.queues.remove(product);
-        }
-        pending
+        let mut all = Vec::new();
+        self.update_queues(|_, queue| all.extend(std::iter::from_fn(|| queue.pop())));
+        all
     }
 }
 
@@ -115,7 +171,7 @@ mod tests {
 
     #[test]
     fn expiry_preserves_order_of_remaining_requests() {
-        let mut parked = ParkedRequests::default();
+        let mut parked = ParkedRequests::new(0);
         for (name, number, not_after) in
             [("b", 1, 50), ("a", 2, 10), ("a", 3, 40), ("a", 4, 20), ("b", 5, 20), ("a", 6, 30)]
         {
@@ -128,9 +184,14 @@ mod tests {
         );
         assert_eq!(deadlines(&parked.take_expired(LogTime(21))), [20, 20]);
         assert_eq!((parked.len(), deadlines(&parked.take_expired(LogTime(21)))), (3, vec![]));
-        let order: Vec<u64> =
-            std::iter::from_fn(|| parked.pop(&product("a")).map(|pending| pending.proposal.not_after.0))
-                .collect();
+        let mut order = Vec::new();
+        parked.update_queues(|id, queue| {
+            while *id == product("a")
+                && let Some(pending) = queue.pop()
+            {
+                order.push(pending.proposal.not_after.0);
+            }
+        });
         assert_eq!(order, [40, 30], "arrival order");
         assert!(!parked.has_product(&product("a")) && parked.has_product(&product("b")));
         assert_eq!(

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::command::{Pay, Purchase, Reserve};
+use engine::lanes::Demand;
 use engine::saga::PaymentParams;
 use engine::{
     Batch, Command, IdempotencyScope, LogDuration, LogTime, OrderId, PaymentMode, Query, ReservationId,
@@ -32,6 +33,8 @@ pub(crate) struct Harness {
     pub(crate) pending_checks: Vec<u64>,
     /// Leader terms for which the core has requested the leader's log time.
     pub(crate) time_polls: Vec<LeaderTerm>,
+    /// The lane's requests for units, with their numbers.
+    pub(crate) unit_requests: Vec<(u64, Demand)>,
     pub(crate) replies: BTreeMap<&'static str, Reply>,
     /// Number of events in each publish action, or `None` if they were not collected.
     pub(crate) published: Vec<Option<usize>>,
@@ -52,6 +55,7 @@ impl Harness {
             proposed: Vec::new(),
             pending_checks: Vec::new(),
             time_polls: Vec::new(),
+            unit_requests: Vec::new(),
             replies: BTreeMap::new(),
             published: Vec::new(),
             stage_samples: Vec::new(),
@@ -114,6 +118,7 @@ impl Harness {
                     self.stage_samples.push((stage, micros, requests))
                 }
                 Action::PublishEvents(events) => self.published.push(events.map(|events| events.len())),
+                Action::RequestUnits { number, demand, .. } => self.unit_requests.push((number, demand)),
                 Action::PollNodeTimes => {}
             }
         }
@@ -214,6 +219,10 @@ impl Harness {
     }
 
     pub(crate) fn put_with_payment(&mut self, product: &str, stock: u64, payment: PaymentMode) {
+        self.put_with_lanes(product, stock, payment, 1);
+    }
+
+    pub(crate) fn put_with_lanes(&mut self, product: &str, stock: u64, payment: PaymentMode, lanes: u16) {
         let terms = SaleTerms {
             name: "Shoe".parse().expect("valid value"),
             price: engine::Money { amount: 100, currency: "usd".parse().expect("valid value") },
@@ -224,7 +233,7 @@ impl Harness {
             opens_at: LogTime(0),
             closes_at: None,
             payment,
-            lanes: 1,
+            lanes,
         };
         let put = engine::command::PutProduct {
             product: product.parse().expect("valid value"),

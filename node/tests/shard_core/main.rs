@@ -3,6 +3,7 @@
 mod access;
 mod harness;
 mod high_volume;
+mod lanes;
 mod log_time;
 mod payments;
 mod rules;

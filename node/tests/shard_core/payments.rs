@@ -14,13 +14,13 @@ use crate::{is_done, is_not_executed};
 
 /// Payment admission that a test can close. Counts the slots that were granted and not released.
 #[derive(Default)]
-struct FakeAdmission {
-    is_closed: AtomicBool,
+pub(crate) struct FakeAdmission {
+    pub(crate) is_closed: AtomicBool,
     slots: AtomicI64,
 }
 
 impl FakeAdmission {
-    fn slots_held(&self) -> i64 {
+    pub(crate) fn slots_held(&self) -> i64 {
         self.slots.load(Ordering::Relaxed)
     }
 }

@@ -1,0 +1,184 @@
+//! Runs the coordinators of the products whose lane 0 this node leads, wakes them when the product cache shows
+//! work, and passes each request to the coordinator on this node or another.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::lanes::is_low;
+use engine::view::ProductView;
+use engine::{ProductId, codec};
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use raft::peer::Peers;
+use raft::types::NodeId;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio_util::sync::CancellationToken;
+
+use super::client::LaneClient;
+use super::coordinator::{Coordinator, JOBS_MAX, Job};
+use super::{PendingRequest, REQUEST_TIMEOUT};
+use crate::product_cache::ProductCache;
+use crate::replicas::{Replicas, Slot};
+use crate::{Node, call};
+
+/// Interval between scans of the product cache. A scan sends nothing for a product that has not changed.
+const SCAN_INTERVAL: Duration = Duration::from_millis(100);
+/// Interval between the checks and reports of a product that changes, unless a lane needs one sooner.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum coordinators that one scan starts, so that a new leader does not read all its products at once.
+const STARTS_PER_SCAN_MAX: usize = 64;
+
+pub(crate) struct Dispatcher {
+    shard_count: u16,
+    replicas: Replicas,
+    peers: Peers,
+    product_cache: Arc<ProductCache>,
+    client: LaneClient,
+    running: BTreeMap<ProductId, Running>,
+    /// The coordinators, and the calls to other nodes.
+    tasks: FuturesUnordered<BoxFuture<'static, ()>>,
+}
+
+/// A coordinator on this node. It stops when this is dropped.
+struct Running {
+    jobs: mpsc::Sender<Job>,
+    /// The sum of the lanes' versions when the last report was requested.
+    reported_version: Option<u64>,
+    next_report_at: Instant,
+}
+
+impl Dispatcher {
+    pub(crate) fn new(node: &Node) -> Dispatcher {
+        Dispatcher {
+            shard_count: node.config().shards,
+            replicas: node.replicas.clone(),
+            peers: node.peers().clone(),
+            product_cache: Arc::clone(&node.product_cache),
+            client: LaneClient::new(node),
+            running: BTreeMap::new(),
+            tasks: FuturesUnordered::new(),
+        }
+    }
+
+    /// Runs until `stop` is cancelled.
+    pub(crate) async fn run(mut self, mut requests: mpsc::Receiver<PendingRequest>, stop: CancellationToken) {
+        let mut scans = interval(SCAN_INTERVAL);
+        scans.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => return,
+                _ = scans.tick() => self.scan(),
+                Some(pending) = requests.recv() => self.dispatch(pending),
+                Some(()) = self.tasks.next() => {}
+            }
+        }
+    }
+
+    /// Returns the slot of the shard that has the product's lane 0.
+    fn slot(&self, product: &ProductId) -> Option<&Slot> {
+        self.replicas.slot(product.shard(self.shard_count))
+    }
+
+    fn leads(&self, product: &ProductId) -> bool {
+        self.slot(product).is_some_and(|slot| slot.leader_info.borrow().is_some())
+    }
+
+    /// Returns the product's coordinator, and starts it if necessary.
+    fn coordinator(&mut self, product: &ProductId) -> &mut Running {
+        self.running.entry(product.clone()).or_insert_with(|| {
+            let (jobs, queue) = mpsc::channel(JOBS_MAX);
+            let lane_count = self.product_cache.lane_count(product);
+            self.tasks
+                .push(Coordinator::new(product.clone(), lane_count, self.client.clone()).run(queue).boxed());
+            Running { jobs, reported_version: None, next_report_at: Instant::now() }
+        })
+    }
+
+    fn scan(&mut self) {
+        let (now, mut start_count) = (Instant::now(), 0);
+        for product in self.product_cache.products_with_lanes() {
+            if !self.leads(&product) {
+                self.running.remove(&product);
+                continue;
+            }
+            if !self.running.contains_key(&product) {
+                if start_count == STARTS_PER_SCAN_MAX {
+                    continue;
+                }
+                start_count += 1;
+            }
+            let lanes = self.product_cache.lane_views(&product);
+            let version = Some(lanes.iter().flatten().map(|lane| lane.stock.version).sum::<u64>());
+            let running = self.coordinator(&product);
+            if running.reported_version == version {
+                continue;
+            }
+            // Every change is followed by a round, which also finds a transfer that an earlier leader started.
+            if now >= running.next_report_at && running.jobs.try_send(Job::Report).is_ok() {
+                (running.reported_version, running.next_report_at) = (version, now + REPORT_INTERVAL);
+            } else if needs_round(&lanes) {
+                // A full queue causes a round too.
+                drop(running.jobs.try_send(Job::Check));
+            }
+        }
+    }
+
+    fn dispatch(&mut self, pending: PendingRequest) {
+        let product = pending.request.product.clone();
+        if !self.leads(&product) {
+            if let Some(slot) = self.slot(&product).filter(|_| !pending.is_forwarded) {
+                let (shard, leader) = (slot.shard.0, slot.leader.subscribe());
+                self.tasks.push(forward(self.peers.clone(), shard, leader, pending).boxed());
+            }
+            return;
+        }
+        // A leader's cache has every product of its shard.
+        let lane_count = self.product_cache.lane_count(&product);
+        if pending.request.demand.lane >= lane_count {
+            return;
+        }
+        if lane_count == 1 {
+            let _ignored = pending.answer.send(None);
+        } else {
+            // If the queue is full, the sender retries.
+            drop(self.coordinator(&product).jobs.try_send(Job::Request(pending)));
+        }
+    }
+}
+
+/// Returns whether a lane is missing, has outdated terms, or is low on units.
+fn needs_round(lanes: &[Option<Arc<ProductView>>]) -> bool {
+    let known = || lanes.iter().flatten();
+    let terms_versions = || known().map(|lane| lane.lane.0.map(|share| share.terms_version));
+    let share = known().map(|lane| lane.stock.available).sum::<u64>() / lanes.len().max(1) as u64;
+    known().count() < lanes.len()
+        || terms_versions().min() != terms_versions().max()
+        || known().any(|lane| is_low(lane.stock.available, share))
+}
+
+/// Passes a request to the leader of `shard`. Drops it if the call fails or the leader changes.
+async fn forward(
+    peers: Peers,
+    shard: u16,
+    mut leader: watch::Receiver<Option<NodeId>>,
+    PendingRequest { request, answer, .. }: PendingRequest,
+) {
+    let Some(node) = *leader.borrow() else { return };
+    let deadline = Instant::now() + REQUEST_TIMEOUT;
+    let call = peers.call(node, shard, call::LANE_UNITS, codec::encode(&request).into(), deadline);
+    let replaced =
+        async { leader.wait_for(|leader| leader.is_some_and(|leader| leader != node)).await.is_ok() };
+    let response = tokio::select! {
+        biased;
+        response = call => response.ok(),
+        _ = replaced => None,
+    };
+    if let Some(Ok(bound)) = response.map(|response| codec::decode(&response)) {
+        // The sender may have stopped waiting.
+        let _ignored = answer.send(bound);
+    }
+}

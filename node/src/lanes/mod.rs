@@ -1,0 +1,143 @@
+//! Coordinates the lanes of a product. A lane is one shard's share of the product's stock (ADR 11).
+//!
+//! Each product with lanes has one coordinator, on the leader of lane 0's shard. It copies edits to the other
+//! lanes, moves units between them, and proves that the product is sold out. It keeps no durable state, and a
+//! brief overlap of two coordinators during a failover is safe.
+
+mod client;
+mod coordinator;
+mod dispatcher;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::lane::LaneView;
+use engine::lanes::{Demand, StockBound};
+use engine::{ProductId, SubmitError, codec};
+use raft::peer::Refusal;
+use tokio::sync::{RwLock, mpsc, oneshot};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use self::client::LaneClient;
+pub(crate) use self::dispatcher::Dispatcher;
+use crate::Node;
+
+/// Maximum requests that wait for the dispatcher. A lane sends one at a time.
+const QUEUED_MAX: usize = 16_384;
+/// Time after which a request is sent again, with the lane's current demand.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Pause after a request that reached no coordinator.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A request to a product's coordinator. The answer is a bound on the stock if the product has too few units,
+/// and `None` once the lane has enough.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct UnitsRequest {
+    product: ProductId,
+    demand: Demand,
+    /// Whether the units should stay in the lane for a stock reduction.
+    should_keep: bool,
+}
+
+/// A request on its way to the coordinator. Dropping it tells the sender that it failed.
+pub(crate) struct PendingRequest {
+    request: UnitsRequest,
+    /// Set if another node sent the request. It is then not forwarded again.
+    is_forwarded: bool,
+    answer: oneshot::Sender<Option<StockBound>>,
+}
+
+/// Handle for sending requests to coordinators, on this node or another.
+#[derive(Clone)]
+pub(crate) struct Lanes {
+    requests: mpsc::Sender<PendingRequest>,
+    /// Held for reading while a command changes a lane on behalf of another. A backup holds it for writing, so
+    /// that the shards that it captures are likely to agree.
+    pub(crate) gate: Arc<RwLock<()>>,
+}
+
+impl Lanes {
+    /// Creates a handle, and the queue that the caller must pass to [`Dispatcher::run`].
+    pub(crate) fn new() -> (Lanes, mpsc::Receiver<PendingRequest>) {
+        let (requests, queue) = mpsc::channel(QUEUED_MAX);
+        (Lanes { requests, gate: Arc::default() }, queue)
+    }
+
+    /// Requests units for a lane. Returns a bound if the product had too few at an instant during the call, and
+    /// `None` if units have arrived or the request failed.
+    pub(crate) async fn request_units(&self, product: ProductId, demand: Demand) -> Option<StockBound> {
+        let answer = self.send(UnitsRequest { product, demand, should_keep: false }, false).await;
+        if answer.is_err() {
+            sleep(RETRY_INTERVAL).await;
+        }
+        answer.ok()?
+    }
+
+    /// Handles [`crate::call::LANE_UNITS`].
+    pub(crate) async fn handle_call(&self, body: &[u8]) -> Result<Bytes, Refusal> {
+        let request = codec::decode(body).map_err(Refusal::failed)?;
+        let answer = self.send(request, true).await.map_err(Refusal::failed)?;
+        Ok(codec::encode(&answer).into())
+    }
+
+    async fn send(
+        &self,
+        request: UnitsRequest,
+        is_forwarded: bool,
+    ) -> Result<Option<StockBound>, SubmitError> {
+        let (answer, answered) = oneshot::channel();
+        let pending = PendingRequest { request, is_forwarded, answer };
+        self.requests.try_send(pending).map_err(|_| SubmitError::Overloaded)?;
+        let answer = timeout_at(Instant::now() + REQUEST_TIMEOUT, answered).await;
+        answer.ok().and_then(Result::ok).ok_or(SubmitError::Unavailable)
+    }
+}
+
+impl Node {
+    /// Creates the product's missing lanes, and copies to all of them every edit that was acknowledged before
+    /// the call. Does nothing if the product is unknown or has no lanes.
+    ///
+    /// # Errors
+    /// Fails if a lane is not known to be current by `deadline`. The coordinator then updates it later.
+    pub async fn sync_lanes(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {
+        LaneClient::new(self).sync(product, deadline).await
+    }
+
+    /// Moves units to lane 0 until it has `units` available, and keeps them there for a second or until the next
+    /// stock adjustment. Also succeeds, without moving any, if the whole product has fewer.
+    ///
+    /// # Errors
+    /// Fails if neither is known by `deadline`. The product's total does not change in any case.
+    pub async fn gather_units(
+        &self,
+        product: &ProductId,
+        units: u64,
+        deadline: Instant,
+    ) -> Result<(), SubmitError> {
+        let demand = Demand { lane: 0, quantity: units, extra: 0 };
+        let request = UnitsRequest { product: product.clone(), demand, should_keep: true };
+        let gather = async {
+            while self.lanes.send(request.clone(), false).await.is_err() {
+                sleep(RETRY_INTERVAL).await;
+            }
+        };
+        timeout_at(deadline, gather).await.map_err(|_| SubmitError::Unavailable)
+    }
+
+    /// Reads each of the product's `lane_count` lanes linearizably, though not at one instant. Leaves out a lane
+    /// that does not exist yet.
+    ///
+    /// # Errors
+    /// Fails if a lane's shard does not respond by `deadline`.
+    pub async fn read_lanes(
+        &self,
+        product: &ProductId,
+        lane_count: u16,
+        deadline: Instant,
+    ) -> Result<Vec<LaneView>, SubmitError> {
+        let reads = LaneClient::new(self).read_all(product, lane_count, deadline).await;
+        reads.into_iter().filter_map(Result::transpose).collect()
+    }
+}

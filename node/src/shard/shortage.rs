@@ -1,0 +1,132 @@
+//! Handles requests whose lane has too few units. A lane is one shard's share of a product's stock.
+//!
+//! Other lanes may still have units, so the engine's `SoldOut` is not the answer. The leader parks the request
+//! and sends one inquiry for all that wait to the product's coordinator ([`crate::lanes`]). The coordinator
+//! either moves units to this lane, or proves that the whole product had too few after the inquiry was sent.
+
+use std::collections::BTreeSet;
+
+use engine::lanes::{Demand, StockBound};
+use engine::view::{ReservationStatus, ReservationView};
+use engine::{Claim, Command, Fingerprint, ProductId, Proposal, Query, Refusal, Shard, ShardResponse};
+
+use super::inflight::PendingProposal;
+use super::leader_state::LeaderState;
+use super::message::{Action, Context};
+use super::request::NotExecutedReason;
+
+/// The newest request for units that a product's parked requests have caused.
+#[derive(Debug)]
+pub(super) struct Inquiry {
+    /// Parked requests with a lower sequence number arrived before the inquiry was sent.
+    number: u64,
+    is_answered: bool,
+    bound: Option<StockBound>,
+    /// The keys that were used again since. A duplicate shares the parked request's result, and the bound may be
+    /// older than the duplicate.
+    repeated_keys: BTreeSet<[u8; 16]>,
+}
+
+impl Inquiry {
+    pub(super) fn record_answer(&mut self, number: u64, bound: Option<StockBound>) {
+        if number == self.number {
+            (self.is_answered, self.bound) = (true, bound);
+        }
+    }
+
+    /// Returns the refusal of a parked request, if the answer proves that the product had too few units at an
+    /// instant after the request arrived.
+    pub(super) fn refusal(&self, sequence: u64, proposal: &Proposal, quantity: u32) -> Option<Refusal> {
+        let is_repeated = proposal.key.as_ref().is_some_and(|key| self.repeated_keys.contains(&key.scope));
+        self.bound.filter(|_| sequence < self.number && !is_repeated)?.refusal(quantity.into())
+    }
+}
+
+/// Returns whether `refusal` says only that this shard's lane of `product` has too few units.
+#[inline]
+pub(super) fn is_lane_short(engine: &Shard, product: &ProductId, refusal: &Refusal) -> bool {
+    engine.has_lanes() && matches!(refusal, Refusal::SoldOut { .. }) && engine.lane_count(product) > 1
+}
+
+/// Like [`is_lane_short`] for an applied command. Returns its product.
+pub(super) fn short_lane(engine: &Shard, command: &Command, refusal: &Refusal) -> Option<ProductId> {
+    let product = engine.has_lanes().then(|| requested_product(engine, command))??;
+    is_lane_short(engine, &product, refusal).then_some(product)
+}
+
+/// Returns a claim on the units that `command` sends to another lane, so that no later request counts on them.
+pub(super) fn outgoing_claim(engine: &Shard, command: &Command) -> Option<Claim> {
+    let Command::SendUnits(transfer) = command else { return None };
+    Some(engine.stock_availability(&transfer.product, u32::try_from(transfer.units).ok()?)?.claim)
+}
+
+/// Returns the units that a reservation request or an edit of a hold would take now.
+pub(super) fn requested_units(engine: &Shard, command: &Command) -> u32 {
+    match command {
+        Command::EditReservation(edit) => edited_hold(engine, command)
+            .filter(|hold| hold.status == ReservationStatus::Held)
+            .map_or(0, |hold| edit.quantity.unwrap_or(0).saturating_sub(hold.quantity)),
+        _ => command.attempt().map_or(0, |attempt| attempt.reserve.quantity),
+    }
+}
+
+fn requested_product(engine: &Shard, command: &Command) -> Option<ProductId> {
+    let product = command.attempt().map(|attempt| attempt.reserve.product.clone());
+    product.or_else(|| Some(edited_hold(engine, command)?.product))
+}
+
+fn edited_hold(engine: &Shard, command: &Command) -> Option<ReservationView> {
+    let Command::EditReservation(edit) = command else { return None };
+    match engine.query(&Query::Reservation(edit.reservation, None)) {
+        Ok(ShardResponse::Reservation(hold)) => Some(*hold),
+        _ => None,
+    }
+}
+
+impl<R> LeaderState<R> {
+    /// Parks a request that found its lane short of units when it was applied. Its key stays in flight.
+    pub(super) fn park_again(
+        &mut self,
+        ctx: &mut Context<'_, R>,
+        product: ProductId,
+        mut pending: PendingProposal<R>,
+    ) {
+        pending.meta.claim = None;
+        if self.parked.is_full() {
+            return self.reject(ctx, pending, NotExecutedReason::Overloaded);
+        }
+        self.parked.park_returned(product, pending);
+    }
+
+    /// Records that a duplicate of `command` has joined the request that is in flight with `key`.
+    pub(super) fn record_duplicate(&mut self, engine: &Shard, command: &Command, key: &Fingerprint) {
+        if engine.has_lanes()
+            && let Some(product) = requested_product(engine, command)
+            && let Some(inquiry) = self.parked.inquiry_mut(&product)
+        {
+            inquiry.repeated_keys.insert(key.scope);
+        }
+    }
+
+    /// Sends an inquiry for each lane whose first parked request lacks units, unless one is pending.
+    pub(super) fn request_units(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
+        if !engine.has_lanes() || self.parked.len() == 0 {
+            return;
+        }
+        let number = self.parked.take_sequence();
+        self.parked.update_queues(|product, queue| {
+            if queue.inquiry.as_ref().is_some_and(|inquiry| !inquiry.is_answered) {
+                return;
+            }
+            let (Some(lane), Some((_, head))) = (engine.lane(product), queue.head()) else { return };
+            let quantity = u64::from(requested_units(engine, &head.proposal.command));
+            if quantity > lane.stock.available {
+                // Counting one unit for each other request avoids a scan. The coordinator adds a share anyway.
+                let demand = Demand { lane: lane.lane, quantity, extra: queue.len() as u64 - 1 };
+                ctx.actions.push(Action::RequestUnits { product: product.clone(), number, demand });
+                let repeated_keys = BTreeSet::new();
+                queue.inquiry = Some(Inquiry { number, is_answered: false, bound: None, repeated_keys });
+            }
+        });
+    }
+}

@@ -1,0 +1,125 @@
+//! Admits parked requests again, in arrival order. [`super::admission`] explains claims and payment slots.
+
+use engine::{Availability, Claim, ProductId, Proposal, Refusal, Shard};
+
+use super::inflight::PendingProposal;
+use super::leader_state::LeaderState;
+use super::message::Context;
+use super::parked::{ParkedQueue, ParkedRequests};
+use super::request::{NotExecutedReason, Reply};
+use super::shortage::requested_units;
+
+enum Decision {
+    Propose(Option<Claim>),
+    Refuse(Refusal),
+}
+
+impl<R> LeaderState<R> {
+    /// Queues or refuses each product's parked requests in order, until one must still wait.
+    pub(super) fn unpark(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
+        if self.parked.len() == 0 {
+            return;
+        }
+        let mut decided_arrivals = Vec::new();
+        let mut parked = std::mem::replace(&mut self.parked, ParkedRequests::new(0));
+        parked.update_queues(|product, queue| {
+            let is_lane = engine.lane_count(product) > 1;
+            while let Some(decision) = self.decide_head(engine, product, is_lane, queue)
+                && let Some(mut pending) = queue.pop()
+            {
+                match decision {
+                    Decision::Propose(claim) => {
+                        if !is_lane || self.try_admit_late(engine, ctx, &mut pending) {
+                            self.enqueue(pending, claim);
+                        } else {
+                            decided_arrivals.push(pending.meta.arrived_at);
+                            self.reject(ctx, pending, NotExecutedReason::Overloaded);
+                        }
+                    }
+                    Decision::Refuse(refusal) => {
+                        let PendingProposal { proposal, meta } = pending;
+                        self.release_payment_slot(&proposal, &meta);
+                        decided_arrivals.push(meta.arrived_at);
+                        let waiters = self.take_waiters(&proposal, meta);
+                        self.refuse(ctx, proposal.key.as_ref(), waiters, &refusal);
+                    }
+                }
+            }
+        });
+        self.parked = parked;
+        ctx.record_dequeued(&decided_arrivals);
+    }
+
+    /// Returns `None` if the queue is empty or its first request must still wait.
+    fn decide_head(
+        &self,
+        engine: &Shard,
+        product: &ProductId,
+        is_lane: bool,
+        queue: &ParkedQueue<R>,
+    ) -> Option<Decision> {
+        let (sequence, PendingProposal { proposal, .. }) = queue.head()?;
+        let refusal = match check(engine, product, proposal) {
+            Ok(availability) => {
+                return self
+                    .claims
+                    .allows(&availability)
+                    .then_some(Decision::Propose(Some(availability.claim)));
+            }
+            Err(refusal) if !is_lane => return Some(Decision::Refuse(refusal)),
+            Err(Refusal::SoldOut { .. }) => queue.inquiry.as_ref()?.refusal(
+                *sequence,
+                proposal,
+                requested_units(engine, &proposal.command),
+            )?,
+            Err(refusal) => refusal,
+        };
+        // A batch that was reported as lost may have committed the key since. Applying the request replays that.
+        let is_stored = proposal.key.as_ref().is_some_and(|key| engine.lookup_key(key).is_some());
+        Some(if is_stored { Decision::Propose(None) } else { Decision::Refuse(refusal) })
+    }
+
+    /// Applies the limits on memory and payments, which a request skips on arrival if its lane is short of units.
+    fn try_admit_late(&self, engine: &Shard, ctx: &Context<'_, R>, pending: &mut PendingProposal<R>) -> bool {
+        let PendingProposal { proposal, meta } = pending;
+        if self.is_short_of_memory && proposal.command.attempt().is_some() {
+            return false;
+        }
+        if !meta.has_payment_slot
+            && let Some(now) = self.now(ctx.reading)
+            && let Some((account, timeout)) =
+                engine.payment_time_left(&proposal.command, proposal.key.is_some(), now)
+        {
+            meta.has_payment_slot = self.payment_admission.try_admit(account, timeout);
+            return meta.has_payment_slot;
+        }
+        true
+    }
+
+    /// Drops a request that is not queued or in flight, and tells its waiters why it was not executed.
+    pub(super) fn reject(
+        &mut self,
+        ctx: &mut Context<'_, R>,
+        PendingProposal { proposal, meta }: PendingProposal<R>,
+        reason: NotExecutedReason,
+    ) {
+        self.release_payment_slot(&proposal, &meta);
+        for waiter in self.take_waiters(&proposal, meta) {
+            ctx.reply(waiter.reply_to, Reply::NotExecuted(reason));
+        }
+    }
+}
+
+/// Checks a parked request against the applied state. An edit of a hold is checked only for its stock, because
+/// it is parked only after it has passed the other checks once, and applying it repeats them.
+fn check(engine: &Shard, product: &ProductId, proposal: &Proposal) -> Result<Availability, Refusal> {
+    if let Some(attempt) = proposal.command.attempt() {
+        return engine.check_attempt(attempt, proposal.key.is_some());
+    }
+    let units = requested_units(engine, &proposal.command);
+    let availability = engine.stock_availability(product, units).ok_or(Refusal::NotFound)?;
+    if availability.available < u64::from(units) {
+        return Err(Refusal::SoldOut { available: availability.available, may_return: true });
+    }
+    Ok(availability)
+}

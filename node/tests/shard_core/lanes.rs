@@ -1,0 +1,201 @@
+//! Requests at a lane that is short of units. The shard has lane 0 of two, and the test acts as the coordinator.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use engine::command::ActivateRules;
+use engine::lane::{LaneView, Transfer};
+use engine::lanes::{Demand, Rebalancer, StockBound, home_lane};
+use engine::{Command, EditReservation, LogTime, PaymentMode, ProductId, Refusal, Stock};
+use node::shard::message::Message;
+use node::shard::request::{NotExecutedReason, Reply, Request, ShardOp};
+
+use crate::harness::{Harness, START};
+use crate::payments::FakeAdmission;
+use crate::{is_done, is_not_executed, is_sold_out};
+
+fn shoe() -> ProductId {
+    "shoe".parse().expect("valid id")
+}
+
+/// Returns a buyer whose id starts with `name` and whose home is lane 0.
+fn buyer(name: &str) -> String {
+    let is_at_home = |id: &String| home_lane(&shoe(), &id.parse().expect("valid id"), 2) == 0;
+    (0..100).map(|suffix| format!("{name}-{suffix}")).find(is_at_home).expect("half of all ids match")
+}
+
+fn lane_leader(mut shard: Harness, stock: u64, payment: PaymentMode) -> Harness {
+    shard.elect();
+    shard.commit_all();
+    execute(&mut shard, Command::ActivateRules(ActivateRules { version: 2 }));
+    shard.put_with_lanes("shoe", stock, payment, 2);
+    shard
+}
+
+fn lane(stock: u64) -> Harness {
+    lane_leader(Harness::new(), stock, PaymentMode::External)
+}
+
+/// Commits `command`, and whatever it lets the leader propose.
+fn execute(shard: &mut Harness, command: Command) {
+    shard.submit("command", ShardOp::Command(command, None));
+    shard.flush();
+    shard.commit_all();
+    assert!(is_done(shard.replies.remove("command").as_ref(), false));
+}
+
+fn receive(shard: &mut Harness, number: u64, units: u64) {
+    execute(shard, Command::ReceiveUnits(Transfer { product: shoe(), from: 1, to: 0, number, units }));
+}
+
+fn reserve(shard: &mut Harness, name: &'static str, quantity: u32) {
+    let op = shard.reserve_op(&buyer(name), "key", quantity);
+    shard.submit(name, op);
+}
+
+/// Returns proof that the whole product has `available` units.
+fn bound(available: u64) -> Option<StockBound> {
+    let stock = Stock { total: available, available, ..Stock::default() };
+    let view =
+        LaneView { lane: 0, stock, exported: 0, terms_version: 1, gain_count: 0, neighbours: Vec::new() };
+    let (mut rebalancer, views) = (Rebalancer::new(shoe()), [Some(view)]);
+    rebalancer.on_round(&views, &[]);
+    rebalancer.on_round(&views, &[]).bound
+}
+
+/// Answers the oldest request for units and confirms the refusals. Returns the request's demand.
+fn answer(shard: &mut Harness, bound: Option<StockBound>) -> Demand {
+    let (number, demand) = shard.unit_requests.remove(0);
+    shard.handle(Message::UnitsAnswered { product: shoe(), number, bound });
+    shard.flush();
+    while !shard.pending_checks.is_empty() {
+        shard.finish_check(true);
+    }
+    demand
+}
+
+#[test]
+fn short_lane_asks_once_and_serves_in_arrival_order() {
+    let mut shard = lane(1);
+    for (name, quantity) in [("ann", 2), ("bob", 1), ("cyd", 1)] {
+        reserve(&mut shard, name, quantity);
+    }
+    shard.flush();
+    shard.flush();
+    assert!(shard.proposed.is_empty() && shard.pending_checks.is_empty(), "bob does not overtake ann");
+    assert_eq!(shard.unit_requests.len(), 1);
+    receive(&mut shard, 1, 2);
+    assert_eq!(shard.replies.keys().copied().collect::<Vec<_>>(), ["ann", "bob"]);
+    assert!(shard.replies.values().all(|reply| is_done(Some(reply), false)));
+    assert_eq!(answer(&mut shard, None), Demand { lane: 0, quantity: 2, extra: 2 });
+    assert_eq!(answer(&mut shard, bound(0)), Demand { lane: 0, quantity: 1, extra: 0 });
+    assert!(is_sold_out(shard.replies.get("cyd")) && shard.unit_requests.is_empty());
+}
+
+#[test]
+fn bound_refuses_only_larger_requests_that_arrived_before_the_inquiry() {
+    let mut shard = lane(0);
+    reserve(&mut shard, "ann", 2);
+    reserve(&mut shard, "bob", 2);
+    shard.flush();
+    reserve(&mut shard, "cyd", 2);
+    reserve(&mut shard, "dan", 1);
+    let retry = shard.reserve_op(&buyer("bob"), "key", 2);
+    shard.submit("bob again", retry);
+    answer(&mut shard, bound(1));
+    assert_eq!(shard.replies.len(), 1, "the bound may be older than bob's retry");
+    assert_eq!(shard.replies["ann"], Reply::Refused(Refusal::SoldOut { available: 1, may_return: false }));
+    reserve(&mut shard, "eve", 1);
+    answer(&mut shard, bound(1));
+    assert!(["bob", "bob again", "cyd"].iter().all(|name| is_sold_out(shard.replies.get(name))));
+    assert!(!shard.replies.contains_key("dan"), "another lane has a unit for dan");
+    reserve(&mut shard, "fay", 1);
+    answer(&mut shard, bound(0));
+    assert!(is_sold_out(shard.replies.get("eve")) && !shard.replies.contains_key("fay"));
+
+    // A delayed duplicate of a refused request is fenced, and the lane's own shortage is not its reason.
+    let op = shard.reserve_op(&buyer("ann"), "key", 2);
+    let delayed = Request { sent_at: START, ..shard.request(op) };
+    shard.send(delayed, "ann delayed");
+    answer(&mut shard, None);
+    assert!(is_not_executed(shard.replies.get("ann delayed"), NotExecutedReason::Superseded));
+}
+
+#[test]
+fn expired_request_unblocks_the_next_and_its_answer_is_ignored() {
+    let mut shard = lane(1);
+    let op = shard.reserve_op(&buyer("ann"), "key", 2);
+    let request = Request { not_after: LogTime(START.0 + 100), ..shard.request(op) };
+    shard.send(request, "ann");
+    reserve(&mut shard, "bob", 1);
+    shard.flush();
+    shard.advance_ms(200);
+    shard.commit_all();
+    assert!(is_not_executed(shard.replies.get("ann"), NotExecutedReason::Expired));
+    assert!(is_done(shard.replies.get("bob"), false));
+    reserve(&mut shard, "cyd", 1);
+    shard.flush();
+    answer(&mut shard, bound(0));
+    assert!(!shard.replies.contains_key("cyd"));
+    shard.handle(Message::LocalLeaderChanged(None));
+    assert!(is_not_executed(shard.replies.get("cyd"), NotExecutedReason::NotLeader));
+}
+
+#[test]
+fn units_being_sent_are_not_promised_to_a_request() {
+    let mut shard = lane(1);
+    let send = Command::SendUnits(Transfer { product: shoe(), from: 0, to: 1, number: 1, units: 1 });
+    shard.submit("send", ShardOp::Command(send, None));
+    reserve(&mut shard, "ann", 1);
+    shard.flush();
+    assert_eq!(shard.proposed[0].1.proposals.len(), 1);
+    shard.commit_all();
+    assert_eq!((shard.replies.get("ann"), shard.unit_requests.len()), (None, 1));
+}
+
+#[test]
+fn shortage_found_when_applying_parks_attempts_and_edits() {
+    let mut shard = lane(3);
+    let edit = |reservation| {
+        let edit = EditReservation { reservation, quantity: Some(2), ..EditReservation::default() };
+        ShardOp::Command(Command::EditReservation(Box::new(edit)), None)
+    };
+    let [ann, bob] = ["ann", "bob"].map(|name| shard.hold(name, &buyer(name), "key"));
+    shard.replies.clear();
+    // An edit claims nothing, so the leader proposes all three for the last unit.
+    shard.submit("ann", edit(ann));
+    reserve(&mut shard, "cyd", 1);
+    shard.submit("bob", edit(bob));
+    reserve(&mut shard, "dan", 1);
+    shard.flush();
+    shard.commit_all();
+    assert_eq!(shard.replies.keys().copied().collect::<Vec<_>>(), ["ann"]);
+    receive(&mut shard, 1, 2);
+    assert!(is_done(shard.replies.get("cyd"), false) && is_done(shard.replies.get("bob"), false));
+    answer(&mut shard, bound(0));
+    assert!(is_sold_out(shard.replies.get("dan")));
+
+    let mut shard = lane(1);
+    let ann = shard.hold("hold", &buyer("ann"), "key");
+    shard.submit("ann", edit(ann));
+    shard.flush();
+    shard.commit_all();
+    assert_eq!(answer(&mut shard, bound(0)).quantity, 1, "the edit needs only the added unit");
+    assert!(is_sold_out(shard.replies.get("ann")));
+}
+
+#[test]
+fn purchase_needs_a_payment_slot_once_its_units_arrive() {
+    let admission = Arc::<FakeAdmission>::default();
+    let shard = Harness::with_payment_admission(Arc::<FakeAdmission>::clone(&admission));
+    let mut shard = lane_leader(shard, 0, PaymentMode::Provider);
+    shard.purchase("ann", "shoe", &buyer("ann"), "key");
+    shard.purchase("bob", "shoe", &buyer("bob"), "key");
+    assert_eq!(admission.slots_held(), 0);
+    receive(&mut shard, 1, 1);
+    admission.is_closed.store(true, Ordering::Relaxed);
+    receive(&mut shard, 2, 1);
+    assert!(is_done(shard.replies.get("ann"), false));
+    assert!(is_not_executed(shard.replies.get("bob"), NotExecutedReason::Overloaded));
+    assert_eq!((admission.slots_held(), shard.available()), (1, 1));
+}
