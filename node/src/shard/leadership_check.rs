@@ -12,8 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use engine::ShardId;
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::log::ShardLog;
 use raft::members;
@@ -79,7 +79,8 @@ impl LeadershipCheck {
         let hedge_delay = if should_query_all { Duration::ZERO } else { HEDGE_DELAY };
         let fastest = self.fastest().clone();
         let deadline = Instant::now() + ROUND_TIMEOUT;
-        let query = async |node| {
+        // Not an async closure, whose future the compiler cannot prove to be `Send`.
+        let query = |node| async move {
             self.peers
                 .fetch_vote(node, self.shard.0, deadline)
                 .await
@@ -125,13 +126,13 @@ fn is_vote_for(vote: Option<Vote>, leader_term: LeaderTerm) -> bool {
 /// Queries voters until those that agree form a quorum with `local_id`, and returns that quorum.
 ///
 /// Queries only as many nodes as needed, starting with `fastest`, and all the rest after `hedge_delay`.
-async fn collect_quorum(
+async fn collect_quorum<F: Future<Output = bool>>(
     voters: &[BTreeSet<NodeId>],
     local_id: NodeId,
     fastest: &BTreeSet<NodeId>,
     hedge_delay: Duration,
     deadline: Instant,
-    query: impl AsyncFn(NodeId) -> bool,
+    query: impl Fn(NodeId) -> F,
 ) -> Option<BTreeSet<NodeId>> {
     let other_voters: BTreeSet<NodeId> =
         voters.iter().flatten().copied().filter(|&node| node != local_id).collect();
@@ -141,13 +142,12 @@ async fn collect_quorum(
     let mut candidates = agreed.clone();
     let mut pending = FuturesUnordered::new();
     let mut wake_at = deadline.min(Instant::now() + hedge_delay);
-    let query_node = async |node| (node, query(node).await);
     while !members::is_quorum(voters, &agreed) {
         let should_hedge = Instant::now() >= wake_at;
         while should_hedge || !members::is_quorum(voters, &candidates) {
             let Some(&node) = unqueried.next() else { break };
             candidates.insert(node);
-            pending.push(query_node(node));
+            pending.push(query(node).map(move |agrees| (node, agrees)));
         }
         if should_hedge {
             wake_at = deadline;
