@@ -43,7 +43,7 @@ pub struct ClusterChangeStatus {
     pub replicas: Option<u16>,
     /// Whether the change is complete.
     pub done: bool,
-    /// The shards whose voters change.
+    /// The shards whose voters change. Empty once the change is complete.
     pub moves: Vec<ShardMove>,
     /// The condition that the change as a whole is waiting for, if any.
     pub waiting: Option<String>,
@@ -105,6 +105,6 @@ pub enum MoveStage {
 pub enum ClusterChangeError {
     /// The change is not allowed, and nothing has changed. Contains the reason and the remedy.
     Refused(String),
-    /// The change cannot be recorded or read at the moment. Contains the reason.
+    /// The change may or may not have been recorded. Contains the reason.
     Unavailable(String),
 }

@@ -146,7 +146,8 @@ async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
     load.wait_for_grants(20).await;
 
     // The change cannot finish without node 4.
-    let printed = cluster.cli(&[2], "cluster status").await.stdout;
+    until("node 1 knows the change", TIMEOUT, async || !status(&cluster, 1).await["change"].is_null()).await;
+    let printed = cluster.cli(&[1], "cluster status").await.stdout;
     assert!(printed.contains("in progress: add node 4"), "{printed}");
     let follow = format!("{} --within 0", cluster.add_node_args(&[4]));
     cluster.cli(&[3], &follow).await.assert_last_line(1, &["not complete yet", "shards moved"]);
@@ -186,11 +187,11 @@ async fn unsafe_changes_are_refused() {
     foreign.iter().for_each(|(node, config)| cluster.start_node_with(*node, config));
     cluster.wait_until_ready().await;
     assert_refused(&cluster, add_5, &["node 5", "cluster \"another\""]).await;
-    assert_refused(&cluster, add_6, &["node 6", "different history"]).await;
+    assert_refused(&cluster, add_6, &["node 6", "data from another cluster"]).await;
     cluster.kill(&[5, 6]);
 
-    // With one replica of a shard down, its quorum needs both others.
-    let mut others = voters[1].iter().copied().filter(|&node| node != 1);
+    // With one replica of shard 0 down, its quorum needs both others.
+    let mut others = voters[0].iter().copied().filter(|&node| node != 1);
     let (stopped, needed) = (others.next().expect("three voters"), others.next().expect("three voters"));
     cluster.kill(&[stopped]);
     assert_refused(&cluster, &format!("cluster remove-node {needed}"), &["quorum"]).await;
