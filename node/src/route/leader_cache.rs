@@ -36,7 +36,7 @@ pub struct CachedLeader {
     /// Log time that the leader last reported.
     reported_time: LogTime,
     /// Local [`ClockReading::boot_ms`] when that report was received.
-    received_at_ms: u64,
+    pub(super) received_at_ms: u64,
 }
 
 impl CachedLeader {
@@ -80,6 +80,7 @@ impl LeaderCache {
     pub fn local(&self, reading: ClockReading) -> Option<CachedLeader> {
         let info = self.local.borrow();
         let info = info.as_ref()?;
+        let reading = ClockReading { boot_ms: reading.boot_ms.max(info.clock.anchored_at_ms()), ..reading };
         Some(CachedLeader::new(info.to_response(reading), reading))
     }
 

@@ -28,7 +28,7 @@ pub struct Route {
     pub leader_cache: Arc<LeaderCache>,
     /// Forwarder for a remote leader.
     pub forwarder: Forwarder,
-    /// Statistics of the local replica.
+    /// This node's statistics of the shard.
     pub stats: Arc<ShardStats>,
 }
 
@@ -170,7 +170,8 @@ fn build_request(
     timeout: Duration,
 ) -> Request {
     let now = cached.now(send_time);
-    let age_ms = send_time.boot_ms.saturating_sub(arrived_at.boot_ms);
+    // If the leader's report arrived after `send_time` was read, `now` is as of that report.
+    let age_ms = send_time.boot_ms.max(cached.received_at_ms).saturating_sub(arrived_at.boot_ms);
     // The leader's clock may run up to 0.1% fast, so backdate by an extra 0.2%.
     let sent_at = LogTime(now.0.saturating_sub(age_ms + age_ms / 500));
     let timeout = LogDuration(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)).min(SEND_LIFETIME);
@@ -215,5 +216,7 @@ mod tests {
         assert_eq!(build(50_000).sent_at, LogTime(1_000_000));
         assert_eq!(build(49_000).sent_at, LogTime(1_000_000 - 1_002));
         assert!(build(49_000).not_after >= LogTime(1_004_000), "backdating does not shorten the deadline");
+        let before_report = build_request(&op, cached, (at(49_000), at(49_100)), timeout);
+        assert_eq!(before_report.sent_at, LogTime(1_000_000 - 1_002), "a later report does not postdate it");
     }
 }

@@ -124,6 +124,12 @@ impl LogClock {
         self.anchor.after(LogDuration(u64::try_from(slewed_ms).unwrap_or(0)))
     }
 
+    /// Returns the earliest [`ClockReading::boot_ms`] that [`LogClock::now`] can convert. An earlier reading gives
+    /// the same time as this one.
+    pub(crate) fn anchored_at_ms(&self) -> u64 {
+        self.anchored_at_ms
+    }
+
     /// Slews toward the lower median of the plausible wall clocks, by at most [`SLEW_MAX_PPM`]. Returns the
     /// difference between the earliest and latest wall clock.
     pub fn steer(&mut self, reading: ClockReading, times: &[NodeTime]) -> LogDuration {
