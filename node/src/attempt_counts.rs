@@ -48,13 +48,10 @@ impl Node {
         self.attempt_source.0.get_or_init(|| Box::new(read));
     }
 
-    /// Returns the counters of every member, or `None` for one that is down, slow, or of a release that
+    /// Returns the counters of every node, or `None` for one that is down, slow, or of a release that
     /// refuses the call as unknown. Needs no quorum.
     pub async fn attempt_counts(&self) -> BTreeMap<NodeId, Option<AttemptCounts>> {
-        let mut counts = BTreeMap::new();
-        for replica in self.replicas.iter() {
-            counts.extend(replica.membership.get().nodes().map(|node| (node, None)));
-        }
+        let mut counts = BTreeMap::from_iter(self.directory.nodes().into_iter().map(|node| (node, None)));
         counts.insert(self.config.node, self.attempt_source.read());
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {

@@ -39,3 +39,25 @@ pub const NODE_STATUS: CallKind = CallKind(16);
 pub const MEMBERSHIP_CHANGE: CallKind = CallKind(17);
 /// Sends the node replacement history, including retired ids. Not specific to a shard.
 pub const REPLACEMENT_HISTORY: CallKind = CallKind(18);
+/// Fetches the changes of a shard's cached products after a log index, and can wait for one.
+pub const CACHE_CHANGES: CallKind = CallKind(26);
+/// Sends a batch of queries that the replica answers without a leadership check.
+pub const LOCAL_QUERIES: CallKind = CallKind(27);
+/// Fetches a page of the replica's queues, draws and waitlists.
+pub const ACCESS_VIEWS: CallKind = CallKind(28);
+/// Fetches a chunk of a draw's proof.
+pub const DRAW_PROOF: CallKind = CallKind(29);
+/// Waits for changes to the leaders and members of the node's groups, or to its layout. Not specific to a shard.
+pub const DIRECTORY: CallKind = CallKind(19);
+/// Fetches the committed membership from a shard's leader, after a leadership check.
+pub const CONFIRMED_MEMBERS: CallKind = CallKind(20);
+/// Fetches the node's addresses, zone, role and view of the cluster, to plan a change. Not specific to a shard.
+pub const NODE_REPORT: CallKind = CallKind(22);
+/// Requests the next step of the cluster change in progress from a shard's leader.
+pub const MOVE_STEP: CallKind = CallKind(23);
+/// Fetches each shard's stage of the cluster change in progress from the leader of shard 0.
+pub const MOVE_STAGES: CallKind = CallKind(24);
+/// Asks the coordinator of a product with lanes for units, or for proof that it is sold out.
+pub const LANE_UNITS: CallKind = CallKind(38);
+/// Reads lists, events, archived orders or a backup's files from a node that holds the shard.
+pub const REMOTE_READ: CallKind = CallKind(30);

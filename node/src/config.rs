@@ -1,10 +1,12 @@
 //! Node configuration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bincode::{Decode, Encode};
+use engine::ShardId;
 use engine::limits::ALLOCATE_ENTRIES_MAX;
 use raft::disk::{Disk, RealDisk};
 use raft::log::{OnFatal, WriteMode};
@@ -14,6 +16,7 @@ use raft::types::NodeId;
 use crate::access::Beacon;
 use crate::archive::IndexStorage;
 use crate::journal::Retention;
+use crate::membership::placement::{self, ShardPlacement, StorageNodes};
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -25,6 +28,10 @@ pub struct Config {
     /// Peer address of every node, including this one. These nodes bootstrap a new cluster; after that, the
     /// log defines membership. An address here overrides the one in the log, so that a node can move.
     pub members: BTreeMap<NodeId, String>,
+    /// Zone and role of the nodes in `members`. A node that is absent has the defaults.
+    pub attributes: BTreeMap<NodeId, NodeAttributes>,
+    /// Number of replicas of each shard in a new cluster.
+    pub replicas: u16,
     /// Number of shards. Fixed when the cluster is created.
     pub shards: u16,
     pub data_dir: PathBuf,
@@ -47,6 +54,33 @@ pub struct Config {
     pub max_rules: u16,
 }
 
+/// The properties of a node that determine which shards it may hold.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct NodeAttributes {
+    /// Failure domain. A shard's replicas are spread over zones.
+    pub zone: Option<String>,
+    pub role: Role,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub enum Role {
+    /// Holds replicas and serves clients.
+    #[default]
+    Storage,
+    /// Only serves clients.
+    Gateway,
+}
+
+impl Role {
+    /// Returns the name used in the configuration and the API.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Role::Storage => "storage",
+            Role::Gateway => "gateway",
+        }
+    }
+}
+
 /// Election and heartbeat timing. Must be the same on all nodes.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
@@ -61,15 +95,54 @@ impl Config {
     /// Default for [`Config::retained_entries`]: about one second of writes on a busy shard.
     pub const RETAINED_ENTRIES: u64 = 256;
 
+    /// Maximum number of nodes in a cluster, including gateways.
+    pub const NODES_MAX: usize = 128;
+
+    /// Supported numbers of replicas. An even number tolerates no more failures than the odd one below it.
+    pub const REPLICA_COUNTS: [u16; 4] = [1, 3, 5, 7];
+
+    /// Returns the default for [`Config::replicas`] in a cluster that is founded by `storage_nodes` nodes.
+    pub fn default_replicas(storage_nodes: usize) -> u16 {
+        Config::REPLICA_COUNTS.into_iter().find(|&count| usize::from(count) == storage_nodes).unwrap_or(3)
+    }
+
+    pub fn attributes_of(&self, node: NodeId) -> NodeAttributes {
+        self.attributes.get(&node).cloned().unwrap_or_default()
+    }
+
+    /// Returns this node's role.
+    pub fn role(&self) -> Role {
+        self.attributes_of(self.node).role
+    }
+
+    /// Returns the configured storage nodes with their zones.
+    pub(crate) fn storage_nodes(&self) -> StorageNodes {
+        let nodes = self.members.keys().map(|&node| (node, self.attributes_of(node)));
+        nodes.filter(|(_, node)| node.role == Role::Storage).map(|(id, node)| (id, node.zone)).collect()
+    }
+
+    /// Returns whether enough storage nodes are configured for a new cluster. If not, they can only join one.
+    pub fn can_found(&self) -> bool {
+        self.storage_nodes().len() >= usize::from(self.replicas)
+    }
+
+    /// Returns the placement of each shard in a new cluster, or nothing unless [`Config::can_found`].
+    pub(crate) fn founding_placement(&self) -> Vec<ShardPlacement> {
+        if !self.can_found() {
+            return Vec::new();
+        }
+        placement::founding(&self.storage_nodes(), self.replicas, self.shards)
+    }
+
+    /// Returns the voters of `shard` in a new cluster. Each call computes the placement of all shards.
+    pub fn founding_voters(&self, shard: ShardId) -> BTreeSet<NodeId> {
+        let placement = self.founding_placement().into_iter().nth(usize::from(shard.0));
+        placement.map(|placement| placement.voters).unwrap_or_default()
+    }
+
     /// Returns the ids of the other configured nodes.
     pub(crate) fn peer_ids(&self) -> Vec<NodeId> {
         self.members.keys().copied().filter(|&node| node != self.node).collect()
-    }
-
-    /// Returns the node that should bootstrap the group of `shard`.
-    pub(crate) fn preferred_leader(&self, shard: u16) -> NodeId {
-        preferred_leader(self.members.keys().copied(), shard)
-            .expect("the configuration lists at least one node")
     }
 
     pub(crate) fn raft_config(&self) -> openraft::Config {
@@ -93,12 +166,6 @@ impl Config {
             ..openraft::Config::default()
         }
     }
-}
-
-/// Returns the preferred leader of `shard`. Shards are assigned round-robin to `nodes`, which must be sorted.
-pub(crate) fn preferred_leader(nodes: impl IntoIterator<Item = NodeId>, shard: u16) -> Option<NodeId> {
-    let nodes: Vec<NodeId> = nodes.into_iter().collect();
-    nodes.get(usize::from(shard).checked_rem(nodes.len())?).copied()
 }
 
 /// I/O dependencies of a node.

@@ -64,6 +64,8 @@ pub use config::{Config, Env, NodeAttributes, Role, Timing};
 pub use error::Error;
 pub use failover::leadership::GroupStatus;
 pub use membership::change::ReplaceStage;
+pub use membership::layout::{ActiveChange, ClusterChange, Layout, LayoutNode, PlannedMove};
 pub use membership::replace::{ReplaceError, ReplaceProgress, Replacement};
+pub use membership::requests::{ChangeError, ChangeProgress, ShardMove};
 pub use membership::status::ClusterTopology;
 pub use node::Node;

@@ -12,7 +12,9 @@ use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
+use crate::directory::Directory;
 use crate::replica::Replica;
+use crate::replicas::{Replicas, Slot};
 use crate::{Node, call};
 
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -40,8 +42,8 @@ pub(crate) struct PeerStatus {
 /// A node's view of one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PeerShardStatus {
-    /// Group membership, or `None` if the group is not initialized on this node. Just after startup, this is
-    /// the configured membership, until the one in the log has been read.
+    /// Group membership, or `None` if the node neither has the group nor knows of it. Just after startup, this
+    /// is the configured membership, until the one in the log has been read.
     pub(crate) members: Option<Members>,
     /// The shard's secret, which is unique to the cluster that created the shard. `None` if it was not
     /// requested or the shard is not initialized.
@@ -58,12 +60,21 @@ pub struct ClusterTopology {
 }
 
 impl Node {
+    /// Returns the ids of all nodes of the cluster that this node knows of, including gateways.
+    pub fn cluster_nodes(&self) -> BTreeSet<NodeId> {
+        self.directory.nodes()
+    }
+
     /// Queries all known nodes and merges their views of the cluster.
     pub async fn topology(&self) -> ClusterTopology {
         let own_id = self.config.node;
-        let mut members: BTreeMap<ShardId, Members> =
-            self.replicas.iter().map(|replica| (replica.shard, replica.membership.get())).collect();
-        let nodes: BTreeSet<NodeId> = members.values().flat_map(Members::nodes).collect();
+        let mut members: BTreeMap<ShardId, Members> = self
+            .replicas
+            .slots()
+            .iter()
+            .map(|slot| (slot.shard, self.directory.members(slot.shard)))
+            .collect();
+        let nodes = self.directory.nodes();
         let mut http_addresses = BTreeMap::from([(own_id, self.config.http.clone())]);
         let (request, deadline) = (StatusRequest { include_secrets: false }, Instant::now() + STATUS_TIMEOUT);
         let requests = nodes
@@ -85,24 +96,29 @@ pub(crate) async fn local(
     http: &str,
     peers: &Peers,
     registry: &PeerRegistry,
-    replicas: &[Replica],
+    replicas: &Replicas,
+    directory: &Directory,
     request: StatusRequest,
 ) -> PeerStatus {
     let mut shards = Vec::new();
-    for replica in replicas {
-        shards.push(shard_status(replica, request).await);
+    for slot in replicas.slots() {
+        shards.push(shard_status(slot, directory, request).await);
     }
     let (connected, replacements) = (peers.connected_nodes().into_iter().collect(), registry.replacements());
     PeerStatus { node, http: http.to_owned(), connected, replacements, shards }
 }
 
-async fn shard_status(replica: &Replica, request: StatusRequest) -> PeerShardStatus {
-    let members = replica.membership.get();
+async fn shard_status(slot: &Slot, directory: &Directory, request: StatusRequest) -> PeerShardStatus {
+    let is_known = || slot.has_tombstone() || directory.knows(slot.shard);
+    let Some(replica) = slot.replica() else {
+        return PeerShardStatus { members: is_known().then(|| directory.members(slot.shard)), secret: None };
+    };
+    let members = slot.membership.get();
     // Just after startup, `members` may not reflect the log yet, so ask Raft too. Wrongly reporting no group
     // would let other nodes bootstrap a second one. A group that has stopped counts as initialized.
-    let has_group = members.log_index.is_some() || replica.raft.is_initialized().await.unwrap_or(true);
+    let has_group = is_known() || replica.raft.is_initialized().await.unwrap_or(true);
     let members = has_group.then_some(members);
-    let secret = if request.include_secrets { shard_secret(replica).await } else { None };
+    let secret = if request.include_secrets { shard_secret(&replica).await } else { None };
     PeerShardStatus { members, secret }
 }
 

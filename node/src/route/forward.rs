@@ -7,6 +7,7 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::access::AccessCommand;
 use engine::{Command, ShardId, codec};
+use raft::log::ShardLog;
 use raft::peer::Peers;
 use raft::types::NodeId;
 use telemetry::traces::TraceParent;
@@ -16,8 +17,7 @@ use tokio::time::Instant;
 
 use super::leader_cache::LeaderCache;
 use crate::shard::leader_info::LeaderInfoResponse;
-use crate::shard::leadership_check::LeadershipCheck;
-use crate::shard::request::{Reply, Request, ShardOp};
+use crate::shard::request::{LeaderTerm, Reply, Request, ShardOp};
 use crate::shard::stats::ShardStats;
 use crate::{call, entry};
 
@@ -107,12 +107,12 @@ impl Forwarder {
         shard: ShardId,
         peers: Peers,
         leader_cache: Arc<LeaderCache>,
-        leadership_check: Arc<LeadershipCheck>,
+        log: ShardLog,
         leader: watch::Receiver<Option<NodeId>>,
         stats: Arc<ShardStats>,
     ) -> (Forwarder, ForwarderTask) {
         let (sender, queue) = mpsc::channel(QUEUE_CAPACITY);
-        let client = LeaderClient { shard, peers, leader_cache, leadership_check, leader, stats };
+        let client = LeaderClient { shard, peers, leader_cache, log, leader, stats };
         (Forwarder(sender), ForwarderTask { client, queue })
     }
 
@@ -199,7 +199,8 @@ struct LeaderClient {
     shard: ShardId,
     peers: Peers,
     leader_cache: Arc<LeaderCache>,
-    leadership_check: Arc<LeadershipCheck>,
+    /// Source of this node's vote.
+    log: ShardLog,
     leader: watch::Receiver<Option<NodeId>>,
     stats: Arc<ShardStats>,
 }
@@ -214,7 +215,9 @@ impl LeaderClient {
         let Some(leader_term) = requests.first().map(|request| request.leader_term) else { return };
         let latest_deadline =
             waiters.iter().map(|(deadline, _)| *deadline).max().unwrap_or_else(Instant::now);
-        let (count, sender_votes_for_leader) = (requests.len(), self.leadership_check.votes_for(leader_term));
+        let count = requests.len();
+        let sender_votes_for_leader =
+            self.log.vote().is_some_and(|vote| LeaderTerm::from(vote.leader_id) == leader_term);
         let body = ForwardRequest { requests, traces, sender_votes_for_leader }.to_bytes();
         let started_at = Instant::now();
         let call = self.peers.call(
@@ -269,7 +272,6 @@ mod tests {
     use engine::{LogTime, Query};
 
     use super::*;
-    use crate::shard::request::LeaderTerm;
 
     #[test]
     fn requests_with_large_replies_are_split_in_order() {

@@ -13,8 +13,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::forward::Forwarder;
-use super::leader_cache::LeaderCache;
 use super::home_lane::{self, Next};
+use super::leader_cache::LeaderCache;
 use super::pause_detector::PauseDetector;
 use super::send::{Route, SendOutcome, time_left};
 use crate::replicas::{Replicas, Slot};
@@ -38,13 +38,19 @@ pub struct Router {
 
 impl Router {
     /// Creates a router to all shards. Its tasks finish once `stop` is cancelled and the router is dropped.
-    pub(crate) fn start(replicas: &Replicas, peers: &Peers, tasks: &TaskTracker, stop: &CancellationToken) -> Router {
+    pub(crate) fn start(
+        replicas: &Replicas,
+        peers: &Peers,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> Router {
         let pause_detector = Arc::new(PauseDetector::new(ClockReading::now()));
         let (detector, stop) = (Arc::clone(&pause_detector), stop.clone());
         tasks.spawn(abort_on_panic(async move { detector.run(stop).await }));
         let route = |slot: &Slot| {
             let (leader, stats) = (slot.leader.subscribe(), Arc::clone(&slot.stats));
-            let leader_cache = Arc::new(LeaderCache::new(slot.shard, slot.leader_info.clone(), peers.clone()));
+            let leader_cache =
+                Arc::new(LeaderCache::new(slot.shard, slot.leader_info.clone(), peers.clone()));
             let (forwarder, forward_task) = Forwarder::new(
                 slot.shard,
                 peers.clone(),

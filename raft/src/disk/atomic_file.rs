@@ -7,7 +7,8 @@ use primitives::codec;
 
 use super::Disk;
 
-const BYTES_MAX: usize = 64 << 10;
+/// Above the size of the largest cluster layout.
+const BYTES_MAX: usize = 2 << 20;
 /// Size of the magic bytes and checksum that precede the content.
 const HEADER_BYTES: usize = 12;
 
@@ -16,13 +17,13 @@ const HEADER_BYTES: usize = 12;
 /// Layout: magic (8 bytes), little-endian CRC-32C of the content (4), content. The content is encoded by
 /// [`codec`], so it starts with a format version byte.
 #[derive(Clone, Debug)]
-pub(crate) struct AtomicFile {
-    pub(crate) magic: [u8; 8],
-    pub(crate) path: PathBuf,
+pub struct AtomicFile {
+    pub magic: [u8; 8],
+    pub path: PathBuf,
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error("{path} is corrupt: {reason}")]
     Corrupt { path: PathBuf, reason: String },
     #[error("cannot {action} {path}: {source}")]
@@ -36,7 +37,10 @@ fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Erro
 
 impl AtomicFile {
     /// Reads and decodes the file. Returns `None` if it does not exist.
-    pub(crate) fn read<T: bincode::Decode<()>>(&self, disk: &dyn Disk) -> Result<Option<T>, Error> {
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read or is corrupt.
+    pub fn read<T: bincode::Decode<()>>(&self, disk: &dyn Disk) -> Result<Option<T>, Error> {
         let path = &self.path;
         let file = match disk.open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -57,7 +61,10 @@ impl AtomicFile {
     }
 
     /// Atomically replaces the file with `content`. The new file is durable when this returns.
-    pub(crate) fn write<T: bincode::Encode>(&self, disk: &dyn Disk, content: &T) -> Result<(), Error> {
+    ///
+    /// # Errors
+    /// After an error, the file has either its old or its new content.
+    pub fn write<T: bincode::Encode>(&self, disk: &dyn Disk, content: &T) -> Result<(), Error> {
         let encoded = codec::encode(content);
         let bytes = [&self.magic[..], &crc32c::crc32c(&encoded).to_le_bytes(), &encoded].concat();
         assert!(bytes.len() <= BYTES_MAX, "atomic file content exceeds the size limit");

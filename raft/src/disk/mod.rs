@@ -3,7 +3,7 @@
 //! [`RealDisk`] uses the operating system. [`SimDisk`] is an in-memory disk that injects faults and can lose
 //! or tear unsynced writes in a simulated crash.
 
-pub(crate) mod atomic_file;
+pub mod atomic_file;
 mod direct;
 mod real;
 mod sim;

@@ -1,0 +1,159 @@
+//! What a node reports about its own Raft groups, numbered so that a peer fetches only the changes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bincode::{Decode, Encode};
+use engine::ShardId;
+use openraft::ServerState;
+use raft::members::Members;
+
+use crate::membership::layout::Layout;
+use crate::replica::Replica;
+use crate::shard::request::LeaderTerm;
+
+/// Keeps an update below the frame limit even with the longest addresses.
+const REPORTS_PER_UPDATE_MAX: usize = 512;
+
+/// One replica's view of its group.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) struct GroupReport {
+    pub(super) shard: ShardId,
+    /// `None` during an election.
+    pub(super) leader: Option<LeaderTerm>,
+    /// Whether the reporting replica is that leader.
+    pub(super) is_leader: bool,
+    /// The newest membership in the replica's log, which may be uncommitted.
+    pub(super) members: Members,
+    pub(super) active_rules: u16,
+}
+
+impl GroupReport {
+    /// Returns `None` if the group has stopped or has no membership yet.
+    pub(super) async fn of(replica: &Replica) -> Option<GroupReport> {
+        let (shard, active_rules) = (replica.shard, replica.stats.active_rules());
+        let report = replica.raft.with_raft_state(move |state| {
+            let vote = state.vote_ref();
+            Some(GroupReport {
+                shard,
+                leader: vote.committed.then(|| LeaderTerm::from(vote.leader_id)),
+                is_leader: state.server_state == ServerState::Leader,
+                members: Members::from_log(state.membership_state.effective())?,
+                active_rules,
+            })
+        });
+        report.await.ok()?
+    }
+}
+
+/// A position in a node's feed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(super) struct Cursor {
+    /// Random for each run of the node, because the numbers restart with it.
+    epoch: u64,
+    number: u64,
+}
+
+/// The body of [`crate::call::DIRECTORY`]: what the caller already has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) struct UpdateRequest {
+    pub(super) cursor: Cursor,
+    pub(super) layout_version: Option<u64>,
+}
+
+#[derive(Clone, Debug, Encode, Decode)]
+pub(super) struct Update {
+    pub(super) cursor: Cursor,
+    pub(super) reports: Vec<GroupReport>,
+    /// Present if it is newer than the caller's.
+    pub(super) layout: Option<Layout>,
+    /// Whether the responder's configuration lists the caller.
+    pub(super) is_caller_configured: bool,
+}
+
+pub(super) struct Feed {
+    end: Cursor,
+    /// The last report of each shard with its number. It stays after the replica closes, and newer reports of
+    /// other nodes override it.
+    reports: BTreeMap<ShardId, (u64, GroupReport)>,
+    layout: Option<Arc<Layout>>,
+}
+
+impl Feed {
+    pub(super) fn new(epoch: u64) -> Feed {
+        Feed { end: Cursor { epoch, number: 0 }, reports: BTreeMap::new(), layout: None }
+    }
+
+    /// Adds `report` unless it repeats the shard's last one, and returns whether it was added.
+    pub(super) fn push(&mut self, report: GroupReport) -> bool {
+        let is_new = self.reports.get(&report.shard).is_none_or(|(_, last)| *last != report);
+        if is_new {
+            self.end.number += 1;
+            self.reports.insert(report.shard, (self.end.number, report));
+        }
+        is_new
+    }
+
+    pub(super) fn set_layout(&mut self, layout: Arc<Layout>) {
+        if self.layout_after(Some(layout.version)).is_none() {
+            self.layout = Some(layout);
+        }
+    }
+
+    pub(super) fn has_update(&self, request: UpdateRequest) -> bool {
+        self.number_of(request.cursor) < self.end.number
+            || self.layout_after(request.layout_version).is_some()
+    }
+
+    pub(super) fn update(&self, request: UpdateRequest, is_caller_configured: bool) -> Update {
+        let after = self.number_of(request.cursor);
+        let mut newer = Vec::from_iter(self.reports.values().filter(|(number, _)| *number > after));
+        newer.sort_unstable_by_key(|(number, _)| *number);
+        newer.truncate(REPORTS_PER_UPDATE_MAX);
+        Update {
+            cursor: Cursor { number: newer.last().map_or(after, |(number, _)| *number), ..self.end },
+            reports: newer.into_iter().map(|(_, report)| report.clone()).collect(),
+            layout: self.layout_after(request.layout_version).cloned(),
+            is_caller_configured,
+        }
+    }
+
+    fn number_of(&self, cursor: Cursor) -> u64 {
+        if cursor.epoch == self.end.epoch { cursor.number } else { 0 }
+    }
+
+    fn layout_after(&self, version: Option<u64>) -> Option<&Layout> {
+        self.layout.as_deref().filter(|layout| Some(layout.version) > version)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn report(shard: u16, active_rules: u16) -> GroupReport {
+        let members = Members::default();
+        GroupReport { shard: ShardId(shard), leader: None, is_leader: false, members, active_rules }
+    }
+
+    #[test]
+    fn updates_are_paged_and_start_over_after_a_restart() {
+        let mut request = UpdateRequest { cursor: Cursor::default(), layout_version: None };
+        let mut fetch = |feed: &Feed| {
+            let (has_update, update) = (feed.has_update(request), feed.update(request, false));
+            assert_eq!(has_update, !update.reports.is_empty());
+            request.cursor = update.cursor;
+            Vec::from_iter(update.reports.iter().map(|report| report.shard.0))
+        };
+        let mut feed = Feed::new(1);
+        assert!((0..514).all(|shard| feed.push(report(shard, 1))));
+        assert_eq!(fetch(&feed), Vec::from_iter(0..512));
+        assert!(feed.push(report(3, 2)) && !feed.push(report(4, 1)));
+        assert_eq!(fetch(&feed), [512, 513, 3]);
+        assert!(fetch(&feed).is_empty());
+
+        let mut restarted = Feed::new(2);
+        restarted.push(report(7, 2));
+        assert_eq!(fetch(&restarted), [7]);
+    }
+}

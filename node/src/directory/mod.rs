@@ -1,0 +1,176 @@
+//! Tracks the leader and the members of every shard, including the shards that this node does not hold.
+//!
+//! Each node reports the state of its own Raft groups ([`feed`]) and long-polls the reports of all other nodes
+//! ([`sync`]). A change of leader therefore reaches a node without a replica one message later than it reaches
+//! the members. The merged result ([`view`]) only directs requests: the receiver checks that it is the leader.
+
+mod calls;
+mod feed;
+mod store;
+mod sync;
+mod view;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use engine::ShardId;
+use raft::disk::Disk;
+use raft::members::Members;
+use raft::peer::{PeerRegistry, Peers};
+use raft::types::NodeId;
+use tokio::sync::watch;
+
+use self::feed::Feed;
+use self::store::{Store, Stored};
+use self::view::View;
+use crate::Config;
+use crate::membership::layout::Layout;
+use crate::replicas::{Replicas, Slot};
+
+/// This node's knowledge of the cluster. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Directory(Arc<Inner>);
+
+struct Inner {
+    config: Config,
+    replicas: Replicas,
+    peers: Peers,
+    registry: PeerRegistry,
+    view: Mutex<View>,
+    /// Changes with the members of any shard, and with the layout.
+    changes: watch::Sender<()>,
+    feed: watch::Sender<Feed>,
+    store: Store,
+    /// The content of the file at startup.
+    stored: Stored,
+    /// For each shard, the voter that [`Directory::call_replica`] tries first, or 0 before the first call.
+    sources: Box<[AtomicU64]>,
+}
+
+impl Directory {
+    /// Loads what the node knew before it stopped, and connects to the nodes that it knew.
+    ///
+    /// # Errors
+    /// Fails if the file exists and cannot be read.
+    pub(crate) fn open(
+        disk: Arc<dyn Disk>,
+        config: &Config,
+        replicas: Replicas,
+        peers: Peers,
+        registry: PeerRegistry,
+    ) -> io::Result<Directory> {
+        let store = Store::new(disk, &config.data_dir);
+        let stored = store.read()?;
+        let directory = Directory(Arc::new(Inner {
+            config: config.clone(),
+            replicas,
+            peers,
+            registry,
+            view: Mutex::new(View::new(config)),
+            changes: watch::Sender::new(()),
+            feed: watch::Sender::new(Feed::new(uuid::Uuid::new_v4().as_u64_pair().0)),
+            store,
+            stored,
+            sources: (0..config.shards).map(|_| AtomicU64::new(0)).collect(),
+        }));
+        directory.connect(&directory.0.stored.addresses);
+        if let Some(layout) = directory.0.stored.layout.clone() {
+            directory.set_layout(layout);
+        }
+        Ok(directory)
+    }
+
+    /// Returns the newest membership of `shard` that this node has seen or heard of.
+    pub(crate) fn members(&self, shard: ShardId) -> Members {
+        let Some(slot) = self.0.replicas.slot(shard) else { return Members::default() };
+        let local = slot.membership.get();
+        if slot.leader_info.borrow().is_some() {
+            return local;
+        }
+        local.newer(self.view().shard(shard).members.clone())
+    }
+
+    /// Returns whether the group of `shard` is known to exist on any node.
+    pub(crate) fn knows(&self, shard: ShardId) -> bool {
+        self.0.stored.existing.contains(&shard.0) || self.members(shard).log_index.is_some()
+    }
+
+    /// Returns all nodes of the cluster, including gateways.
+    pub(crate) fn nodes(&self) -> BTreeSet<NodeId> {
+        let mut nodes = self.view().nodes();
+        for slot in self.0.replicas.slots() {
+            nodes.extend(self.members(slot.shard).nodes());
+        }
+        &nodes - &self.0.registry.retired()
+    }
+
+    /// Returns whether this node belongs to the cluster, as opposed to waiting to be added.
+    pub(crate) fn is_member(&self) -> bool {
+        let own_id = self.0.config.node;
+        let is_voter = |members: Members| members.log_index.is_some() && members.is_voter(own_id);
+        self.0.replicas.slots().iter().any(|slot| slot.is_serving() && is_voter(slot.membership.get()))
+            || self.view().needs_no_replica(own_id)
+    }
+
+    pub(crate) fn layout(&self) -> Option<Arc<Layout>> {
+        self.view().layout.clone()
+    }
+
+    /// Adopts `layout` and passes it on to all nodes, unless it is outdated or belongs to another cluster.
+    pub(crate) fn set_layout(&self, layout: Layout) {
+        let layout = Arc::new(layout);
+        if layout.cluster != self.0.config.cluster || !self.view().set_layout(&layout) {
+            return;
+        }
+        self.connect(&layout.nodes.iter().map(|(&id, node)| (id, node.peer.clone())).collect());
+        self.0.feed.send_modify(|feed| feed.set_layout(layout));
+        self.0.changes.send_replace(());
+    }
+
+    /// Returns the voter that should lead `shard`.
+    pub(crate) fn preferred_leader(&self, shard: ShardId) -> Option<NodeId> {
+        let voters = self.members(shard).target_voters();
+        self.view().preferred_leader(shard, &voters)
+    }
+
+    /// Returns a receiver that changes with the members of any shard, and with the layout.
+    pub(crate) fn watch(&self) -> watch::Receiver<()> {
+        self.0.changes.subscribe()
+    }
+
+    fn view(&self) -> MutexGuard<'_, View> {
+        self.0.view.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Copies what is known about a shard to its slot, unless the local replica maintains the slot.
+    fn update_slot(&self, slot: &Slot) {
+        if slot.is_serving() {
+            return;
+        }
+        let known = self.view().shard(slot.shard).clone();
+        if known.members.log_index.is_none() {
+            return;
+        }
+        slot.stats.set_active_rules(known.active_rules);
+        if slot.replica().is_none() {
+            slot.membership.set(known.members);
+        }
+        let leader = known.leader.map(|leader| leader.node);
+        slot.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
+    }
+
+    /// Connects to the nodes in `addresses`. A configured address takes precedence, so that a node can move.
+    fn connect(&self, addresses: &BTreeMap<NodeId, String>) {
+        let Inner { config, peers, registry, .. } = &*self.0;
+        let retired = registry.retired();
+        for (node, address) in addresses {
+            if !address.is_empty() && !config.members.contains_key(node) && !retired.contains(node) {
+                peers.set_address(*node, address);
+            }
+        }
+        // Connecting fails only during shutdown.
+        drop(peers.connect_all());
+    }
+}

@@ -1,0 +1,98 @@
+//! The part of the directory that survives a restart, so that a node with an outdated configuration finds the
+//! cluster and never bootstraps a group a second time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use raft::blocking;
+use raft::disk::Disk;
+use raft::disk::atomic_file::AtomicFile;
+use raft::types::NodeId;
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::Directory;
+use crate::membership::layout::Layout;
+
+const MAGIC: [u8; 8] = *b"FLASHDIR";
+const FILE_NAME: &str = "directory";
+/// Pause between writes, so that the changes of many shards share one.
+const WRITE_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
+pub(super) struct Stored {
+    /// Peer address of each other node.
+    pub(super) addresses: BTreeMap<NodeId, String>,
+    /// Shards whose groups exist.
+    pub(super) existing: BTreeSet<u16>,
+    pub(super) layout: Option<Layout>,
+}
+
+#[derive(Clone)]
+pub(super) struct Store {
+    disk: Arc<dyn Disk>,
+    file: AtomicFile,
+}
+
+impl Store {
+    pub(super) fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> Store {
+        Store { disk, file: AtomicFile { magic: MAGIC, path: data_dir.join(FILE_NAME) } }
+    }
+
+    pub(super) fn read(&self) -> io::Result<Stored> {
+        self.file.read(&*self.disk).map(Option::unwrap_or_default).map_err(|error| {
+            io::Error::other(format!(
+                "{error}; this file caches the cluster's layout: list the current nodes in the configuration, \
+                 then delete the file"
+            ))
+        })
+    }
+
+    async fn write(&self, stored: Stored) -> io::Result<()> {
+        let store = self.clone();
+        blocking::run(move || store.file.write(&*store.disk, &stored)).await?.map_err(io::Error::other)
+    }
+}
+
+impl Directory {
+    /// Rewrites the file whenever its content changes.
+    pub(super) async fn persist_changes(&self) {
+        let mut changes = self.watch();
+        let mut written = self.0.stored.clone();
+        loop {
+            if let Some(stored) = self.to_stored().filter(|stored| *stored != written) {
+                if let Err(error) = self.0.store.write(stored.clone()).await {
+                    warn!(%error, "cannot save the cluster's layout; retrying");
+                    sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+                written = stored;
+            }
+            sleep(WRITE_PAUSE).await;
+            changes.changed().await.expect("the directory owns the sender");
+        }
+    }
+
+    /// Returns `None` if the node's own logs contain everything that the file would.
+    fn to_stored(&self) -> Option<Stored> {
+        let (own_id, layout) = (self.0.config.node, self.layout());
+        let shards = || self.0.replicas.slots().iter().map(|slot| slot.shard);
+        let existing = Vec::from_iter(shards().filter(|&shard| self.knows(shard)));
+        if layout.is_none() && existing.iter().all(|&shard| self.members(shard).contains(own_id)) {
+            return None;
+        }
+        // Just after a restart, the peers have not confirmed the stored addresses yet.
+        let mut addresses = self.0.stored.addresses.clone();
+        addresses
+            .extend(self.nodes().into_iter().filter_map(|node| Some((node, self.0.peers.address(node)?))));
+        let retired = self.0.registry.retired();
+        addresses.retain(|node, _| !retired.contains(node));
+        let existing = existing.into_iter().map(|shard| shard.0).collect();
+        Some(Stored { addresses, existing, layout: layout.as_deref().cloned() })
+    }
+}

@@ -1,0 +1,173 @@
+//! The directory's background task: reports the local groups and long-polls the reports of the other nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use engine::{ShardId, codec};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use openraft::async_runtime::watch::WatchReceiver;
+use raft::peer::{Error, Refusal};
+use raft::types::NodeId;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::Directory;
+use super::feed::{Cursor, GroupReport, Update, UpdateRequest};
+use crate::call;
+use crate::replica::Replica;
+
+/// Time after which a long poll returns without an update. The connection's pings detect a hung peer sooner.
+const POLL_WAIT: Duration = Duration::from_secs(10);
+const POLL_TIMEOUT: Duration = Duration::from_secs(12);
+/// Pause between updates, so that the elections of many shards share one.
+const POLL_PAUSE: Duration = Duration::from_millis(5);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
+/// Pause after an update from a node that is not known to belong to the cluster.
+const UNLISTED_PAUSE: Duration = Duration::from_millis(500);
+/// Pause after polling a node whose release has no directory.
+const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(5);
+/// Interval between checks of a shard's rules version, until it is the newest.
+const RULES_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+impl Directory {
+    /// Keeps the directory current until `stop` is cancelled. The stored replicas must be open.
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        let work = async {
+            // The local groups come first, because they determine which peers are believed.
+            for replica in self.0.replicas.all() {
+                self.report(&replica).await;
+            }
+            let reports = self.0.replicas.for_each(|replica| self.report_changes(replica));
+            tokio::join!(reports, self.follow_peers(), self.update_released_slots(), self.persist_changes());
+        };
+        stop.run_until_cancelled(work).await;
+    }
+
+    /// Handles [`call::DIRECTORY`].
+    pub(super) async fn handle_poll(&self, from: NodeId, body: &[u8]) -> Result<Bytes, Refusal> {
+        let request: UpdateRequest = codec::decode(body).map_err(Refusal::failed)?;
+        let mut feed = self.0.feed.subscribe();
+        drop(timeout(POLL_WAIT, feed.wait_for(|feed| feed.has_update(request))).await);
+        let update = feed.borrow().update(request, self.0.config.members.contains_key(&from));
+        Ok(codec::encode(&update).into())
+    }
+
+    async fn report_changes(&self, replica: Arc<Replica>) {
+        let mut metrics = replica.raft.server_metrics();
+        loop {
+            let rules = replica.stats.active_rules();
+            self.report(&replica).await;
+            let rules_changed = async {
+                while replica.stats.active_rules() == rules {
+                    sleep(RULES_POLL_INTERVAL).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                changed = metrics.changed() => if changed.is_err() {
+                    return;
+                },
+                () = rules_changed, if rules < self.0.config.max_rules => {}
+            }
+        }
+    }
+
+    async fn report(&self, replica: &Replica) {
+        let Some(report) = GroupReport::of(replica).await else { return };
+        let are_members_new = self.view().merge(&report);
+        self.publish(std::slice::from_ref(&report), are_members_new.then_some(report.shard).as_slice());
+        self.0.feed.send_if_modified(|feed| feed.push(report));
+    }
+
+    /// Acts on `reports` that were just merged, and that changed the members of the `changed` shards.
+    fn publish(&self, reports: &[GroupReport], changed: &[ShardId]) {
+        if !changed.is_empty() {
+            let mut addresses = BTreeMap::new();
+            for &shard in changed {
+                addresses.extend(self.view().shard(shard).members.addresses.clone());
+            }
+            if let Some(layout) = self.layout() {
+                addresses.retain(|node, _| !layout.nodes.contains_key(node));
+            }
+            self.connect(&addresses);
+            self.0.changes.send_replace(());
+        }
+        let slots = reports.iter().filter_map(|report| self.0.replicas.slot(report.shard));
+        slots.for_each(|slot| self.update_slot(slot));
+    }
+
+    /// Takes over the slots of replicas that stop serving.
+    async fn update_released_slots(&self) {
+        let mut changes = self.0.replicas.watch();
+        while changes.changed().await.is_ok() {
+            self.0.replicas.slots().iter().for_each(|slot| self.update_slot(slot));
+        }
+    }
+
+    /// Follows every node that is configured, stored or learned of.
+    async fn follow_peers(&self) {
+        let mut changes = self.watch();
+        let mut followed = BTreeSet::from([self.0.config.node]);
+        let mut followers = FuturesUnordered::new();
+        loop {
+            let mut nodes = self.nodes();
+            nodes.extend(self.0.config.members.keys().chain(self.0.stored.addresses.keys()));
+            for node in nodes {
+                if followed.insert(node) {
+                    followers.push(self.follow(node));
+                }
+            }
+            // The pause bounds the work while many shards change.
+            let changed = async {
+                sleep(RECONNECT_PAUSE).await;
+                changes.changed().await.expect("the directory owns the sender");
+            };
+            let all_retired = async {
+                while followers.next().await.is_some() {}
+                std::future::pending::<()>().await;
+            };
+            tokio::select! {
+                biased;
+                () = changed => {}
+                () = all_retired => {}
+            }
+        }
+    }
+
+    /// Merges the updates of `node` until it is retired.
+    async fn follow(&self, node: NodeId) {
+        let mut cursor = Cursor::default();
+        while !self.0.registry.retired().contains(&node) {
+            let is_connected = self.0.peers.connected_nodes().contains(&node);
+            sleep(if is_connected { self.poll(node, &mut cursor).await } else { RECONNECT_PAUSE }).await;
+        }
+    }
+
+    /// Waits for one update of `node` and merges it. Returns the pause before the next poll.
+    async fn poll(&self, node: NodeId, cursor: &mut Cursor) -> Duration {
+        let request =
+            UpdateRequest { cursor: *cursor, layout_version: self.layout().map(|layout| layout.version) };
+        let (body, deadline) = (codec::encode(&request).into(), Instant::now() + POLL_TIMEOUT);
+        let response = match self.0.peers.call(node, 0, call::DIRECTORY, body, deadline).await {
+            Ok(response) => response,
+            Err(Error::Refused { refusal: Refusal::UnknownCallKind, .. }) => return UNSUPPORTED_PAUSE,
+            Err(_) => return RECONNECT_PAUSE,
+        };
+        let Ok(update) = codec::decode::<Update>(&response) else { return UNSUPPORTED_PAUSE };
+        let changed = self.view().merge_from_peer(node, &update.reports);
+        self.publish(&update.reports, &changed);
+        if !self.view().lists(node) {
+            // The cursor stays, so that these reports are merged if the node turns out to be a member.
+            return UNLISTED_PAUSE;
+        }
+        *cursor = update.cursor;
+        self.view().is_configured_by_member |= update.is_caller_configured;
+        if let Some(layout) = update.layout {
+            self.set_layout(layout);
+        }
+        POLL_PAUSE
+    }
+}
