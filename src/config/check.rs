@@ -96,6 +96,7 @@ fn row(setting: &Setting, item: &str, config: &Config, settings: &Settings) -> S
 fn derived_value(setting: &Setting, item: &str, config: &Config) -> Option<Json> {
     let node = || config.node(item.parse().ok()?).ok();
     Some(match setting.key {
+        "cluster.replicas" => config.replicas().into(),
         "node.*.data" => node()?.data_dir.display().to_string().into(),
         "node.*.http.advertise" => node()?.http.advertise.as_str().into(),
         "node.*.peer.advertise" => node()?.peer.as_ref()?.advertise.as_str().into(),

@@ -8,6 +8,7 @@ use super::settings::Settings;
 use super::{
     auth, draw, limits, nodes, outbound, provider, retention, shop, sink, sources, tls, validate, webhook,
 };
+use crate::tls::load_peer_credentials;
 
 impl Config {
     /// Loads the file at `path` and applies environment overrides.
@@ -20,6 +21,7 @@ impl Config {
         let cluster: ClusterSection = settings.section("cluster")?;
         let mut config = Config {
             nodes: nodes::read(settings)?,
+            closed_peer_port: None,
             tls: tls::read(settings)?,
             storage: settings.section("storage")?,
             auth: auth::read(settings)?,
@@ -38,6 +40,26 @@ impl Config {
         };
         config.shop = shop::read(settings, &config)?;
         validate::check(&config, settings)?;
+        if let [node] = config.nodes.as_slice()
+            && settings.is_set(&format!("node.{}.peer", node.id))
+        {
+            match config.with_single_peer_port(settings) {
+                Ok(with_port) => config = with_port,
+                Err(error) => config.closed_peer_port = Some(error.to_string()),
+            }
+        }
+        Ok(config)
+    }
+
+    /// Returns this single-node configuration with the node's peer port, which lets it add nodes while it runs.
+    /// The node can run without the port, so a problem with it is only a warning.
+    fn with_single_peer_port(&self, settings: &Settings) -> Result<Config, Error> {
+        let (mut config, id) = (self.clone(), self.nodes[0].id);
+        config.nodes[0].peer = Some(nodes::read_listener(settings, &format!("node.{id}.peer"))?);
+        validate::check(&config, settings)?;
+        if let Some(tls) = &config.tls {
+            load_peer_credentials(&tls.paths(id), &config.cluster.name, id)?;
+        }
         Ok(config)
     }
 }

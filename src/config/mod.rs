@@ -39,6 +39,5 @@ pub(crate) use nodes::NodeSection;
 pub(crate) use secret::{Error as SecretError, Secret, env_var};
 pub(crate) use sink::{SinkConfig, SinkKind};
 pub(crate) use tls::{CertKeyPaths, TlsConfig, TlsPaths};
-pub(crate) use validate::CLUSTER_SIZES;
 pub(crate) use warnings::NO_FAILOVER_WARNING;
 pub(crate) use webhook::WebhookConfig;

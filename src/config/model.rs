@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use node::Role;
 use serde::{Deserialize, Deserializer};
 
 use super::auth::AuthConfig;
@@ -22,6 +23,8 @@ pub(crate) struct Config {
     pub(crate) cluster: ClusterSection,
     /// Sorted by id.
     pub(crate) nodes: Vec<NodeSection>,
+    /// Why a single node does not open the peer port that it has configured.
+    pub(super) closed_peer_port: Option<String>,
     pub(crate) tls: Option<TlsConfig>,
     pub(crate) storage: StorageConfig,
     pub(crate) auth: AuthConfig,
@@ -63,6 +66,9 @@ pub(crate) struct ClusterSection {
     /// number.
     #[serde(deserialize_with = "number::<_, _, 1, 4_096>")]
     pub(crate) shards: u16,
+    /// Replicas of each shard in a new cluster. See [`Config::replicas`] for the default.
+    #[serde(deserialize_with = "replica_count")]
+    pub(crate) replicas: Option<u16>,
     #[serde(deserialize_with = "duration::<_, 5, 10_000>")]
     pub(crate) heartbeat: Duration,
     #[serde(deserialize_with = "duration::<_, 20, 60_000>")]
@@ -79,6 +85,12 @@ pub(crate) struct ClusterSection {
 /// Cluster names have the same syntax as product ids.
 fn cluster_name<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
     convert(input, |name: String| engine::ProductId::new(&name).is_ok().then_some(name))
+}
+
+fn replica_count<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u16>, D::Error> {
+    convert(input, |count: Option<u16>| {
+        count.is_none_or(|count| node::Config::REPLICA_COUNTS.contains(&count)).then_some(count)
+    })
 }
 
 /// Disk and memory settings.
@@ -106,11 +118,20 @@ fn segment_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
 }
 
 impl Config {
-    /// Returns the peer address of every node. The address is empty in a single-node cluster.
+    /// Returns the peer address of every node. It is empty for a single node without a peer port.
     pub(crate) fn members(&self) -> BTreeMap<u64, String> {
         let address =
             |node: &NodeSection| node.peer.as_ref().map(|peer| peer.advertise.clone()).unwrap_or_default();
         self.nodes.iter().map(|node| (node.id, address(node))).collect()
+    }
+
+    pub(crate) fn storage_node_count(&self) -> usize {
+        self.nodes.iter().filter(|node| node.attributes.role == Role::Storage).count()
+    }
+
+    /// Returns the number of replicas of each shard in a new cluster.
+    pub(crate) fn replicas(&self) -> u16 {
+        self.cluster.replicas.unwrap_or_else(|| node::Config::default_replicas(self.storage_node_count()))
     }
 
     pub(crate) fn node(&self, id: u64) -> Result<&NodeSection, Error> {

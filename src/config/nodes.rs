@@ -3,19 +3,23 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use serde::Deserialize;
+use node::{NodeAttributes, Role};
+use serde::{Deserialize, Deserializer};
 
 use super::error::Error;
 use super::schema::NODES;
 use super::settings::Settings;
-use super::values::is_host_name;
+use super::values::{convert, is_host_name};
+
+const ZONE_BYTES_MAX: usize = 64;
 
 /// One `[[node]]` section.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeSection {
     pub(crate) id: u64,
+    pub(crate) attributes: NodeAttributes,
     pub(crate) http: ListenerConfig,
-    /// `None` for a single node, which opens no peer port.
+    /// Only a single node may have none. It needs one to add nodes while it runs.
     pub(crate) peer: Option<ListenerConfig>,
     /// Separate listener for operator routes and metrics. If `None`, they are served on `http`.
     pub(crate) admin: Option<ListenerConfig>,
@@ -68,6 +72,10 @@ fn read_node(settings: &Settings, id: u64, has_peers: bool) -> Result<NodeSectio
     let [http, peer, admin, data] = ["http", "peer", "admin", "data"].map(|name| format!("node.{id}.{name}"));
     Ok(NodeSection {
         id,
+        attributes: NodeAttributes {
+            zone: settings.value(&format!("node.{id}.zone"), zone)?,
+            role: settings.value(&format!("node.{id}.role"), role)?,
+        },
         http: read_listener(settings, &http)?,
         peer: has_peers.then(|| read_listener(settings, &peer)).transpose()?,
         admin: settings.is_set(&admin).then(|| read_listener(settings, &admin)).transpose()?,
@@ -78,7 +86,24 @@ fn read_node(settings: &Settings, id: u64, has_peers: bool) -> Result<NodeSectio
     })
 }
 
-fn read_listener(settings: &Settings, section: &str) -> Result<ListenerConfig, Error> {
+fn zone<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    convert(input, |text: Option<String>| {
+        // An empty variable, as a deployment template produces on a host without a zone, means none.
+        let name = text.as_deref().map(str::trim).filter(|name| !name.is_empty());
+        let is_valid = |name: &str| name.len() <= ZONE_BYTES_MAX && !name.contains(char::is_control);
+        name.is_none_or(is_valid).then(|| name.map(str::to_owned))
+    })
+}
+
+fn role<'de, D: Deserializer<'de>>(input: D) -> Result<Role, D::Error> {
+    convert(input, |text: String| {
+        [Role::Storage, Role::Gateway]
+            .into_iter()
+            .find(|role| role.as_str().eq_ignore_ascii_case(text.trim()))
+    })
+}
+
+pub(super) fn read_listener(settings: &Settings, section: &str) -> Result<ListenerConfig, Error> {
     let ListenerSection { listen, advertise } = settings.section(section)?;
     let (listen_key, advertise_key) = (format!("{section}.listen"), format!("{section}.advertise"));
     match advertise {

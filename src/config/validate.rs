@@ -8,16 +8,21 @@ use super::model::Config;
 use super::nodes::NodeSection;
 use super::settings::Settings;
 
-/// Supported cluster sizes. An even size tolerates no more failures than the odd size below it.
-pub(crate) const CLUSTER_SIZES: [u64; 4] = [1, 3, 5, 7];
+/// Every node connects to every other, and accepts 256 connections. Half of them are left for reconnections.
+const NODES_MAX: usize = node::Config::NODES_MAX;
 /// Minimum token length on non-loopback listeners. On loopback, a shorter token causes a warning.
 pub(super) const TOKEN_LENGTH_MIN: usize = 16;
 
 /// Validates the configuration as a whole.
 pub(super) fn check(config: &Config, settings: &Settings) -> Result<(), Error> {
-    let count = config.nodes.len() as u64;
-    if !CLUSTER_SIZES.contains(&count) {
-        let message = format!("found {count} [[node]] sections; a cluster must have 1, 3, 5 or 7 nodes");
+    let (count, max) = (config.nodes.len(), node::Config::NODES_MAX);
+    if !(1..=max).contains(&count) {
+        let message = format!("found {count} [[node]] sections; a cluster must have 1 to {max} nodes");
+        return Err(settings.reject("node", message));
+    }
+    if config.storage_node_count() == 0 {
+        let message =
+            "every [[node]] is a gateway, which holds no data; list the cluster's storage nodes too";
         return Err(settings.reject("node", message));
     }
     check_timeouts(config, settings)?;

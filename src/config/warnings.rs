@@ -35,8 +35,24 @@ pub(super) fn collect(config: &Config, nodes: &[&NodeSection]) -> Vec<String> {
         .chain(nodes.iter().filter_map(|node| shared_origin_warning(config, node)))
         .chain(config.payment.iter().flat_map(|payment| key_mode_warnings(&payment.accounts)))
         .chain(config.sinks.iter().filter_map(plain_password_warning))
+        .chain(replica_warning(config))
         .chain(single_node_warnings(config))
         .collect()
+}
+
+fn replica_warning(config: &Config) -> Option<String> {
+    let (nodes, replicas) = (config.storage_node_count(), config.replicas());
+    if nodes < usize::from(replicas) {
+        return Some(format!(
+            "`cluster.replicas` is {replicas}, but the number of storage nodes is {nodes}, so these nodes can join a \
+             cluster but cannot found one; for a new cluster, add storage nodes or lower `cluster.replicas`"
+        ));
+    }
+    (replicas == 1 && config.nodes.len() > 1).then(|| {
+        "with one replica, a shard has no failover and one disk holds its only copy; use three storage nodes and \
+         `cluster.replicas = 3`, or run `flashsale backup` regularly"
+            .to_owned()
+    })
 }
 
 /// Warns about test keys that are used together with live keys.
@@ -92,7 +108,10 @@ fn single_node_warnings(config: &Config) -> Vec<String> {
             node.id
         )
     });
-    [NO_FAILOVER_WARNING.to_owned()].into_iter().chain(unused).collect()
+    let closed_port = config.closed_peer_port.as_ref().map(|problem| {
+        format!("node {} does not open its peer port, so no node can be added to it: {problem}", node.id)
+    });
+    [NO_FAILOVER_WARNING.to_owned()].into_iter().chain(unused).chain(closed_port).collect()
 }
 
 fn short_token_warning(key: &str, length: usize) -> String {

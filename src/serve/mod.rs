@@ -137,7 +137,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let (tls, has_admin_listener) =
         (certificates.as_ref().and_then(NodeCertificates::http), settings.admin.is_some());
     let gateway_settings = gateway_config::build(config, has_admin_listener, tls, workers, verifier);
-    let backend = build_backend(config, &node, lists, &is_draining, payment_worker.as_ref(), &feed);
+    let backend = build_backend(config, &node, lists.clone(), &is_draining, payment_worker.as_ref(), &feed);
     let gateway = Gateway::new(gateway_settings, backend, Arc::new(Mutex::new(registry)));
     stats::share_counters(&node, gateway.attempt_counters());
     let peer = settings.peer.as_ref().map(|peer| tracing::field::display(peer.listen));
@@ -168,9 +168,10 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     };
     let key_watcher = key_watcher.run(gateway.buyer_auth(), shutdown.clone());
     let memory_monitor = shutdown.run_until_cancelled(memory_monitor.run(&node));
-    let (_drained, (), (), (), _, eviction) =
-        tokio::join!(public, admin, key_watcher, certificates, memory_monitor, drain);
-    drop(gateway);
+    let reads = shutdown.run_until_cancelled(Box::pin(node.serve_reads(&lists)));
+    let (_drained, (), (), (), _, _, eviction) =
+        tokio::join!(public, admin, key_watcher, certificates, memory_monitor, reads, drain);
+    drop((gateway, lists));
     feed.shutdown().await;
     if let Some(payment_worker) = payment_worker {
         payment_worker.shutdown().await;

@@ -33,6 +33,8 @@ fn config(id: u64, members: &BTreeMap<u64, String>, data: &Path) -> Config {
         node: id,
         http: String::new(),
         members: members.clone(),
+        attributes: BTreeMap::new(),
+        replicas: Config::default_replicas(members.len()),
         shards: 1,
         data_dir: data.join(id.to_string()),
         timing: Timing { heartbeat: millis(100), election_min: millis(1_000), election_max: millis(2_000) },

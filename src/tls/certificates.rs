@@ -46,7 +46,7 @@ impl NodeCertificates {
         let (expiry, cluster) = (ExpiryMetric::default(), config.cluster.name.clone());
         let TlsPaths { ca, peer: CertKeyPaths { certificate, key }, http } = paths.clone();
         let metric = expiry.clone();
-        let peer = (config.nodes.len() > 1).then(|| {
+        let peer = config.nodes.iter().any(|node| node.peer.is_some()).then(|| {
             Reloader::open("the peer certificates", vec![ca, certificate, key], move || {
                 let (credentials, certificate) = load_peer_credentials(&paths, &cluster, id)?;
                 metric.record("nodes", &certificate);
@@ -65,7 +65,7 @@ impl NodeCertificates {
         Ok(Some(NodeCertificates { peer: peer.transpose()?, http: http.transpose()?, expiry }))
     }
 
-    /// Returns the mutual TLS configuration for peer connections, or `None` for a single node.
+    /// Returns the mutual TLS configuration for peer connections, or `None` without a peer port.
     pub(crate) fn peer(&self) -> Option<raft::peer::Tls> {
         self.peer.as_ref().map(|reloader| raft::peer::Tls::new(reloader.subscribe()))
     }
@@ -104,7 +104,7 @@ impl NodeCertificates {
 }
 
 /// Loads a node's peer credentials and parses its certificate. Blocks.
-pub(super) fn load_peer_credentials(
+pub(crate) fn load_peer_credentials(
     paths: &TlsPaths,
     cluster: &str,
     id: u64,

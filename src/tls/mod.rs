@@ -10,6 +10,6 @@ pub(crate) mod pem;
 mod reloader;
 mod x509;
 
-pub(crate) use certificates::NodeCertificates;
+pub(crate) use certificates::{NodeCertificates, load_peer_credentials};
 pub(crate) use error::Error;
 pub(crate) use x509::CertificateInfo;

@@ -7,16 +7,13 @@ use std::path::{Path, PathBuf};
 
 use super::Error;
 use crate::backup::private;
-use crate::config::{CLUSTER_SIZES, Secret};
+use crate::config::Secret;
 
 /// The size of a new local cluster, unless `--nodes` is given.
 pub(crate) const DEFAULT_NODES: u64 = 3;
+pub(super) const NODES_MAX: u64 = 32;
 
-/// `DIRS`, `LOGS` and `FILES` list every top-level entry that `up` writes. Nothing else is ever deleted.
-const DIRS: [&str; 9] =
-    ["node-1", "node-2", "node-3", "node-4", "node-5", "node-6", "node-7", "provider", CERTIFICATES_DIR];
-const LOGS: [&str; 7] =
-    ["node-1.log", "node-2.log", "node-3.log", "node-4.log", "node-5.log", "node-6.log", "node-7.log"];
+/// Besides these files, `up` writes only [`managed_dirs`] and the nodes' logs. Nothing else is ever deleted.
 const FILES: [&str; 12] = [
     "cluster.toml",
     "admin.token",
@@ -61,16 +58,43 @@ impl ClusterDir {
         Ok(directory)
     }
 
-    /// Returns the number of nodes to run. If the directory has node data, `requested` must match it.
-    pub(super) fn node_count(&self, requested: Option<u64>) -> Result<u64, Error> {
-        let highest = (1..=LOGS.len() as u64).rfind(|node| self.file_path(&format!("node-{node}")).exists());
-        let stored = highest.and_then(|highest| CLUSTER_SIZES.into_iter().find(|&size| size >= highest));
-        match (stored, requested) {
-            (Some(stored), Some(requested)) if stored != requested => {
-                Err(Error::SizeMismatch { path: self.path.clone(), stored, requested })
+    /// Returns the numbers of nodes and replicas to run. If the directory has node data, the requested ones must
+    /// match it.
+    pub(super) fn size(&self, nodes: Option<u64>, replicas: Option<u16>) -> Result<(u64, u16), Error> {
+        let Some((stored_nodes, stored_replicas)) = self.stored_size() else {
+            let nodes = nodes.unwrap_or(replicas.map_or(DEFAULT_NODES, u64::from).max(DEFAULT_NODES));
+            let replicas = replicas.unwrap_or_else(|| default_replicas(nodes));
+            if nodes < u64::from(replicas) {
+                return Err(Error::TooFewNodes { nodes, replicas });
             }
-            _ => Ok(stored.or(requested).unwrap_or(DEFAULT_NODES)),
+            return Ok((nodes, replicas));
+        };
+        if let Some(requested) = nodes.filter(|&nodes| nodes != stored_nodes) {
+            return Err(Error::SizeMismatch { path: self.path.clone(), stored: stored_nodes, requested });
         }
+        if let Some(requested) = replicas.filter(|&replicas| replicas != stored_replicas) {
+            return Err(Error::ReplicasMismatch {
+                path: self.path.clone(),
+                stored: stored_replicas,
+                requested,
+            });
+        }
+        Ok((stored_nodes, stored_replicas))
+    }
+
+    /// Returns the numbers of nodes and replicas of the previous run, or `None` if no node has data.
+    fn stored_size(&self) -> Option<(u64, u16)> {
+        let highest = (1..=NODES_MAX).rfind(|node| self.file_path(&format!("node-{node}")).exists())?;
+        // The previous run may have stopped before every node had created its directory.
+        let text = std::fs::read_to_string(self.config_path()).unwrap_or_default();
+        let config: toml::Table = text.parse().unwrap_or_default();
+        let listed = config.get("node").and_then(toml::Value::as_array).map_or(0, Vec::len);
+        let nodes = highest.max(listed as u64);
+        let replicas = config.get("cluster").and_then(|cluster| cluster.get("replicas")?.as_integer());
+        Some((
+            nodes,
+            replicas.and_then(|count| count.try_into().ok()).unwrap_or_else(|| default_replicas(nodes)),
+        ))
     }
 
     pub(crate) fn file_path(&self, name: &str) -> PathBuf {
@@ -114,9 +138,13 @@ impl ClusterDir {
     }
 
     fn clear(&self) -> Result<(), Error> {
-        for name in managed_entries().filter(|&name| name != LOCK_FILE) {
-            let path = self.file_path(name);
-            let remove = if DIRS.contains(&name) { std::fs::remove_dir_all } else { std::fs::remove_file };
+        for name in managed_entries().filter(|name| name != LOCK_FILE) {
+            let path = self.file_path(&name);
+            let remove = if managed_dirs().any(|dir| dir == name) {
+                std::fs::remove_dir_all
+            } else {
+                std::fs::remove_file
+            };
             if let Err(source) = remove(&path)
                 && source.kind() != std::io::ErrorKind::NotFound
             {
@@ -127,8 +155,19 @@ impl ClusterDir {
     }
 }
 
-fn managed_entries() -> impl Iterator<Item = &'static str> {
-    DIRS.into_iter().chain(LOGS).chain(FILES)
+pub(super) fn default_replicas(nodes: u64) -> u16 {
+    node::Config::default_replicas(usize::try_from(nodes).unwrap_or(usize::MAX))
+}
+
+fn managed_dirs() -> impl Iterator<Item = String> {
+    (1..=NODES_MAX)
+        .map(|node| format!("node-{node}"))
+        .chain(["provider", CERTIFICATES_DIR].map(str::to_owned))
+}
+
+fn managed_entries() -> impl Iterator<Item = String> {
+    let logs = (1..=NODES_MAX).map(|node| format!("node-{node}.log"));
+    managed_dirs().chain(logs).chain(FILES.map(str::to_owned))
 }
 
 /// Rejects a directory that `up` did not create.
@@ -174,6 +213,20 @@ mod tests {
         std::fs::write(path.join("thesis.txt"), "years of work").expect("written");
         assert!(matches!(ClusterDir::open(&path, true), Err(Error::ForeignDirectory { .. })));
         assert!(path.join("thesis.txt").exists());
+    }
+
+    #[test]
+    fn size_of_the_previous_run_is_kept() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let directory = ClusterDir::open(dir.path(), false).expect("opened");
+        let size = |nodes, replicas| directory.size(nodes, replicas).ok();
+        assert_eq!(
+            [size(Some(6), None), size(None, Some(5)), size(Some(2), None)],
+            [Some((6, 3)), Some((5, 5)), None]
+        );
+        directory.write("cluster.toml", "[cluster]\nreplicas = 1\n[[node]]\n[[node]]\n").expect("written");
+        std::fs::create_dir(directory.file_path("node-1")).expect("created");
+        assert_eq!([size(None, None), size(Some(3), None), size(None, Some(3))], [Some((2, 1)), None, None]);
     }
 
     #[test]

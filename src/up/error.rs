@@ -18,6 +18,13 @@ pub(crate) enum Error {
          add --fresh to delete it; `flashsale backup` and `flashsale restore` move data to another size"
     )]
     SizeMismatch { path: PathBuf, stored: u64, requested: u64 },
+    #[error(
+        "--replicas {requested}: {path} holds a cluster that was created with {stored}; omit --replicas to run it, \
+         then change the number with `flashsale cluster rebalance --replicas {requested}`"
+    )]
+    ReplicasMismatch { path: PathBuf, stored: u16, requested: u16 },
+    #[error("--nodes {nodes}: too few for {replicas} replicas of each shard; add nodes or lower --replicas")]
+    TooFewNodes { nodes: u64, replicas: u16 },
     #[error(transparent)]
     Config(#[from] Box<config::Error>),
     #[error("--data {path}: in use by another `flashsale up`; stop it or choose another directory")]
@@ -67,6 +74,8 @@ impl Error {
             Error::ForeignDirectory { .. }
             | Error::NotADirectory { .. }
             | Error::SizeMismatch { .. }
+            | Error::ReplicasMismatch { .. }
+            | Error::TooFewNodes { .. }
             | Error::Config(_)
             | Error::Token { .. }
             | Error::PortRange { .. } => true,

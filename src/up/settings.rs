@@ -32,6 +32,8 @@ pub(crate) struct LocalClusterOptions {
     /// Whether the default limits apply to local clients.
     pub(crate) applies_limits: bool,
     pub(crate) uses_tls: bool,
+    /// `cluster.replicas`, unless it has its default.
+    pub(crate) replicas: Option<u16>,
     /// The URL that receives webhook events.
     pub(crate) webhook: Option<Uri>,
 }
@@ -53,10 +55,11 @@ pub(super) fn render(
         String::new()
     };
     let webhook = options.webhook.as_ref().map(webhook_section).unwrap_or_default();
+    let replicas = options.replicas.map(|count| format!("replicas = {count}\n")).unwrap_or_default();
     let nodes: String = (1..=ports.node_count).map(|node| node_section(ports, node)).collect();
     format!(
         "# Written by `flashsale up` each time it starts.\n\n\
-         [cluster]\nname = \"local\"\n\n\
+         [cluster]\nname = \"local\"\n{replicas}\n\
          [storage]\ndata = \".\"\n\n\
          [auth]\nbuyers = \"open\"\n\n\
          [auth.tokens]\nviewer = [\"file:viewer.token\"]\nservice = [\"file:service.token\"]\n\

@@ -5,16 +5,17 @@ use std::path::PathBuf;
 use http::Uri;
 use serde_json::json;
 
+use super::directory::{NODES_MAX, default_replicas};
 use super::node::NodeProcess;
 use super::{ClusterDir, Error, LocalCluster, LocalClusterOptions, Ports, SimulatorOptions};
 use crate::client::{self, Call};
-use crate::config::{CLUSTER_SIZES, NO_FAILOVER_WARNING};
+use crate::config::NO_FAILOVER_WARNING;
 use crate::output;
 use crate::signals::Signals;
 
 const SAMPLE_ID: &str = "sample";
 
-/// Runs a cluster of 1, 3, 5 or 7 nodes on this machine until Ctrl-C.
+/// Runs a cluster on this machine until Ctrl-C.
 ///
 /// Node i serves HTTP on port HTTP_PORT + i - 1. Once all nodes are ready, the command prints a line for
 /// each, a curl command that reserves a sample product, links to the console and to the product's sale page,
@@ -33,9 +34,12 @@ const SAMPLE_ID: &str = "sample";
 /// a read-only token. Each node logs to DIR/node-i.log.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Number of nodes: 1 (no failover), 3, 5 or 7 [default: as many as DIR has, or 3].
-    #[arg(long, value_name = "N", value_parser = parse_size)]
+    /// Number of nodes, from 1 (no failover) to 32 [default: as many as DIR has, or 3].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=NODES_MAX))]
     nodes: Option<u64>,
+    /// Replicas of each shard: 1, 3, 5 or 7 [default: N if it is one of these, otherwise 3].
+    #[arg(long, value_name = "R", value_parser = parse_replicas)]
+    replicas: Option<u16>,
     /// The directory for the cluster's configuration, data and logs.
     #[arg(long, value_name = "DIR", default_value = "flashsale-local")]
     data: PathBuf,
@@ -62,26 +66,29 @@ pub(crate) struct Args {
     json: bool,
 }
 
-fn parse_size(text: &str) -> Result<u64, &'static str> {
-    text.parse().ok().filter(|nodes| CLUSTER_SIZES.contains(nodes)).ok_or("a cluster has 1, 3, 5 or 7 nodes")
+fn parse_replicas(text: &str) -> Result<u16, &'static str> {
+    let count = text.parse().ok().filter(|count| node::Config::REPLICA_COUNTS.contains(count));
+    count.ok_or("a shard has 1, 3, 5 or 7 replicas")
 }
 
 /// Runs a local cluster until SIGINT or SIGTERM.
 pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let mut signals = Signals::install()?;
     let directory = ClusterDir::open(&args.data, args.fresh)?;
-    let ports = Ports::starting_at(args.http_port, directory.node_count(args.nodes)?)?;
+    let (node_count, replicas) = directory.size(args.nodes, args.replicas)?;
+    let ports = Ports::starting_at(args.http_port, node_count)?;
     if ports.node_count == 1 {
         output::note(format_args!("warning: {NO_FAILOVER_WARNING}"));
     }
     let options = LocalClusterOptions {
         applies_limits: args.limits,
         uses_tls: args.tls,
+        replicas: (replicas != default_replicas(node_count)).then_some(replicas),
         webhook: args.webhook.clone(),
     };
     let mut cluster = LocalCluster::start(directory, ports, SimulatorOptions::default(), &options).await?;
     let result = tokio::select! {
-        result = supervise(&mut cluster, args.json) => result,
+        result = supervise(&mut cluster, replicas, args.json) => result,
         () = signals.recv() => Ok(()),
     };
     stop(cluster, &mut signals).await;
@@ -89,13 +96,13 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
 }
 
 /// Waits until the cluster is ready, then reports nodes that exit until none is left.
-async fn supervise(cluster: &mut LocalCluster, as_json: bool) -> Result<(), Error> {
+async fn supervise(cluster: &mut LocalCluster, replicas: u16, as_json: bool) -> Result<(), Error> {
     cluster.wait_ready().await?;
     create_sample(cluster).await?;
     print_ready(cluster, as_json);
     while !cluster.nodes.is_empty() {
         let (node, status) = cluster.next_exit().await;
-        remove_exited(cluster, node, &status);
+        remove_exited(cluster, replicas, node, &status);
     }
     Err(Error::AllNodesExited)
 }
@@ -166,7 +173,7 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
 }
 
 /// Removes a node that has exited from the cluster, and prints how to restart it.
-fn remove_exited(cluster: &mut LocalCluster, node: u64, status: &str) {
+fn remove_exited(cluster: &mut LocalCluster, replicas: u16, node: u64, status: &str) {
     let program = std::env::current_exe().unwrap_or_else(|_| env!("CARGO_PKG_NAME").into());
     let config = cluster.directory.config_path();
     let last_error = cluster.node(node).map(|node| node.last_error()).unwrap_or_default();
@@ -174,17 +181,18 @@ fn remove_exited(cluster: &mut LocalCluster, node: u64, status: &str) {
     output::note(format_args!(
         "node {node} exited ({status}), {}: {last_error}\nto restart it (you must then stop it yourself):\n  \
          {} serve --config {} --node {node}",
-        describe_availability(cluster.nodes.len() as u64, cluster.ports.node_count),
+        describe_availability(cluster.nodes.len() as u64, cluster.ports.node_count, replicas.into()),
         program.display(),
         config.display()
     ));
 }
 
 /// Describes the cluster's availability with `running` of `size` nodes.
-fn describe_availability(running: u64, size: u64) -> &'static str {
+fn describe_availability(running: u64, size: u64, replicas: u64) -> &'static str {
     match running {
         0 => "and none is left running",
-        _ if running * 2 > size => "the others keep serving",
+        _ if (size - running) * 2 < replicas => "the others keep serving",
+        _ if replicas < size => "and some shards may have no quorum until more nodes run",
         _ => "and there is no quorum, so requests are refused until more nodes run",
     }
 }
@@ -207,8 +215,9 @@ mod tests {
 
     #[test]
     fn availability_requires_quorum() {
-        assert!(describe_availability(2, 3).contains("keep serving"));
-        assert!(describe_availability(2, 5).contains("no quorum"));
-        assert!(describe_availability(0, 1).contains("none"));
+        assert!(describe_availability(2, 3, 3).contains("keep serving"));
+        assert!(describe_availability(2, 5, 5).contains("is no quorum"));
+        assert!(describe_availability(4, 6, 3).contains("some shards"));
+        assert!(describe_availability(0, 1, 1).contains("none"));
     }
 }

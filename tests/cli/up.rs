@@ -203,7 +203,7 @@ fn beacon_changes_only_with_fresh() {
 fn cluster_size_changes_only_with_fresh() {
     let directory = tempfile::tempdir().expect("create temp dir");
     let data = directory.path().join("data");
-    for (options, size) in [(&["--nodes", "5"][..], 5), (&["--nodes", "1", "--fresh", "--tls"], 1), (&[], 1)]
+    for (options, size) in [(&["--nodes", "4"][..], 4), (&["--nodes", "1", "--fresh", "--tls"], 1), (&[], 1)]
     {
         let mut up = UpProcess::start(&data, options);
         assert_eq!(up.node_pids.len(), size);
@@ -215,7 +215,6 @@ fn cluster_size_changes_only_with_fresh() {
         let resize =
             |nodes| flashsale(&["up", "--http-port", "0", "--data", path_str(&data), "--nodes", nodes], &[]);
         assert_usage_error(&resize("3"), &[&format!("a {size}-node cluster"), "--fresh", "flashsale backup"]);
-        assert_usage_error(&resize("2"), &["1, 3, 5 or 7"]);
     }
 }
 

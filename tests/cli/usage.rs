@@ -90,7 +90,8 @@ fn usage_error_is_one_line_with_status_2() {
         (&["serve", "--config", "x"], &["--node <ID>"]),
         (&["serve", "--config", "x", "--node", "one"], &["'one'", "--node"]),
         (&["serve", "--config", "/nowhere/x", "--node", "1"], &["/nowhere/x", "No such file"]),
-        (&["up", "--nodes", "4"], &["4", "--nodes"]),
+        (&["up", "--nodes", "33"], &["33", "--nodes"]),
+        (&["up", "--replicas", "4"], &["--replicas", "1, 3, 5 or 7"]),
         (&["up", "--http-port", "70000"], &["70000", "0..=63535"]),
         (&["up", "--http-port", "65000"], &["65000", "0..=63535"]),
         (&["up", "--http-port", "60000", "--data"], &["--data"]),
@@ -138,7 +139,7 @@ fn parse_errors_point_to_help() {
     let cases: &[&[&str]] = &[
         &["dmeo"],
         &["serve"],
-        &["up", "--nodes", "4"],
+        &["up", "--nodes", "0"],
         &["up", "--nonsense"],
         &["product"],
         &["order", "list", "--product", "x", "--status", "foo"],

@@ -90,6 +90,8 @@ pub(crate) fn config(node: u64, members: BTreeMap<u64, String>, data_dir: &Path)
         cluster: "test".to_owned(),
         node,
         http: String::new(),
+        replicas: Config::default_replicas(members.len()),
+        attributes: BTreeMap::new(),
         members,
         shards: 1,
         data_dir: data_dir.join(node.to_string()),

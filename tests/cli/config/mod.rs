@@ -7,6 +7,7 @@ mod environment;
 mod jwt;
 mod outbound;
 mod payment;
+mod placement;
 mod shop;
 mod single_node;
 mod sinks;
@@ -196,10 +197,7 @@ fn errors_report_line_and_expected_value() {
         (replaced("id = 2", "id = 0"), &["cluster.toml:12", "`node.id` cannot be 0"]),
         (replaced("id = 2\n", ""), &["cluster.toml:11", "`node.id` is missing"]),
         (replaced("[[node]]\nid = 3", "#\n[not]"), &["`not` is not a setting"]),
-        (
-            VALID.split("[[node]]\nid = 3").next().unwrap_or_default().to_owned(),
-            &["2 [[node]]", "1, 3, 5 or 7"],
-        ),
+        (VALID.split("[[node]]").next().unwrap_or_default().to_owned(), &["0 [[node]]", "1 to 128"]),
         (
             replaced("127.0.0.1:9081", "127.0.0.1:8080"),
             &["`node.2.peer.listen` is 127.0.0.1:8080", "`node.1.http.listen`"],

@@ -236,6 +236,8 @@ impl RunPlan {
             node,
             http: String::new(),
             members: self.nodes.iter().map(|&node| (node, address(node).to_string())).collect(),
+            attributes: std::collections::BTreeMap::new(),
+            replicas: Config::default_replicas(self.nodes.len()),
             shards: self.shards,
             data_dir: "/data".into(),
             timing: Timing { heartbeat: millis(50), election_min: millis(150), election_max: millis(300) },
