@@ -10,15 +10,22 @@ groups:
   - name: flashsale-p0
     rules:
       - alert: FlashsaleLostMajority
-        expr: sum by (job) (up{job=~"flashsale.*"}) <= count by (job) (up{job=~"flashsale.*"}) / 2
+        # Only a running replica reports an applied index. Nodes are counted instead if none reports the placement.
+        expr: >
+          count by (job) (
+            (count by (job, shard) (flashsale_raft_applied_index) or 0 * max by (job, shard) (flashsale_raft_voters))
+              <= max by (job, shard) (flashsale_raft_voters) / 2)
+          or (sum by (job) (up{job=~"flashsale.*"}) <= count by (job) (up{job=~"flashsale.*"}) / 2
+            unless on (job) flashsale_raft_voters)
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }}: quorum lost, sales have stopped (nodes up: {{ $value }})"
+          summary: "{{ $labels.job }}: quorum lost, sales have stopped on at least one shard"
           runbook: docs/operations.md#lost-quorum
 
       - alert: FlashsaleShardWithoutLeader
-        expr: max by (job, shard) (flashsale_raft_is_leader) == 0
+        # If all of a shard's replicas are down, only the other nodes report that it exists.
+        expr: max by (job, shard) (flashsale_raft_is_leader or 0 * flashsale_raft_voters) == 0
         for: 30s
         labels: { severity: critical }
         annotations:

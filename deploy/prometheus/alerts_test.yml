@@ -43,6 +43,38 @@ tests:
     promql_expr_test:
       - { expr: 'count_over_time(ALERTS{alertstate="firing"}[30m])', eval_time: 30m, exp_samples: [] }
 
+  - name: a shard loses its replica while most nodes are up
+    interval: 15s
+    input_series:
+      - { series: 'up{job="flashsale", instance="a"}', values: '1x40' }
+      - { series: 'up{job="flashsale", instance="b"}', values: '1x40' }
+      - { series: 'up{job="flashsale", instance="c"}', values: '1x10 0x30' }
+      - { series: 'flashsale_raft_voters{job="flashsale", instance="a", shard="0"}', values: '1x40' }
+      - { series: 'flashsale_raft_applied_index{job="flashsale", instance="c", shard="0"}', values: '7x10 stale' }
+      - { series: 'flashsale_raft_is_leader{job="flashsale", instance="c", shard="0"}', values: '1x10 stale' }
+    promql_expr_test:
+      - { expr: 'ALERTS', eval_time: 2m, exp_samples: [] }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="FlashsaleLostMajority"}', value: 1 }
+          - { labels: '{alertname="FlashsaleShardWithoutLeader"}', value: 1 }
+          - { labels: '{alertname="FlashsaleNodeDown"}', value: 1 }
+
+  - name: lost gateways do not cost a quorum
+    interval: 15s
+    input_series:
+      - { series: 'up{job="flashsale", instance="a"}', values: '1x40' }
+      - { series: 'up{job="flashsale", instance="b"}', values: '0x40' }
+      - { series: 'flashsale_raft_voters{job="flashsale", instance="a", shard="0"}', values: '1x40' }
+      - { series: 'flashsale_raft_applied_index{job="flashsale", instance="a", shard="0"}', values: '7x40' }
+      - { series: 'flashsale_raft_is_leader{job="flashsale", instance="a", shard="0"}', values: '1x40' }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="FlashsaleNodeDown"}', value: 1 }
+
   - name: two of three nodes are down
     interval: 15s
     input_series:
@@ -66,7 +98,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: flashsale, severity: critical }
             exp_annotations:
-              summary: "flashsale: quorum lost, sales have stopped (nodes up: 1)"
+              summary: "flashsale: quorum lost, sales have stopped on at least one shard"
               runbook: docs/operations.md#lost-quorum
 
   - name: a divergence seen in one scrape fires for that cluster only

@@ -41,10 +41,10 @@ pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> 
     writer.gauges("flashsale_clock_spread_seconds", help, spreads)?;
     let frozen = node.product_cache().frozen_counts();
     let frozen =
-        node.shard_stats().map(|(shard, _)| (shard_label(shard), frozen.get(&shard).copied().unwrap_or(0)));
+        held_shards(node).map(|(shard, _)| (shard_label(shard), frozen.get(&shard).copied().unwrap_or(0)));
     let help = "Products frozen after an invariant violation";
     writer.gauges("flashsale_frozen_products", help, frozen)?;
-    let alarms = node.shard_stats().flat_map(|(shard, stats)| {
+    let alarms = held_shards(node).flat_map(|(shard, stats)| {
         let Alarms { unsettled, compensating, capture_failed, refund_returned, disputed: _ } = stats.alarms();
         let kinds = [
             ("unsettled", unsettled),
@@ -61,9 +61,14 @@ pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> 
     writer.gauges("flashsale_disputes_open", "Orders with an open dispute", disputes)
 }
 
-/// Returns one series per shard.
+/// Returns the shards that this node holds. Its statistics of the others describe no current state.
+fn held_shards(node: &Node) -> impl Iterator<Item = (ShardId, &ShardStats)> {
+    node.shard_stats().filter(|(shard, _)| node.holds(*shard))
+}
+
+/// Returns one series per shard that this node holds.
 fn by_shard<V>(node: &Node, value: fn(&ShardStats) -> V) -> impl Iterator<Item = (ShardLabel, V)> {
-    node.shard_stats().map(move |(shard, stats)| (shard_label(shard), value(stats)))
+    held_shards(node).map(move |(shard, stats)| (shard_label(shard), value(stats)))
 }
 
 pub(super) fn shard_label(shard: ShardId) -> ShardLabel {
@@ -76,6 +81,10 @@ pub(super) fn write_replication(writer: &mut MetricWriter<'_, '_>, node: &Node) 
         node.group_statuses().map(|(shard, group)| (shard_label(shard), u64::from(group.is_leader)));
     let help = "1 if this node is the shard's leader, confirmed by a quorum";
     writer.gauges("flashsale_raft_is_leader", help, is_leader)?;
+    let voters = node
+        .shard_stats()
+        .map(|(shard, _)| (shard_label(shard), node.members(shard).target_voters().len() as u64));
+    writer.gauges("flashsale_raft_voters", "Voting replicas of the shard, on any node", voters)?;
     let terms = node.group_statuses().map(|(shard, group)| (shard_label(shard), group.term));
     writer.gauges("flashsale_raft_term", "Current Raft term, which increases with every election", terms)?;
     let applied_indexes = by_shard(node, |stats| stats.applied_index());
@@ -97,16 +106,10 @@ pub(super) fn write_replication(writer: &mut MetricWriter<'_, '_>, node: &Node) 
     let help = "Replicas whose state hash differed in the last comparison";
     writer.gauges("flashsale_raft_differing_replicas", help, differing_counts)?;
     let connected: BTreeSet<u64> = node.peers().connected_nodes().into_iter().collect();
-    let peers = peer_ids(node);
+    let mut peers = node.cluster_nodes();
+    peers.remove(&node.config().node);
     let peers = peers.iter().map(|peer| ([("node", peer.to_string())], u64::from(connected.contains(peer))));
     writer.gauges("flashsale_peer_connected", "1 if this node is connected to the peer", peers)
-}
-
-/// Returns the other members of all shards.
-fn peer_ids(node: &Node) -> BTreeSet<u64> {
-    let own_id = node.config().node;
-    let members = node.shard_stats().flat_map(|(shard, _)| node.members(shard).nodes().collect::<Vec<_>>());
-    members.filter(|&member| member != own_id).collect()
 }
 
 /// Writes the log's counters and the disk's capacity.
