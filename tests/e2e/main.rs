@@ -12,5 +12,6 @@ mod metrics;
 mod observability;
 mod payments;
 mod platform;
+mod scale;
 mod stats;
 mod streams;

@@ -33,6 +33,8 @@ pub struct ReserveAttempt {
 pub struct ShardState {
     pub leader: Option<u64>,
     pub term: u64,
+    /// The members that are not learners.
+    pub voters: Vec<u64>,
     /// The replicas that the node could reach.
     pub replicas: Vec<ReplicaState>,
 }
@@ -224,7 +226,10 @@ impl Api {
 
 fn shard_state(shard: &Value) -> ShardState {
     let replicas = shard["replicas"].as_array().into_iter().flatten();
+    let voters =
+        shard["members"].as_array().into_iter().flatten().filter(|member| member["role"] != "learner");
     ShardState {
+        voters: voters.filter_map(|member| member["node"].as_u64()).collect(),
         leader: shard["leader"].as_u64(),
         term: shard["term"].as_u64().unwrap_or(0),
         replicas: replicas.map(replica_state).collect(),

@@ -10,7 +10,6 @@ use crate::api::ShardState;
 use crate::cli::CliOutput;
 use crate::local::Cluster;
 use crate::network::LinkState;
-use crate::product::shard_of;
 use crate::settings::NODES;
 use crate::wait::until_some;
 
@@ -41,7 +40,7 @@ impl Cluster {
 
     /// Sets the state of all links to and from `node`.
     pub fn set_node_links(&self, node: u64, link_state: LinkState) {
-        for other in self.others(node) {
+        for other in self.settings.founders().into_iter().filter(|&other| other != node) {
             self.set_links_between(node, other, link_state);
         }
     }
@@ -54,8 +53,18 @@ impl Cluster {
 
     /// Sets the state of every link.
     pub fn set_all_links(&self, link_state: LinkState) {
-        for (one, other) in [(1, 2), (1, 3), (2, 3)] {
-            self.set_links_between(one, other, link_state);
+        let nodes = self.settings.founders();
+        for (index, &one) in nodes.iter().enumerate() {
+            nodes[index + 1..].iter().for_each(|&other| self.set_links_between(one, other, link_state));
+        }
+    }
+
+    /// Gives every link between a node of `one` and a node of `other` a fixed round-trip time, as between regions.
+    pub fn set_delay(&self, one: &[u64], other: &[u64], round_trip: Duration) {
+        for &node in one {
+            other
+                .iter()
+                .for_each(|&peer| self.set_links_between(node, peer, LinkState::Delayed(round_trip / 2)));
         }
     }
 
@@ -117,12 +126,12 @@ impl Cluster {
 
     /// Returns `node`'s view of the shard of `product`.
     pub async fn shard_state(&self, node: u64, product: &str) -> ShardState {
-        self.api.shard(node, shard_of(product)).await.expect("node responds")
+        self.api.shard(node, self.shard_of(product)).await.expect("node responds")
     }
 
     /// Waits until the shard of `product` has a running leader, and returns it.
     pub async fn leader_of(&self, product: &str) -> u64 {
-        self.leader_among(shard_of(product), &self.running_nodes()).await
+        self.leader_among(self.shard_of(product), &self.running_nodes()).await
     }
 
     /// Waits until one of `nodes` leads `shard`, and returns it. Only `nodes` are queried, and the highest

@@ -3,6 +3,7 @@
 
 mod api;
 mod beacon;
+mod changes;
 mod checkout;
 mod cli;
 mod client;
@@ -10,6 +11,7 @@ mod environment;
 mod faults;
 mod intent;
 pub mod invariants;
+mod joining;
 mod kill_cycle;
 mod load;
 mod local;
@@ -55,7 +57,7 @@ pub use record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, coun
 pub use report::{Timeline, assert_no_violations};
 pub use rng::TestRng;
 pub use sampler::StockSampler;
-pub use settings::{ADMIN_TOKEN, NODES, PROVIDER_WEBHOOK_PATH, Settings};
+pub use settings::{ADMIN_TOKEN, NODES, PROVIDER_WEBHOOK_PATH, Role, Settings};
 pub use slot::MachineShare;
 pub use small_disk::SmallDisk;
 pub use tls::{run_certs, tls_connector};

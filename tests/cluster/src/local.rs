@@ -1,10 +1,12 @@
 //! A cluster of real processes on the local machine.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use engine::ProductId;
 use tempfile::TempDir;
 
 use crate::api::Api;
@@ -14,13 +16,13 @@ use crate::environment::{self, binary};
 use crate::network::ProxyNetwork;
 use crate::node::Node;
 use crate::report::{self, Timeline};
-use crate::settings::{ADMIN_TOKEN, NODES, Ports, Settings, TLS_DIRECTORY};
+use crate::settings::{ADMIN_TOKEN, Ports, Role, Settings, TLS_DIRECTORY};
 use crate::slot::ClusterSlot;
 use crate::tls::{TlsProxy, run_certs};
 use crate::wait::until;
 
 /// Time allowed for a cluster or node to become ready, even while the machine is running a build.
-const READY_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time allowed for a certificate reload. A node polls every second and waits for the files to stop changing.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(20);
 /// Message that a node logs after a reload.
@@ -43,7 +45,9 @@ pub struct Cluster {
     /// Proxies that let plain HTTP clients reach HTTPS nodes.
     _tls_proxies: Vec<TlsProxy>,
     directory: TempDir,
-    settings: Settings,
+    pub(super) settings: Settings,
+    /// Role and configuration file of each node that [`Cluster::start_joining`] started.
+    pub(super) joined: BTreeMap<u64, (Role, PathBuf)>,
     // Dropped last, so that the next test starts only after this cluster is gone.
     slot: ClusterSlot,
 }
@@ -64,21 +68,22 @@ impl Cluster {
         cluster
     }
 
-    /// Routes peer connections through proxies. Call this before starting any node.
+    /// Routes the connections between the founding nodes through proxies. Call this before starting any node.
     pub async fn install_proxies(&mut self) {
-        let network = ProxyNetwork::start(self.ports, self.seed).await;
-        NODES.into_iter().for_each(|node| self.node(node).add_env(network.environment(node)));
+        let nodes = self.settings.founders();
+        let network = ProxyNetwork::start(&nodes, self.ports, self.seed).await;
+        nodes.iter().for_each(|&node| self.node(node).add_env(network.environment(node)));
         self.network = Some(network);
     }
 
     /// Starts all nodes for the first time and waits until they are ready.
     pub async fn start_all(&mut self) {
-        self.start_and_wait(&Vec::from_iter(1..=self.settings.nodes)).await;
+        self.start_and_wait(&self.settings.founders()).await;
     }
 
     pub fn start_node(&mut self, node: u64) {
         self.timeline.record(format!("start {node}"));
-        let config = self.config_path();
+        let config = self.joined.get(&node).map_or_else(|| self.config_path(), |(_, config)| config.clone());
         self.node(node).start(&config);
     }
 
@@ -107,7 +112,7 @@ impl Cluster {
         let ports = Ports::find_free(slot.index);
         std::fs::write(directory.path().join("cluster.toml"), settings.to_toml(ports))
             .expect("file is written");
-        let ids = (1..=settings.nodes).chain(settings.spare_nodes.iter().copied());
+        let ids = settings.founders().into_iter().chain(settings.spare_nodes.iter().copied());
         let nodes = ids.map(|id| Node::new(id, ports.http(id), directory.path(), settings.extra_log_filter));
         let nodes: Vec<Node> = nodes.collect();
         let mut addresses: Vec<(u64, SocketAddr)> = nodes.iter().map(|node| (node.id, node.http)).collect();
@@ -121,7 +126,7 @@ impl Cluster {
             }
         }
         let client = ClusterClient::new(addresses);
-        client.set_members(1..=settings.nodes);
+        client.set_members(settings.founders());
         Cluster {
             seed: environment::seed(),
             api: Api { client },
@@ -132,8 +137,17 @@ impl Cluster {
             _tls_proxies: tls_proxies,
             directory,
             settings,
+            joined: BTreeMap::new(),
             slot,
         }
+    }
+
+    pub fn shard_count(&self) -> u16 {
+        self.settings.shards
+    }
+
+    pub fn shard_of(&self, product: &str) -> u16 {
+        ProductId::new(product).expect("a well-formed id").shard(self.settings.shards).0
     }
 
     pub fn config_path(&self) -> PathBuf {

@@ -15,7 +15,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
 use crate::rng::TestRng;
-use crate::settings::{NODES, Ports};
+use crate::settings::Ports;
 
 /// Maximum size of a forwarded chunk.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -90,10 +90,10 @@ struct LinkProxy {
 
 impl ProxyNetwork {
     /// Starts a healthy proxy for each ordered pair of nodes.
-    pub(crate) async fn start(ports: Ports, seed: u64) -> ProxyNetwork {
+    pub(crate) async fn start(nodes: &[u64], ports: Ports, seed: u64) -> ProxyNetwork {
         let (mut links, fault_counts) = (Vec::new(), Arc::<LinkFaultCounts>::default());
-        for from in NODES {
-            for to in NODES.into_iter().filter(|&to| to != from) {
+        for &from in nodes {
+            for &to in nodes.iter().filter(|&&to| to != from) {
                 let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
                 let address = listener.local_addr().expect("listener is bound");
                 let state = watch::Sender::new(LinkState::Healthy);

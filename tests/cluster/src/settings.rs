@@ -7,6 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use simulator::Account;
 
 use crate::beacon::TestBeacon;
+use crate::product::SHARDS;
 use crate::slot::{MachineShare, SLOTS};
 
 /// Node ids of a cluster of the default size.
@@ -15,12 +16,29 @@ pub(crate) const ACCOUNTS: u16 = 4;
 /// Certificate directory, relative to the configuration file.
 pub(crate) const TLS_DIRECTORY: &str = "tls";
 
+/// Number of zones that [`Settings::zones`] spreads the nodes over.
+const ZONES: u64 = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Storage,
+    Gateway,
+}
+
 /// The settings that tests can override.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub name: &'static str,
-    /// Cluster size. Node ids are 1 to `nodes`. Network proxies and random kills require three nodes.
+    /// Number of storage nodes, whose ids are 1 to `nodes`. Random kills require three nodes.
     pub nodes: u64,
+    /// Number of gateway nodes, whose ids follow those of the storage nodes.
+    pub gateways: u64,
+    /// `cluster.replicas`, if it is set.
+    pub replicas: Option<u16>,
+    /// Whether the nodes are in `zone-0`, `zone-1` and `zone-2` in turn.
+    pub zones: bool,
+    /// With other than the default, use [`super::Cluster::shard_of`] to find a product's shard.
+    pub shards: u16,
     pub segment_bytes: u32,
     pub snapshot_log_bytes: u32,
     /// Log filter directives added to the defaults, for messages that a test waits for.
@@ -64,6 +82,10 @@ impl Default for Settings {
         Settings {
             name: "test",
             nodes: 3,
+            gateways: 0,
+            replicas: None,
+            zones: false,
+            shards: SHARDS,
             segment_bytes: 4 << 20,
             snapshot_log_bytes: 64 << 20,
             extra_log_filter: None,
@@ -111,13 +133,31 @@ impl Settings {
         Settings { has_provider: true, ..Settings::light() }
     }
 
+    /// Returns the ids of the founding nodes, including gateways.
+    pub(crate) fn founders(&self) -> Vec<u64> {
+        Vec::from_iter(1..=self.nodes + self.gateways)
+    }
+
+    /// Returns the role of `node`, unless it joined later.
+    pub(crate) fn role(&self, node: u64) -> Role {
+        if (self.nodes + 1..=self.nodes + self.gateways).contains(&node) {
+            Role::Gateway
+        } else {
+            Role::Storage
+        }
+    }
+
     /// Renders `cluster.toml`.
     pub(crate) fn to_toml(&self, ports: Ports) -> String {
-        self.to_toml_with_nodes(ports, &Vec::from_iter(1..=self.nodes))
+        self.to_toml_with_nodes(ports, &self.founders())
     }
 
     /// Renders `cluster.toml` with `nodes` as the members.
     pub fn to_toml_with_nodes(&self, ports: Ports, nodes: &[u64]) -> String {
+        self.to_toml_with_roles(ports, &Vec::from_iter(nodes.iter().map(|&node| (node, self.role(node)))))
+    }
+
+    pub(crate) fn to_toml_with_roles(&self, ports: Ports, nodes: &[(u64, Role)]) -> String {
         let Settings { name, segment_bytes, snapshot_log_bytes, limits, has_provider, .. } = self;
         let payment = if *has_provider { payment_section(self, ports) } else { String::new() };
         let tls = format!("\n[tls]\ndirectory = \"{TLS_DIRECTORY}\"\n");
@@ -137,9 +177,11 @@ impl Settings {
             None => "\n[draw]\nbeacon_urls = []\n".to_owned(),
         };
         let insecure = self.proxy_url.is_some();
-        let nodes: String = nodes.iter().map(|&node| node_section(ports, node)).collect();
+        let nodes: String = nodes.iter().map(|&(node, role)| node_section(self, ports, node, role)).collect();
+        let shards = self.shards;
+        let replicas = self.replicas.map(|replicas| format!("replicas = {replicas}\n")).unwrap_or_default();
         format!(
-            "[cluster]\nname = \"{name}\"\ninsecure = {insecure}\n\n\
+            "[cluster]\nname = \"{name}\"\ninsecure = {insecure}\nshards = {shards}\n{replicas}\n\
              [storage]\ndata = \"nodes\"\nsegment_bytes = {segment_bytes}\nsnapshot_log_bytes = {snapshot_log_bytes}\n\n\
              [auth]\nbuyers = \"open\"\n\n\
              [auth.tokens]\nservice = [\"{SERVICE_TOKEN}\"]\nadmin = [\"{ADMIN_TOKEN}\"]\n\n\
@@ -189,9 +231,14 @@ fn webhook_section(name: &str, url: &str) -> String {
     format!("\n[[webhook]]\nname = \"{name}\"\nurl = \"{url}\"\nsecrets = [\"{key}\"]\n")
 }
 
-fn node_section(ports: Ports, node: u64) -> String {
+fn node_section(settings: &Settings, ports: Ports, node: u64, role: Role) -> String {
     let (http, peer) = (ports.http(node), ports.peer(node));
-    format!("\n[[node]]\nid = {node}\nhttp = {{ listen = \"{http}\" }}\npeer = {{ listen = \"{peer}\" }}\n")
+    let zone =
+        if settings.zones { format!("zone = \"zone-{}\"\n", (node - 1) % ZONES) } else { String::new() };
+    let role = if role == Role::Gateway { "role = \"gateway\"\n" } else { "" };
+    format!(
+        "\n[[node]]\nid = {node}\n{zone}{role}http = {{ listen = \"{http}\" }}\npeer = {{ listen = \"{peer}\" }}\n"
+    )
 }
 
 /// Ports per cluster: two for each possible node and one for the payment provider.
@@ -200,7 +247,7 @@ const PORTS: u64 = 2 * NODES_MAX + 1;
 const PORTS_PER_SLOT: u64 = 20_000 / SLOTS as u64;
 const PORT_MIN: u64 = 10_000;
 /// Highest node id.
-const NODES_MAX: u64 = 7;
+const NODES_MAX: u64 = 12;
 
 /// A cluster's range of ports.
 #[derive(Clone, Copy, Debug)]

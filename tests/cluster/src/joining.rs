@@ -1,0 +1,31 @@
+//! Empty nodes that wait to be added to a running cluster.
+
+use std::collections::BTreeMap;
+
+use crate::client::ApiRequest;
+use crate::local::{Cluster, READY_TIMEOUT};
+use crate::settings::Role;
+use crate::wait::until;
+
+impl Cluster {
+    /// Starts `nodes`, which must be spare nodes, and waits until they respond. Their configuration lists them
+    /// and the client's members, and [`Cluster::start_node`] keeps using it. Their connections have no proxies.
+    pub async fn start_joining(&mut self, nodes: &[u64], role: Role) {
+        let role_of = |node| self.joined.get(&node).map_or(self.settings.role(node), |(role, _)| *role);
+        let mut roles: BTreeMap<u64, Role> =
+            self.api.client.members().into_iter().map(|node| (node, role_of(node))).collect();
+        roles.extend(nodes.iter().map(|&node| (node, role)));
+        let text = self.settings.to_toml_with_roles(self.ports, &Vec::from_iter(roles));
+        for &node in nodes {
+            let path = self.file(&format!("cluster-with-{node}.toml"));
+            std::fs::write(&path, &text).expect("file is written");
+            self.joined.insert(node, (role, path));
+            self.start_node(node);
+        }
+        let request = ApiRequest::get("/healthz");
+        for &node in nodes {
+            let responds = || async { self.api.read(node, &request).await.is_some() };
+            until(&format!("node {node} responds"), READY_TIMEOUT, responds).await;
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! Placement, growth and lanes.
+
+mod cached_reads;
+mod growth;
+mod lanes;
+mod placement;

@@ -1,0 +1,77 @@
+//! Clusters in which nodes hold only some of the shards, or none.
+
+use std::collections::BTreeSet;
+use std::future::ready;
+use std::time::Duration;
+
+use cluster::invariants::check_all;
+use cluster::{ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, ReserveAttempt, Role, Settings, until};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Waits until `node` itself grants a reservation. A node may reject a request that predates an election.
+async fn reserve_at(cluster: &Cluster, node: u64, product: &str, buyer: &str) {
+    let request = ReserveAttempt::new(product, buyer, buyer).request();
+    let is_granted = || async { cluster.api.read(node, &request).await.is_some() };
+    until(&format!("node {node} grants a reservation"), TIMEOUT, is_granted).await;
+}
+
+#[tokio::test]
+async fn shards_spread_over_zones_and_survive_the_loss_of_one() {
+    let settings = Settings { nodes: 6, gateways: 1, shards: 4, zones: true, ..Settings::exclusive() };
+    let mut cluster = Cluster::start(settings).await;
+    let zone = |node: u64| (node - 1) % 3;
+    let voters = cluster.voters().await;
+    for shard in &voters {
+        let zones: BTreeSet<u64> = shard.iter().copied().map(zone).collect();
+        assert_eq!((shard.len(), zones.len()), (3, 3), "{voters:?}");
+    }
+    for (node, held) in (1..=7).zip([2, 2, 2, 2, 2, 2, 0]) {
+        assert_eq!(voters.iter().filter(|shard| shard.contains(&node)).count(), held, "{voters:?}");
+        until(&format!("node {node} reports {held} of the 4 shards as its own"), TIMEOUT, || async {
+            let text = cluster.api.client.send_for_text(node, &ApiRequest::get("/metrics").admin()).await;
+            let count = |name| text.as_ref().map(|text| text.matches(name).count());
+            (count("flashsale_raft_applied_index{"), count("flashsale_raft_voters{")) == (Some(held), Some(4))
+        })
+        .await;
+    }
+
+    cluster.api.put_product(&Product::new("boot", 10)).await;
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", 100), LoadProfile::default()).await;
+    load.wait_for_grants(20).await;
+    let leader = cluster.leader_of("boot").await;
+    let lost = Vec::from_iter((1..=6).filter(|&node| zone(node) == zone(leader)));
+    cluster.kill(&lost);
+    for node in cluster.running_nodes() {
+        reserve_at(&cluster, node, "boot", &format!("buyer-{node}")).await;
+    }
+    cluster.start_and_wait(&lost).await;
+    let records = load.stop().await;
+    check_all(&cluster, &records).await;
+}
+
+#[tokio::test]
+async fn gateway_is_ready_only_as_a_member_and_outlives_its_configuration() {
+    let settings = Settings { gateways: 1, spare_nodes: &[5], ..Settings::default() };
+    let mut cluster = Cluster::start(settings.clone()).await;
+    cluster.api.put_product(&Product::new("shoe", 10)).await;
+
+    let stored = cluster.data_dir(4).join("directory");
+    until("the gateway has stored its peers", TIMEOUT, || ready(stored.exists())).await;
+    cluster.kill(&[4]);
+    // The only storage node in this file does not run.
+    let outdated = cluster.file("outdated.toml");
+    std::fs::write(&outdated, settings.to_toml_with_nodes(cluster.ports, &[4, 9])).expect("write file");
+    cluster.start_node_with(4, &outdated);
+    cluster.wait_until_ready().await;
+    reserve_at(&cluster, 4, "shoe", "alice").await;
+
+    cluster.start_joining(&[5], Role::Gateway).await;
+    until("the new gateway knows why it is not ready", TIMEOUT, || async {
+        let response = cluster.api.client.send(5, &ApiRequest::get("/readyz")).await;
+        response.is_ok_and(|response| response.body.to_string().contains("not a member"))
+    })
+    .await;
+    cluster.add_nodes(&[5], "").await;
+    reserve_at(&cluster, 5, "shoe", "bob").await;
+}
