@@ -1,16 +1,20 @@
 //! Tracks product and reservation changes on this node, to drive live update streams.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use engine::{Event, EventPayload, ReservationId};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// Maximum number of reservation ids to buffer (1 MB). On overflow, the consumer must assume that everything
 /// changed.
-const RESERVATIONS_MAX: usize = 65_536;
+pub(crate) const RESERVATIONS_MAX: usize = 65_536;
 /// Number of changes in the `Invalidated` state after which the consumer is assumed to be gone. An active
 /// consumer calls [`ChangeTracker::next`] ten times a second.
 const UNPOLLED_CHANGES_MAX: usize = 10_000;
+/// How long a consumer may leave changes waiting before other nodes stop collecting reservations for it.
+const POLL_GAP_MAX: Duration = Duration::from_secs(2);
 
 /// Accumulator of changes, active from the first call to [`ChangeTracker::next`].
 ///
@@ -28,7 +32,8 @@ enum TrackerState {
     Inactive,
     /// Anything may have changed. Holds the number of changes since entering this state.
     Invalidated(usize),
-    Recording(LocalChanges),
+    /// Holds the changes, and when the consumer last took any.
+    Recording(LocalChanges, Instant),
 }
 
 /// Changes since the previous call to [`ChangeTracker::next`].
@@ -56,10 +61,13 @@ impl ChangeTracker {
     fn try_next(&self) -> Option<Option<LocalChanges>> {
         let mut state = self.state();
         match &mut *state {
-            TrackerState::Recording(changes) if *changes == LocalChanges::default() => None,
-            TrackerState::Recording(changes) => Some(Some(std::mem::take(changes))),
+            TrackerState::Recording(changes, _) if *changes == LocalChanges::default() => None,
+            TrackerState::Recording(changes, taken_at) => {
+                *taken_at = Instant::now();
+                Some(Some(std::mem::take(changes)))
+            }
             TrackerState::Inactive | TrackerState::Invalidated(_) => {
-                *state = TrackerState::Recording(LocalChanges::default());
+                *state = TrackerState::Recording(LocalChanges::default(), Instant::now());
                 Some(None)
             }
         }
@@ -71,23 +79,24 @@ impl ChangeTracker {
         !matches!(*self.state(), TrackerState::Inactive)
     }
 
+    /// Returns whether the consumer keeps taking the changes, as it does while this node has streams.
+    pub(crate) fn is_polled(&self) -> bool {
+        matches!(&*self.state(), TrackerState::Recording(changes, taken_at)
+            if *changes == LocalChanges::default() || taken_at.elapsed() < POLL_GAP_MAX)
+    }
+
     pub(crate) fn record_product_change(&self) {
         self.update(|changes| changes.any_product_changed = true);
     }
 
-    /// Records the reservations that `events` refer to.
-    pub(crate) fn record_events(&self, events: &[Event]) {
-        let reservations = events.iter().filter_map(|event| match &event.payload {
-            EventPayload::Reservation(view) => Some(view.id),
-            _ => None,
-        });
+    pub(crate) fn record_reservations(&self, reservations: impl IntoIterator<Item = ReservationId>) {
         self.update(|changes| changes.reservations.extend(reservations));
     }
 
     /// Notifies the consumer that anything may have changed.
     pub(crate) fn invalidate(&self) {
         let mut state = self.state();
-        if let TrackerState::Recording(_) = *state {
+        if let TrackerState::Recording(..) = *state {
             *state = TrackerState::Invalidated(0);
             drop(state);
             self.notify.notify_one();
@@ -102,7 +111,7 @@ impl ChangeTracker {
                 *state = TrackerState::Inactive
             }
             TrackerState::Invalidated(count) => *count += 1,
-            TrackerState::Recording(changes) => {
+            TrackerState::Recording(changes, _) => {
                 update(changes);
                 if changes.reservations.len() > RESERVATIONS_MAX {
                     *state = TrackerState::Invalidated(0);
@@ -116,6 +125,14 @@ impl ChangeTracker {
     fn state(&self) -> MutexGuard<'_, TrackerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Returns the reservations that `events` refer to.
+pub(crate) fn changed_reservations(events: &[Event]) -> impl Iterator<Item = ReservationId> {
+    events.iter().filter_map(|event| match &event.payload {
+        EventPayload::Reservation(view) => Some(view.id),
+        _ => None,
+    })
 }
 
 #[cfg(test)]
@@ -163,7 +180,7 @@ mod tests {
         tracker.record_product_change();
         assert_eq!(tracker.next().now_or_never(), Some(None), "nothing is recorded before the first poll");
         assert_eq!(tracker.next().now_or_never(), None);
-        tracker.record_events(&events(1..3));
+        tracker.record_reservations(changed_reservations(&events(1..3)));
         tracker.record_product_change();
         let expected =
             LocalChanges { any_product_changed: true, reservations: vec![reservation(1), reservation(2)] };
@@ -185,10 +202,24 @@ mod tests {
     fn overflow_invalidates() {
         let tracker = ChangeTracker::default();
         assert_eq!(tracker.next().now_or_never(), Some(None));
-        tracker.record_events(&events(0..RESERVATIONS_MAX as u64 + 1));
+        tracker.record_reservations(changed_reservations(&events(0..RESERVATIONS_MAX as u64 + 1)));
         assert_eq!(tracker.next().now_or_never(), Some(None));
-        tracker.record_events(&events(0..1));
+        tracker.record_reservations(changed_reservations(&events(0..1)));
         assert!(matches!(tracker.next().now_or_never(), Some(Some(_))), "recording resumes");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn consumer_that_leaves_changes_waiting_is_not_polling() {
+        let tracker = ChangeTracker::default();
+        assert!(!tracker.is_polled());
+        tracker.next().await;
+        tracker.record_product_change();
+        assert!(tracker.is_polled());
+        tokio::time::advance(POLL_GAP_MAX).await;
+        assert!(!tracker.is_polled());
+        tracker.next().await;
+        tokio::time::advance(POLL_GAP_MAX).await;
+        assert!(tracker.is_polled(), "no change is waiting");
     }
 
     #[test]

@@ -8,8 +8,11 @@ use raft::replacement_history::ReplacementUpdate;
 use crate::audit::pages::PageRequest;
 use crate::audit::report::{ReportRequest, ReportResponse};
 use crate::journal::repair::{FetchResponse, JournalRequest};
+use crate::lanes::UnitsRequest;
 use crate::membership::change::MembershipChangeRequest;
 use crate::membership::status::{PeerStatus, StatusRequest};
+use crate::mirror::follow::PollRequest;
+use crate::product_cache::ChangesPage;
 use crate::route::{ForwardRequest, ForwardResponse};
 use crate::{ReplaceStage, entry};
 
@@ -35,6 +38,9 @@ fn count_decodable(body: &[u8]) -> usize {
         codec::decode::<Option<String>>(body).is_ok(),
         codec::decode::<JournalRequest>(call_body).is_ok(),
         codec::decode::<FetchResponse>(body).is_ok(),
+        codec::decode::<UnitsRequest>(call_body).is_ok(),
+        codec::decode::<PollRequest>(call_body).is_ok(),
+        codec::decode::<ChangesPage>(body).is_ok(),
     ];
     results.into_iter().filter(|is_ok| *is_ok).count()
 }

@@ -23,8 +23,10 @@ use crate::directory::Directory;
 use crate::failover::disk_space::{DiskShortage, is_journal_failing};
 use crate::journal::repair;
 use crate::lanes::Lanes;
+use crate::membership::coordinator::Coordinator;
 use crate::membership::{replace, status};
 use crate::mirror::Mirror;
+use crate::remote::RemoteReads;
 use crate::replica::Replica;
 use crate::replicas::{Replicas, Slot};
 use crate::route::{ForwardRequest, ForwardResponse};
@@ -41,6 +43,7 @@ pub(crate) struct NodeHandler {
     pub(crate) max_rules: u16,
     pub(crate) replicas: Replicas,
     pub(crate) directory: Directory,
+    pub(crate) coordinator: Coordinator,
     pub(crate) peers: Peers,
     pub(crate) registry: PeerRegistry,
     pub(crate) snapshots: SnapshotStore,
@@ -49,6 +52,7 @@ pub(crate) struct NodeHandler {
     pub(crate) lanes: Lanes,
     pub(crate) delivery_status: DeliveryStatus,
     pub(crate) attempt_source: AttemptSource,
+    pub(crate) reads: RemoteReads,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
     pub(crate) disk_shortage: DiskShortage,
     /// Cancelled when a graceful shutdown starts.
@@ -163,12 +167,16 @@ impl Handler for NodeHandler {
 
     async fn call(&self, from: NodeId, shard: u16, kind: CallKind, body: Bytes) -> Result<Bytes, Refusal> {
         match kind {
+            call::REMOTE_READ => return self.reads.handle_call(ShardId(shard), &body).await,
             call::NODE_STATUS => return self.handle_status(&body).await,
             call::DIRECTORY | call::CONFIRMED_MEMBERS => {
                 return self.directory.handle_call(from, ShardId(shard), kind, &body).await;
             }
             call::CACHE_CHANGES | call::LOCAL_QUERIES | call::ACCESS_VIEWS | call::DRAW_PROOF => {
                 return self.mirror.handle_call(ShardId(shard), kind, &body).await;
+            }
+            call::NODE_REPORT | call::MOVE_STEP | call::MOVE_STAGES => {
+                return self.coordinator.handle_call(ShardId(shard), kind).await;
             }
             call::RULES_VERSION => return Ok(codec::encode(&self.max_rules).into()),
             call::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),

@@ -12,67 +12,66 @@ use tokio::sync::watch;
 
 use crate::Node;
 use crate::failover::leadership::{self, GroupStatus};
-use crate::membership::status;
 use crate::shard::leader_info::LeaderInfo;
 
 impl Node {
     /// Runs `f` on a shard's state. The shard is blocked meanwhile, so `f` must be fast. Returns `None` if
-    /// the shard does not exist or the node is shutting down.
+    /// this node has no replica of the shard or is shutting down.
     pub async fn inspect<T: Send + 'static>(
         &self,
         shard: ShardId,
         f: impl FnOnce(&engine::Shard) -> T + Send + 'static,
     ) -> Option<T> {
-        let replica = self.replicas.get(usize::from(shard.0))?;
-        replica.inbox.inspect(|core| f(core.engine())).await
+        self.replicas.slot(shard)?.inbox.inspect(|core| f(core.engine())).await
     }
 
-    /// Returns a snapshot of the local replica's state, or `None` for an unknown shard or during shutdown.
+    /// Returns a snapshot of the local replica's state, or `None` without a replica or during shutdown.
     pub async fn state_snapshot(&self, shard: ShardId) -> Option<StateSnapshot> {
         self.inspect(shard, engine::Shard::snapshot).await
     }
 
     /// Returns whether `shard` still runs the initial rules version, as it does during a rolling upgrade.
     pub(crate) fn has_initial_rules(&self, shard: ShardId) -> bool {
-        let replica = self.replicas.get(usize::from(shard.0));
-        replica.is_none_or(|replica| replica.stats.active_rules() == engine::INITIAL_RULES_VERSION)
+        self.replicas
+            .slot(shard)
+            .is_none_or(|slot| slot.stats.active_rules() == engine::INITIAL_RULES_VERSION)
     }
 
     /// Subscribes to the sequence number of the local replica's newest event.
     pub fn watch_event_sequence(&self, shard: ShardId) -> Option<watch::Receiver<u64>> {
-        Some(self.replicas.get(usize::from(shard.0))?.stats.watch_event_sequence())
+        Some(self.replicas.get(shard)?.stats.watch_event_sequence())
     }
 
     /// Subscribes to the shard's leader info, which is `Some` while this node leads and is ready to serve.
     pub fn leader_info(&self, shard: ShardId) -> Option<watch::Receiver<Option<LeaderInfo>>> {
-        Some(self.replicas.get(usize::from(shard.0))?.leader_info.clone())
+        Some(self.replicas.slot(shard)?.leader_info.clone())
     }
 
     /// Derives the key for `purpose` from the random secret in the shard's replicated state. The key is the
-    /// same on every node and never changes. Returns `None` if the local replica is not initialized.
-    pub async fn derive_key(&self, shard: ShardId, purpose: &str) -> Option<[u8; 32]> {
-        let replica = self.replicas.get(usize::from(shard.0))?;
-        status::shard_secret(replica).await.map(|secret| derive(&secret, purpose))
+    /// same on every node and never changes. Returns `None` if this node does not know the secret yet.
+    pub fn derive_key(&self, shard: ShardId, purpose: &str) -> Option<[u8; 32]> {
+        self.product_cache().summary(shard).secret.map(|secret| derive(&secret, purpose))
     }
 
-    /// Returns this node's term and leadership in each shard.
+    /// Returns this node's term and leadership in each shard that it has a replica of.
     pub fn group_statuses(&self) -> impl Iterator<Item = (ShardId, GroupStatus)> {
         let ack_age_max = self.config.timing.election_max * 2;
         self.replicas
-            .iter()
+            .all()
+            .into_iter()
             .map(move |replica| (replica.shard, leadership::group_status(&replica.raft, ack_age_max)))
     }
 
     /// Records the time from a command's arrival at this node until its submission to `shard`.
     pub fn record_gateway_latency(&self, shard: ShardId, elapsed: Duration, request_count: usize) {
-        if let Some(replica) = self.replicas.get(usize::from(shard.0)) {
-            replica.stats.gateway_us.record_durations(elapsed, request_count);
+        if let Some(slot) = self.replicas.slot(shard) {
+            slot.stats.gateway_us.record_durations(elapsed, request_count);
         }
     }
 
-    /// Returns, for each shard, the number of local log entries that are not yet applied.
+    /// Returns, for each local replica, the number of log entries that are not yet applied.
     pub fn apply_lags(&self) -> impl Iterator<Item = (ShardId, u64)> {
-        self.replicas.iter().map(|replica| {
+        self.replicas.all().into_iter().map(|replica| {
             let last_index = replica.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
             (replica.shard, last_index.saturating_sub(replica.stats.applied_index()))
         })
@@ -80,8 +79,8 @@ impl Node {
 
     /// Returns each follower's lag in entries, for every shard that this node leads.
     pub fn replication_lags(&self) -> impl Iterator<Item = (ShardId, NodeId, u64)> {
-        self.replicas.iter().flat_map(|replica| {
-            leadership::lags(&replica.raft).into_iter().map(|(node, lag)| (replica.shard, node, lag))
+        self.replicas.all().into_iter().flat_map(|replica| {
+            leadership::lags(&replica.raft).into_iter().map(move |(node, lag)| (replica.shard, node, lag))
         })
     }
 }

@@ -25,9 +25,11 @@ use crate::directory::Directory;
 use crate::failover::disk_space::DiskShortage;
 use crate::failover::leadership;
 use crate::lanes::Lanes;
+use crate::membership::coordinator::Coordinator;
 use crate::mirror::Mirror;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
+use crate::remote::RemoteReads;
 use crate::replicas::{Replicas, Slot};
 use crate::route::Router;
 use crate::shard::clock::ClockReading;
@@ -42,6 +44,7 @@ pub struct Node {
     pub(crate) replicas: Replicas,
     pub(crate) directory: Directory,
     pub(crate) router: Router,
+    pub(crate) coordinator: Coordinator,
     pub(crate) product_cache: Arc<ProductCache>,
     pub(crate) mirror: Mirror,
     pub(crate) lanes: Lanes,
@@ -55,6 +58,7 @@ pub struct Node {
     pub(crate) archive: Archive,
     pub(crate) delivery_status: DeliveryStatus,
     pub(crate) attempt_source: AttemptSource,
+    pub(crate) reads: RemoteReads,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
     pub(crate) beacon: Beacon,
     pub(crate) beacon_fetch_stats: Arc<FetchStats>,
@@ -192,6 +196,7 @@ impl Node {
         }
         self.peers.shutdown().await;
         drop(self.router);
+        drop(self.coordinator);
         self.tasks.close();
         self.tasks.wait().await;
         self.log.close().await;

@@ -28,11 +28,13 @@ use crate::failover::disk_space::DiskSpaceMonitor;
 use crate::failover::{fast_failover, leadership};
 use crate::handler::NodeHandler;
 use crate::lanes::{Dispatcher, Lanes};
+use crate::membership::coordinator::Coordinator;
 use crate::membership::members::MembershipPublisher;
 use crate::membership::{bootstrap, rules};
 use crate::mirror::Mirror;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
+use crate::remote::RemoteReads;
 use crate::replica::{ReplicaDeps, SavedState};
 use crate::replicas::Replicas;
 use crate::replicas::lifecycle::Lifecycle;
@@ -112,6 +114,7 @@ impl Node {
             .map_err(Error::State)?;
         let delivery_status = DeliveryStatus::default();
         let attempt_source = AttemptSource::default();
+        let reads = RemoteReads::new(config.shards);
         let is_short_of_memory = Arc::new(AtomicBool::new(false));
         let product_cache = Arc::new(ProductCache::default());
         let (lanes, lane_requests) = Lanes::new();
@@ -175,7 +178,19 @@ impl Node {
         let draining = stop.child_token();
         let mirror =
             Mirror::new(&config, replicas.clone(), directory.clone(), peers.clone(), Arc::clone(&product_cache));
+        let router = Router::start(&replicas, &peers, &tasks, &stop);
+        let coordinator = Coordinator {
+            config: Arc::new(config.clone()),
+            replicas: replicas.clone(),
+            directory: directory.clone(),
+            router: router.clone(),
+            peers: peers.clone(),
+            registry: registry.clone(),
+            archive: archive.clone(),
+            stages: Arc::default(),
+        };
         let handler = NodeHandler {
+            coordinator: coordinator.clone(),
             node: config.node,
             http: config.http.clone(),
             max_rules: config.max_rules,
@@ -189,18 +204,19 @@ impl Node {
             lanes: lanes.clone(),
             delivery_status: delivery_status.clone(),
             attempt_source: attempt_source.clone(),
+            reads: reads.clone(),
             is_short_of_memory: Arc::clone(&is_short_of_memory),
             disk_shortage: disk_monitor.published.subscribe(),
             draining: draining.clone(),
         };
         let server = Server::start(listener, Arc::new(handler), peer_options).map_err(Error::Listen)?;
-        let router = Router::start(&replicas, &peers, &tasks, &stop);
         peers.connect_all().expect("peers are not shut down during startup");
         let node = Node {
             config,
             replicas,
             directory,
             router,
+            coordinator,
             product_cache,
             mirror,
             lanes,
@@ -214,6 +230,7 @@ impl Node {
             archive,
             delivery_status,
             attempt_source,
+            reads,
             is_short_of_memory,
             beacon,
             beacon_fetch_stats: Arc::default(),
@@ -263,6 +280,7 @@ impl Node {
             stop(),
         ));
         self.spawn(Driver::new(self, allocation_entries).run(stop()));
+        self.spawn(self.coordinator.clone().run(stop()));
         self.spawn(self.mirror.clone().run(stop()));
         self.spawn(views::run(replicas(), Arc::clone(&self.product_cache), config.shards, stop()));
         self.spawn(bootstrap::run(config.clone(), replicas(), directory(), peers(), stop()));

@@ -74,8 +74,16 @@ impl Inventory for NodeInventory {
         })
     }
 
+    async fn sync_lanes(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {
+        self.node.sync_lanes(product, deadline.into()).await
+    }
+
+    async fn gather_units(&self, product: &ProductId, units: u64, deadline: Instant) -> Result<(), SubmitError> {
+        self.node.gather_units(product, units, deadline.into()).await
+    }
+
     async fn challenge_secret(&self) -> Option<String> {
-        let key = self.node.derive_key(ShardId(0), "challenges").await?;
+        let key = self.node.derive_key(ShardId(0), "challenges")?;
         Some(key.iter().map(|byte| format!("{byte:02x}")).collect())
     }
 
@@ -88,6 +96,10 @@ impl Inventory for NodeInventory {
         self.node.product_cache().product(product)
     }
 
+    fn lane_count(&self, product: &ProductId) -> u16 {
+        self.node.product_cache().lane_count(product)
+    }
+
     fn products(
         &self,
         filter: &ProductFilter,
@@ -98,7 +110,8 @@ impl Inventory for NodeInventory {
     }
 
     async fn catch_up(&self, shard: ShardId, sequence: u64) -> Option<()> {
-        self.node.watch_event_sequence(shard)?.wait_for(|&newest| newest >= sequence).await.ok()?;
+        self.node.require_sequence(shard, sequence);
+        self.node.catch_up(shard, sequence).await?;
         self.lists.invalidate();
         Some(())
     }
@@ -126,12 +139,12 @@ impl Inventory for NodeInventory {
             EventPosition::Oldest => self.node.oldest_shared_event_cursor(shard).await.map_err(read_error)?,
             EventPosition::After(sequence) => sequence,
             EventPosition::Newest => {
-                let newest = self.node.inspect(shard, engine::Shard::event_sequence).await;
+                let newest = self.node.applied_event_sequence(shard).await;
                 // A reader that skips to the newest event gets the earlier state from the list endpoints, so
                 // their cache must be refreshed.
                 self.lists.invalidate();
                 return Ok(EventPage {
-                    after: newest.ok_or(ReadEventsError::Unavailable)?,
+                    after: newest.map_err(read_error)?,
                     events: Vec::new(),
                 });
             }
@@ -140,6 +153,6 @@ impl Inventory for NodeInventory {
     }
 
     async fn ticket_key(&self, shard: ShardId) -> Option<[u8; 32]> {
-        self.node.derive_key(shard, "tickets to streams").await
+        self.node.derive_key(shard, "tickets to streams")
     }
 }

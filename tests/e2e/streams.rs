@@ -11,7 +11,7 @@ use serde_json::Value;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An open server-sent event stream.
-struct EventStream {
+pub(crate) struct EventStream {
     response: Response,
     buffer: String,
 }
@@ -19,7 +19,7 @@ struct EventStream {
 impl EventStream {
     /// Opens the stream at `path` as a browser would: the only custom header is `Last-Event-ID`, for
     /// reconnects.
-    async fn open(node: SocketAddr, path: &str, last_event_id: &str) -> EventStream {
+    pub(crate) async fn open(node: SocketAddr, path: &str, last_event_id: &str) -> EventStream {
         let url = format!("http://{node}{path}");
         let http = http_client_builder().build().expect("HTTP client builds");
         let response = http.get(url).header("Last-Event-ID", last_event_id).send().await;
@@ -49,7 +49,7 @@ impl EventStream {
     }
 
     /// Waits for an event whose `field` equals `value`, and returns its id.
-    async fn wait_for(&mut self, field: &str, value: impl Into<Value>) -> Option<String> {
+    pub(crate) async fn wait_for(&mut self, field: &str, value: impl Into<Value>) -> Option<String> {
         let value = value.into();
         loop {
             let (id, data) = self.next().await.expect("stream is still open");

@@ -1,10 +1,13 @@
-//! Answers queries from the local replica, so that waiting buyers cost the leader nothing.
+//! Answers queries from a replica without a leadership check, so that waiting buyers cost the leader nothing.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
-use engine::{Query, Refusal, ShardId, ShardResponse};
+use engine::{Query, Refusal, Shard, ShardId, ShardResponse};
 use openraft::async_runtime::watch::WatchReceiver;
+use raft::peer::Peers;
+use raft::types::NodeId;
 use tokio::sync::Semaphore;
 
 use crate::Node;
@@ -14,11 +17,13 @@ use crate::shard::clock::ClockReading;
 
 /// Maximum queries in a shard's inbox, which limits the delay that they cause a commit to about a millisecond.
 /// Further callers wait outside the inbox.
-const QUEUED_MAX: usize = 1_024;
+pub(crate) const QUEUED_MAX: usize = 1_024;
 /// Maximum committed entries that a replica has not applied while it answers queries.
 const LAG_ENTRIES_MAX: u64 = 256;
 /// Interval between checks that the replica is current. A check takes several locks.
 const CHECK_INTERVAL_MS: u64 = 100;
+
+pub(crate) type QueryResult = Result<ShardResponse, Refusal>;
 
 pub(crate) struct LocalReads {
     queued: Arc<Semaphore>,
@@ -35,40 +40,60 @@ impl Default for LocalReads {
 }
 
 impl Node {
-    /// Answers `query` from the local replica, which may lack the latest writes. Returns `None` if the replica
-    /// may be far behind, because it is out of contact with a leader or still catching up.
+    /// Answers `query` from the local replica, or from any replica if this node does not serve the shard. The
+    /// answer may lack the latest writes. Returns `None` if the replica may be far behind, because it is out of
+    /// contact with a leader or still catching up.
     pub async fn local_query(&self, shard: ShardId, query: Query) -> Option<Result<ShardResponse, Refusal>> {
-        let replica = self.replicas.get(usize::from(shard.0))?;
-        let (reads, now_ms) = (&replica.local_reads, ClockReading::now().boot_ms);
-        if now_ms >= reads.next_check_ms.load(Ordering::Acquire) {
-            reads.is_current.store(self.is_current(replica), Ordering::Relaxed);
-            reads.next_check_ms.store(now_ms + CHECK_INTERVAL_MS, Ordering::Release);
+        if !self.holds(shard) {
+            return Box::pin(self.mirror.shard(shard)?.queries.query(query)).await;
         }
-        if !reads.is_current.load(Ordering::Relaxed) || query.required_rules() > replica.stats.active_rules()
-        {
-            return None;
-        }
-        // The queued closure owns the permit, so the limit also holds for callers that stop waiting.
-        let permit = Arc::clone(&reads.queued).acquire_owned().await.ok()?;
-        let read = replica.inbox.inspect(move |core| {
-            drop(permit);
-            core.engine().query(&query)
-        });
-        read.await
+        let replica = self.mirror.current_replica(shard)?;
+        read(&replica, 1, move |engine| answer(engine, &query)).await?
     }
+}
 
-    fn is_current(&self, replica: &Replica) -> bool {
-        let (leader, committed) = {
-            let metrics = replica.raft.metrics();
-            let metrics = metrics.borrow_watched();
-            (metrics.current_leader, metrics.cluster_committed)
-        };
-        let (Some(leader), Some(committed)) = (leader, committed) else { return false };
-        let is_in_contact = if leader == self.config.node {
-            leadership::group_status(&replica.raft, self.config.timing.election_max * 2).is_leader
-        } else {
-            self.peers.connected_nodes().contains(&leader)
-        };
-        is_in_contact && committed.index <= replica.stats.applied_index() + LAG_ENTRIES_MAX
+/// Runs `queries`, which answers `count` of them, on the replica's state. Returns `None` if the replica stops.
+pub(crate) async fn read<T: Send + 'static>(
+    replica: &Replica,
+    count: usize,
+    queries: impl FnOnce(&Shard) -> T + Send + 'static,
+) -> Option<T> {
+    // The queued closure owns the permits, so the limit also holds for callers that stop waiting.
+    let queued = Arc::clone(&replica.local_reads.queued);
+    let permits = queued.acquire_many_owned(u32::try_from(count).ok()?).await.ok()?;
+    let read = replica.inbox.inspect(move |core| {
+        drop(permits);
+        queries(core.engine())
+    });
+    read.await
+}
+
+/// Returns `None` if the query needs a rules version that is not active yet.
+pub(crate) fn answer(engine: &Shard, query: &Query) -> Option<QueryResult> {
+    (query.required_rules() <= engine.rules_version()).then(|| engine.query(query))
+}
+
+/// Returns whether the replica, which is on `node`, was recently in contact with a leader and not catching up.
+pub(crate) fn is_current(replica: &Replica, node: NodeId, peers: &Peers, election_max: Duration) -> bool {
+    let (reads, now_ms) = (&replica.local_reads, ClockReading::now().boot_ms);
+    if now_ms >= reads.next_check_ms.load(Ordering::Acquire) {
+        reads.is_current.store(check_current(replica, node, peers, election_max), Ordering::Relaxed);
+        reads.next_check_ms.store(now_ms + CHECK_INTERVAL_MS, Ordering::Release);
     }
+    reads.is_current.load(Ordering::Relaxed)
+}
+
+fn check_current(replica: &Replica, node: NodeId, peers: &Peers, election_max: Duration) -> bool {
+    let (leader, committed) = {
+        let metrics = replica.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        (metrics.current_leader, metrics.cluster_committed)
+    };
+    let (Some(leader), Some(committed)) = (leader, committed) else { return false };
+    let is_in_contact = if leader == node {
+        leadership::group_status(&replica.raft, election_max * 2).is_leader
+    } else {
+        peers.connected_nodes().contains(&leader)
+    };
+    is_in_contact && committed.index <= replica.stats.applied_index() + LAG_ENTRIES_MAX
 }

@@ -5,13 +5,15 @@
 //! - `driver`: performs the tasks, which are shuffles and the steps of draws.
 //! - `beacon`: fetches and verifies the randomness of a draw.
 //! - `proof`: converts a draw's state to its commitment, ranking and proof.
-//! - `local_reads`: answers polls from the local replica.
+//! - `proof_cache`: builds or fetches the proofs that clients download.
+//! - `local_reads`: answers polls from a replica.
 //! - `views`: the state of all queues, draws and waitlists, for metrics and statistics.
 
 mod beacon;
 pub(crate) mod driver;
 pub(crate) mod local_reads;
 mod proof;
+pub(crate) mod proof_cache;
 pub(crate) mod published;
 pub(crate) mod views;
 

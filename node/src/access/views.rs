@@ -1,21 +1,25 @@
-//! The state of a shard's queues, draws and waitlists, for metrics and statistics. It is read from the local
+//! The state of a shard's queues, draws and waitlists, for metrics and statistics. It is read from a
 //! replica in short steps, so that many groups do not block the shard.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::GroupId;
+use bincode::{Decode, Encode};
 use engine::access::{AccessView, ModeKind};
+use engine::{GroupId, ShardId};
 use futures_util::future::join_all;
+use raft::peer::Refusal;
 use raft::types::LogId;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::Node;
+use crate::mirror::Mirror;
 use crate::product_cache::ProductCache;
 use crate::replica::Replica;
+use crate::replicas::Replicas;
+use crate::{Node, call};
 
 /// Maximum groups that the inventory actor reads in one turn, which then takes under a millisecond.
 const GROUPS_PER_STEP: usize = 1_024;
@@ -23,8 +27,11 @@ const GROUPS_PER_STEP: usize = 1_024;
 const INTERVAL_MIN: Duration = Duration::from_millis(500);
 const INTERVAL_MAX: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Groups in one response to another node, which then has about a megabyte.
+const GROUPS_PER_PAGE: usize = 4_096;
+const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A replica's groups that have a queue, a draw or a waitlist.
+/// A replica's groups that have a queue, a draw or a waitlist, in group order.
 #[derive(Default)]
 pub(crate) struct AccessViews {
     views: watch::Sender<Arc<[AccessView]>>,
@@ -38,24 +45,56 @@ struct Update {
     fresh_until: Instant,
 }
 
+/// A copy of the views of a shard that this node does not serve.
+#[derive(Default)]
+pub(crate) struct RemoteViews {
+    views: watch::Sender<Arc<[AccessView]>>,
+    /// The log index at which the views were read. Locked during a fetch.
+    read_at: Mutex<u64>,
+}
+
+#[derive(Encode, Decode)]
+pub(crate) struct ViewsRequest {
+    /// The log index of the caller's copy.
+    since: u64,
+    after: Option<GroupId>,
+}
+
+#[derive(Encode, Decode)]
+pub(crate) struct ViewsPage {
+    read_at: u64,
+    /// In group order. Empty unless `read_at` is later than the caller's copy.
+    views: Vec<AccessView>,
+}
+
 impl Node {
-    /// Returns, for each shard in order, the groups that have a queue, a draw or a waitlist. The views can be
-    /// seconds behind the state, and far more for a shard that this node does not lead.
-    pub fn access_views(&self) -> impl Iterator<Item = Arc<[AccessView]>> {
-        self.replicas.iter().map(|replica| Arc::clone(&replica.access_views.views.borrow()))
+    /// Returns the shard's groups that have a queue, a draw or a waitlist. The views can be seconds behind the
+    /// state, and far more for a shard that this node does not lead.
+    pub fn access_views(&self, shard: ShardId) -> Arc<[AccessView]> {
+        let views = match self.replicas.serving(shard) {
+            Some(replica) => Some(Arc::clone(&replica.access_views.views.borrow())),
+            None => self.mirror.shard(shard).map(|state| Arc::clone(&state.access_views.views.borrow())),
+        };
+        views.unwrap_or_default()
     }
 
-    /// Brings [`Node::access_views`] up to date for all shards, including those that this node does not lead.
+    /// Brings [`Node::access_views`] up to date for all shards. A shard without a reachable replica keeps its
+    /// previous views.
     pub async fn update_access_views(&self) {
         let shard_count = self.config.shards;
-        join_all(self.replicas.iter().map(|replica| update(replica, self.product_cache(), shard_count)))
-            .await;
+        let updates = (0..shard_count).map(ShardId).map(|shard| async move {
+            match self.replicas.serving(shard) {
+                Some(replica) => update(&replica, self.product_cache(), shard_count).await,
+                None => fetch(&self.mirror, shard).await,
+            }
+        });
+        join_all(updates).await;
     }
 }
 
 /// Updates the views of the shards that this node leads, until `stop` is cancelled.
 pub(crate) async fn run(
-    replicas: Arc<[Replica]>,
+    replicas: Replicas,
     cache: Arc<ProductCache>,
     shard_count: u16,
     stop: CancellationToken,
@@ -63,14 +102,54 @@ pub(crate) async fn run(
     let updates = async {
         loop {
             sleep(POLL_INTERVAL).await;
-            for replica in replicas.iter() {
+            for replica in replicas.all() {
                 if replica.leader_info.borrow().is_some() {
-                    update(replica, &cache, shard_count).await;
+                    update(&replica, &cache, shard_count).await;
                 }
             }
         }
     };
     stop.run_until_cancelled(updates).await;
+}
+
+/// Copies the views from a replica on another node, if they are newer there.
+async fn fetch(mirror: &Mirror, shard: ShardId) -> Option<()> {
+    let copy = &mirror.shard(shard)?.access_views;
+    let mut read_at = copy.read_at.lock().await;
+    let (mut views, mut oldest) = (Vec::<AccessView>::new(), u64::MAX);
+    loop {
+        let request = ViewsRequest { since: *read_at, after: views.last().map(|view| view.group.clone()) };
+        let page: ViewsPage = mirror.call(shard, call::ACCESS_VIEWS, &request, FETCH_TIMEOUT).await?;
+        oldest = oldest.min(page.read_at);
+        if oldest <= *read_at {
+            return Some(());
+        }
+        let is_last = page.views.len() < GROUPS_PER_PAGE;
+        views.extend(page.views);
+        if is_last {
+            *read_at = oldest;
+            copy.views.send_replace(views.into());
+            return Some(());
+        }
+    }
+}
+
+/// Handles [`call::ACCESS_VIEWS`].
+pub(crate) async fn respond(
+    replica: &Replica,
+    cache: &ProductCache,
+    shard_count: u16,
+    request: ViewsRequest,
+) -> Result<ViewsPage, Refusal> {
+    if request.after.is_none() {
+        update(replica, cache, shard_count).await.ok_or(Refusal::Stopping)?;
+    }
+    let last_update = replica.access_views.last_update.lock().await;
+    let read_at = last_update.and_then(|last| last.applied).map_or(0, |applied| applied.index);
+    let views = Arc::clone(&replica.access_views.views.borrow());
+    let start = views.partition_point(|view| Some(&view.group) <= request.after.as_ref());
+    let limit = if read_at > request.since { GROUPS_PER_PAGE } else { 0 };
+    Ok(ViewsPage { read_at, views: views[start..].iter().take(limit).cloned().collect() })
 }
 
 /// Reads the views again, unless they are recent or the shard has not changed. Returns `None` during shutdown.
@@ -83,7 +162,8 @@ async fn update(replica: &Replica, cache: &ProductCache, shard_count: u16) -> Op
     }
     // The engine finds these groups without visiting the others, but only all at once.
     let (views, groups_read) = if last_update.is_some() && published.borrow().len() <= GROUPS_PER_STEP {
-        let views = replica.inbox.inspect(|core| core.engine().access_views()).await?;
+        let mut views = replica.inbox.inspect(|core| core.engine().access_views()).await?;
+        views.sort_unstable_by(|one, other| one.group.cmp(&other.group));
         let groups_read = views.len();
         (views, groups_read)
     } else {

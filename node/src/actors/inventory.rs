@@ -6,17 +6,20 @@ use std::time::Duration;
 
 use actix::fut::wrap_future;
 use actix::{Actor, ActorContext, ActorFutureExt, AsyncContext, Context, Handler, SpawnHandle};
+use engine::lanes::Demand;
 use engine::limits::COMMANDS_PER_BATCH;
 use engine::saga::SagaTasks;
-use engine::{ProductId, ShardId};
+use engine::{ProductId, ReservationId, ShardId};
 use tokio::sync::{oneshot, watch};
 use tracing::{debug, error, warn};
 
 use super::expiry::DeadlineSender;
 use crate::access::published::AccessPublisher;
+use crate::changes::changed_reservations;
 use crate::journal::Journal;
+use crate::lanes::Lanes;
 use crate::payment_tasks::PaymentTaskQueue;
-use crate::product_cache::ProductCache;
+use crate::product_cache::{ProductCache, ReplicaUpdate, ShardSummary};
 use crate::shard::clock::ClockReading;
 use crate::shard::clock_poller::ClockPoller;
 use crate::shard::core::Core;
@@ -49,6 +52,7 @@ pub(crate) struct InventoryDeps {
     /// Quorum check that this node is still the leader.
     pub(crate) leadership_check: Arc<LeadershipCheck>,
     pub(crate) product_cache: Arc<ProductCache>,
+    pub(crate) lanes: Lanes,
     pub(crate) journal: Journal,
     /// Queue for the work with the payment provider that is pending while this node leads.
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
@@ -70,6 +74,10 @@ pub(crate) struct InventoryActor {
     fast_ticks: Option<SpawnHandle>,
     /// Whether another call to `drain_inbox` is already scheduled for the remaining requests.
     is_drain_scheduled: bool,
+    /// The last applied entry when the product cache was updated.
+    cached_index: u64,
+    /// Whether another node needs the ids of changed reservations for its streams.
+    should_share_reservations: bool,
 }
 
 /// Signal that the inbox is not empty.
@@ -95,6 +103,8 @@ impl InventoryActor {
             proposer,
             fast_ticks: None,
             is_drain_scheduled: false,
+            cached_index: 0,
+            should_share_reservations: false,
         }
     }
 
@@ -136,7 +146,9 @@ impl InventoryActor {
                 let started_at = std::time::Instant::now();
                 #[cfg(feature = "simulation")]
                 let observed = crate::simulation::ObservedEntries::capture(&entries);
-                self.core.set_collect_events(self.deps.product_cache.changes().has_consumer());
+                let has_streams =
+                    self.should_share_reservations || self.deps.product_cache.changes().has_consumer();
+                self.core.set_collect_events(has_streams);
                 self.core.on_message(reading, Message::Committed(entries), &mut self.actions);
                 self.deps.journal.record(self.core.engine_mut());
                 #[cfg(feature = "simulation")]
@@ -153,7 +165,7 @@ impl InventoryActor {
                 #[cfg(feature = "simulation")]
                 crate::simulation::on_installed(self.deps.shard, applied, self.core.engine().hash());
                 self.deps.snapshot_trigger.reset();
-                self.deps.product_cache.replace_shard(self.deps.shard, self.core.engine().products());
+                self.update_cache(true);
                 signal_done(done);
             }
             Work::SnapshotSaved(bytes) => self.deps.snapshot_trigger.set_snapshot_bytes(bytes),
@@ -228,21 +240,24 @@ impl InventoryActor {
                 self.proposer.propose(ProposeRequest { nonce, leader_term, payload });
             }
             Action::CheckLeadership { round, leader_term } => self.check_leadership(ctx, round, leader_term),
+            Action::RequestUnits { product, number, demand } => {
+                self.request_units(ctx, product, number, demand)
+            }
             Action::PollNodeTimes => self.poll_node_times(ctx),
             Action::PollLeaderTime(leader_term) => self.poll_leader_time(ctx, leader_term),
             Action::RecordStage { stage, micros, request_count } => {
                 self.deps.stats.record_stage(stage, micros, request_count);
             }
-            Action::PublishEvents(Some(events)) => self.deps.product_cache.changes().record_events(&events),
+            Action::PublishEvents(Some(events)) => {
+                self.deps.product_cache.changes().record_reservations(changed_reservations(&events));
+            }
             Action::PublishEvents(None) => self.deps.product_cache.changes().invalidate(),
         }
     }
 
     /// Publishes changed products, sales statistics, payment and access tasks, leader info and deadlines.
     fn publish_state(&mut self) {
-        let products = self.core.engine_mut().take_changed_products();
-        self.deps.product_cache.update(self.deps.shard, products).iter().for_each(log_frozen);
-        self.deps.product_cache.update_sales_stats(self.core.engine_mut().take_changed_stats());
+        self.update_cache(false);
         let changed_tasks = self.core.engine_mut().take_changed_tasks();
         let leader_info = self.core.leader_info();
         self.publish_payment_tasks(
@@ -259,6 +274,41 @@ impl InventoryActor {
             is_changed
         });
         self.deps.access.publish(self.core.engine(), applied_as_leader);
+    }
+
+    /// Writes the changes of the applied entries to the product cache, or the whole state if `is_snapshot`.
+    fn update_cache(&mut self, is_snapshot: bool) {
+        let applied_index = self.core.applied().map_or(0, |applied| applied.index);
+        if std::mem::replace(&mut self.cached_index, applied_index) == applied_index && !is_snapshot {
+            return;
+        }
+        let reservations =
+            if self.should_share_reservations && !is_snapshot { self.changed_reservations() } else { None };
+        let engine = self.core.engine_mut();
+        let summary = ShardSummary {
+            applied_index,
+            event_sequence: engine.event_sequence(),
+            alarms: engine.alarms(),
+            secret: engine.secret().copied(),
+        };
+        let (views, sales_stats) = (engine.take_changed_products(), engine.take_changed_stats());
+        let update = ReplicaUpdate { summary, views, sales_stats, reservations, is_snapshot };
+        let result = self.deps.product_cache.update(self.deps.shard, update);
+        self.should_share_reservations = result.wants_reservations;
+        if !is_snapshot {
+            result.newly_frozen.iter().for_each(log_frozen);
+        }
+    }
+
+    /// Returns the reservations that changed since the last flush, or `None` if some events were not collected.
+    fn changed_reservations(&self) -> Option<Vec<ReservationId>> {
+        let mut reservations = Vec::new();
+        for action in &self.actions {
+            if let Action::PublishEvents(events) = action {
+                reservations.extend(changed_reservations(events.as_ref()?));
+            }
+        }
+        Some(reservations)
     }
 
     /// Updates the payment task queue. `leader_term` is `None` unless this node leads and is ready to serve.
@@ -289,6 +339,24 @@ impl InventoryActor {
         ctx.spawn(wrap_future(check).map(move |is_leader, actor: &mut InventoryActor, ctx| {
             actor.handle_message(ctx, Message::CheckFinished { round, leader_term, is_leader });
         }));
+    }
+
+    fn request_units(
+        &self,
+        ctx: &mut Context<InventoryActor>,
+        product: ProductId,
+        number: u64,
+        demand: Demand,
+    ) {
+        let lanes = self.deps.lanes.clone();
+        let request = async move {
+            let bound = lanes.request_units(product.clone(), demand).await;
+            Message::UnitsAnswered { product, number, bound }
+        };
+        ctx.spawn(
+            wrap_future(request)
+                .map(|answer, actor: &mut InventoryActor, ctx| actor.handle_message(ctx, answer)),
+        );
     }
 
     fn poll_node_times(&self, ctx: &mut Context<InventoryActor>) {
@@ -325,7 +393,7 @@ impl Actor for InventoryActor {
     type Context = Context<InventoryActor>;
 
     fn started(&mut self, ctx: &mut Context<InventoryActor>) {
-        self.deps.product_cache.replace_shard(self.deps.shard, self.core.engine().products());
+        self.update_cache(true);
         #[cfg(feature = "simulation")]
         if let Some(applied) = self.core.applied() {
             crate::simulation::on_restored(self.deps.shard, applied, self.core.engine().hash());

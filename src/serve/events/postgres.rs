@@ -29,7 +29,7 @@ impl PostgresDestination {
     async fn writer(&self) -> Result<&Writer, DeliveryError> {
         let identify = async {
             let node = upgrade(&self.node)?;
-            let key = node.derive_key(ShardId(0), "origin of PostgreSQL rows").await.ok_or_else(not_ready)?;
+            let key = node.derive_key(ShardId(0), "origin of PostgreSQL rows").ok_or_else(not_ready)?;
             let origin = key[..16].iter().map(|byte| format!("{byte:02x}")).collect();
             Ok(Writer { origin, cluster: node.config().cluster.clone(), sink: self.name.clone() })
         };

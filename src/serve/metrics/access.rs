@@ -24,8 +24,8 @@ const PHASES: [(&str, DrawPhase); 6] = [
 type Labels = Vec<(&'static str, String)>;
 
 pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let shards = node.group_statuses().zip(node.access_views()).filter(|((_, group), _)| group.is_leader);
-    let shards: Vec<_> = shards.map(|((shard, _), views)| (views, node.log_time(shard))).collect();
+    let shards = node.group_statuses().filter(|(_, group)| group.is_leader);
+    let shards: Vec<_> = shards.map(|(shard, _)| (node.access_views(shard), node.log_time(shard))).collect();
     let groups = shards.iter().flat_map(|(views, now)| views.iter().map(|view| Group { view, now: *now }));
     let groups = Groups::new(groups.collect(), other_label(node));
     write_queues(writer, &groups)?;

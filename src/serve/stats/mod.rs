@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use cached::Cached;
 use engine::view::Alarms;
-use engine::{GroupId, LogTime, ProductFilter, ProductId};
+use engine::{GroupId, LogTime, ProductFilter, ProductId, Query, ShardId, ShardResponse};
 use futures_util::future::BoxFuture;
 use gateway::AttemptCounters;
 use gateway::port::{AttemptCounts, ClusterAttempts, GroupTotals, SaleTotals, Statistics, Stats};
@@ -70,7 +70,7 @@ impl NodeStatistics {
             self.all_products.get(read_all_products(node())),
             of_group
         );
-        let alarms = self.node.shard_stats().map(|(_, stats)| stats.alarms());
+        let alarms = (0..self.node.config().shards).map(|shard| self.node.alarms(ShardId(shard)));
         Some(Stats {
             answered_by: self.node.config().node,
             attempts,
@@ -99,7 +99,7 @@ async fn read_attempts(node: Arc<Node>) -> (Arc<ClusterAttempts>, Duration) {
 
 async fn read_all_products(node: Arc<Node>) -> ((SaleTotals, Arc<[GroupTotals]>), Duration) {
     node.update_access_views().await;
-    let access: Vec<_> = node.access_views().collect();
+    let access: Vec<_> = (0..node.config().shards).map(|shard| node.access_views(ShardId(shard))).collect();
     let scan = spawn_blocking(move || scan::all(node.product_cache(), &access));
     let (totals, groups) = scan.await.expect("a scan does not panic");
     let lifetime = lifetime(&totals);
@@ -108,7 +108,14 @@ async fn read_all_products(node: Arc<Node>) -> ((SaleTotals, Arc<[GroupTotals]>)
 
 async fn read_group(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {
     let (shard, name) = (ProductId::from(&group).shard(node.config().shards), group.clone());
-    let access = node.inspect(shard, move |engine| engine.access(&name).ok()).await.flatten();
+    let access = if node.holds(shard) {
+        node.inspect(shard, move |engine| engine.access(&name).ok()).await.flatten()
+    } else if let Some(Ok(ShardResponse::Access(access))) = node.local_query(shard, Query::Access(name)).await
+    {
+        Some(*access)
+    } else {
+        None
+    };
     let scan = spawn_blocking(move || scan::group(node.product_cache(), group, access.as_ref()));
     let totals = scan.await.expect("a scan does not panic");
     let lifetime = lifetime(&totals);

@@ -3,4 +3,6 @@
 mod cached_reads;
 mod growth;
 mod lanes;
+mod lanes_backup;
 mod placement;
+mod reads;

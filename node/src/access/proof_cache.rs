@@ -1,0 +1,223 @@
+//! The proofs of draws as JSON documents. A node builds one from its replica, or fetches it from another node.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::ShardId;
+use engine::access::{DrawPhase, DrawView, ListId};
+use raft::peer::Refusal;
+use tokio::time::{sleep, timeout};
+
+use super::proof::proof;
+use crate::mirror::Mirror;
+use crate::replica::Replica;
+use crate::{Node, call};
+
+/// Maximum wait for the local replica to reach the state of a draw that the leader reported.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Limits of the proof cache. A proof takes about 120 bytes per entry. The newest is kept whatever its size.
+const CACHE_BYTES_MAX: usize = 256 << 20;
+const CACHE_PROOFS_MAX: usize = 1_024;
+const CHUNK_BYTES: usize = 1 << 20;
+/// The first chunk includes the time that the replica takes to build the document.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+pub(crate) struct ProofCache {
+    proofs: Mutex<Proofs>,
+    /// Held while a proof is built, which limits public requests to one thread and one copy of the entries.
+    building: Arc<tokio::sync::Mutex<()>>,
+    /// Held while a proof is fetched. With a single lock, two nodes could wait for each other's builds.
+    fetching: Arc<tokio::sync::Mutex<()>>,
+}
+
+#[derive(Encode, Decode)]
+pub(crate) struct ChunkRequest {
+    draw: DrawView,
+    offset: usize,
+}
+
+impl Node {
+    /// Returns the proof of a committed draw in the phase that `draw` has, or `None` if it is not available yet.
+    pub async fn draw_proof(&self, shard: ShardId, draw: DrawView) -> Option<Bytes> {
+        match self.replicas.serving(shard) {
+            Some(replica) => self.mirror.proofs().build(&replica, draw).await,
+            None => fetch(self.mirror.clone(), shard, draw).await,
+        }
+    }
+}
+
+impl ProofCache {
+    /// Handles [`call::DRAW_PROOF`]. A chunk that is shorter than [`CHUNK_BYTES`] is the last.
+    pub(crate) async fn respond(
+        self: &Arc<Self>,
+        replica: &Replica,
+        request: ChunkRequest,
+    ) -> Result<Vec<u8>, Refusal> {
+        let document = self.build(replica, request.draw).await;
+        let document =
+            document.ok_or_else(|| Refusal::failed("the replica does not have the draw's proof"))?;
+        let rest =
+            document.get(request.offset..).ok_or_else(|| Refusal::failed("the offset is past the end"))?;
+        Ok(rest[..rest.len().min(CHUNK_BYTES)].to_vec())
+    }
+
+    async fn build(self: &Arc<Self>, replica: &Replica, draw: DrawView) -> Option<Bytes> {
+        let key = ProofKey::new(replica.shard, &draw);
+        if let Some(document) = self.get(key) {
+            return Some(document);
+        }
+        timeout(CATCH_UP_TIMEOUT, catch_up(replica, &draw)).await.ok()?;
+        let building = Arc::clone(&self.building).lock_owned().await;
+        if let Some(document) = self.get(key) {
+            return Some(document);
+        }
+        let snapshot = replica.inbox.inspect(move |core| core.engine().draw_snapshot(&draw.group)).await??;
+        if snapshot.view.id != key.draw {
+            return None;
+        }
+        let cache = Arc::clone(self);
+        // The thread fills the cache itself, because the build can outlast the request.
+        let build = tokio::task::spawn_blocking(move || {
+            let _building = building;
+            let mut proof = proof(snapshot.read())?;
+            if !key.is_done {
+                (proof.signature, proof.winners) = (None, None);
+            }
+            Some(cache.insert(key, Bytes::from(proof.to_json().into_boxed_slice())))
+        });
+        build.await.ok()?
+    }
+}
+
+/// Waits until the replica has the phase of `draw`, or a later state.
+async fn catch_up(replica: &Replica, draw: &DrawView) {
+    let wanted = Some((draw.id, draw.progress.phase));
+    loop {
+        let group = draw.group.clone();
+        let local = replica.inbox.inspect(move |core| core.engine().access(&group).ok()?.draw).await;
+        if local.flatten().map(|local| (local.id, local.progress.phase)) >= wanted {
+            return;
+        }
+        sleep(CATCH_UP_POLL_INTERVAL).await;
+    }
+}
+
+/// Fetches a document in chunks. Every replica builds the same bytes, so the chunks can come from several.
+async fn fetch(mirror: Mirror, shard: ShardId, draw: DrawView) -> Option<Bytes> {
+    let key = ProofKey::new(shard, &draw);
+    if let Some(document) = mirror.proofs().get(key) {
+        return Some(document);
+    }
+    let fetching = Arc::clone(&mirror.proofs().fetching).lock_owned().await;
+    if let Some(document) = mirror.proofs().get(key) {
+        return Some(document);
+    }
+    // A task, because the transfer can outlast the request. It ends with the first call that fails.
+    let transfer = tokio::spawn(async move {
+        let _fetching = fetching;
+        let mut document = Vec::new();
+        loop {
+            let request = ChunkRequest { draw: draw.clone(), offset: document.len() };
+            let chunk: Vec<u8> = mirror.call(shard, call::DRAW_PROOF, &request, CHUNK_TIMEOUT).await?;
+            document.extend_from_slice(&chunk);
+            if chunk.len() < CHUNK_BYTES {
+                return Some(mirror.proofs().insert(key, Bytes::from(document.into_boxed_slice())));
+            }
+        }
+    });
+    transfer.await.ok()?
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct ProofKey {
+    shard: ShardId,
+    draw: ListId,
+    is_done: bool,
+}
+
+impl ProofKey {
+    fn new(shard: ShardId, draw: &DrawView) -> ProofKey {
+        ProofKey { shard, draw: draw.id, is_done: draw.progress.phase == DrawPhase::Done }
+    }
+}
+
+#[derive(Default)]
+struct Proofs {
+    /// The documents that the cache keeps in memory, oldest first.
+    kept: VecDeque<(ProofKey, Arc<Bytes>)>,
+    /// Also has the evicted documents that downloads still hold, so that none is in memory twice.
+    live: Vec<(ProofKey, Weak<Bytes>)>,
+}
+
+/// A download's reference to a document.
+struct Download(Arc<Bytes>);
+
+impl AsRef<[u8]> for Download {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl ProofCache {
+    fn get(&self, key: ProofKey) -> Option<Bytes> {
+        let proofs = self.proofs.lock().unwrap_or_else(PoisonError::into_inner);
+        let (_, document) = proofs.live.iter().rfind(|(cached, _)| *cached == key)?;
+        Some(Bytes::from_owner(Download(document.upgrade()?)))
+    }
+
+    /// Adds a document, which replaces the draw's earlier one, and returns it for a download.
+    fn insert(&self, key: ProofKey, document: Bytes) -> Bytes {
+        let document = Arc::new(document);
+        let mut proofs = self.proofs.lock().unwrap_or_else(PoisonError::into_inner);
+        let Proofs { kept, live } = &mut *proofs;
+        kept.retain(|(cached, _)| *cached != ProofKey { is_done: false, ..key });
+        let mut bytes = document.len() + kept.iter().map(|(_, cached)| cached.len()).sum::<usize>();
+        while (bytes > CACHE_BYTES_MAX || kept.len() >= CACHE_PROOFS_MAX)
+            && let Some((_, oldest)) = kept.pop_front()
+        {
+            bytes -= oldest.len();
+        }
+        kept.push_back((key, Arc::clone(&document)));
+        live.retain(|(_, document)| document.strong_count() > 0);
+        live.push((key, Arc::downgrade(&document)));
+        Bytes::from_owner(Download(document))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cache_evicts_the_oldest_proofs() {
+        let cache = ProofCache::default();
+        let key = |draw, is_done| ProofKey { shard: ShardId(0), draw, is_done };
+        let large = Bytes::from(vec![0; CACHE_BYTES_MAX + 1]);
+        let third = large.slice(..CACHE_BYTES_MAX / 3);
+        let cached =
+            |is_done| Vec::from_iter((1..=5).filter(|&draw| cache.get(key(draw, is_done)).is_some()));
+        (1..=4).for_each(|draw| drop(cache.insert(key(draw, false), third.clone())));
+        assert_eq!(cached(false), [2, 3, 4]);
+        cache.insert(key(3, true), third);
+        assert_eq!((cached(false), cached(true)), (vec![2, 4], vec![3]));
+        cache.insert(key(5, true), large);
+        assert_eq!((cached(false), cached(true)), (vec![], vec![5]));
+    }
+
+    #[test]
+    fn evicted_proof_is_reused_while_a_download_holds_it() {
+        let cache = ProofCache::default();
+        let key = |draw| ProofKey { shard: ShardId(0), draw, is_done: true };
+        let large = Bytes::from(vec![0; CACHE_BYTES_MAX]);
+        let unsent = cache.insert(key(1), large.clone()).slice(1..);
+        cache.insert(key(2), large);
+        assert!(cache.get(key(1)).is_some());
+        drop(unsent);
+        assert!(cache.get(key(1)).is_none());
+    }
+}

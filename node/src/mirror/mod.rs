@@ -1,0 +1,178 @@
+//! Cached reads of the shards that this node does not serve, and the answers to other nodes that need them.
+//!
+//! - `follow`: keeps the product cache current by polling a replica.
+//! - `queries`: sends the queries of waiting buyers to a replica, in batches.
+//!
+//! Access views and draw proofs are fetched on demand; see [`crate::access`].
+
+pub(crate) mod follow;
+mod queries;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::view::Alarms;
+use engine::{ShardId, codec};
+use futures_util::future::join_all;
+use raft::peer::{CallKind, Peers, Refusal};
+use raft::types::NodeId;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tracing::debug;
+
+use self::queries::QueryQueue;
+use crate::access::proof_cache::ProofCache;
+use crate::access::views::RemoteViews;
+use crate::access::{local_reads, views};
+use crate::directory::Directory;
+use crate::product_cache::ProductCache;
+use crate::replica::Replica;
+use crate::replicas::Replicas;
+use crate::{Config, Node, call};
+
+/// Clones share the state.
+#[derive(Clone)]
+pub(crate) struct Mirror {
+    node: NodeId,
+    election_max: Duration,
+    replicas: Replicas,
+    directory: Directory,
+    peers: Peers,
+    cache: Arc<ProductCache>,
+    shards: Arc<[MirroredShard]>,
+    proofs: Arc<ProofCache>,
+}
+
+#[derive(Default)]
+pub(crate) struct MirroredShard {
+    /// Whether the cache has had the shard's current state at some time since the node started.
+    is_loaded: AtomicBool,
+    /// The highest event sequence that a request has waited for. Polls do not pause until the cache has it.
+    wanted_sequence: watch::Sender<u64>,
+    pub(crate) queries: QueryQueue,
+    pub(crate) access_views: RemoteViews,
+}
+
+impl Mirror {
+    pub(crate) fn new(
+        config: &Config,
+        replicas: Replicas,
+        directory: Directory,
+        peers: Peers,
+        cache: Arc<ProductCache>,
+    ) -> Mirror {
+        Mirror {
+            node: config.node,
+            election_max: config.timing.election_max,
+            replicas,
+            directory,
+            peers,
+            cache,
+            shards: (0..config.shards).map(|_| MirroredShard::default()).collect(),
+            proofs: Arc::default(),
+        }
+    }
+
+    /// Follows each shard while this node does not serve it, until `stop` is cancelled.
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        let mirror = &self;
+        let shards = self.replicas.slots().iter().zip(self.shards.iter()).map(|(slot, state)| async move {
+            tokio::join!(follow::run(mirror, slot, state), state.queries.run(mirror, slot.shard));
+        });
+        stop.run_until_cancelled(join_all(shards)).await;
+    }
+
+    pub(crate) fn shard(&self, shard: ShardId) -> Option<&MirroredShard> {
+        self.shards.get(usize::from(shard.0))
+    }
+
+    /// Calls a replica on another node. Returns `None` if none answers within `timeout`.
+    pub(crate) async fn call<T: Decode<()>>(
+        &self,
+        shard: ShardId,
+        kind: CallKind,
+        request: &(impl Encode + Sync),
+        timeout: Duration,
+    ) -> Option<T> {
+        let body = Bytes::from(codec::encode(request));
+        let response = self.directory.call_replica(shard, kind, body, Instant::now() + timeout).await;
+        let response =
+            response.inspect_err(|error| debug!(%shard, ?error, "no replica answered a read")).ok()?;
+        codec::decode(&response)
+            .inspect_err(|error| debug!(%shard, %error, "invalid response to a read"))
+            .ok()
+    }
+
+    /// Handles [`call::CACHE_CHANGES`], [`call::LOCAL_QUERIES`], [`call::ACCESS_VIEWS`] and [`call::DRAW_PROOF`].
+    pub(crate) async fn handle_call(
+        &self,
+        shard: ShardId,
+        kind: CallKind,
+        body: &[u8],
+    ) -> Result<Bytes, Refusal> {
+        // This refusal makes the caller try another replica, which may be in contact with the leader.
+        let replica = self.current_replica(shard).ok_or(Refusal::UnknownShard)?;
+        let respond = async {
+            let response = match kind {
+                call::CACHE_CHANGES => {
+                    codec::encode(&follow::respond(&self.cache, shard, decode(body)?).await)
+                }
+                call::LOCAL_QUERIES => codec::encode(&queries::respond(&replica, decode(body)?).await?),
+                call::ACCESS_VIEWS => {
+                    let shard_count = u16::try_from(self.shards.len()).map_err(Refusal::failed)?;
+                    codec::encode(&views::respond(&replica, &self.cache, shard_count, decode(body)?).await?)
+                }
+                call::DRAW_PROOF => codec::encode(&self.proofs.respond(&replica, decode(body)?).await?),
+                _ => return Err(Refusal::UnknownCallKind),
+            };
+            Ok(Bytes::from(response))
+        };
+        replica.while_open(respond).await.unwrap_or(Err(Refusal::UnknownShard))
+    }
+
+    /// Returns the local replica if it serves, is in contact with a leader and is not catching up.
+    pub(crate) fn current_replica(&self, shard: ShardId) -> Option<Arc<Replica>> {
+        let replica = self.replicas.serving(shard)?;
+        local_reads::is_current(&replica, self.node, &self.peers, self.election_max).then_some(replica)
+    }
+
+    pub(crate) fn proofs(&self) -> &Arc<ProofCache> {
+        &self.proofs
+    }
+}
+
+fn decode<T: Decode<()>>(body: &[u8]) -> Result<T, Refusal> {
+    codec::decode(body).map_err(Refusal::failed)
+}
+
+impl Node {
+    /// Returns whether the product cache has loaded every shard that this node does not serve.
+    pub fn is_mirror_loaded(&self) -> bool {
+        let mut shards = self.replicas.slots().iter().zip(self.mirror.shards.iter());
+        shards.all(|(slot, state)| slot.is_serving() || state.is_loaded.load(Ordering::Relaxed))
+    }
+
+    /// Waits until the product cache has the shard's events up to `sequence`, and so has the local replica if
+    /// it serves. Returns `None` for an unknown shard.
+    pub async fn catch_up(&self, shard: ShardId, sequence: u64) -> Option<()> {
+        let (slot, state) = (self.replicas.slot(shard)?, self.mirror.shard(shard)?);
+        state.wanted_sequence.send_modify(|wanted| *wanted = sequence.max(*wanted));
+        self.product_cache().wait_for(shard, |summary| summary.event_sequence >= sequence).await;
+        // A replica that has just become a voter can be behind the cache.
+        let (mut newest, mut serving) = (slot.stats.watch_event_sequence(), slot.watch_serving());
+        tokio::select! {
+            biased;
+            applied = newest.wait_for(|&newest| newest >= sequence) => applied.ok().map(drop),
+            stopped = serving.wait_for(|&is_serving| !is_serving) => stopped.ok().map(drop),
+        }
+    }
+
+    /// Returns the counts of the shard's payment problems, which may be stale.
+    pub fn alarms(&self, shard: ShardId) -> Alarms {
+        self.product_cache().summary(shard).alarms
+    }
+}

@@ -1,0 +1,218 @@
+//! Copies a shard's part of the cache to another node, as pages of what changed after a log index.
+//!
+//! Log indexes and product ids mean the same on every replica. So a source keeps no state for a reader, and a
+//! reader can change its source between any two pages.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use engine::view::Alarms;
+use engine::{ProductId, ReservationId, ShardId, codec};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::entry::Part;
+use super::{ProductCache, range_after};
+use crate::changes::RESERVATIONS_MAX;
+
+/// Maximum recently changed products that a shard remembers. A reader that is further behind causes a scan.
+const RECENT_PRODUCTS_MAX: usize = 4_096;
+/// Maximum products that one page visits, which limits the time for which it holds the lock.
+const PAGE_VISITS_MAX: usize = 8_192;
+const PAGE_PRODUCTS_MAX: usize = 2_048;
+/// A page ends with the product that reaches this size.
+const PAGE_BYTES: usize = 1 << 20;
+/// How long after a request for changed reservations the replica keeps collecting them.
+const COLLECT_FOR: Duration = Duration::from_secs(5);
+
+/// A shard's single values at one log index.
+#[derive(Clone, Copy, Default, Encode, Decode)]
+pub(crate) struct ShardSummary {
+    pub(crate) applied_index: u64,
+    pub(crate) event_sequence: u64,
+    pub(crate) alarms: Alarms,
+    /// `None` until the shard is initialized.
+    pub(crate) secret: Option<[u8; 16]>,
+}
+
+#[derive(Encode, Decode)]
+pub(crate) struct ChangesRequest {
+    /// The reader has every change up to this log index.
+    pub(crate) since: u64,
+    /// The cursor from the previous page.
+    pub(crate) after: Option<ProductId>,
+    pub(crate) wants_reservations: bool,
+}
+
+#[derive(Encode, Decode)]
+pub(crate) struct ChangesPage {
+    /// The source's state when it read the page.
+    pub(crate) summary: ShardSummary,
+    parts: Vec<Part>,
+    /// The cursor for the next page, or `None` on the last.
+    pub(crate) next: Option<ProductId>,
+    /// The reservations that changed. `None` if they were not requested or the source does not know them all.
+    pub(crate) reservations: Option<Vec<ReservationId>>,
+}
+
+/// How far the cache has followed a shard, and the shard's latest changes.
+#[derive(Default)]
+pub(super) struct Feed {
+    /// The cache has every change up to this summary's index.
+    summary: watch::Sender<ShardSummary>,
+    /// The highest [`Part::changed_at`] of the shard.
+    last_changed_at: u64,
+    /// `None` until the first request, so that a cluster whose nodes hold every shard does not maintain it.
+    recent: Option<RecentProducts>,
+    /// Every reservation that changed after `reservations_since`, with the log index, oldest first.
+    reservations: VecDeque<(u64, ReservationId)>,
+    reservations_since: u64,
+    collect_until: Option<Instant>,
+}
+
+/// Every product whose [`Part::changed_at`] is after `since`.
+struct RecentProducts {
+    since: u64,
+    changed_at: BTreeMap<ProductId, u64>,
+}
+
+impl Feed {
+    pub(super) fn record_product(&mut self, product: &ProductId, index: u64) {
+        self.last_changed_at = self.last_changed_at.max(index);
+        let Some(recent) = self.recent.as_mut().filter(|recent| index > recent.since) else { return };
+        recent.changed_at.insert(product.clone(), index);
+        if recent.changed_at.len() > RECENT_PRODUCTS_MAX {
+            let mut indexes: Vec<u64> = recent.changed_at.values().copied().collect();
+            let median = *indexes.select_nth_unstable(RECENT_PRODUCTS_MAX / 2).1;
+            recent.changed_at.retain(|_, changed_at| *changed_at > median);
+            recent.since = median;
+        }
+    }
+
+    /// Records that the cache has every change up to `summary`, unless it is already further.
+    pub(super) fn advance(&mut self, summary: ShardSummary, reservations: Option<Vec<ReservationId>>) {
+        let (previous, index) = (*self.summary.borrow(), summary.applied_index);
+        if index <= previous.applied_index {
+            return;
+        }
+        match reservations {
+            Some(reservations) => {
+                self.reservations.extend(reservations.into_iter().map(|id| (index, id)));
+                let excess = self.reservations.len().saturating_sub(RESERVATIONS_MAX);
+                if let Some((dropped_at, _)) = self.reservations.drain(..excess).next_back() {
+                    self.reservations_since = dropped_at;
+                }
+            }
+            None if summary.event_sequence == previous.event_sequence => {}
+            None => (self.reservations, self.reservations_since) = (VecDeque::new(), index),
+        }
+        // Skips the cost of a notification if there is no subscriber. Subscribing takes the cache's lock.
+        let has_subscribers = self.summary.receiver_count() > 0;
+        self.summary.send_if_modified(|current| {
+            *current = summary;
+            has_subscribers
+        });
+    }
+
+    pub(super) fn wants_reservations(&mut self) -> bool {
+        self.collect_until.take_if(|until| *until <= Instant::now());
+        self.collect_until.is_some()
+    }
+
+    fn reservations_after(&self, since: u64) -> Option<Vec<ReservationId>> {
+        (since >= self.reservations_since).then(|| {
+            let start = self.reservations.partition_point(|(index, _)| *index <= since);
+            self.reservations.range(start..).map(|(_, id)| *id).collect()
+        })
+    }
+}
+
+impl ProductCache {
+    /// Returns the state of `shard` up to which the cache has every change.
+    pub(crate) fn summary(&self, shard: ShardId) -> ShardSummary {
+        self.read().feeds.get(&shard).map(|feed| *feed.summary.borrow()).unwrap_or_default()
+    }
+
+    /// Waits until [`ProductCache::summary`] satisfies `condition`.
+    pub(crate) async fn wait_for(&self, shard: ShardId, condition: impl Fn(&ShardSummary) -> bool) {
+        if !condition(&self.summary(shard)) {
+            let mut summary = self.write().feed(shard).summary.subscribe();
+            assert!(summary.wait_for(condition).await.is_ok(), "the cache owns the sender");
+        }
+    }
+
+    /// Starts or continues to record the changes of `shard` that requests like this one need.
+    pub(crate) fn record_changes(&self, shard: ShardId, request: &ChangesRequest) {
+        let mut state = self.write();
+        let feed = state.feed(shard);
+        let since = feed.last_changed_at;
+        feed.recent.get_or_insert_with(|| RecentProducts { since, changed_at: BTreeMap::new() });
+        if request.wants_reservations {
+            feed.collect_until = Some(Instant::now() + COLLECT_FOR);
+        }
+    }
+
+    /// Returns a page of the products of `shard` that changed, in id order. It can include unchanged ones.
+    pub(crate) fn read_changes(&self, shard: ShardId, request: &ChangesRequest) -> ChangesPage {
+        let mut page = self.collect_changes(shard, request);
+        let mut bytes = 0;
+        let fills_page = |part: &Part| {
+            bytes += codec::encoded_len(part);
+            bytes >= PAGE_BYTES
+        };
+        if let Some(last) = page.parts.iter().position(fills_page) {
+            page.next = Some(page.parts[last].view.id.clone());
+            page.parts.truncate(last + 1);
+        }
+        page
+    }
+
+    fn collect_changes(&self, shard: ShardId, request: &ChangesRequest) -> ChangesPage {
+        let mut page = ChangesPage {
+            summary: ShardSummary::default(),
+            parts: Vec::new(),
+            next: None,
+            reservations: None,
+        };
+        let state = self.read();
+        let Some(feed) = state.feeds.get(&shard) else { return page };
+        let (since, after) = (request.since, request.after.as_ref());
+        page.summary = *feed.summary.borrow();
+        if request.wants_reservations {
+            page.reservations = feed.reservations_after(since);
+        }
+        let candidates: Box<dyn Iterator<Item = _>> = match &feed.recent {
+            Some(recent) if recent.since <= since => Box::new(
+                range_after(&recent.changed_at, after)
+                    .filter(|(_, changed_at)| **changed_at > since)
+                    .filter_map(|(id, _)| state.products.get_key_value(id)),
+            ),
+            _ => Box::new(range_after(&state.products, after)),
+        };
+        for (visits, (id, entry)) in (1..).zip(candidates) {
+            let changed = entry.parts.iter().find(|part| part.shard == shard && part.changed_at > since);
+            page.parts.extend(changed.cloned());
+            if visits == PAGE_VISITS_MAX || page.parts.len() == PAGE_PRODUCTS_MAX {
+                page.next = Some(id.clone());
+                break;
+            }
+        }
+        page
+    }
+
+    /// Stores the products of another node's page. `completed` is set with the last page of a series: it is the
+    /// oldest summary of the series, because a product can change after its page was read.
+    pub(crate) fn apply_changes(&self, shard: ShardId, page: ChangesPage, completed: Option<ShardSummary>) {
+        let has_parts = !page.parts.is_empty();
+        let mut state = self.write();
+        for part in page.parts {
+            // The nodes that hold a frozen product log it.
+            state.insert(part, false);
+        }
+        if let Some(summary) = completed {
+            state.feed(shard).advance(summary, None);
+        }
+        self.finish_write(state, has_parts);
+    }
+}

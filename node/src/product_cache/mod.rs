@@ -1,0 +1,247 @@
+//! Node-local, possibly stale cache of all products, for reads that do not need the leader.
+//!
+//! A shard's local replica fills it, or else the mirror, which copies it from another node. Both write while a
+//! replica moves, so every write names the log index of its data, and older data never replaces newer data.
+
+mod entry;
+mod feed;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use engine::view::ProductView;
+use engine::{ProductFilter, ProductId, ProductStatus, ReservationId, SalesStats, ShardId, Sku, Stock};
+
+use self::entry::{Entry, Part};
+use self::feed::Feed;
+pub(crate) use self::feed::{ChangesPage, ChangesRequest, ShardSummary};
+use crate::changes::ChangeTracker;
+
+/// Product views by id. A product with lanes appears as one product. A read is one lookup under a read lock.
+#[derive(Default)]
+pub struct ProductCache {
+    state: RwLock<State>,
+    /// Whether any product has lanes. If none has, attempts need not take the lock.
+    has_lanes: AtomicBool,
+    changes: ChangeTracker,
+}
+
+#[derive(Default)]
+struct State {
+    products: BTreeMap<ProductId, Entry>,
+    /// Index of `products` by SKU. Stored ids are always `Some`; `None` is a lower bound in range queries.
+    by_sku: BTreeSet<(Sku, Option<ProductId>)>,
+    with_lanes: BTreeSet<ProductId>,
+    feeds: BTreeMap<ShardId, Feed>,
+}
+
+/// What a local replica changed since its previous update.
+pub(crate) struct ReplicaUpdate {
+    pub(crate) summary: ShardSummary,
+    pub(crate) views: Vec<ProductView>,
+    pub(crate) sales_stats: Vec<(ProductId, SalesStats)>,
+    /// The reservations that changed, if the replica collected them for other nodes.
+    pub(crate) reservations: Option<Vec<ReservationId>>,
+    /// Whether the replica loaded a snapshot. The update then lists all products and all sales statistics.
+    pub(crate) is_snapshot: bool,
+}
+
+pub(crate) struct UpdateResult {
+    /// The products that were just frozen for inconsistent stock.
+    pub(crate) newly_frozen: Vec<ProductId>,
+    /// Whether another node needs [`ReplicaUpdate::reservations`] for its streams.
+    pub(crate) wants_reservations: bool,
+}
+
+impl ProductCache {
+    pub fn product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
+        self.read().products.get(product)?.whole.clone()
+    }
+
+    /// Returns up to `limit` products with ids greater than `after`, in id order.
+    pub fn products(&self, after: Option<&ProductId>, limit: usize) -> Vec<Arc<ProductView>> {
+        let state = self.read();
+        range_after(&state.products, after).filter_map(|(_, entry)| entry.whole.clone()).take(limit).collect()
+    }
+
+    /// Like [`ProductCache::products`], but returns only products that match `filter`.
+    pub fn search(
+        &self,
+        filter: &ProductFilter,
+        after: Option<&ProductId>,
+        limit: usize,
+    ) -> Vec<Arc<ProductView>> {
+        match (&filter.sku, &filter.group) {
+            (None, None) => self.products(after, limit),
+            (None, Some(group)) => {
+                let state = self.read();
+                let members = group.members(&state.products, after);
+                members.filter_map(|entry| entry.whole.clone()).take(limit).collect()
+            }
+            (Some(sku), _) => {
+                let state = self.read();
+                state
+                    .by_sku
+                    .range((Bound::Excluded((sku.clone(), after.cloned())), Bound::Unbounded))
+                    .take_while(|(entry_sku, _)| entry_sku == sku)
+                    .filter_map(|(_, id)| state.products.get(id.as_ref()?)?.whole.clone())
+                    .filter(|view| filter.matches(&view.id, &view.details))
+                    .take(limit)
+                    .collect()
+            }
+        }
+    }
+
+    /// Counts the products that are frozen for inconsistent stock, in each shard that has any. O(products).
+    pub fn frozen_counts(&self) -> BTreeMap<ShardId, u64> {
+        let mut counts = BTreeMap::new();
+        let state = self.read();
+        let parts = state.products.values().flat_map(|entry| &entry.parts);
+        for part in parts.filter(|part| part.view.status == ProductStatus::Frozen) {
+            *counts.entry(part.shard).or_default() += 1;
+        }
+        counts
+    }
+
+    /// Returns the change tracker for products and reservations.
+    pub fn changes(&self) -> &ChangeTracker {
+        &self.changes
+    }
+
+    /// Returns the sales statistics of all the product's lanes, or `None` before its first reservation or order.
+    pub fn sales_stats(&self, product: &ProductId) -> Option<SalesStats> {
+        self.read().products.get(product)?.sales_stats()
+    }
+
+    /// Returns the product's number of lanes, or 1 if the product is unknown.
+    pub fn lane_count(&self, product: &ProductId) -> u16 {
+        if !self.has_lanes.load(Ordering::Relaxed) {
+            return 1;
+        }
+        self.read().products.get(product).map_or(1, Entry::lane_count)
+    }
+
+    /// Returns the products that have more than one lane, in id order.
+    pub fn products_with_lanes(&self) -> Vec<ProductId> {
+        self.read().with_lanes.iter().cloned().collect()
+    }
+
+    /// Returns the view of each lane, by index. A lane is `None` until it exists and has reached this cache.
+    pub fn lane_views(&self, product: &ProductId) -> Vec<Option<Arc<ProductView>>> {
+        self.read().products.get(product).map(Entry::lane_views).unwrap_or_default()
+    }
+
+    /// Like [`ProductCache::lane_views`], but returns only the stock.
+    pub fn lane_stocks(&self, product: &ProductId) -> Vec<Option<Stock>> {
+        self.lane_views(product).into_iter().map(|view| view.map(|view| view.stock)).collect()
+    }
+
+    /// Stores the changes of the local replica of `shard`.
+    pub(crate) fn update(&self, shard: ShardId, update: ReplicaUpdate) -> UpdateResult {
+        let ReplicaUpdate { summary, views, sales_stats, reservations, is_snapshot } = update;
+        let index = summary.applied_index;
+        // Allocated before locking.
+        let views: Vec<Arc<ProductView>> = views.into_iter().map(Arc::new).collect();
+        let has_views = !views.is_empty();
+        let mut newly_frozen = Vec::new();
+        let mut state = self.write();
+        for view in views {
+            let part = Part { shard, changed_at: index, view, sales_stats: None };
+            newly_frozen.extend(state.insert(part, !is_snapshot));
+        }
+        for (product, sales_stats) in sales_stats {
+            state.set_sales_stats(shard, index, &product, sales_stats);
+        }
+        let feed = state.feed(shard);
+        feed.advance(summary, reservations);
+        let wants_reservations = feed.wants_reservations();
+        self.finish_write(state, has_views);
+        if is_snapshot {
+            self.changes.invalidate();
+        }
+        UpdateResult { newly_frozen, wants_reservations }
+    }
+
+    fn finish_write(&self, state: RwLockWriteGuard<'_, State>, has_changed_products: bool) {
+        // Every attempt reads the flag, so it is written only once.
+        if !state.with_lanes.is_empty() && !self.has_lanes.load(Ordering::Relaxed) {
+            self.has_lanes.store(true, Ordering::Relaxed);
+        }
+        drop(state);
+        if has_changed_products {
+            self.changes.record_product_change();
+        }
+    }
+
+    fn read(&self) -> RwLockReadGuard<'_, State> {
+        self.state.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write(&self) -> RwLockWriteGuard<'_, State> {
+        self.state.write().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn feed(&mut self, shard: ShardId) -> &mut Feed {
+        self.feeds.entry(shard).or_default()
+    }
+
+    /// Stores `part` unless a newer one is stored. Returns the product's id if the part just became frozen.
+    fn insert(&mut self, mut part: Part, should_keep_stats: bool) -> Option<ProductId> {
+        let (shard, changed_at, view) = (part.shard, part.changed_at, Arc::clone(&part.view));
+        let id = &view.id;
+        let entry = self.products.entry(id.clone()).or_default();
+        let mut was_frozen = false;
+        match entry.parts.iter_mut().find(|stored| stored.shard == shard) {
+            Some(stored) if stored.changed_at > changed_at => return None,
+            Some(stored) => {
+                was_frozen = stored.view.status == ProductStatus::Frozen;
+                if should_keep_stats {
+                    part.sales_stats = stored.sales_stats.take();
+                }
+                *stored = part;
+            }
+            None => entry.parts.push(part),
+        }
+        let previous = entry.merge();
+        let (old_sku, new_sku) = (sku(previous.as_deref()), sku(entry.whole.as_deref()));
+        if old_sku != new_sku {
+            let key = |sku: &Sku| (sku.clone(), Some(id.clone()));
+            if let Some(old_sku) = old_sku {
+                self.by_sku.remove(&key(old_sku));
+            }
+            self.by_sku.extend(new_sku.map(key));
+        }
+        if view.terms.lanes > 1 && !self.with_lanes.contains(id) {
+            self.with_lanes.insert(id.clone());
+        }
+        self.feed(shard).record_product(id, changed_at);
+        (view.status == ProductStatus::Frozen && !was_frozen).then(|| id.clone())
+    }
+
+    fn set_sales_stats(&mut self, shard: ShardId, index: u64, product: &ProductId, sales_stats: SalesStats) {
+        let Some(entry) = self.products.get_mut(product) else { return };
+        if let Some(part) =
+            entry.parts.iter_mut().find(|part| part.shard == shard && part.changed_at <= index)
+        {
+            (part.sales_stats, part.changed_at) = (Some(sales_stats), index);
+            self.feed(shard).record_product(product, index);
+        }
+    }
+}
+
+fn sku(view: Option<&ProductView>) -> Option<&Sku> {
+    view?.details.sku.as_ref()
+}
+
+fn range_after<'a, T>(
+    map: &'a BTreeMap<ProductId, T>,
+    after: Option<&ProductId>,
+) -> std::collections::btree_map::Range<'a, ProductId, T> {
+    map.range::<ProductId, _>((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+}

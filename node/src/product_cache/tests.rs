@@ -1,0 +1,199 @@
+use engine::lane::LaneShare;
+use engine::{Extension, LogDuration, LogTime, Money, PaymentMode, SaleTerms, codec};
+
+use super::*;
+use crate::changes::RESERVATIONS_MAX;
+use crate::fuzzing::random::SeededRng;
+
+const SHARD: ShardId = ShardId(0);
+
+fn product(id: &str, status: ProductStatus) -> ProductView {
+    let terms = SaleTerms {
+        name: "Thing".parse().expect("valid name"),
+        price: Money { amount: 100, currency: "usd".parse().expect("valid currency") },
+        stock: 0,
+        max_per_buyer: 1,
+        max_per_buyer_in_group: None,
+        hold: LogDuration::from_secs(60),
+        opens_at: LogTime(0),
+        closes_at: None,
+        payment: PaymentMode::None,
+        lanes: 1,
+    };
+    ProductView {
+        id: id.parse().expect("valid id"),
+        terms,
+        details: Default::default(),
+        revision: 1,
+        lane: Default::default(),
+        status,
+        stock: Stock::default(),
+        created_at: LogTime(0),
+    }
+}
+
+/// Returns the update for the entry at `index`, which has one event.
+fn update(index: u64, views: impl IntoIterator<Item = ProductView>) -> ReplicaUpdate {
+    let summary = ShardSummary { applied_index: index, event_sequence: index, ..ShardSummary::default() };
+    let views = views.into_iter().collect();
+    ReplicaUpdate { summary, views, sales_stats: Vec::new(), reservations: None, is_snapshot: false }
+}
+
+fn read_page(source: &ProductCache, request: &ChangesRequest) -> ChangesPage {
+    source.record_changes(SHARD, request);
+    codec::decode(&codec::encode(&source.read_changes(SHARD, request))).expect("a page round-trips")
+}
+
+#[test]
+fn search_follows_edits() {
+    let cache = ProductCache::default();
+    let view = |(id, sku): (&str, &str)| {
+        let mut view = product(id, ProductStatus::Open);
+        view.details.0.sku = sku.parse().ok();
+        view
+    };
+    let search = |sku: &str, group: &str, after: &str| {
+        let filter = ProductFilter { sku: sku.parse().ok(), group: group.parse().ok() };
+        let results = cache.search(&filter, after.parse().ok().as_ref(), 10);
+        results.iter().map(|view| &*view.id).collect::<Vec<_>>().join(" ")
+    };
+    cache.update(
+        SHARD,
+        update(1, [("a", "X"), ("a-b", "X"), ("a.1", "X 1"), ("a.2", ""), ("ab", "")].map(view)),
+    );
+    assert_eq!(search("", "a", ""), "a a.1 a.2");
+    assert_eq!(search("", "a", "a"), "a.1 a.2");
+    assert_eq!(search("", "a", "a.1"), "a.2");
+    assert_eq!(search("X", "", ""), "a a-b");
+    assert_eq!(search("X", "", "a"), "a-b");
+    assert_eq!(search("X", "a", ""), "a");
+    cache.update(SHARD, update(2, [("a", "Y"), ("a.1", "")].map(view)));
+    assert_eq!([search("X", "", ""), search("Y", "", "")], ["a-b", "a"]);
+    assert_eq!(cache.read().by_sku.len(), 2);
+}
+
+#[test]
+fn newly_frozen_product_is_reported_once() {
+    let cache = ProductCache::default();
+    let frozen_by = |index, views: &[ProductView]| {
+        let frozen = cache.update(SHARD, update(index, views.to_vec())).newly_frozen;
+        frozen.iter().map(ToString::to_string).collect::<Vec<_>>()
+    };
+    let (open, frozen) = (ProductStatus::Open, ProductStatus::Frozen);
+    assert_eq!(frozen_by(1, &[product("a", open), product("b", frozen)]), ["b"]);
+    assert_eq!(frozen_by(2, &[product("a", frozen), product("b", frozen)]), ["a"]);
+    assert!(frozen_by(3, &[product("b", open)]).is_empty());
+    assert_eq!(frozen_by(4, &[product("b", frozen)]), ["b"]);
+}
+
+#[test]
+fn lanes_appear_as_one_product() {
+    let cache = ProductCache::default();
+    let lane = |index, exported, total, sold| {
+        let mut view = product("a", ProductStatus::Open);
+        view.terms.lanes = 3;
+        view.lane = Extension(Some(LaneShare { index, exported, terms_version: 1 }));
+        view.stock = Stock { total, available: total - sold, held: 0, sold, version: 1 };
+        view
+    };
+    let (first, last) = (lane(0, 4, 6, 1), lane(2, -4, 4, 2));
+    let id = &first.id;
+    assert_eq!(cache.lane_count(id), 1);
+    cache.update(ShardId(2), update(1, [last.clone()]));
+    assert!(cache.product(id).is_none() && cache.products(None, 10).is_empty(), "lane 0 has the terms");
+    assert_eq!((cache.lane_count(id), cache.products_with_lanes()), (3, vec![id.clone()]));
+    cache.update(SHARD, update(1, [first.clone()]));
+    let stocks = Vec::from_iter(cache.products(None, 10).iter().map(|view| view.stock));
+    assert_eq!(stocks, [Stock { total: 10, available: 7, held: 0, sold: 3, version: 2 }]);
+    assert_eq!(cache.lane_stocks(id), [Some(first.stock), None, Some(last.stock)]);
+}
+
+#[test]
+fn only_a_newer_snapshot_clears_sales_stats() {
+    let cache = ProductCache::default();
+    let view = product("a", ProductStatus::Open);
+    let sales_stats = vec![(view.id.clone(), SalesStats::default())];
+    cache.update(SHARD, ReplicaUpdate { sales_stats, ..update(5, [view.clone()]) });
+    for (index, is_snapshot, has_stats) in [(6, false, true), (3, true, true), (7, true, false)] {
+        cache.update(SHARD, ReplicaUpdate { is_snapshot, ..update(index, [view.clone()]) });
+        assert_eq!(cache.sales_stats(&view.id).is_some(), has_stats, "at index {index}");
+    }
+}
+
+#[test]
+fn changed_reservations_are_complete_or_absent() {
+    let cache = ProductCache::default();
+    let ids = |numbers: std::ops::Range<u64>| {
+        Some(Vec::from_iter(numbers.map(|number| ReservationId::new(SHARD, 1, number))))
+    };
+    let apply = |index, reservations| {
+        cache.update(SHARD, ReplicaUpdate { reservations, ..update(index, []) }).wants_reservations
+    };
+    let after = |since| {
+        read_page(&cache, &ChangesRequest { since, after: None, wants_reservations: true }).reservations
+    };
+    assert!(!apply(1, None));
+    assert_eq!((after(0), after(1)), (None, ids(0..0)));
+    assert!(apply(2, ids(0..2)) && apply(3, ids(2..3)));
+    assert_eq!((after(1), after(2)), (ids(0..3), ids(2..3)));
+    apply(4, ids(3..RESERVATIONS_MAX as u64 + 1));
+    assert_eq!((after(1), after(2)), (None, ids(2..RESERVATIONS_MAX as u64 + 1)));
+}
+
+/// Three replicas apply one log at different speeds. The first one's cache also copies pages from the other two,
+/// changing its source at random.
+#[test]
+fn copy_is_complete_and_never_moves_backwards() {
+    const PRODUCTS: usize = 6_000;
+    const ENTRIES: usize = 40;
+    let view = |number: usize, index: usize| {
+        let stock = Stock { version: index as u64, ..Stock::default() };
+        ProductView { stock, ..product(&format!("p{number:04}"), ProductStatus::Open) }
+    };
+    for seed in 0..4 {
+        let mut rng = SeededRng(seed);
+        // The products that each entry changes. The first creates them all.
+        let mut log = vec![Vec::new(), Vec::from_iter(0..PRODUCTS)];
+        for _ in 2..=ENTRIES {
+            let count = [1, 50, 3_000][rng.below(3)];
+            log.push(Vec::from_iter((0..count).map(|_| rng.below(PRODUCTS))));
+        }
+        let caches: [ProductCache; 3] = Default::default();
+        let mut applied = [0; 3];
+        let mut advance = |rng: &mut SeededRng, replica: usize| {
+            let (from, to) = (applied[replica], ENTRIES.min(applied[replica] + rng.below(4)));
+            let changes =
+                (from + 1..=to).flat_map(|index| log[index].iter().map(move |&number| (number, index)));
+            let views = BTreeMap::from_iter(changes).into_iter().map(|(number, index)| view(number, index));
+            caches[replica].update(SHARD, update(to as u64, views));
+            applied[replica] = to;
+        };
+        let (copy, mut versions) = (&caches[0], vec![0; PRODUCTS]);
+        while copy.summary(SHARD).applied_index < ENTRIES as u64 {
+            let since = copy.summary(SHARD).applied_index;
+            let mut request = ChangesRequest { since, after: None, wants_reservations: false };
+            let mut summaries = Vec::new();
+            loop {
+                let replica = [0, 1, 1, 2, 2][rng.below(5)];
+                advance(&mut rng, replica);
+                let page = read_page(&caches[1 + rng.below(2)], &request);
+                summaries.push(page.summary);
+                request.after.clone_from(&page.next);
+                let oldest = summaries.iter().copied().min_by_key(|summary| summary.applied_index);
+                copy.apply_changes(SHARD, page, oldest.filter(|_| request.after.is_none()));
+                if request.after.is_none() {
+                    break;
+                }
+            }
+            for view in copy.products(None, PRODUCTS) {
+                let version = &mut versions[view.id[1..].parse::<usize>().expect("a number")];
+                assert!(view.stock.version >= *version, "seed {seed}: {} moved backwards", view.id);
+                *version = view.stock.version;
+            }
+            for (index, numbers) in (0..=copy.summary(SHARD).applied_index).zip(&log) {
+                let is_complete = numbers.iter().all(|&number| versions[number] >= index);
+                assert!(is_complete, "seed {seed}: a change of entry {index} is missing");
+            }
+        }
+    }
+}

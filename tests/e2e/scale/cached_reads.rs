@@ -1,0 +1,89 @@
+//! A gateway serves stock, streams, statistics, queues and draws, although it holds no shard.
+
+use std::time::{Duration, SystemTime};
+
+use cluster::{ApiRequest, Cluster, PRICE, Product, ReserveAttempt, Settings, confirm, until, until_some};
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::streams::EventStream;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+const GATEWAY: u64 = 4;
+
+async fn read_when(cluster: &Cluster, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
+    let request = ApiRequest::get(path).admin();
+    let read = async || cluster.api.read(GATEWAY, &request).await.filter(&condition);
+    until_some("the gateway returns the expected values", TIMEOUT, read).await
+}
+
+fn set_access(group: &str, body: Value) -> ApiRequest {
+    ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).admin().body(body)
+}
+
+/// Creates a draw that closes at once. No relay serves its beacon, so it stays committed.
+async fn start_draw(cluster: &Cluster) {
+    cluster.api.put_product(&Product::new("cap", 1)).await;
+    until("the draw is created before it closes", TIMEOUT, async || {
+        let closes_at = humantime::format_rfc3339_seconds(SystemTime::now() + Duration::from_secs(2));
+        let request = set_access("cap", json!({ "mode": "draw", "closes_at": closes_at.to_string() }));
+        cluster.api.call(1, &request).await.is_success()
+    })
+    .await;
+}
+
+async fn check_queue_and_draw(cluster: &Cluster) {
+    let api = &cluster.api;
+    api.put_product(&Product::new("hat", 1)).await;
+    let queue = set_access("hat", json!({ "mode": "queue", "max_active": 1, "paused": true }));
+    assert!(api.call(1, &queue).await.is_success());
+    for (waiting, buyer) in [(1, "ann"), (2, "bob")] {
+        assert!(api.call(1, &ApiRequest::post("/v1/groups/hat/queue").buyer(buyer)).await.is_success());
+        for path in ["/v1/stats", "/v1/stats?group=hat"] {
+            read_when(cluster, path, |stats| stats["sale"]["queue"]["waiting"] == waiting).await;
+        }
+    }
+    let place = api.read(GATEWAY, &ApiRequest::get("/v1/groups/hat/queue").buyer("bob")).await;
+    assert_eq!(place.expect("the gateway finds the buyer")["status"], "waiting");
+
+    let path = "/v1/groups/cap/draw/proof";
+    let proof = read_when(cluster, path, |_| true).await;
+    assert_eq!(api.call(1, &ApiRequest::get(path)).await.body, proof);
+}
+
+#[tokio::test]
+async fn gateway_serves_cached_reads() {
+    let mut cluster = Cluster::start(Settings { gateways: 1, ..Settings::light() }).await;
+    let (api, address) = (cluster.api.clone(), cluster.ports.http(GATEWAY));
+    start_draw(&cluster).await;
+    api.put_product(&Product::new("shoe", 10)).await;
+    let listed = api.read(GATEWAY, &ApiRequest::get("/v1/products?consistent=true").admin()).await;
+    let listed = listed.expect("the gateway lists the products");
+    assert_eq!([&listed["data"][0]["id"], &listed["data"][1]["id"]], ["cap", "shoe"]);
+    check_queue_and_draw(&cluster).await;
+
+    // One of the three nodes is the gateway's source, so the streams must survive a change of source.
+    let mut stock = EventStream::open(address, "/v1/products/shoe/stock/stream", "").await;
+    for node in 1..=3 {
+        cluster.kill(&[node]);
+        let (buyer, other) = (format!("buyer-{node}"), node % 3 + 1);
+        let held = api.call(other, &ReserveAttempt::new("shoe", &buyer, "key").request()).await;
+        stock.wait_for("held", 1).await;
+        // The gateway verifies a ticket that another node signed.
+        let mut reservation = EventStream::open(address, held.text("stream_url"), "").await;
+        reservation.wait_for("status", "held").await;
+        assert!(api.call(other, &confirm(held.text("id"), &buyer)).await.is_success());
+        reservation.wait_for("status", "paid").await;
+        stock.wait_for("sold", node).await;
+        cluster.start_and_wait(&[node]).await;
+    }
+
+    // A gateway is ready only once it has every product.
+    cluster.kill(&[GATEWAY]);
+    cluster.start_node(GATEWAY);
+    until("the gateway is ready", TIMEOUT, async || api.is_ready(GATEWAY).await).await;
+    let stats = api.read(GATEWAY, &ApiRequest::get("/v1/stats").admin()).await.expect("statistics");
+    assert_eq!(stats["sale"]["products"], 3);
+    read_when(&cluster, "/v1/stats?group=shoe", |stats| stats["sale"]["revenue"][0]["amount"] == 3 * PRICE)
+        .await;
+}
