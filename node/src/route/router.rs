@@ -153,6 +153,7 @@ impl Router {
     }
 
     /// `may_have_executed` says whether an earlier send of `op` had an unknown outcome.
+    #[expect(clippy::manual_async_fn, reason = "an `async fn` would store `op` twice in every request's future")]
     fn send_with_retries(
         &self,
         shard: ShardId,
@@ -161,7 +162,6 @@ impl Router {
         mut may_have_executed: bool,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
-        // Not an `async fn`, whose future would hold two copies of `op`. Every request allocates this future.
         async move {
             let mut route = self.routes.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
             while !route.has_rules_for(&op) {
