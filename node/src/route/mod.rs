@@ -1,6 +1,7 @@
 //! Routes requests from any node to the leader of their shard.
 
 mod forward;
+mod home_lane;
 mod leader_cache;
 mod pause_detector;
 mod router;

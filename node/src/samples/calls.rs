@@ -180,6 +180,7 @@ fn audit_result() -> AuditResult {
     let stock = Stock { total: 100, available: 97, held: 2, sold: 1, version: 5 };
     let product = ProductAudit {
         product: "shoe.42".parse().unwrap(),
+        lane: Default::default(),
         stock,
         counted_held: 2,
         counted_sold: 1,

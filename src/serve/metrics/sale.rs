@@ -150,6 +150,7 @@ mod tests {
             terms: sale_terms(),
             details: Default::default(),
             revision: 1,
+            lane: Default::default(),
             status,
             stock,
             created_at: LogTime(0),
