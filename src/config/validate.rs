@@ -8,8 +8,6 @@ use super::model::Config;
 use super::nodes::NodeSection;
 use super::settings::Settings;
 
-/// Every node connects to every other, and accepts 256 connections. Half of them are left for reconnections.
-const NODES_MAX: usize = node::Config::NODES_MAX;
 /// Minimum token length on non-loopback listeners. On loopback, a shorter token causes a warning.
 pub(super) const TOKEN_LENGTH_MIN: usize = 16;
 

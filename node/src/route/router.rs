@@ -153,7 +153,10 @@ impl Router {
     }
 
     /// `may_have_executed` says whether an earlier send of `op` had an unknown outcome.
-    #[expect(clippy::manual_async_fn, reason = "an `async fn` would store `op` twice in every request's future")]
+    #[expect(
+        clippy::manual_async_fn,
+        reason = "an `async fn` would store `op` twice in every request's future"
+    )]
     fn send_with_retries(
         &self,
         shard: ShardId,
