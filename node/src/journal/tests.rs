@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use engine::{EventPayload, codec};
+use engine::{Event, EventPayload, LogTime, codec};
 use futures_util::FutureExt;
 use raft::disk::SimDisk;
 
