@@ -15,7 +15,7 @@ use crate::types::NodeId;
 pub struct ReplacementHistory {
     /// Replacements as `(old, new)`.
     pairs: BTreeSet<(NodeId, NodeId)>,
-    /// Nodes that have been replaced in every shard. Their ids are never accepted again.
+    /// Nodes that have been replaced in every shard, or removed. Their ids are never accepted again.
     retired: BTreeSet<NodeId>,
 }
 
@@ -94,6 +94,12 @@ impl ReplacementHistory {
     /// Returns whether another node has replaced, or is replacing, `node`.
     pub fn is_replaced(&self, node: NodeId) -> bool {
         self.successor(node).is_some()
+    }
+
+    /// Returns `(old, new)` of the last link of a replacement that has started and is not complete.
+    pub fn unfinished(&self) -> Option<(NodeId, NodeId)> {
+        let is_last = |new: NodeId| self.successor(new).is_none();
+        self.pairs.iter().copied().find(|&(old, new)| !self.retired.contains(&old) && is_last(new))
     }
 
     /// Returns the nodes to remove when `new` replaces `old`: every other node in their lineage.
@@ -211,6 +217,7 @@ mod tests {
         assert_eq!(superseded.nodes_to_remove(3, 4), Err(NewIsBeingReplaced { new: 4, by: 5 }));
         assert_eq!(superseded.nodes_to_remove(3, 6), Err(InProgress { old: 3, by: 5, new: 6 }));
         assert_eq!(superseded.nodes_to_remove(5, 6), Ok([3, 4, 5].into()));
+        assert_eq!((superseded.unfinished(), history(&[(3, 4)], &[3]).unfinished()), (Some((4, 5)), None));
     }
 
     #[test]

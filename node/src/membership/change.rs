@@ -7,22 +7,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
-use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
-use openraft::{BasicNode, ChangeMembers, Precondition, ServerState};
+use openraft::{BasicNode, ChangeMembers};
 use raft::members::Members;
 use raft::peer::Peers;
-use raft::types::{NodeId, Types};
-use tracing::info;
+use raft::types::NodeId;
 
 use crate::archive::Archive;
 use crate::failover::leadership;
-use crate::journal::repair;
 use crate::membership::status;
+use crate::membership::step::{ChangeStep, LeaderView, PROMOTION_LAG_MAX, check_files_copied};
 use crate::replica::Replica;
-
-/// Maximum lag, in entries, at which the new node is promoted to voter.
-const PROMOTION_LAG_MAX: u64 = 64;
 
 /// The new node's state of a shard before it is added to the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -48,7 +42,7 @@ pub(crate) struct MembershipChangeRequest {
     pub(crate) prior_state: Option<PriorState>,
 }
 
-/// Progress of a replacement in one shard.
+/// Progress of a replacement or a move in one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ReplaceStage {
     /// The new node has replaced the old one.
@@ -74,84 +68,24 @@ pub(crate) async fn step(
     archive: &Archive,
     request: &MembershipChangeRequest,
 ) -> ReplaceStage {
-    let raft = &replica.raft;
-    let metrics = raft.metrics().borrow_watched().clone();
-    if metrics.state != ServerState::Leader || !metrics.vote.committed {
-        return ReplaceStage::Waiting(not_leader(metrics.id));
-    }
-    if metrics.membership_config.log_id() != metrics.committed_membership_config.log_id() {
-        return ReplaceStage::Swapping;
-    }
-    let Some(members) = Members::from_log(&metrics.membership_config) else { return ReplaceStage::Adding };
-    let connected: BTreeSet<NodeId> = peers.connected_nodes().into_iter().chain([metrics.id]).collect();
-    if !members.contains(request.new)
-        && let Some(stage) =
-            check_prior_state(request.new, request.prior_state, status::shard_secret(replica).await)
+    let view = match LeaderView::of(replica, peers) {
+        Ok(view) => view,
+        Err(stage) => return stage,
+    };
+    let (LeaderView { leader, members, connected, .. }, new) = (&view, request.new);
+    if !members.contains(new)
+        && let Some(stage) = check_prior_state(new, request.prior_state, status::shard_secret(replica).await)
     {
         return stage;
     }
-    let new = request.new;
-    let next_step = next_step(&members, request, metrics.id, leadership::lag(raft, new), &connected);
-    // An outgoing leader checks too, because it may have files that its successor lacks.
-    let is_promoting = matches!(
-        next_step,
-        ChangeStep::Change(ChangeMembers::ReplaceAllVoters(_), ..) | ChangeStep::TransferLeadership
-    );
-    if is_promoting && !members.is_joint() {
-        if !repair::is_copied_to(replica, peers, new).await {
-            return ReplaceStage::Waiting(format!("node {new} is copying the event journal"));
-        }
-        if !archive.is_copied_to(replica, peers, new).await {
-            return ReplaceStage::Waiting(format!("node {new} is copying the archive"));
-        }
+    let next_step = next_step(members, request, *leader, leadership::lag(&replica.raft, new), connected);
+    if next_step.is_promoting(members)
+        && let Err(stage) = check_files_copied(replica, peers, archive, new).await
+    {
+        return stage;
     }
-    match next_step {
-        ChangeStep::Report(stage) => stage,
-        ChangeStep::Change(change, keep_as_learners, stage) => {
-            info!(shard = %replica.shard, outgoing = ?request.outgoing, new = request.new, ?change, "changing membership");
-            // The change was computed from this membership, so it must not overwrite a concurrent change.
-            let last_membership_log_id = *metrics.membership_config.log_id();
-            let precondition = Precondition::LastMembershipLogId { last_membership_log_id };
-            match raft.change_membership_if(change, keep_as_learners, [precondition]).await {
-                Ok(_) => stage,
-                Err(error) => ReplaceStage::Waiting(describe_change_error(metrics.id, &error)),
-            }
-        }
-        ChangeStep::TransferLeadership => {
-            let remaining_voters =
-                members.all_voters().into_iter().filter(|node| !request.outgoing.contains(node));
-            if let Some(node) =
-                leadership::least_lagging(raft, remaining_voters.filter(|node| connected.contains(node)))
-            {
-                leadership::transfer(raft, node).await;
-            }
-            ReplaceStage::TransferringLeadership
-        }
-    }
-}
-
-fn describe_change_error(leader: NodeId, error: &RaftError<Types, ClientWriteError<Types>>) -> String {
-    match error {
-        RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => not_leader(leader),
-        RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
-            format!("node {leader} lost leadership; the change may still be committed")
-        }
-        RaftError::APIError(ClientWriteError::PreconditionFailed(_)) => {
-            "the membership changed concurrently".to_owned()
-        }
-        RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
-            ChangeMembershipError::InProgress(_) => "another membership change is in progress".to_owned(),
-            ChangeMembershipError::UncommittedLeaderLog(_) => {
-                format!("node {leader} has only just become the leader")
-            }
-            error => format!("node {leader} cannot change the membership: {error}"),
-        },
-        RaftError::Fatal(_) => format!("node {leader} is shutting down"),
-    }
-}
-
-fn not_leader(node: NodeId) -> String {
-    format!("node {node} is no longer the leader")
+    let successors = Vec::from_iter(&(&members.all_voters() - &request.outgoing) & connected);
+    view.take(replica, next_step, successors).await
 }
 
 /// Checks that the new node has no data from another cluster, by comparing its shard secret with this
@@ -179,16 +113,6 @@ pub(crate) fn check_prior_state(
         ))),
         _ => None,
     }
-}
-
-/// The next step of a replacement.
-#[derive(Debug, PartialEq, Eq)]
-enum ChangeStep {
-    /// Nothing to do now; report this stage.
-    Report(ReplaceStage),
-    /// Apply a membership change: `(change, keep removed voters as learners, stage after it commits)`.
-    Change(ChangeMembers<NodeId, BasicNode>, bool, ReplaceStage),
-    TransferLeadership,
 }
 
 /// Computes the next step for a group led by `leader`. `lag` is the new node's lag in entries, if known.

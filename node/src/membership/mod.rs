@@ -1,9 +1,18 @@
-//! Cluster membership: bootstrap, node replacement and upgrades of the state machine's logic.
+//! Cluster membership: bootstrap, placement, adding, removing and replacing nodes, and upgrades of the state
+//! machine's logic.
 
 pub(crate) mod bootstrap;
 pub(crate) mod change;
+pub(crate) mod coordinator;
+pub(crate) mod layout;
 pub(crate) mod members;
+mod moves;
+pub(crate) mod placement;
 pub(crate) mod preflight;
+mod proposal;
 pub(crate) mod replace;
+pub(crate) mod requests;
 pub(crate) mod rules;
 pub(crate) mod status;
+mod step;
+mod survey;

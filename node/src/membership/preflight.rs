@@ -9,6 +9,7 @@ use raft::types::NodeId;
 use tokio::time::Instant;
 
 use crate::Node;
+use crate::membership::layout::Layout;
 use crate::membership::status::{self, PeerStatus, STATUS_TIMEOUT, StatusRequest};
 
 /// Merged view of the cluster before a replacement step.
@@ -35,7 +36,7 @@ impl Node {
         let replacements = self.registry.replacements();
         let mut skipped = replacements.nodes_to_remove(old, new).unwrap_or_default();
         skipped.extend([old, new]);
-        let members = self.replicas.iter().map(|replica| replica.membership.get()).collect();
+        let members = self.coordinator.known_members();
         let mut preflight = ReplacementPreflight { members, replacements, responses: BTreeMap::new() };
         let deadline = Instant::now() + STATUS_TIMEOUT;
         // Responses may reveal more voters, so repeat until all are queried.
@@ -60,7 +61,9 @@ impl Node {
         let request = StatusRequest { include_secrets: false };
         if node == self.config.node {
             let (http, peers, registry) = (&self.config.http, &self.peers, &self.registry);
-            return Ok(status::local(node, http, peers, registry, &self.replicas, request).await);
+            return Ok(
+                status::local(node, http, peers, registry, &self.replicas, &self.directory, request).await
+            );
         }
         status::fetch(&self.peers, node, request, deadline).await.map_err(|error| error.to_string())
     }
@@ -106,6 +109,30 @@ impl ReplacementPreflight {
             return Err(format!("node {new} is already a member: the new node needs an unused id"));
         }
         Ok(outgoing)
+    }
+
+    /// Refuses a replacement that conflicts with the `layout` or that no shard could complete.
+    pub(crate) fn check_layout(
+        &self,
+        layout: Option<&Layout>,
+        old: NodeId,
+        new: NodeId,
+    ) -> Result<(), String> {
+        if let Some(change) = layout.and_then(|layout| layout.change.as_ref()) {
+            return Err(change.conflict());
+        }
+        if !self.replacements.same_lineage(old, new)
+            && layout.is_some_and(|layout| layout.nodes.contains_key(&new))
+        {
+            return Err(format!("node {new} is already a member: the new node needs an unused id"));
+        }
+        match self.members.iter().position(|members| members.all_voters() == BTreeSet::from([old])) {
+            Some(shard) => Err(format!(
+                "node {old} has the only replica of shard {shard}: use `flashsale cluster add-node`, then `flashsale \
+                 cluster remove-node {old}`"
+            )),
+            None => Ok(()),
+        }
     }
 
     /// Returns whether the replacement is complete in every shard.
@@ -176,9 +203,17 @@ impl ReplacementPreflight {
     }
 }
 
-/// Returns whether a group has `new` as a voter, no `outgoing` node and no joint configuration.
+/// Returns whether a replacement concerns a group. A group whose logged membership is unknown may be concerned.
+pub(crate) fn is_involved(members: &Members, outgoing: &BTreeSet<NodeId>, new: NodeId) -> bool {
+    members.log_index.is_none() || members.nodes().any(|node| node == new || outgoing.contains(&node))
+}
+
+/// Returns whether a group is not involved, or has `new` as a voter, no `outgoing` node and no joint configuration.
 fn is_complete(members: &Members, outgoing: &BTreeSet<NodeId>, new: NodeId) -> bool {
-    !members.is_joint() && members.is_voter(new) && !members.nodes().any(|node| outgoing.contains(&node))
+    !is_involved(members, outgoing, new)
+        || !members.is_joint()
+            && members.is_voter(new)
+            && !members.nodes().any(|node| outgoing.contains(&node))
 }
 
 #[cfg(test)]
@@ -242,6 +277,14 @@ mod tests {
         let outgoing = preflight.outgoing(3, 4).expect("in progress");
         let reason = preflight.global_blocker(&outgoing, 4).expect("all unfinished shards are blocked");
         assert!(reason.starts_with("node 2 is not responding"), "{reason}");
+    }
+
+    #[test]
+    fn shards_of_other_nodes_are_not_involved() {
+        let shards = vec![members(&[&[1, 2, 4]], &[]), members(&[&[5, 6, 7]], &[])];
+        let preflight = preflight(shards, ReplacementHistory::from_pair(3, 4), &[1, 2], &[5, 6]);
+        assert!(preflight.is_complete(&[3].into(), 4));
+        assert_eq!(preflight.blockers(&[3].into(), 4), [None, None]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Replaces a member of a running cluster in every shard's Raft group.
+//! Replaces a member of a running cluster in the Raft group of every shard that it holds.
 //!
 //! The node that receives the request asks each shard's leader to take the next step and reports what
 //! remains. Before the first step, the reachable members persist the replacement history, which records which
@@ -12,6 +12,7 @@ use bytes::Bytes;
 use engine::{ShardId, codec};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
+use raft::members::Members;
 use raft::peer::{PeerRegistry, Peers, RecordError, Refusal};
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use raft::types::NodeId;
@@ -20,10 +21,10 @@ use tracing::info;
 
 use crate::archive::Archive;
 use crate::membership::change::{self, MembershipChangeRequest, PriorState, ReplaceStage};
-use crate::membership::preflight::ReplacementPreflight;
+use crate::membership::preflight::{self, ReplacementPreflight};
 use crate::membership::status::{self, PeerShardStatus, STATUS_TIMEOUT, StatusRequest};
 use crate::replica::Replica;
-use crate::{Node, call};
+use crate::{Node, Role, call};
 
 /// Timeout of one call to [`Node::replace`]. Shorter than the client's timeout.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -42,7 +43,7 @@ pub struct Replacement {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplaceProgress {
     pub is_done: bool,
-    /// Stage of every shard.
+    /// Stage of every shard of the old node.
     pub shards: Vec<(ShardId, ReplaceStage)>,
     /// Reason for waiting before the first shard starts or after the last one finishes.
     pub wait_reason: Option<String>,
@@ -66,7 +67,7 @@ impl Node {
     pub async fn replace(&self, replacement: &Replacement) -> Result<ReplaceProgress, ReplaceError> {
         let deadline = Instant::now() + REPLACE_TIMEOUT;
         let Replacement { old, new, .. } = *replacement;
-        if self.config.members.len() == 1 {
+        if self.directory.nodes().len() == 1 {
             return Err(ReplaceError::Refused(
                 "a single node cannot be replaced while it runs; stop it and move its data directory, or use \
                  `flashsale backup` and `flashsale restore`".to_owned(),
@@ -77,7 +78,8 @@ impl Node {
                 "node {new} cannot replace itself: the new node needs an unused id"
             )));
         }
-        let preflight = self.preflight(old, new).await;
+        let (preflight, layout) =
+            tokio::join!(self.preflight(old, new), self.coordinator.layout_for_replacement());
         let outgoing = preflight.outgoing(old, new).map_err(ReplaceError::Refused)?;
         let is_complete = preflight.is_complete(&outgoing, new);
         let own_id = self.config.node;
@@ -85,18 +87,23 @@ impl Node {
             return Err(ReplaceError::WrongNode);
         }
         let (mut prior_states, mut blockers) = (Vec::new(), Vec::new());
+        let involved = (0..).map(ShardId).zip(&preflight.members);
+        let involved = involved.filter(|(_, members)| preflight::is_involved(members, &outgoing, new));
+        let involved = Vec::from_iter(involved.map(|(shard, _)| shard));
         if !is_complete {
+            preflight.check_layout(layout.as_ref(), old, new).map_err(ReplaceError::Refused)?;
             prior_states = self.check_new_node(replacement, &preflight).await?;
             if let Some(reason) = preflight.global_blocker(&outgoing, new) {
                 return Err(ReplaceError::Refused(reason));
             }
             if let Some(reason) = self.record_start(replacement, &preflight, &outgoing, deadline).await? {
-                return Ok(self.waiting_progress(&reason));
+                return Ok(waiting_progress(&involved, &reason));
             }
             blockers = preflight.blockers(&outgoing, new);
         }
         let connected_to_new = preflight.connected_to(new);
-        let step = |(index, replica)| {
+        let step = |shard: ShardId| {
+            let index = usize::from(shard.0);
             let (address, prior_state) = (replacement.address.clone(), prior_states.get(index).copied());
             let request = MembershipChangeRequest {
                 outgoing: outgoing.clone(),
@@ -109,15 +116,14 @@ impl Node {
             async move {
                 match blocker {
                     Some(blocker) => ReplaceStage::Waiting(blocker),
-                    None => self.step_on_leader(replica, request, deadline).await,
+                    None => self.step_on_leader(shard, request, deadline).await,
                 }
             }
         };
-        let steps: Vec<_> = self.replicas.iter().enumerate().map(step).collect();
+        let steps: Vec<_> = involved.iter().copied().map(step).collect();
         let stages: Vec<ReplaceStage> =
             futures_util::stream::iter(steps).buffered(CONCURRENCY).collect().await;
-        let shards: Vec<(ShardId, ReplaceStage)> =
-            self.replicas.iter().map(|replica| replica.shard).zip(stages).collect();
+        let shards: Vec<(ShardId, ReplaceStage)> = involved.into_iter().zip(stages).collect();
         let refusal = shards.iter().find_map(|(shard, stage)| match stage {
             ReplaceStage::Refused(reason) => Some(format!("{reason} (shard {shard})")),
             _ => None,
@@ -126,8 +132,14 @@ impl Node {
             return Err(ReplaceError::Refused(reason));
         }
         let all_done = shards.iter().all(|(_, stage)| *stage == ReplaceStage::Done);
-        let wait_reason =
-            if all_done { self.retire(&preflight, outgoing, new, deadline).await } else { None };
+        let mut wait_reason = None;
+        if all_done {
+            // The layout comes first, because other changes are refused only until the old node is retired.
+            wait_reason = match self.coordinator.record_replacement(replacement, &outgoing).await {
+                Ok(()) => self.retire(&preflight, outgoing, new, deadline).await,
+                Err(error) => Some(error.to_string()),
+            };
+        }
         Ok(ReplaceProgress { is_done: all_done && wait_reason.is_none(), shards, wait_reason })
     }
 
@@ -157,8 +169,8 @@ impl Node {
         let deadline = Instant::now() + STATUS_TIMEOUT;
         let status = status::fetch(&self.peers, *new, request, deadline).await;
         let status = status.map_err(|error| refuse(error.to_string()))?;
-        if status.shards.len() != self.replicas.len() {
-            let (theirs, ours) = (status.shards.len(), self.replicas.len());
+        if status.shards.len() != preflight.members.len() {
+            let (theirs, ours) = (status.shards.len(), preflight.members.len());
             return Err(refuse(format!("it has {theirs} shards, but this cluster has {ours}")));
         }
         let prior_state = |shard: PeerShardStatus| PriorState {
@@ -167,6 +179,12 @@ impl Node {
         };
         let prior_states: Vec<PriorState> = status.shards.into_iter().map(prior_state).collect();
         if !is_started {
+            if self.coordinator.fetch_report(*new).await.is_ok_and(|report| report.node.role == Role::Gateway)
+            {
+                return Err(refuse(
+                    "it is a gateway and holds no shards; give it the role \"storage\"".to_owned(),
+                ));
+            }
             self.check_prior_states(*new, &prior_states, preflight).await?;
         }
         Ok(prior_states)
@@ -180,10 +198,10 @@ impl Node {
         prior_states: &[PriorState],
         preflight: &ReplacementPreflight,
     ) -> Result<(), ReplaceError> {
-        for ((replica, prior_state), members) in
-            self.replicas.iter().zip(prior_states).zip(&preflight.members)
+        for ((slot, prior_state), members) in
+            self.replicas.slots().iter().zip(prior_states).zip(&preflight.members)
         {
-            let secret = status::shard_secret(replica).await;
+            let secret = slot.inbox.inspect(|core| core.engine().secret().copied()).await.flatten();
             let rejection = change::check_prior_state(new, Some(*prior_state), secret);
             if let Some(ReplaceStage::Refused(reason)) = rejection.filter(|_| !members.contains(new)) {
                 return Err(ReplaceError::Refused(reason));
@@ -227,12 +245,6 @@ impl Node {
         Ok(None)
     }
 
-    fn waiting_progress(&self, reason: &str) -> ReplaceProgress {
-        let shards =
-            self.replicas.iter().map(|replica| (replica.shard, ReplaceStage::Waiting(reason.to_owned())));
-        ReplaceProgress { is_done: false, shards: shards.collect(), wait_reason: Some(reason.to_owned()) }
-    }
-
     /// Sends a replacement update to `node`. Returns `Ok(Some(reason))` if it conflicts with that node's
     /// history, and `Err` if it was not persisted for another reason.
     async fn send_update(
@@ -253,22 +265,20 @@ impl Node {
 
     async fn step_on_leader(
         &self,
-        replica: &Replica,
+        shard: ShardId,
         request: MembershipChangeRequest,
         deadline: Instant,
     ) -> ReplaceStage {
-        let leader = *replica.leader.borrow();
         let timed_out = || ReplaceStage::Waiting("the leader did not respond in time".into());
-        match leader {
-            None => ReplaceStage::Waiting("no leader is known".into()),
-            Some(leader) if leader == self.config.node => {
-                let step = change::step(replica, &self.peers, &self.archive, &request);
-                tokio::time::timeout_at(deadline, step).await.unwrap_or_else(|_| timed_out())
+        match (self.coordinator.leader(shard), self.replicas.get(shard)) {
+            (None, _) => ReplaceStage::Waiting("no leader is known".into()),
+            (Some(leader), Some(replica)) if leader == self.config.node => {
+                let step = replica.while_open(change::step(&replica, &self.peers, &self.archive, &request));
+                tokio::time::timeout_at(deadline, step).await.ok().flatten().unwrap_or_else(timed_out)
             }
-            Some(leader) => {
+            (Some(leader), _) => {
                 let body = Bytes::from(codec::encode(&request));
-                match self.peers.call(leader, replica.shard.0, call::MEMBERSHIP_CHANGE, body, deadline).await
-                {
+                match self.peers.call(leader, shard.0, call::MEMBERSHIP_CHANGE, body, deadline).await {
                     Ok(response) => codec::decode(&response).unwrap_or_else(|_| timed_out()),
                     Err(error) => ReplaceStage::Waiting(error.to_string()),
                 }
@@ -287,7 +297,7 @@ impl Node {
         deadline: Instant,
     ) -> Option<String> {
         let mut other_members: BTreeSet<NodeId> =
-            self.replicas.iter().flat_map(|replica| replica.membership.get().all_voters()).collect();
+            self.coordinator.known_members().iter().flat_map(Members::all_voters).collect();
         other_members.extend(preflight.voters());
         other_members.insert(new);
         other_members.retain(|node| !outgoing.contains(node) && *node != self.config.node);
@@ -296,8 +306,13 @@ impl Node {
             history: history.merge(&ReplacementHistory::from_retired(outgoing.clone())),
             started_pair: None,
         };
-        let results =
-            join_all(other_members.iter().map(|&node| self.send_update(node, &update, deadline))).await;
+        let mut without_replicas = &(&self.directory.nodes() - &other_members) - &outgoing;
+        without_replicas.remove(&self.config.node);
+        let send = |node: NodeId| self.send_update(node, &update, deadline);
+        let (results, _) = tokio::join!(
+            join_all(other_members.iter().copied().map(send)),
+            join_all(without_replicas.into_iter().map(send))
+        );
         let persisted_on =
             other_members.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(&node, _)| node);
         let mut persisted_on: BTreeSet<NodeId> = persisted_on.chain([self.config.node]).collect();
@@ -309,6 +324,11 @@ impl Node {
             format!("not enough nodes have recorded that {} retired: {reason}", subject_phrase(&outgoing))
         })
     }
+}
+
+fn waiting_progress(shards: &[ShardId], reason: &str) -> ReplaceProgress {
+    let shards = shards.iter().map(|&shard| (shard, ReplaceStage::Waiting(reason.to_owned())));
+    ReplaceProgress { is_done: false, shards: shards.collect(), wait_reason: Some(reason.to_owned()) }
 }
 
 fn subject_phrase(nodes: &BTreeSet<NodeId>) -> String {

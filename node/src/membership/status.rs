@@ -113,7 +113,9 @@ async fn shard_status(slot: &Slot, directory: &Directory, request: StatusRequest
     let Some(replica) = slot.replica() else {
         return PeerShardStatus { members: is_known().then(|| directory.members(slot.shard)), secret: None };
     };
-    let members = slot.membership.get();
+    // An empty replica has the founding voters, which may include a node that is only about to join.
+    let members = Some(slot.membership.get()).filter(|members| members.log_index.is_some());
+    let members = members.unwrap_or_else(|| directory.members(slot.shard));
     // Just after startup, `members` may not reflect the log yet, so ask Raft too. Wrongly reporting no group
     // would let other nodes bootstrap a second one. A group that has stopped counts as initialized.
     let has_group = is_known() || replica.raft.is_initialized().await.unwrap_or(true);

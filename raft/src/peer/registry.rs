@@ -60,8 +60,8 @@ pub(crate) enum RegisterError {
     )]
     InstanceMismatch { node: NodeId },
     #[error(
-        "node {node} was replaced by another node, so its id and data are no longer valid; to add the \
-         machine, give it an unused id and an empty directory"
+        "node {node} was replaced by another node or removed, so its id and data are no longer valid; to add \
+         the machine, give it an unused id and an empty directory"
     )]
     Retired { node: NodeId },
     #[error("cannot register node {node}: the limit of {PEERS_MAX} peers is reached")]
@@ -116,6 +116,11 @@ impl PeerRegistry {
     ) -> PeerRegistry {
         let (data, eviction) = (watch::Sender::new(data), watch::Sender::new(None));
         PeerRegistry(Arc::new(Inner { own_instance, data, write_lock: Mutex::default(), storage, eviction }))
+    }
+
+    /// Returns a non-durable copy whose registrations and eviction do not affect this registry.
+    pub(crate) fn detached(&self) -> PeerRegistry {
+        PeerRegistry::new(self.0.own_instance, self.0.data.borrow().clone(), None)
     }
 
     pub(crate) fn own_instance(&self) -> u128 {

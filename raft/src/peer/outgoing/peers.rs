@@ -120,6 +120,24 @@ impl Peers {
         dialled.map(drop).map_err(|error| Error::Unreachable { node, reason: error.to_string().into() })
     }
 
+    /// Sends one call without a body to the node at `address`, over a connection of its own. This node records
+    /// nothing, and is not evicted if that node belongs to a cluster that has used this node's id.
+    ///
+    /// # Errors
+    /// Fails if the address is unreachable, the handshake fails, or the node refuses the call.
+    pub async fn call_once(
+        &self,
+        node: NodeId,
+        address: &str,
+        kind: CallKind,
+        deadline: Instant,
+    ) -> Result<Bytes, Error> {
+        let options = Options { registry: self.options().registry.detached(), ..self.options().clone() };
+        let peers = Peers::new(options, [(node, address.to_owned())]);
+        let _disconnect = peers.inner.stop.clone().drop_guard();
+        peers.call(node, 0, kind, Bytes::new(), deadline).await
+    }
+
     /// Returns the currently connected nodes. A node is not connected until it is first dialled.
     pub fn connected_nodes(&self) -> Vec<NodeId> {
         lock(&self.inner.peers).iter().filter(|(_, peer)| peer.is_up()).map(|(&node, _)| node).collect()

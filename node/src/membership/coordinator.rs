@@ -1,0 +1,285 @@
+//! Stores the layout, and drives the change in progress to its end.
+//!
+//! Every node runs a coordinator, but only the one on shard 0's leader drives. It needs no state of its own: its
+//! successor reads the change from the layout, and each shard's progress from that shard's log.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use engine::command::Register;
+use engine::{Command, CommandResult, Query, ShardId, ShardResponse, codec};
+use futures_util::{StreamExt, stream};
+use raft::peer::{CallKind, PeerRegistry, Peers, Refusal};
+use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
+use raft::types::NodeId;
+use tokio::time::{Instant, sleep, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use crate::archive::Archive;
+use crate::directory::Directory;
+use crate::membership::change::ReplaceStage;
+use crate::membership::layout::{ActiveChange, Layout, PlannedMove};
+use crate::membership::replace::record_replacements;
+use crate::membership::requests::ChangeError;
+use crate::replicas::Replicas;
+use crate::route::Router;
+use crate::shard::request::ShardOp;
+use crate::{Config, call};
+
+/// The shard whose register holds the layout.
+const LAYOUT_SHARD: ShardId = ShardId(0);
+/// Number of shards that move at the same time. Each copy competes with sales for disk, network and CPU.
+const CONCURRENT_MOVES_MAX: usize = 2;
+/// Interval between local checks for a new layout.
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
+/// Interval between the steps of a shard.
+const STEP_INTERVAL: Duration = Duration::from_millis(100);
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+const LAYOUT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Short, because the cluster status waits for the stages.
+const STAGES_TIMEOUT: Duration = Duration::from_millis(500);
+/// Delay after a failure to retire removed nodes.
+const RETIRE_RETRY_DELAY: Duration = Duration::from_secs(10);
+
+/// The stage of each shard that the driving coordinator has started on.
+pub(super) type Stages = BTreeMap<u16, ReplaceStage>;
+
+/// Clones share their state.
+#[derive(Clone)]
+pub(crate) struct Coordinator {
+    pub(crate) config: Arc<Config>,
+    pub(crate) replicas: Replicas,
+    pub(crate) directory: Directory,
+    pub(crate) router: Router,
+    pub(crate) peers: Peers,
+    pub(crate) registry: PeerRegistry,
+    pub(crate) archive: Archive,
+    /// The version of the layout that this node last drove, and its stages. Starts as the default.
+    pub(crate) stages: Arc<Mutex<(u64, Stages)>>,
+}
+
+/// The content of the register.
+pub(super) struct StoredLayout {
+    pub(super) version: u64,
+    /// `None` if this cluster has not stored one.
+    pub(super) layout: Option<Layout>,
+}
+
+impl Coordinator {
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        stop.run_until_cancelled(async { tokio::join!(self.watch_layout(), self.drive_changes()) }).await;
+    }
+
+    pub(crate) async fn handle_call(&self, shard: ShardId, kind: CallKind) -> Result<Bytes, Refusal> {
+        Ok(Bytes::from(match kind {
+            call::NODE_REPORT => codec::encode(&self.local_report()),
+            call::MOVE_STEP => codec::encode(&self.local_step(shard).await),
+            call::MOVE_STAGES => codec::encode(&*self.stages()),
+            _ => return Err(Refusal::UnknownCallKind),
+        }))
+    }
+
+    /// Reads the layout linearizably.
+    pub(super) async fn read_layout(&self) -> Result<StoredLayout, ChangeError> {
+        match self.request(ShardOp::Query(Query::Register)).await? {
+            CommandResult::Done { response: ShardResponse::Register(register), .. } => self.adopt(&register),
+            _ if self.leader(LAYOUT_SHARD).is_none() => {
+                Err(ChangeError::Unavailable("shard 0, which stores the layout, has no leader".to_owned()))
+            }
+            _ => Err(ChangeError::Refused(
+                "the cluster still runs rules version 1: upgrade every node to this release, and retry"
+                    .to_owned(),
+            )),
+        }
+    }
+
+    /// Stores `layout` if the register is still at `version`. Returns whether it is known to have been stored.
+    pub(super) async fn write_layout(&self, version: u64, layout: &mut Layout) -> Result<bool, ChangeError> {
+        layout.version = version + 1;
+        let is_stored =
+            self.set_register(Register { version: layout.version, value: codec::encode(&*layout) }).await?;
+        if is_stored {
+            self.directory.set_layout(layout.clone());
+        }
+        Ok(is_stored)
+    }
+
+    async fn set_register(&self, register: Register) -> Result<bool, ChangeError> {
+        match self.request(ShardOp::Command(Command::SetRegister(Box::new(register)), None)).await? {
+            CommandResult::Done { .. } => Ok(true),
+            CommandResult::Refused(engine::Refusal::Invalid(_)) => Err(ChangeError::Refused(
+                "the layout would be too large: use shorter addresses and zone names".to_owned(),
+            )),
+            CommandResult::Refused(_) => Ok(false),
+        }
+    }
+
+    async fn request(&self, op: ShardOp) -> Result<CommandResult, ChangeError> {
+        let result = Box::pin(self.router.request(LAYOUT_SHARD, op, Instant::now() + LAYOUT_TIMEOUT)).await;
+        result.map_err(|error| ChangeError::Unavailable(format!("shard 0, which stores the layout: {error}")))
+    }
+
+    /// Decodes a committed register, and passes its layout to the directory, which sends it to all nodes.
+    fn adopt(&self, register: &Register) -> Result<StoredLayout, ChangeError> {
+        let layout =
+            (!register.value.is_empty()).then(|| codec::decode::<Layout>(&register.value)).transpose();
+        let layout = layout.map_err(|error| {
+            ChangeError::Refused(format!("the layout cannot be read ({error}): upgrade this node"))
+        })?;
+        let layout = layout.filter(|layout| layout.cluster == self.config.cluster);
+        if let Some(layout) = &layout {
+            self.directory.set_layout(layout.clone());
+        }
+        Ok(StoredLayout { version: register.version, layout })
+    }
+
+    fn stages(&self) -> MutexGuard<'_, (u64, Stages)> {
+        self.stages.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn leader(&self, shard: ShardId) -> Option<NodeId> {
+        *self.replicas.slot(shard)?.leader.borrow()
+    }
+
+    fn is_driving(&self) -> bool {
+        self.replicas.slot(LAYOUT_SHARD).is_some_and(|slot| slot.leader_info.borrow().is_some())
+    }
+
+    /// Publishes layouts whose writer crashed before it could, and retires removed nodes. Never returns.
+    async fn watch_layout(&self) {
+        loop {
+            sleep(WATCH_INTERVAL).await;
+            if self.is_driving() {
+                self.adopt_local_register().await;
+            }
+            let Some(layout) = self.directory.layout() else { continue };
+            if layout.removed.contains(&self.config.node) {
+                self.registry.evict(&format!("node {} was removed from the cluster", self.config.node));
+            } else if !layout.removed.is_subset(&self.registry.retired()) {
+                let history = ReplacementHistory::from_retired(layout.removed.clone());
+                let update = ReplacementUpdate { history, started_pair: None };
+                if let Err(error) =
+                    record_replacements(self.config.node, &self.registry, &self.peers, update).await
+                {
+                    warn!(%error, "cannot record that removed nodes are retired; retrying");
+                    sleep(RETIRE_RETRY_DELAY).await;
+                }
+            }
+        }
+    }
+
+    async fn adopt_local_register(&self) {
+        let Some(slot) = self.replicas.slot(LAYOUT_SHARD) else { return };
+        let known = self.directory.layout().map_or(0, |layout| layout.version);
+        let newer = slot.inbox.inspect(move |core| {
+            let register = core.engine().register();
+            (register.version > known && !register.value.is_empty()).then(|| register.clone())
+        });
+        if let Some(register) = newer.await.flatten()
+            && let Ok(StoredLayout { version, layout: None }) = self.adopt(&register)
+        {
+            // The layout came with a backup. It would apply again after a second restore under the first name.
+            // A failure is retried at the next check.
+            drop(self.set_register(Register { version: version + 1, value: Vec::new() }).await);
+        }
+    }
+
+    /// Drives each change while this node leads shard 0. Never returns.
+    async fn drive_changes(&self) {
+        loop {
+            sleep(WATCH_INTERVAL).await;
+            let Some(layout) = self.directory.layout().filter(|_| self.is_driving()) else { continue };
+            let Some(change) = &layout.change else { continue };
+            let interrupted = async {
+                while self.is_driving()
+                    && self.directory.layout().is_some_and(|newest| newest.version == layout.version)
+                {
+                    sleep(STEP_INTERVAL).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = self.drive(&layout, change) => {}
+                () = interrupted => {}
+            }
+        }
+    }
+
+    async fn drive(&self, layout: &Layout, change: &ActiveChange) {
+        info!(change = %change.request, "driving a cluster change");
+        *self.stages() = (layout.version, Stages::new());
+        let moves = (0..).zip(&change.moves).map(|(shard, planned)| self.move_shard(ShardId(shard), planned));
+        let moves = Vec::from_iter(moves);
+        stream::iter(moves).buffer_unordered(CONCURRENT_MOVES_MAX).count().await;
+        let mut completed = layout.clone();
+        completed.complete_change();
+        // After a failure, the caller finds either a newer layout or this change to drive again.
+        if self.write_layout(layout.version, &mut completed).await == Ok(true) {
+            info!(change = %change.request, "cluster change complete");
+        }
+    }
+
+    /// Requests steps until the shard's leader confirms the target membership.
+    async fn move_shard(&self, shard: ShardId, planned: &PlannedMove) {
+        loop {
+            let mut stage = self.step_on_leader(shard).await;
+            if stage == ReplaceStage::Done {
+                // A deposed leader can report an outdated membership, and nodes are retired on this result.
+                let confirmed = self.directory.confirmed_members(shard).await;
+                if !confirmed.is_some_and(|members| planned.is_complete(&members)) {
+                    stage = ReplaceStage::Swapping;
+                }
+            }
+            let is_done = stage == ReplaceStage::Done;
+            self.stages().1.insert(shard.0, stage);
+            if is_done {
+                return;
+            }
+            sleep(STEP_INTERVAL).await;
+        }
+    }
+
+    async fn step_on_leader(&self, shard: ShardId) -> ReplaceStage {
+        let Some(leader) = self.leader(shard) else {
+            return ReplaceStage::Waiting("no leader is known".to_owned());
+        };
+        if leader == self.config.node {
+            return self.local_step(shard).await;
+        }
+        let response =
+            self.peers.call(leader, shard.0, call::MOVE_STEP, Bytes::new(), Instant::now() + STEP_TIMEOUT);
+        let stage = match response.await {
+            Ok(response) => codec::decode(&response).map_err(|error| error.to_string()),
+            Err(error) => Err(error.to_string()),
+        };
+        stage.unwrap_or_else(ReplaceStage::Waiting)
+    }
+
+    async fn local_step(&self, shard: ShardId) -> ReplaceStage {
+        let wait = |reason: &str| ReplaceStage::Waiting(format!("node {} {reason}", self.config.node));
+        let Some(replica) = self.replicas.get(shard) else { return wait("no longer holds the shard") };
+        match timeout_at(Instant::now() + STEP_TIMEOUT, replica.while_open(Box::pin(self.step(&replica))))
+            .await
+        {
+            Ok(Some(Ok(stage) | Err(stage))) => stage,
+            Ok(None) => wait("no longer holds the shard"),
+            Err(_) => wait("has not committed the membership change yet"),
+        }
+    }
+
+    /// Returns the stages of the change in layout `version`, or nothing if no coordinator reports them.
+    pub(super) async fn fetch_stages(&self, version: u64) -> Option<Stages> {
+        let leader = self.leader(LAYOUT_SHARD)?;
+        let (driven, stages): (u64, Stages) = if leader == self.config.node {
+            self.stages().clone()
+        } else {
+            let deadline = Instant::now() + STAGES_TIMEOUT;
+            codec::decode(&self.peers.call(leader, 0, call::MOVE_STAGES, Bytes::new(), deadline).await.ok()?)
+                .ok()?
+        };
+        (driven == version).then_some(stages)
+    }
+}

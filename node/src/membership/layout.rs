@@ -1,0 +1,193 @@
+//! The cluster's nodes and the change in progress, stored in the register of shard 0.
+//!
+//! Each shard's log still defines its membership. The layout adds what no such log has: gateways, zones, the
+//! replica count, the preferred leaders, and the voters that a change leads to.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use bincode::{Decode, Encode};
+use raft::members::Members;
+use raft::types::NodeId;
+
+use crate::config::{Config, NodeAttributes, Role};
+use crate::membership::placement::StorageNodes;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Layout {
+    /// The cluster's name. A restored cluster has a new one, and ignores the layout in its backup.
+    pub cluster: String,
+    /// The version of the register. 0 in a layout that is derived because none is stored.
+    pub version: u64,
+    /// Number of replicas of each shard, once the change in progress is complete.
+    pub replicas: u16,
+    /// All nodes, including those that are being added or removed.
+    pub nodes: BTreeMap<NodeId, LayoutNode>,
+    /// The preferred leader of each shard. Empty until the first change.
+    pub leaders: Vec<NodeId>,
+    pub change: Option<ActiveChange>,
+    /// The nodes that completed changes have added. Adding one again is a repeated request, not a reused id.
+    pub added: BTreeSet<NodeId>,
+    /// The nodes that have been removed or replaced. Every node that learns of them retires their ids.
+    pub removed: BTreeSet<NodeId>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct LayoutNode {
+    pub peer: String,
+    /// Empty if the node has not reported it.
+    pub http: String,
+    pub zone: Option<String>,
+    pub role: Role,
+}
+
+/// A change that an operator requests. `replicas: None` keeps the replica count.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ClusterChange {
+    /// Adds the nodes at these peer addresses, and moves their share of the replicas to them.
+    Add { nodes: BTreeMap<NodeId, String>, replicas: Option<u16> },
+    /// Moves a node's replicas to the others and retires its id.
+    Remove { node: NodeId },
+    /// Evens out replicas and leaders over the present nodes and zones.
+    Rebalance { replicas: Option<u16> },
+}
+
+/// A change that is recorded and not complete.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ActiveChange {
+    pub request: ClusterChange,
+    /// One per shard, in shard order.
+    pub moves: Vec<PlannedMove>,
+    /// The nodes that this change adds, including those of the changes that it superseded.
+    pub joining: BTreeSet<NodeId>,
+    /// The nodes that this change removes, including those of the changes that it superseded.
+    pub leaving: BTreeSet<NodeId>,
+    /// The replica count after the last completed change.
+    pub previous_replicas: u16,
+}
+
+/// A shard's voters before and after a change. They are equal if the shard stays where it is.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PlannedMove {
+    pub from: BTreeSet<NodeId>,
+    pub to: BTreeSet<NodeId>,
+}
+
+impl PlannedMove {
+    /// Returns whether the group consists of exactly the target voters.
+    pub(crate) fn is_complete(&self, members: &Members) -> bool {
+        !members.is_joint()
+            && members.target_voters() == self.to
+            && members.nodes().eq(self.to.iter().copied())
+    }
+}
+
+impl Layout {
+    /// Derives the layout of a cluster that has none from the `members` of each shard. Nodes without replicas
+    /// come from the configuration, unless they are `retired`.
+    pub(crate) fn derive(config: &Config, members: &[Members], retired: &BTreeSet<NodeId>) -> Layout {
+        let logged = members.iter().flat_map(|members| members.addresses.clone());
+        let mut peers: BTreeMap<NodeId, String> = logged.collect();
+        let founding = config.founding_placement();
+        for (&node, address) in config.members.iter().filter(|(node, _)| !retired.contains(node)) {
+            // A configured node that lacks the replicas that it would have been founded with has yet to be added.
+            let is_founded_empty =
+                !founding.is_empty() && founding.iter().all(|shard| !shard.voters.contains(&node));
+            let is_gateway = config.attributes_of(node).role == Role::Gateway;
+            if is_gateway || is_founded_empty || peers.contains_key(&node) {
+                peers.insert(node, address.clone());
+            }
+        }
+        let nodes = peers.into_iter().map(|(node, peer)| {
+            let NodeAttributes { zone, role } = config.attributes_of(node);
+            (node, LayoutNode { peer, http: String::new(), zone, role })
+        });
+        let voter_count = members.iter().map(|members| members.target_voters().len()).max();
+        let replicas = voter_count.and_then(|count| u16::try_from(count).ok()).filter(|&count| count > 0);
+        Layout {
+            cluster: config.cluster.clone(),
+            replicas: replicas.unwrap_or(config.replicas),
+            nodes: nodes.collect(),
+            ..Layout::default()
+        }
+    }
+
+    /// Returns the storage nodes other than those that are `leaving`.
+    pub(crate) fn storage_nodes(&self, leaving: &BTreeSet<NodeId>) -> StorageNodes {
+        let nodes =
+            self.nodes.iter().filter(|(id, node)| node.role == Role::Storage && !leaving.contains(id));
+        nodes.map(|(&id, node)| (id, node.zone.clone())).collect()
+    }
+
+    /// Records that the change in progress is complete.
+    pub(crate) fn complete_change(&mut self) {
+        let Some(ActiveChange { joining, leaving, .. }) = self.change.take() else { return };
+        self.nodes.retain(|node, _| !leaving.contains(node));
+        self.added.extend(joining);
+        self.added.retain(|node| self.nodes.contains_key(node));
+        self.removed.extend(leaving);
+    }
+
+    /// Gives the place of the `outgoing` nodes to `new`.
+    pub(crate) fn replace_nodes(&mut self, outgoing: &BTreeSet<NodeId>, new: NodeId, node: LayoutNode) {
+        self.nodes.retain(|id, _| !outgoing.contains(id));
+        self.nodes.insert(new, node);
+        self.added.retain(|id| !outgoing.contains(id));
+        self.removed.extend(outgoing);
+        self.leaders.iter_mut().filter(|leader| outgoing.contains(leader)).for_each(|leader| *leader = new);
+    }
+
+    /// Returns whether `request` has been carried out. A rebalance is planned anew instead.
+    pub(crate) fn has_completed(&self, request: &ClusterChange) -> bool {
+        match request {
+            ClusterChange::Add { nodes, replicas } => {
+                let is_added = |(id, peer): (&NodeId, &String)| {
+                    self.added.contains(id) && self.nodes.get(id).is_some_and(|node| node.peer == *peer)
+                };
+                !nodes.is_empty()
+                    && nodes.iter().all(is_added)
+                    && replicas.is_none_or(|replicas| replicas == self.replicas)
+            }
+            ClusterChange::Remove { node } => self.removed.contains(node),
+            ClusterChange::Rebalance { .. } => false,
+        }
+    }
+
+    /// Returns whether the change in progress carries out `request`.
+    pub(crate) fn is_carrying_out(&self, request: &ClusterChange) -> bool {
+        self.change.as_ref().is_some_and(|change| match request {
+            ClusterChange::Remove { node } => change.leaving.contains(node),
+            _ => change.request == *request,
+        })
+    }
+}
+
+impl ActiveChange {
+    /// Returns why another change or a replacement is refused.
+    pub(crate) fn conflict(&self) -> String {
+        format!(
+            "another change is in progress: run `{}` to wait for it; if it waits for a node that is permanently \
+             lost, remove that node with `flashsale cluster remove-node`",
+            self.request
+        )
+    }
+}
+
+/// Formats the command that requests the change.
+impl fmt::Display for ClusterChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let replicas = match self {
+            ClusterChange::Add { nodes, replicas } => {
+                f.write_str("flashsale cluster add-node")?;
+                nodes.iter().try_for_each(|(node, peer)| write!(f, " {node}={peer}"))?;
+                replicas
+            }
+            ClusterChange::Remove { node } => return write!(f, "flashsale cluster remove-node {node}"),
+            ClusterChange::Rebalance { replicas } => {
+                f.write_str("flashsale cluster rebalance")?;
+                replicas
+            }
+        };
+        replicas.map_or(Ok(()), |replicas| write!(f, " --replicas {replicas}"))
+    }
+}

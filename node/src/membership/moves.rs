@@ -1,0 +1,198 @@
+//! Moves a shard to the voters that the change in progress gives it, one step at a time, on the shard's leader.
+//!
+//! The incoming nodes are added as learners, catch up, and copy the journal and the archive. One joint-consensus
+//! change then switches to the new voters. Each step depends only on the logged membership and the layout, so
+//! any leader can resume at any time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::join_all;
+use openraft::{BasicNode, ChangeMembers};
+use raft::members::{Members, is_quorum};
+use raft::types::NodeId;
+
+use crate::failover::leadership;
+use crate::membership::change::ReplaceStage;
+use crate::membership::coordinator::Coordinator;
+use crate::membership::step::{ChangeStep, LeaderView, PROMOTION_LAG_MAX, check_files_copied};
+use crate::replica::Replica;
+
+impl Coordinator {
+    /// Takes the next step of the replica's shard, and returns the resulting stage.
+    ///
+    /// The leader reads the target from the layout itself, so a delayed request or a deposed coordinator cannot
+    /// move the shard to the target of an earlier change.
+    pub(super) async fn step(&self, replica: &Replica) -> Result<ReplaceStage, ReplaceStage> {
+        let view = LeaderView::of(replica, &self.peers)?;
+        let stored = self.read_layout().await.map_err(|error| ReplaceStage::Waiting(error.to_string()))?;
+        let outdated = || ReplaceStage::Waiting("the change has ended or was superseded".to_owned());
+        let (layout, shard) = (stored.layout.ok_or_else(outdated)?, usize::from(replica.shard.0));
+        let planned =
+            layout.change.as_ref().and_then(|change| change.moves.get(shard)).ok_or_else(outdated)?;
+        let target = layout.nodes.iter().filter(|(id, _)| planned.to.contains(id));
+        let target: BTreeMap<NodeId, String> = target.map(|(&id, node)| (id, node.peer.clone())).collect();
+        let lags = planned.to.iter().filter(|node| view.connected.contains(node)).map(|&node| {
+            (node, if node == view.leader { Some(0) } else { leadership::lag(&replica.raft, node) })
+        });
+        let lags: BTreeMap<NodeId, Option<u64>> = lags.collect();
+        let next_step = next_step(&view.members, &target, view.leader, &lags);
+        if next_step.is_promoting(&view.members) {
+            self.check_connections(&planned.to, &(&planned.to - &view.members.all_voters())).await?;
+            for node in Vec::from_iter(lags.keys().copied().filter(|&node| node != view.leader)) {
+                check_files_copied(replica, &self.peers, &self.archive, node).await?;
+            }
+        }
+        // The checks take time. A step of a newer change may have reported this shard as done meanwhile.
+        if self.directory.layout().is_some_and(|newest| newest.version > layout.version) {
+            return Err(outdated());
+        }
+        let successors = Vec::from_iter(lags.into_keys().filter(|&node| view.members.is_voter(node)));
+        Ok(view.take(replica, next_step, successors).await)
+    }
+
+    /// Checks that a quorum of the `target` voters is connected to all `incoming` nodes, so that the group can
+    /// elect a leader without the present one.
+    async fn check_connections(
+        &self,
+        target: &BTreeSet<NodeId>,
+        incoming: &BTreeSet<NodeId>,
+    ) -> Result<(), ReplaceStage> {
+        let find_fault = |node: NodeId| async move {
+            let connected = match self.fetch_report(node).await {
+                Ok(report) => report.connected,
+                Err(reason) => return Some(format!("node {node} is not responding ({reason})")),
+            };
+            let missing = incoming.iter().find(|&&other| other != node && !connected.contains(&other))?;
+            Some(format!("node {node} cannot reach node {missing} yet"))
+        };
+        let faults =
+            Vec::from_iter(join_all(target.iter().copied().map(find_fault)).await.into_iter().flatten());
+        match faults.first() {
+            Some(fault) if faults.len() * 2 >= target.len() => Err(ReplaceStage::Waiting(fault.clone())),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Computes the next step toward the `target` voters, given with their addresses. `lags` has the target nodes
+/// that `leader` is connected to, with their lag in entries if it is known.
+fn next_step(
+    members: &Members,
+    target: &BTreeMap<NodeId, String>,
+    leader: NodeId,
+    lags: &BTreeMap<NodeId, Option<u64>>,
+) -> ChangeStep {
+    let set_voters =
+        |voters| ChangeStep::Change(ChangeMembers::ReplaceAllVoters(voters), false, ReplaceStage::Swapping);
+    let add = |change| ChangeStep::Change(change, true, ReplaceStage::Adding);
+    if members.is_joint() {
+        return set_voters(members.target_voters());
+    }
+    let (voters, mut target_voters) = (members.all_voters(), BTreeSet::from_iter(target.keys().copied()));
+    let strays = members.nodes().filter(|node| !voters.contains(node) && !target.contains_key(node));
+    let strays = BTreeSet::from_iter(strays);
+    if !strays.is_empty() {
+        return add(ChangeMembers::RemoveNodes(strays));
+    }
+    // A single node may have logged no address, or one that only it can reach.
+    let is_outdated = |logged: &String, address: &String| {
+        logged != address && (logged.is_empty() || voters != target_voters)
+    };
+    let unlogged = target.iter().filter(|(node, address)| {
+        members.addresses.get(node).is_none_or(|logged| is_outdated(logged, address))
+    });
+    let unlogged: BTreeMap<NodeId, BasicNode> =
+        unlogged.map(|(&node, address)| (node, BasicNode::new(address))).collect();
+    if !unlogged.is_empty() {
+        return add(ChangeMembers::SetNodes(unlogged));
+    }
+    if voters == target_voters {
+        return ChangeStep::Report(ReplaceStage::Done);
+    }
+    let is_ready =
+        |node: &NodeId| lags.get(node).copied().flatten().is_some_and(|lag| lag <= PROMOTION_LAG_MAX);
+    let ready = BTreeSet::from_iter(target.keys().copied().filter(is_ready));
+    // Every incoming node is needed, but only a quorum of the others: the change may be removing lost nodes.
+    let has_quorum = is_quorum(std::slice::from_ref(&target_voters), &ready);
+    let awaited = target_voters.difference(&ready).find(|node| !has_quorum || !voters.contains(node));
+    if let Some(node) = awaited {
+        return ChangeStep::Report(match lags.get(node) {
+            Some(&lag) => ReplaceStage::CatchingUp(lag),
+            None => ReplaceStage::Waiting(format!("node {node} is not connected to node {leader}")),
+        });
+    }
+    if !target.contains_key(&leader) && !ready.is_disjoint(&voters) {
+        return ChangeStep::TransferLeadership;
+    }
+    // An outgoing leader without a successor stays for one more step. If it left now, the shard would have no
+    // leader until an election timeout.
+    target_voters.insert(leader);
+    set_voters(target_voters)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::membership::change::tests::members;
+
+    fn step(members: &Members, target: &[NodeId], leader: NodeId, lags: &[(NodeId, u64)]) -> ChangeStep {
+        let target = self::members(&[target], &[]).addresses;
+        next_step(members, &target, leader, &lags.iter().map(|&(node, lag)| (node, Some(lag))).collect())
+    }
+
+    /// Runs steps until the move is done. Returns the voters and the leader after each change of either.
+    fn history(mut members: Members, target: &[NodeId], mut leader: NodeId) -> Vec<(Vec<NodeId>, NodeId)> {
+        let (lags, mut history) = (Vec::from_iter(target.iter().map(|&node| (node, 0))), Vec::new());
+        for _ in 0..10 {
+            match step(&members, target, leader, &lags) {
+                ChangeStep::Report(ReplaceStage::Done) => {
+                    assert_eq!(members, self::members(&[target], &[]));
+                    return history;
+                }
+                ChangeStep::Change(ChangeMembers::SetNodes(nodes), ..) => {
+                    members.addresses.extend(nodes.into_iter().map(|(id, node)| (id, node.addr)));
+                    continue;
+                }
+                ChangeStep::Change(ChangeMembers::RemoveNodes(nodes), ..) => {
+                    members.addresses.retain(|node, _| !nodes.contains(node));
+                    continue;
+                }
+                ChangeStep::Change(ChangeMembers::ReplaceAllVoters(voters), ..) => {
+                    let removed = &members.all_voters() - &voters;
+                    members.addresses.retain(|node, _| !removed.contains(node));
+                    members.voter_sets = vec![voters];
+                }
+                ChangeStep::TransferLeadership => {
+                    leader = *target.iter().find(|&&node| members.is_voter(node)).expect("a successor");
+                }
+                other => panic!("{other:?}"),
+            }
+            history.push((Vec::from_iter(members.all_voters()), leader));
+        }
+        panic!("the move does not end: {history:?}");
+    }
+
+    #[test]
+    fn every_move_ends_and_keeps_its_leader_among_the_voters() {
+        let mut single = members(&[&[1]], &[]);
+        single.addresses.insert(1, String::new());
+        assert_eq!(history(single.clone(), &[1], 1), []);
+        assert_eq!(history(single.clone(), &[1, 2, 3], 1), [(vec![1, 2, 3], 1)]);
+        assert_eq!(history(single, &[2], 1), [(vec![1, 2], 1), (vec![1, 2], 2), (vec![2], 2)]);
+        let with_stray = members(&[&[1, 2, 3]], &[9]);
+        assert_eq!(history(with_stray, &[3, 4, 5], 1), [(vec![1, 2, 3], 3), (vec![3, 4, 5], 3)]);
+        let superseded = members(&[&[1, 2, 3], &[1, 2, 4]], &[]);
+        assert_eq!(history(superseded, &[1, 2, 3], 1), [(vec![1, 2, 4], 1), (vec![1, 2, 3], 1)]);
+    }
+
+    #[test]
+    fn promotion_needs_every_incoming_node_and_a_quorum() {
+        let step = |lags: &[(NodeId, u64)]| step(&members(&[&[1, 2, 3]], &[4]), &[1, 2, 4], 1, lags);
+        let lagging = ChangeStep::Report(ReplaceStage::CatchingUp(Some(PROMOTION_LAG_MAX + 1)));
+        assert_eq!(step(&[(1, 0), (2, 0), (4, PROMOTION_LAG_MAX + 1)]), lagging);
+        assert!(matches!(step(&[(1, 0), (2, 0)]), ChangeStep::Report(ReplaceStage::Waiting(_))));
+        assert!(matches!(step(&[(1, 0), (4, 0)]), ChangeStep::Change(..)), "node 2 may be down");
+        let shrinking = self::step(&members(&[&[1, 2, 3, 4, 5]], &[]), &[1, 2, 3], 1, &[(1, 0)]);
+        assert!(matches!(shrinking, ChangeStep::Report(ReplaceStage::Waiting(_))), "{shrinking:?}");
+    }
+}

@@ -1,0 +1,237 @@
+//! Decides which nodes hold and lead each shard. The result depends only on the arguments.
+//!
+//! In order of priority: a shard's replicas are spread evenly over zones, nodes hold equal numbers of replicas,
+//! and few replicas move. Leaders are balanced last, because a leadership transfer copies no data.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use raft::types::NodeId;
+
+/// The zone of each storage node. A node without one counts as a zone of its own.
+pub(crate) type StorageNodes = BTreeMap<NodeId, Option<String>>;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ShardPlacement {
+    pub(crate) voters: BTreeSet<NodeId>,
+    /// The preferred leader, one of the voters.
+    pub(crate) leader: NodeId,
+}
+
+/// Returns the placement of a new cluster. Every release must compute the same one, because each founding node
+/// computes it by itself.
+pub(crate) fn founding(nodes: &StorageNodes, replicas: u16, shards: u16) -> Vec<ShardPlacement> {
+    let leaders = nodes.keys().cycle().take(usize::from(shards));
+    plan(&Vec::from_iter(leaders.map(|&leader| BTreeSet::from([leader]))), nodes, replicas)
+}
+
+/// Returns a balanced placement on `nodes` that is close to the `current` voters of each shard. `replicas` is
+/// capped at the number of nodes. Without nodes, the result is empty.
+pub(crate) fn plan(current: &[BTreeSet<NodeId>], nodes: &StorageNodes, replicas: u16) -> Vec<ShardPlacement> {
+    if nodes.is_empty() {
+        return Vec::new();
+    }
+    let ids = Vec::from_iter(nodes.keys().copied());
+    let zones = nodes
+        .values()
+        .enumerate()
+        .map(|(node, zone)| nodes.values().position(|other| zone.is_some() && other == zone).unwrap_or(node));
+    let current =
+        current.iter().map(|voters| voters.iter().filter_map(|id| ids.binary_search(id).ok()).collect());
+    let planner = Planner { zones: zones.collect(), current: current.collect() };
+    let voters = planner.place_replicas(usize::from(replicas).clamp(1, ids.len()));
+    let leaders = planner.place_leaders(&voters);
+    let placement = |(voters, leader): (Vec<usize>, usize)| ShardPlacement {
+        voters: voters.into_iter().map(|node| ids[node]).collect(),
+        leader: ids[leader],
+    };
+    voters.into_iter().zip(leaders).map(placement).collect()
+}
+
+/// Identifies nodes by their position in id order.
+struct Planner {
+    /// The zone of each node, as the position of the zone's first node.
+    zones: Vec<usize>,
+    /// The nodes that already hold each shard.
+    current: Vec<Vec<usize>>,
+}
+
+impl Planner {
+    /// Returns the shard's leader in round-robin order. Where the planner has a choice, it places a replica
+    /// there, so that the consecutive shards of a product's lanes get different leaders.
+    fn round_robin(&self, shard: usize) -> usize {
+        shard % self.zones.len()
+    }
+
+    /// Returns how many of `voters` are in the zone of `node`.
+    fn zone_share(&self, voters: &[usize], node: usize) -> usize {
+        voters.iter().filter(|&&voter| self.zones[voter] == self.zones[node]).count()
+    }
+
+    fn place_replicas(&self, replicas: usize) -> Vec<Vec<usize>> {
+        let mut placed = Assignment::new(self.current.clone(), self.zones.len());
+        for shard in 0..self.current.len() {
+            self.resize_and_spread(&mut placed, shard, replicas);
+        }
+        placed.balance(|shard, voters, from, to| {
+            let keeps_spread = self.zones[from] == self.zones[to]
+                || self.zone_share(voters, from) > self.zone_share(voters, to);
+            keeps_spread.then(|| {
+                let is_new = |node: &usize| !self.current[shard].contains(node);
+                let copies = i8::from(is_new(&to)) - i8::from(is_new(&from));
+                let leader = self.round_robin(shard);
+                (copies, from == leader, to != leader, voters.iter().filter(|node| is_new(node)).count())
+            })
+        });
+        placed.shards
+    }
+
+    /// Gives `shard` exactly `replicas` nodes, as evenly over the zones as their sizes allow.
+    fn resize_and_spread(&self, placed: &mut Assignment, shard: usize, replicas: usize) {
+        let node_count = self.zones.len();
+        loop {
+            let voters = &placed.shards[shard];
+            let rank = |&node: &usize| {
+                let distance = (node + node_count - self.round_robin(shard)) % node_count;
+                (self.zone_share(voters, node), placed.loads[node], distance)
+            };
+            let worst = voters.iter().copied().max_by_key(rank);
+            let best = (0..node_count).filter(|node| !voters.contains(node)).min_by_key(rank);
+            match (worst, best) {
+                (_, Some(best)) if voters.len() < replicas => placed.add(shard, best),
+                (Some(worst), _) if voters.len() > replicas => placed.remove(shard, worst),
+                (Some(worst), Some(best)) if rank(&worst).0 > rank(&best).0 + 1 => {
+                    placed.remove(shard, worst)
+                }
+                _ => return,
+            }
+        }
+    }
+
+    fn place_leaders(&self, voters: &[Vec<usize>]) -> Vec<usize> {
+        let preferred = |(shard, voters): (usize, &Vec<usize>)| {
+            Vec::from_iter(voters.iter().copied().filter(|&node| node == self.round_robin(shard)))
+        };
+        let mut placed =
+            Assignment::new(voters.iter().enumerate().map(preferred).collect(), self.zones.len());
+        for (shard, voters) in voters.iter().enumerate() {
+            if placed.shards[shard].is_empty() {
+                let leader = voters.iter().min_by_key(|&&node| placed.loads[node]);
+                placed.add(shard, *leader.expect("every shard has a voter"));
+            }
+        }
+        placed.balance(|shard, _, from, to| {
+            voters[shard].contains(&to).then(|| from == self.round_robin(shard))
+        });
+        let mut leaders = placed.shards.concat();
+        separate_neighbours(&mut leaders, voters);
+        leaders
+    }
+}
+
+/// Swaps leaders between shards, which keeps the balance, so that fewer consecutive shards have the same one.
+fn separate_neighbours(leaders: &mut [usize], voters: &[Vec<usize>]) {
+    let repeats = |leaders: &[usize]| leaders.windows(2).filter(|pair| pair[0] == pair[1]).count();
+    for second in 1..leaders.len() {
+        for shard in [second, second - 1] {
+            for other in 0..leaders.len() {
+                let (own, theirs) = (leaders[shard], leaders[other]);
+                let can_swap =
+                    own != theirs && voters[shard].contains(&theirs) && voters[other].contains(&own);
+                if can_swap && leaders[second] == leaders[second - 1] {
+                    let before = repeats(leaders);
+                    leaders.swap(shard, other);
+                    if repeats(leaders) >= before {
+                        leaders.swap(shard, other);
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The nodes that each shard is assigned to, and the number of shards that each node has.
+struct Assignment {
+    shards: Vec<Vec<usize>>,
+    loads: Vec<usize>,
+}
+
+/// Reassigns `shard` from one node to another.
+#[derive(Clone, Copy)]
+struct Handover {
+    shard: usize,
+    from: usize,
+    to: usize,
+}
+
+impl Assignment {
+    fn new(shards: Vec<Vec<usize>>, node_count: usize) -> Assignment {
+        let mut loads = vec![0; node_count];
+        shards.iter().flatten().for_each(|&node| loads[node] += 1);
+        Assignment { shards, loads }
+    }
+
+    fn add(&mut self, shard: usize, node: usize) {
+        self.shards[shard].push(node);
+        self.loads[node] += 1;
+    }
+
+    fn remove(&mut self, shard: usize, node: usize) {
+        self.shards[shard].retain(|&other| other != node);
+        self.loads[node] -= 1;
+    }
+
+    /// Evens out the loads. `cost(shard, its nodes, from, to)` ranks a handover, or forbids it with `None`.
+    fn balance<C: Ord>(&mut self, cost: impl Fn(usize, &[usize], usize, usize) -> Option<C>) {
+        // A node that cannot shed load stays so, because later chains start at nodes with no more load.
+        let mut unsettled = BTreeSet::from_iter(0..self.loads.len());
+        while let Some(&source) = unsettled.iter().min_by_key(|&&node| Reverse(self.loads[node])) {
+            let chain = self.find_chain(source, &cost);
+            if chain.is_empty() {
+                unsettled.remove(&source);
+            }
+            for Handover { shard, from, to } in chain {
+                self.remove(shard, from);
+                self.add(shard, to);
+            }
+        }
+    }
+
+    /// Returns a shortest chain of handovers from `source` to the least loaded node that it can reach, if that
+    /// node has at least two shards fewer. Zones and voter sets can forbid a direct handover where a chain exists.
+    fn find_chain<C: Ord>(
+        &self,
+        source: usize,
+        cost: &impl Fn(usize, &[usize], usize, usize) -> Option<C>,
+    ) -> Vec<Handover> {
+        let least_load = self.loads.iter().copied().min().unwrap_or(0);
+        let mut reached_by: Vec<Option<Handover>> = vec![None; self.loads.len()];
+        let (mut queue, mut end) = (VecDeque::from([source]), source);
+        while let Some(from) = queue.pop_front().filter(|_| self.loads[end] > least_load) {
+            let held =
+                Vec::from_iter(self.shards.iter().enumerate().filter(|(_, nodes)| nodes.contains(&from)));
+            let mut handovers = Vec::new();
+            for to in (0..self.loads.len()).filter(|&to| to != source && reached_by[to].is_none()) {
+                let candidates = held.iter().filter(|(_, nodes)| !nodes.contains(&to));
+                let costs =
+                    candidates.filter_map(|&(shard, nodes)| Some((cost(shard, nodes, from, to)?, shard)));
+                handovers.extend(costs.min().map(|(cost, shard)| (cost, shard, to)));
+            }
+            handovers.sort();
+            for (_, shard, to) in handovers {
+                reached_by[to] = Some(Handover { shard, from, to });
+                queue.push_back(to);
+                if self.loads[to] < self.loads[end] {
+                    end = to;
+                }
+            }
+        }
+        if self.loads[end] + 2 > self.loads[source] {
+            return Vec::new();
+        }
+        std::iter::successors(reached_by[end], |handover| reached_by[handover.from]).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,157 @@
+//! Properties of the planner on seeded random clusters. A failure prints its seed.
+
+use super::*;
+
+/// SplitMix64.
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, end: u16) -> u16 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        u16::try_from((mixed ^ (mixed >> 31)) % u64::from(end)).expect("the remainder is below `end`")
+    }
+
+    /// Returns up to 12 nodes with ids up to 16. `zone_count` 0 gives no zones.
+    fn nodes(&mut self, zone_count: u16) -> StorageNodes {
+        let count = 1 + self.below(12);
+        let node = |_| {
+            let zone = self.below(zone_count * 4 + 1).checked_sub(1).map(|zone| format!("zone-{}", zone / 4));
+            (NodeId::from(1 + self.below(16)), zone)
+        };
+        (0..count).map(node).collect()
+    }
+
+    fn replicas(&mut self) -> u16 {
+        [1, 3, 3, 3, 5, 7][usize::from(self.below(6))]
+    }
+}
+
+fn plain_nodes(count: u16) -> StorageNodes {
+    (1..=NodeId::from(count)).map(|id| (id, None)).collect()
+}
+
+fn voters(placement: &[ShardPlacement]) -> Vec<BTreeSet<NodeId>> {
+    placement.iter().map(|shard| shard.voters.clone()).collect()
+}
+
+fn leaders(placement: &[ShardPlacement]) -> Vec<NodeId> {
+    placement.iter().map(|shard| shard.leader).collect()
+}
+
+fn load(placement: &[ShardPlacement], node: NodeId) -> usize {
+    placement.iter().filter(|shard| shard.voters.contains(&node)).count()
+}
+
+fn copies(before: &[ShardPlacement], after: &[ShardPlacement]) -> usize {
+    before.iter().zip(after).map(|(before, after)| after.voters.difference(&before.voters).count()).sum()
+}
+
+fn is_within_one(counts: impl Iterator<Item = usize> + Clone) -> bool {
+    counts.clone().max() <= counts.min().map(|least| least + 1)
+}
+
+/// Asserts the properties of every placement.
+fn check(placement: &[ShardPlacement], nodes: &StorageNodes, replicas: u16, seed: u64) {
+    let same_zone = |a: NodeId, b: NodeId| a == b || (nodes[&a].is_some() && nodes[&a] == nodes[&b]);
+    let lead_count = |node: &NodeId| placement.iter().filter(|shard| shard.leader == *node).count();
+    for ShardPlacement { voters, leader } in placement {
+        assert_eq!(voters.len(), nodes.len().min(replicas.into()), "seed {seed}");
+        assert!(voters.contains(leader) && voters.iter().all(|node| nodes.contains_key(node)), "seed {seed}");
+        assert!(voters.iter().all(|node| lead_count(leader) <= lead_count(node) + 1), "seed {seed}: leaders");
+        let share = |node| voters.iter().filter(|&&voter| same_zone(voter, node)).count();
+        for (&voter, &other) in voters.iter().flat_map(|voter| nodes.keys().map(move |other| (voter, other)))
+        {
+            if !voters.contains(&other) {
+                assert!(share(voter) <= share(other) + 1, "seed {seed}: zones of {voters:?}");
+                let could_move = same_zone(voter, other) || share(voter) > share(other);
+                let is_uneven = load(placement, voter) > load(placement, other) + 1;
+                assert!(!(could_move && is_uneven), "seed {seed}: node {voter} has more than node {other}");
+            }
+        }
+    }
+    if is_within_one(nodes.keys().map(|&node| load(placement, node))) {
+        assert!(is_within_one(nodes.keys().map(lead_count)), "seed {seed}: leaders");
+    } else {
+        assert!(nodes.values().any(Option::is_some), "seed {seed}: only zones excuse an imbalance");
+    }
+    assert_eq!(plan(&voters(placement), nodes, replicas), placement, "seed {seed}: a second plan differs");
+}
+
+#[test]
+fn any_sequence_of_changes_stays_spread_and_balanced() {
+    for seed in 0..500 {
+        let mut random = Random(seed);
+        let (zone_count, shards) = (random.below(4), 1 + random.below(32));
+        let (nodes, replicas) = (random.nodes(zone_count), random.replicas());
+        let mut placement = founding(&nodes, replicas, shards);
+        check(&placement, &nodes, replicas, seed);
+        for _ in 0..3 {
+            let (nodes, replicas) = (random.nodes(zone_count), random.replicas());
+            placement = plan(&voters(&placement), &nodes, replicas);
+            assert_eq!(placement.len(), usize::from(shards), "seed {seed}");
+            check(&placement, &nodes, replicas, seed);
+        }
+    }
+}
+
+#[test]
+fn growth_copies_only_the_share_of_the_new_nodes() {
+    for seed in 0..300 {
+        let mut random = Random(seed);
+        let (replicas, shards) = (random.replicas(), 1 + random.below(48));
+        let old_count = replicas + random.below(5);
+        let new_count = old_count + 1 + random.below(6);
+        let before = founding(&plain_nodes(old_count), replicas, shards);
+        let after = plan(&voters(&before), &plain_nodes(new_count), replicas);
+        // The old nodes keep as much as a balanced placement lets them.
+        let (share, remainder) = ((replicas * shards) / new_count, (replicas * shards) % new_count);
+        let kept_max = usize::from(share * old_count + remainder.min(old_count));
+        assert_eq!(copies(&before, &after), usize::from(replicas * shards) - kept_max, "seed {seed}");
+    }
+}
+
+#[test]
+fn removal_copies_little_more_than_the_removed_share() {
+    for seed in 0..300 {
+        let mut random = Random(seed);
+        let (replicas, shards) = (random.replicas(), 1 + random.below(48));
+        let count = replicas + 1 + random.below(8);
+        let (mut nodes, removed) = (plain_nodes(count), NodeId::from(1 + random.below(count)));
+        let before = founding(&nodes, replicas, shards);
+        nodes.remove(&removed);
+        let after = plan(&voters(&before), &nodes, replicas);
+        assert!(copies(&before, &after) <= 2 * load(&before, removed), "seed {seed}");
+    }
+}
+
+#[test]
+fn full_replication_has_round_robin_leaders_in_any_zones() {
+    for seed in 0..100 {
+        let mut random = Random(seed);
+        let (nodes, shards) = (random.nodes(2), 1 + random.below(32));
+        let all = BTreeSet::from_iter(nodes.keys().copied());
+        let expected = all.iter().cycle().map(|&leader| ShardPlacement { voters: all.clone(), leader });
+        assert_eq!(founding(&nodes, 12, shards), Vec::from_iter(expected.take(shards.into())), "seed {seed}");
+    }
+}
+
+#[test]
+fn six_consecutive_shards_have_six_leaders_after_founding_or_growth() {
+    let zoned = |count| (1..=count).map(|id| (id, Some(format!("zone-{}", id % 3)))).collect();
+    for (three, six) in [(plain_nodes(3), plain_nodes(6)), (zoned(3), zoned(6))] {
+        let grown = plan(&voters(&founding(&three, 3, 12)), &six, 3);
+        for placement in [founding(&six, 3, 12), grown] {
+            assert_eq!(leaders(&placement), [1, 2, 3, 4, 5, 6, 1, 2, 3, 4, 5, 6]);
+            assert!(six.keys().all(|&node| load(&placement, node) == 6));
+        }
+    }
+}
+
+#[test]
+fn neighbours_with_one_leader_are_separated() {
+    let mut leaders = [0, 0, 1, 1];
+    separate_neighbours(&mut leaders, &[vec![0], vec![0, 1], vec![0, 1], vec![1]]);
+    assert_eq!(leaders, [0, 1, 0, 1]);
+}

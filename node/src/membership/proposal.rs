@@ -1,0 +1,242 @@
+//! Validates a requested change and computes the layout that records it, without I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft::members::Members;
+use raft::types::NodeId;
+
+use crate::Config;
+use crate::membership::layout::{ActiveChange, ClusterChange, Layout, LayoutNode, PlannedMove};
+use crate::membership::placement;
+use crate::membership::survey::{NodeReport, Survey};
+
+/// Returns the layout that starts `request`. `survey` includes the nodes to add.
+///
+/// # Errors
+/// Returns the reason for a refusal, and the remedy.
+pub(crate) fn propose(current: &Layout, request: &ClusterChange, survey: &Survey) -> Result<Layout, String> {
+    let mut layout = current.clone();
+    let superseded = take_superseded(&mut layout, request, survey)?;
+    for (id, node) in &mut layout.nodes {
+        if let Some(Ok(report)) = survey.reports.get(id) {
+            // The known address has been seen to work. Only a single node may have none.
+            let peer = if node.peer.is_empty() { &report.node.peer } else { &node.peer };
+            *node = LayoutNode { peer: peer.clone(), ..report.node.clone() };
+        }
+    }
+    let is_superseding = superseded.is_some();
+    let (mut joining, mut leaving, previous_replicas) = match superseded {
+        Some(change) => (change.joining, change.leaving, change.previous_replicas),
+        None => (BTreeSet::new(), BTreeSet::new(), layout.replicas),
+    };
+    match request {
+        ClusterChange::Add { nodes, replicas } => {
+            add_nodes(&mut layout, nodes, survey)?;
+            joining.extend(nodes.keys());
+            layout.replicas = replicas.unwrap_or(layout.replicas);
+        }
+        ClusterChange::Remove { node } if !layout.nodes.contains_key(node) => {
+            return Err(format!("node {node} is not a member; `flashsale cluster status` lists the members"));
+        }
+        ClusterChange::Remove { node } => {
+            leaving.insert(*node);
+            if is_superseding {
+                let replicas_min = if survey.is_reachable(*node) { previous_replicas } else { 1 };
+                fit_remaining_nodes(&mut layout, &mut leaving, *node, replicas_min, survey);
+            }
+        }
+        ClusterChange::Rebalance { replicas } => layout.replicas = replicas.unwrap_or(layout.replicas),
+    }
+    let nodes = layout.storage_nodes(&leaving);
+    check_counts(&layout, nodes.len(), request)?;
+    let voters = Vec::from_iter(survey.members.iter().map(Members::target_voters));
+    let placement = placement::plan(&voters, &nodes, layout.replicas);
+    layout.leaders = placement.iter().map(|shard| shard.leader).collect();
+    let moves = voters.into_iter().zip(placement).map(|(from, shard)| PlannedMove { from, to: shard.voters });
+    let moves = Vec::from_iter(moves);
+    for (shard, (planned, members)) in moves.iter().zip(&survey.members).enumerate() {
+        // The moves of a superseded change must be cleaned up in any case, so its successor waits instead.
+        if !planned.is_complete(members) && !is_superseding {
+            check_availability(shard, members, planned, request, survey)?;
+        }
+    }
+    layout.change =
+        Some(ActiveChange { request: request.clone(), moves, joining, leaving, previous_replicas });
+    Ok(layout)
+}
+
+/// Takes the change in progress out of `layout` if `request` may supersede it, so that a lost node never blocks
+/// the cluster. Refuses `request` during any other change or a replacement.
+fn take_superseded(
+    layout: &mut Layout,
+    request: &ClusterChange,
+    survey: &Survey,
+) -> Result<Option<ActiveChange>, String> {
+    match (layout.change.take(), request, survey.replacements.unfinished()) {
+        (Some(change), ClusterChange::Remove { node }, _)
+            if change.joining.contains(node) || !survey.is_reachable(*node) =>
+        {
+            Ok(Some(change))
+        }
+        (Some(change), ..) => Err(change.conflict()),
+        (None, _, Some((old, new))) => Err(format!(
+            "node {new} is still replacing node {old}: rerun `flashsale cluster replace --old {old} --new {new}` \
+             until it completes"
+        )),
+        (None, _, None) => Ok(None),
+    }
+}
+
+/// Gives up what the superseded change can no longer achieve without the `removed` node: first the removal of
+/// nodes that still respond, then the replica count, down to `replicas_min`.
+fn fit_remaining_nodes(
+    layout: &mut Layout,
+    leaving: &mut BTreeSet<NodeId>,
+    removed: NodeId,
+    replicas_min: u16,
+    survey: &Survey,
+) {
+    if layout.storage_nodes(leaving).len() < usize::from(layout.replicas) {
+        leaving.retain(|&node| node == removed || !survey.is_reachable(node));
+    }
+    let storage_count = layout.storage_nodes(leaving).len();
+    let fits = |count: &u16| {
+        (replicas_min..=layout.replicas).contains(count) && usize::from(*count) <= storage_count
+    };
+    layout.replicas = Config::REPLICA_COUNTS.into_iter().rfind(fits).unwrap_or(layout.replicas);
+}
+
+fn add_nodes(layout: &mut Layout, nodes: &BTreeMap<NodeId, String>, survey: &Survey) -> Result<(), String> {
+    if nodes.is_empty() {
+        return Err("no node was named; give the id and the peer address of each node to add".to_owned());
+    }
+    for (&id, peer) in nodes {
+        if layout.removed.contains(&id) || survey.replacements.retired().contains(&id) {
+            return Err(format!(
+                "node {id} was removed or replaced, and its id cannot be reused: give the new node an unused id \
+                 and an empty directory"
+            ));
+        }
+        if layout.nodes.contains_key(&id) {
+            return Err(format!("node {id} is already a member: the new node needs an unused id"));
+        }
+        let report = survey.report(id).map_err(|reason| {
+            format!(
+                "node {id} cannot join: {reason}; start it with this cluster's name and node list, and retry"
+            )
+        })?;
+        layout.nodes.insert(id, LayoutNode { peer: peer.clone(), ..report.node.clone() });
+    }
+    for &id in nodes.keys() {
+        check_origin(layout, id, survey.report(id)?, survey)?;
+    }
+    match layout.nodes.iter().find(|(_, node)| node.peer.is_empty()) {
+        Some((id, _)) => Err(format!(
+            "node {id} has no peer address, so other nodes cannot reach it: give it one in its configuration and \
+             restart it"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Refuses a node that has the name of this cluster, which the handshake checks, but belongs to another.
+fn check_origin(layout: &Layout, id: NodeId, report: &NodeReport, survey: &Survey) -> Result<(), String> {
+    let (theirs, ours) = (report.members.len(), survey.members.len());
+    if theirs != ours {
+        return Err(format!(
+            "node {id} has {theirs} shards, but this cluster has {ours}: correct `cluster.shards` and start it \
+             with an empty directory"
+        ));
+    }
+    let is_known = |node| {
+        layout.nodes.contains_key(&node)
+            || layout.removed.contains(&node)
+            || survey.replacements.retired().contains(&node)
+    };
+    let is_ours = |members: &Members| !members.contains(id) && members.nodes().all(is_known);
+    let mut logged = report.members.iter().filter(|members| members.log_index.is_some());
+    if report.layout_version > layout.version || !logged.all(is_ours) {
+        return Err(format!(
+            "node {id} already has data from another cluster: start it with an empty directory, an unused id, and \
+             a configuration that lists this cluster's nodes"
+        ));
+    }
+    Ok(())
+}
+
+fn check_counts(layout: &Layout, storage_count: usize, request: &ClusterChange) -> Result<(), String> {
+    let replicas = layout.replicas;
+    if !Config::REPLICA_COUNTS.contains(&replicas) {
+        return Err(format!(
+            "{replicas} replicas are not supported: use 1, 3, 5 or 7; an even number tolerates no more failures \
+             than the odd number below it"
+        ));
+    }
+    if layout.nodes.len() > Config::NODES_MAX && matches!(request, ClusterChange::Add { .. }) {
+        return Err(format!("a cluster has at most {} nodes: remove one first", Config::NODES_MAX));
+    }
+    match request {
+        _ if storage_count >= usize::from(replicas) => Ok(()),
+        ClusterChange::Remove { node } if storage_count == 0 => {
+            Err(format!("node {node} is the only storage node: add another one first"))
+        }
+        ClusterChange::Remove { node } => Err(format!(
+            "removing node {node} would leave {storage_count} storage nodes for {replicas} replicas: add a node \
+             first, use `flashsale cluster replace`, or lower the count with `flashsale cluster rebalance \
+             --replicas`"
+        )),
+        _ => Err(format!(
+            "{replicas} replicas need {replicas} storage nodes, but the cluster would have {storage_count}: add \
+             more nodes, or choose fewer replicas"
+        )),
+    }
+}
+
+/// Refuses to move a shard if nodes that do not respond would block the move or leave it without a quorum.
+fn check_availability(
+    shard: usize,
+    members: &Members,
+    planned: &PlannedMove,
+    request: &ClusterChange,
+    survey: &Survey,
+) -> Result<(), String> {
+    let removed = if let ClusterChange::Remove { node } = request { Some(*node) } else { None };
+    let find_silent = |nodes: &BTreeSet<NodeId>| {
+        let others = nodes.iter().filter(|&&node| Some(node) != removed);
+        others.copied().find_map(|node| Some((node, survey.report(node).err()?)))
+    };
+    let responding = planned.from.iter().copied().filter(|&node| survey.is_reachable(node));
+    if !members.is_quorum(&responding.clone().filter(|&node| Some(node) != removed).collect()) {
+        if let Some((node, reason)) = find_silent(&planned.from) {
+            let suffix = removed.filter(|node| planned.from.contains(node));
+            let suffix = suffix.map_or_else(String::new, |removed| format!(" and node {removed}"));
+            return Err(format!(
+                "node {node} is not responding ({reason}): shard {shard} has no quorum without it{suffix}; bring \
+                 it back first"
+            ));
+        }
+        if let Some(node) = removed.filter(|_| responding.count() == 0) {
+            return Err(format!(
+                "node {node} has the only replica of shard {shard} and is not responding: bring it back, or use \
+                 `flashsale restore`"
+            ));
+        }
+    }
+    let target_responding = planned.to.iter().filter(|&&node| survey.is_reachable(node)).count();
+    let needed = if target_responding * 2 > planned.to.len() {
+        &planned.to - &planned.from
+    } else {
+        planned.to.clone()
+    };
+    // Of two lost nodes, one has to be removed first, although the other would receive some of its replicas.
+    match find_silent(&needed).filter(|_| removed.is_none_or(|node| survey.is_reachable(node))) {
+        Some((node, reason)) => Err(format!(
+            "node {node} is not responding ({reason}), and shard {shard} needs it: bring it back, or remove it \
+             first with `flashsale cluster remove-node {node}`"
+        )),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,153 @@
+use raft::replacement_history::ReplacementHistory;
+
+use super::*;
+use crate::config::Role;
+use crate::membership::change::tests::members;
+
+const SHARDS: u16 = 6;
+
+/// A cluster in which nodes 1 to 9 run, and those that are not members are empty.
+struct Cluster {
+    layout: Layout,
+    survey: Survey,
+}
+
+fn node(id: NodeId) -> LayoutNode {
+    LayoutNode { peer: format!("node-{id}:9080"), ..LayoutNode::default() }
+}
+
+fn add(ids: &[NodeId], replicas: Option<u16>) -> ClusterChange {
+    ClusterChange::Add { nodes: ids.iter().map(|&id| (id, node(id).peer)).collect(), replicas }
+}
+
+fn remove(node: NodeId) -> ClusterChange {
+    ClusterChange::Remove { node }
+}
+
+fn group(voters: &BTreeSet<NodeId>) -> Members {
+    members(&[&Vec::from_iter(voters.iter().copied())], &[])
+}
+
+impl Cluster {
+    fn new(node_count: NodeId, replicas: u16) -> Cluster {
+        let nodes = (1..=node_count).map(|id| (id, node(id))).collect();
+        let layout = Layout { replicas, nodes, ..Layout::default() };
+        let placement = placement::founding(&layout.storage_nodes(&BTreeSet::new()), replicas, SHARDS);
+        let empty = NodeReport { members: vec![Members::default(); SHARDS.into()], ..NodeReport::default() };
+        let survey = Survey {
+            members: placement.iter().map(|shard| group(&shard.voters)).collect(),
+            replacements: ReplacementHistory::default(),
+            reports: (1..=9).map(|id| (id, Ok(NodeReport { node: node(id), ..empty.clone() }))).collect(),
+        };
+        Cluster { layout, survey }
+    }
+
+    fn report(&mut self, id: NodeId) -> &mut NodeReport {
+        self.survey.reports.get_mut(&id).and_then(|report| report.as_mut().ok()).expect("the node runs")
+    }
+
+    fn stop(&mut self, id: NodeId) {
+        self.survey.reports.insert(id, Err("connection refused".into()));
+    }
+
+    /// Records `request`, and returns the nodes that will hold replicas.
+    #[track_caller]
+    fn start(&mut self, request: &ClusterChange) -> Vec<NodeId> {
+        self.layout = propose(&self.layout, request, &self.survey).expect("the change is accepted");
+        assert!(self.layout.is_carrying_out(request) && !self.layout.has_completed(request));
+        let moves = self.layout.change.iter().flat_map(|change| &change.moves);
+        Vec::from_iter(BTreeSet::from_iter(moves.flat_map(|planned| planned.to.clone())))
+    }
+
+    fn complete(&mut self) {
+        let moves = self.layout.change.iter().flat_map(|change| &change.moves);
+        self.survey.members = moves.map(|planned| group(&planned.to)).collect();
+        self.layout.complete_change();
+    }
+
+    #[track_caller]
+    fn assert_refuses(&self, request: &ClusterChange, expected: &str) {
+        let reason = propose(&self.layout, request, &self.survey).expect_err("the change is refused");
+        assert!(reason.contains(expected), "{reason}");
+    }
+}
+
+#[test]
+fn cluster_grows_and_shrinks_one_change_at_a_time() {
+    let mut cluster = Cluster::new(1, 1);
+    cluster.assert_refuses(&remove(1), "the only storage node");
+    cluster.assert_refuses(&add(&[2], Some(2)), "2 replicas are not supported");
+    cluster.assert_refuses(&add(&[2], Some(3)), "3 replicas need 3 storage nodes");
+    assert_eq!(cluster.start(&add(&[2, 3], Some(3))), [1, 2, 3]);
+    for other in [add(&[4], None), remove(1), ClusterChange::Rebalance { replicas: None }] {
+        cluster.assert_refuses(&other, "add-node 2=node-2:9080 3=node-3:9080 --replicas 3`");
+    }
+    cluster.complete();
+    assert!(
+        cluster.layout.has_completed(&add(&[2, 3], Some(3)))
+            && !cluster.layout.has_completed(&add(&[1], None))
+    );
+    cluster.assert_refuses(&add(&[1], None), "already a member");
+    cluster.assert_refuses(&remove(3), "would leave 2 storage nodes for 3 replicas");
+    cluster.assert_refuses(&remove(8), "not a member");
+    cluster.report(5).node.role = Role::Gateway;
+    assert_eq!(cluster.start(&add(&[4, 5], None)), [1, 2, 3, 4]);
+    cluster.complete();
+    assert_eq!(cluster.start(&remove(3)), [1, 2, 4]);
+    cluster.complete();
+    assert!(cluster.layout.has_completed(&remove(3)) && cluster.layout.nodes.keys().eq(&[1, 2, 4, 5]));
+    cluster.assert_refuses(&add(&[3], None), "cannot be reused");
+    cluster.survey.replacements = ReplacementHistory::from_pair(2, 6);
+    cluster.assert_refuses(&add(&[7], None), "--old 2 --new 6");
+}
+
+#[test]
+fn node_of_another_cluster_is_refused() {
+    let mut cluster = Cluster::new(3, 3);
+    cluster.report(4).members.pop();
+    cluster.assert_refuses(&add(&[4], None), "has 5 shards");
+    cluster.report(5).members[0] = group(&[5].into());
+    cluster.report(6).members[0] = group(&[20].into());
+    cluster.report(7).layout_version = 1;
+    for id in 5..=7 {
+        cluster.assert_refuses(&add(&[id], None), "data from another cluster");
+    }
+    cluster.stop(8);
+    cluster.assert_refuses(&add(&[8], None), "cannot join: connection refused");
+    // An empty node learns this cluster's memberships as soon as it connects.
+    cluster.report(9).members[0] = group(&[1, 2, 3].into());
+    cluster.start(&add(&[9], None));
+}
+
+#[test]
+fn only_the_lost_node_can_be_removed_while_it_is_needed() {
+    let mut cluster = Cluster::new(4, 3);
+    cluster.stop(2);
+    cluster.assert_refuses(&remove(3), "node 2 is not responding");
+    assert_eq!(cluster.start(&remove(2)), [1, 3, 4]);
+    let mut cluster = Cluster::new(3, 1);
+    cluster.stop(2);
+    cluster.assert_refuses(&remove(2), "the only replica of shard 1");
+    cluster.assert_refuses(&remove(3), "node 2 is not responding");
+}
+
+#[test]
+fn removal_of_a_lost_node_supersedes_any_change() {
+    let mut cluster = Cluster::new(1, 1);
+    cluster.start(&add(&[2, 3], Some(3)));
+    assert_eq!((cluster.start(&remove(3)), cluster.layout.replicas), (vec![1, 2], 1));
+    assert_eq!(cluster.start(&remove(2)), [1]);
+    cluster.complete();
+    assert_eq!((cluster.layout.removed, cluster.layout.added), ([2, 3].into(), [].into()));
+
+    let mut cluster = Cluster::new(4, 3);
+    cluster.start(&remove(4));
+    cluster.stop(2);
+    assert_eq!(cluster.start(&remove(2)), [1, 3, 4], "node 4 is needed after all");
+
+    let mut cluster = Cluster::new(3, 3);
+    cluster.start(&add(&[4], None));
+    cluster.stop(2);
+    assert_eq!(cluster.start(&remove(2)), [1, 3, 4]);
+    cluster.assert_refuses(&remove(4), "would leave 2 storage nodes");
+}

@@ -1,0 +1,244 @@
+//! Records cluster changes and replacements in the layout and reports their progress, on any node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use engine::{INITIAL_RULES_VERSION, ShardId};
+use raft::members::Members;
+use raft::types::NodeId;
+use tokio::time::timeout;
+use tracing::info;
+
+use crate::Node;
+use crate::membership::change::ReplaceStage;
+use crate::membership::coordinator::{Coordinator, Stages, StoredLayout};
+use crate::membership::layout::{ActiveChange, ClusterChange, Layout, LayoutNode};
+use crate::membership::proposal;
+use crate::membership::replace::Replacement;
+
+/// Number of times that a request is planned while other requests change the layout.
+const ATTEMPTS_MAX: usize = 3;
+/// Leaves most of a replacement call's time to its steps.
+const REPLACEMENT_READ_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChangeProgress {
+    pub is_done: bool,
+    pub change: Option<ClusterChange>,
+    /// The shards whose voters change. Empty once the change is complete.
+    pub moves: Vec<ShardMove>,
+    /// Reason for waiting that does not belong to one of the `moves`.
+    pub wait_reason: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShardMove {
+    pub shard: ShardId,
+    pub from: BTreeSet<NodeId>,
+    pub to: BTreeSet<NodeId>,
+    pub stage: ReplaceStage,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ChangeError {
+    /// The request changed nothing. The text has the reason and the remedy.
+    #[error("{0}")]
+    Refused(String),
+    /// The change may have been recorded. Repeating the request is safe.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+impl Node {
+    /// Records `request`, which the cluster then carries out by itself, or reports its progress if it is already
+    /// recorded. A dry run only validates and plans. Cancel safe.
+    ///
+    /// # Errors
+    /// See [`ChangeError`].
+    pub async fn change_cluster(
+        &self,
+        request: &ClusterChange,
+        is_dry_run: bool,
+    ) -> Result<ChangeProgress, ChangeError> {
+        Box::pin(self.coordinator.submit(request, is_dry_run)).await
+    }
+
+    /// Returns the newest layout that this node knows, and the progress of its change. Needs no quorum.
+    ///
+    /// # Errors
+    /// Fails if this node knows no node of the cluster.
+    pub async fn cluster_layout(&self) -> Result<(Layout, ChangeProgress), ChangeError> {
+        let coordinator = &self.coordinator;
+        let layout = match self.directory.layout() {
+            Some(layout) => Layout::clone(&layout),
+            None => coordinator.derive_layout(&coordinator.known_members()),
+        };
+        if layout.nodes.is_empty() {
+            return Err(ChangeError::Unavailable("this node has not reached the cluster yet".to_owned()));
+        }
+        let progress = coordinator.progress(&layout).await;
+        Ok((layout, progress))
+    }
+}
+
+impl Coordinator {
+    async fn submit(&self, request: &ClusterChange, is_dry_run: bool) -> Result<ChangeProgress, ChangeError> {
+        let done = || ChangeProgress { change: Some(request.clone()), ..idle() };
+        for _ in 0..ATTEMPTS_MAX {
+            let stored = self.read_layout().await?;
+            match &stored.layout {
+                Some(layout) if layout.is_carrying_out(request) => return Ok(self.progress(layout).await),
+                Some(layout) if layout.has_completed(request) => return Ok(done()),
+                _ => {}
+            }
+            let (mut layout, members) = match self.plan(stored.layout.as_ref(), request).await {
+                Ok(planned) => planned,
+                // The nodes' reports may already show the effects of a concurrent request.
+                Err(_) if self.read_layout().await?.version != stored.version => continue,
+                Err(error) => return Err(error),
+            };
+            let Some(change) = layout.change.clone() else { return Ok(done()) };
+            let is_in_place = stored.layout.as_ref().is_none_or(|stored| stored.change.is_none())
+                && change.leaving.is_empty()
+                && change.moves.iter().zip(&members).all(|(planned, members)| planned.is_complete(members));
+            if is_dry_run {
+                let is_done = is_in_place && change.joining.is_empty();
+                return Ok(ChangeProgress { is_done, ..describe(&change, &members, &Stages::new()) });
+            }
+            if is_in_place {
+                layout.complete_change();
+            }
+            if stored.layout.as_ref() == Some(&layout) {
+                return Ok(done());
+            }
+            if self.write_layout(stored.version, &mut layout).await? {
+                info!(change = %request, "cluster change recorded");
+                return Ok(if is_in_place { done() } else { describe(&change, &members, &Stages::new()) });
+            }
+        }
+        Err(ChangeError::Unavailable("other requests keep changing the layout; retry".to_owned()))
+    }
+
+    /// Returns the layout that starts `request`, and the memberships that it was planned on.
+    async fn plan(
+        &self,
+        stored: Option<&Layout>,
+        request: &ClusterChange,
+    ) -> Result<(Layout, Vec<Members>), ChangeError> {
+        let mut newcomers = match request {
+            ClusterChange::Add { nodes, .. } => nodes.clone(),
+            _ => BTreeMap::new(),
+        };
+        let current = stored.cloned().unwrap_or_else(|| {
+            let members = self.known_members();
+            let mut derived = self.derive_layout(&members);
+            // Without a stored layout, only this node's configuration says that an empty node is a member.
+            let holds_replicas = |node| members.iter().any(|members| members.contains(node));
+            derived.nodes.retain(|&node, _| holds_replicas(node) || !newcomers.contains_key(&node));
+            derived
+        });
+        newcomers.retain(|node, _| !current.nodes.contains_key(node) && !current.removed.contains(node));
+        let survey = self.survey(current.nodes.keys().copied(), &newcomers).await;
+        if let Some(shard) = survey.members.iter().position(|members| members.log_index.is_none()) {
+            return Err(ChangeError::Unavailable(format!("no replica of shard {shard} has responded yet")));
+        }
+        let layout = proposal::propose(&current, request, &survey).map_err(ChangeError::Refused)?;
+        let mut logged = survey.members.iter().flat_map(Members::all_voters);
+        match logged.find(|node| stored.is_none() && !current.nodes.contains_key(node)) {
+            Some(node) => {
+                Err(ChangeError::Unavailable(format!("this node has not learned of node {node} yet")))
+            }
+            None => Ok((layout, survey.members)),
+        }
+    }
+
+    /// Returns the stored layout, or the newest known one if shard 0 is unavailable: a replacement must be able
+    /// to repair the other shards meanwhile.
+    pub(super) async fn layout_for_replacement(&self) -> Option<Layout> {
+        if self.has_initial_rules() {
+            return None;
+        }
+        match timeout(REPLACEMENT_READ_TIMEOUT, self.read_layout()).await {
+            Ok(Ok(stored)) => stored.layout,
+            _ => self.directory.layout().as_deref().cloned(),
+        }
+    }
+
+    /// Records a replacement that is complete in every shard, if the cluster has stored a layout.
+    pub(super) async fn record_replacement(
+        &self,
+        replacement: &Replacement,
+        outgoing: &BTreeSet<NodeId>,
+    ) -> Result<(), ChangeError> {
+        if self.has_initial_rules() {
+            return Ok(());
+        }
+        let StoredLayout { version, layout } = self.read_layout().await?;
+        let Some(mut layout) =
+            layout.filter(|layout| outgoing.iter().any(|node| layout.nodes.contains_key(node)))
+        else {
+            return Ok(());
+        };
+        if let Some(change) = &layout.change {
+            return Err(ChangeError::Refused(change.conflict()));
+        }
+        // The next change fills in what a node that does not respond has not reported.
+        let reported = self.fetch_report(replacement.new).await.unwrap_or_default().node;
+        layout.replace_nodes(
+            outgoing,
+            replacement.new,
+            LayoutNode { peer: replacement.address.clone(), ..reported },
+        );
+        let is_stored = self.write_layout(version, &mut layout).await?;
+        is_stored
+            .then_some(())
+            .ok_or_else(|| ChangeError::Unavailable("the layout changed concurrently".to_owned()))
+    }
+
+    /// Returns whether shard 0 runs the rules version that has no register.
+    fn has_initial_rules(&self) -> bool {
+        self.replicas.slots().first().is_none_or(|slot| slot.stats.active_rules() <= INITIAL_RULES_VERSION)
+    }
+
+    fn derive_layout(&self, members: &[Members]) -> Layout {
+        Layout::derive(&self.config, members, &self.registry.retired())
+    }
+
+    async fn progress(&self, layout: &Layout) -> ChangeProgress {
+        let Some(change) = &layout.change else { return idle() };
+        let members = self.known_members();
+        match self.fetch_stages(layout.version).await {
+            Some(stages) => describe(change, &members, &stages),
+            None => ChangeProgress {
+                wait_reason: Some("the leader of shard 0 has not taken up the change yet".to_owned()),
+                ..describe(change, &members, &Stages::new())
+            },
+        }
+    }
+}
+
+fn idle() -> ChangeProgress {
+    ChangeProgress { is_done: true, change: None, moves: Vec::new(), wait_reason: None }
+}
+
+fn describe(change: &ActiveChange, members: &[Members], stages: &Stages) -> ChangeProgress {
+    let (mut moves, mut wait_reason) = (Vec::new(), None);
+    for (shard, (planned, members)) in (0..).zip(change.moves.iter().zip(members)) {
+        let stage = match stages.get(&shard) {
+            Some(stage) => stage.clone(),
+            None if planned.is_complete(members) => ReplaceStage::Done,
+            None => ReplaceStage::Waiting("queued".to_owned()),
+        };
+        if planned.from != planned.to {
+            moves.push(ShardMove {
+                shard: ShardId(shard),
+                from: planned.from.clone(),
+                to: planned.to.clone(),
+                stage,
+            });
+        } else if let ReplaceStage::Waiting(reason) = stage {
+            wait_reason = wait_reason.or_else(|| Some(format!("shard {shard}: {reason}")));
+        }
+    }
+    ChangeProgress { is_done: false, change: Some(change.request.clone()), moves, wait_reason }
+}

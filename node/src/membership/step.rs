@@ -1,0 +1,136 @@
+//! Carries out one step of a replacement or a move on a shard's leader.
+
+use std::collections::BTreeSet;
+
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::{BasicNode, ChangeMembers, Precondition, ServerState};
+use raft::members::Members;
+use raft::peer::Peers;
+use raft::types::{LogId, NodeId, Types};
+use tracing::info;
+
+use crate::archive::Archive;
+use crate::failover::leadership;
+use crate::journal::repair;
+use crate::membership::change::ReplaceStage;
+use crate::replica::Replica;
+
+/// Maximum lag, in entries, at which a learner is promoted to voter.
+pub(super) const PROMOTION_LAG_MAX: u64 = 64;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum ChangeStep {
+    /// Nothing to do now; report this stage.
+    Report(ReplaceStage),
+    /// Apply a membership change: `(change, keep removed voters as learners, stage after it commits)`.
+    Change(ChangeMembers<NodeId, BasicNode>, bool, ReplaceStage),
+    TransferLeadership,
+}
+
+impl ChangeStep {
+    /// Returns whether the incoming nodes need the journal and the archive before this step. An outgoing leader
+    /// checks too, because it may have files that its successor lacks.
+    pub(super) fn is_promoting(&self, members: &Members) -> bool {
+        let changes_voters = matches!(self, ChangeStep::Change(ChangeMembers::ReplaceAllVoters(_), ..));
+        (changes_voters || *self == ChangeStep::TransferLeadership) && !members.is_joint()
+    }
+}
+
+/// The state from which a leader computes a step.
+pub(super) struct LeaderView {
+    pub(super) leader: NodeId,
+    /// The committed membership.
+    pub(super) members: Members,
+    /// The leader and the nodes that it is connected to.
+    pub(super) connected: BTreeSet<NodeId>,
+    membership_log_id: Option<LogId>,
+}
+
+impl LeaderView {
+    /// Fails with the stage to report if this node does not lead, or a membership change is uncommitted.
+    pub(super) fn of(replica: &Replica, peers: &Peers) -> Result<LeaderView, ReplaceStage> {
+        let metrics = replica.raft.metrics().borrow_watched().clone();
+        if metrics.state != ServerState::Leader || !metrics.vote.committed {
+            return Err(ReplaceStage::Waiting(not_leader(metrics.id)));
+        }
+        if metrics.membership_config.log_id() != metrics.committed_membership_config.log_id() {
+            return Err(ReplaceStage::Swapping);
+        }
+        Ok(LeaderView {
+            leader: metrics.id,
+            members: Members::from_log(&metrics.membership_config).ok_or(ReplaceStage::Adding)?,
+            connected: peers.connected_nodes().into_iter().chain([metrics.id]).collect(),
+            membership_log_id: *metrics.membership_config.log_id(),
+        })
+    }
+
+    /// Takes `step` and returns the resulting stage. A leadership transfer goes to one of `successors`.
+    pub(super) async fn take(
+        &self,
+        replica: &Replica,
+        step: ChangeStep,
+        successors: Vec<NodeId>,
+    ) -> ReplaceStage {
+        let raft = &replica.raft;
+        match step {
+            ChangeStep::Report(stage) => stage,
+            ChangeStep::Change(change, keep_as_learners, stage) => {
+                info!(shard = %replica.shard, ?change, "changing membership");
+                // The change was computed from this membership, so it must not overwrite a concurrent change.
+                let precondition =
+                    Precondition::LastMembershipLogId { last_membership_log_id: self.membership_log_id };
+                match raft.change_membership_if(change, keep_as_learners, [precondition]).await {
+                    Ok(_) => stage,
+                    Err(error) => ReplaceStage::Waiting(describe_change_error(self.leader, &error)),
+                }
+            }
+            ChangeStep::TransferLeadership => {
+                if let Some(node) = leadership::least_lagging(raft, successors) {
+                    leadership::transfer(raft, node).await;
+                }
+                ReplaceStage::TransferringLeadership
+            }
+        }
+    }
+}
+
+/// Fails with the stage to report unless `node` has the replica's journal and archive.
+pub(super) async fn check_files_copied(
+    replica: &Replica,
+    peers: &Peers,
+    archive: &Archive,
+    node: NodeId,
+) -> Result<(), ReplaceStage> {
+    if !repair::is_copied_to(replica, peers, node).await {
+        return Err(ReplaceStage::Waiting(format!("node {node} is copying the event journal")));
+    }
+    if !archive.is_copied_to(replica, peers, node).await {
+        return Err(ReplaceStage::Waiting(format!("node {node} is copying the archive")));
+    }
+    Ok(())
+}
+
+fn describe_change_error(leader: NodeId, error: &RaftError<Types, ClientWriteError<Types>>) -> String {
+    match error {
+        RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => not_leader(leader),
+        RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
+            format!("node {leader} lost leadership; the change may still be committed")
+        }
+        RaftError::APIError(ClientWriteError::PreconditionFailed(_)) => {
+            "the membership changed concurrently".to_owned()
+        }
+        RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
+            ChangeMembershipError::InProgress(_) => "another membership change is in progress".to_owned(),
+            ChangeMembershipError::UncommittedLeaderLog(_) => {
+                format!("node {leader} has only just become the leader")
+            }
+            error => format!("node {leader} cannot change the membership: {error}"),
+        },
+        RaftError::Fatal(_) => format!("node {leader} is shutting down"),
+    }
+}
+
+fn not_leader(node: NodeId) -> String {
+    format!("node {node} is no longer the leader")
+}

@@ -1,0 +1,122 @@
+//! Collects the nodes' own reports, on which a change is validated and planned.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::codec;
+use futures_util::future::join_all;
+use raft::members::Members;
+use raft::peer::{Error, Refusal};
+use raft::replacement_history::ReplacementHistory;
+use raft::types::NodeId;
+use tokio::time::Instant;
+
+use crate::call;
+use crate::config::NodeAttributes;
+use crate::membership::coordinator::Coordinator;
+use crate::membership::layout::LayoutNode;
+use crate::membership::status::STATUS_TIMEOUT;
+
+/// What a node knows of itself and of its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct NodeReport {
+    pub(crate) node: LayoutNode,
+    pub(crate) connected: BTreeSet<NodeId>,
+    pub(crate) replacements: ReplacementHistory,
+    /// The newest membership of each shard that the node knows.
+    pub(crate) members: Vec<Members>,
+    /// 0 if the node knows no stored layout.
+    pub(crate) layout_version: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct Survey {
+    /// The newest membership of each shard that a member reported.
+    pub(crate) members: Vec<Members>,
+    /// The union of the members' replacement histories.
+    pub(crate) replacements: ReplacementHistory,
+    /// The report of each queried node, or why there is none.
+    pub(crate) reports: BTreeMap<NodeId, Result<NodeReport, String>>,
+}
+
+impl Survey {
+    pub(crate) fn report(&self, node: NodeId) -> Result<&NodeReport, String> {
+        self.reports.get(&node).ok_or("it was not queried")?.as_ref().map_err(String::clone)
+    }
+
+    pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
+        self.report(node).is_ok()
+    }
+}
+
+impl Coordinator {
+    /// Returns the newest known membership of each shard.
+    pub(super) fn known_members(&self) -> Vec<Members> {
+        self.replicas.slots().iter().map(|slot| self.directory.members(slot.shard)).collect()
+    }
+
+    pub(super) fn local_report(&self) -> NodeReport {
+        let NodeAttributes { zone, role } = self.config.attributes_of(self.config.node);
+        let peer = self.config.members.get(&self.config.node).cloned().unwrap_or_default();
+        NodeReport {
+            node: LayoutNode { peer, http: self.config.http.clone(), zone, role },
+            connected: self.peers.connected_nodes().into_iter().collect(),
+            replacements: self.registry.replacements(),
+            members: self.known_members(),
+            layout_version: self.directory.layout().map_or(0, |layout| layout.version),
+        }
+    }
+
+    pub(super) async fn fetch_report(&self, node: NodeId) -> Result<NodeReport, String> {
+        if node == self.config.node {
+            return Ok(self.local_report());
+        }
+        let deadline = Instant::now() + STATUS_TIMEOUT;
+        decode_report(self.peers.call(node, 0, call::NODE_REPORT, Bytes::new(), deadline).await)
+    }
+
+    /// Queries the `members`, and the `newcomers` at their addresses. The reports of newcomers are not merged,
+    /// because they may describe another cluster.
+    pub(super) async fn survey(
+        &self,
+        members: impl Iterator<Item = NodeId>,
+        newcomers: &BTreeMap<NodeId, String>,
+    ) -> Survey {
+        let members = members.map(|node| async move { (node, self.fetch_report(node).await) });
+        let newcomers = newcomers
+            .iter()
+            .map(|(&node, peer)| async move { (node, self.visit_newcomer(node, peer).await) });
+        let (members, newcomers) = tokio::join!(join_all(members), join_all(newcomers));
+        let (mut newest, mut replacements) = (self.known_members(), self.registry.replacements());
+        for report in members.iter().filter_map(|(_, report)| report.as_ref().ok()) {
+            for (newest, reported) in newest.iter_mut().zip(&report.members) {
+                *newest = std::mem::take(newest).newer(reported.clone());
+            }
+            replacements = replacements.merge(&report.replacements);
+        }
+        Survey { members: newest, replacements, reports: members.into_iter().chain(newcomers).collect() }
+    }
+
+    /// Fetches the report of a node that is not a member, without recording anything about it.
+    async fn visit_newcomer(&self, node: NodeId, peer: &str) -> Result<NodeReport, String> {
+        let is_connected =
+            self.peers.connected_nodes().contains(&node) && self.peers.address(node).as_deref() == Some(peer);
+        if is_connected || node == self.config.node {
+            return self.fetch_report(node).await;
+        }
+        decode_report(
+            self.peers.call_once(node, peer, call::NODE_REPORT, Instant::now() + STATUS_TIMEOUT).await,
+        )
+    }
+}
+
+fn decode_report(response: Result<Bytes, Error>) -> Result<NodeReport, String> {
+    match response {
+        Ok(response) => codec::decode(&response).map_err(|error| error.to_string()),
+        Err(Error::Refused { refusal: Refusal::UnknownCallKind, .. }) => {
+            Err("it runs an older release".to_owned())
+        }
+        Err(error) => Err(error.to_string()),
+    }
+}
