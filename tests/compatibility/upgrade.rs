@@ -168,6 +168,7 @@ async fn verify_mixed(cluster: &Cluster, name: &str, writes: &mut Vec<Exchange>)
             assert_eq!(response.status, status, "{request:?}: {response:?}");
         }
     }
+    cluster.cli(&[1], "cluster rebalance").await.assert_fails(1, "upgrade every node");
     writes.extend(sale::run(api, 1, &format!("{name}-current")).await);
     let released = sale::run(api, 3, &format!("{name}-released")).await;
     verify_replays(api, &released).await;
