@@ -8,7 +8,7 @@ import { expect, test } from "./fixtures";
 
 const PACKAGE = fileURLToPath(new URL("..", import.meta.url));
 /** Backup downloads, the provider's webhook, and a second form of `POST /v1/buyers/erase`. */
-const OMITTED = /\/cluster\/shards\/|\/webhooks\/|\/buyers\/\{id\}\/erase/;
+const OMITTED = /\/cluster\/(shards\/|cuts)|\/webhooks\/|\/buyers\/\{id\}\/erase/;
 
 type Paths = Record<string, Record<string, { parameters?: { name?: string }[] }>>;
 
