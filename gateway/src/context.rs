@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use axum::http::HeaderMap;
-use engine::{Command, IdempotencyScope, ProductId, Query, ShardId, ShardResponse};
+use engine::lanes::lane_shard;
+use engine::limits::PRODUCTS_PER_SHARD;
+use engine::{Command, IdempotencyScope, ProductFilter, ProductId, Query, ShardId, ShardResponse};
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
 use prometheus_client::registry::Registry;
@@ -215,8 +217,8 @@ impl<P: Ports> Context<P> {
         }
     }
 
-    /// Waits until this node has applied every acknowledged change on the shard of `product`, or on all
-    /// shards if `product` is `None`. Requires the viewer role, because it costs a quorum round trip per
+    /// Waits until this node has applied every acknowledged change on the shards of the group of `product`, or on
+    /// all shards if `product` is `None`. Requires the viewer role, because it costs a quorum round trip per
     /// shard.
     pub(crate) async fn catch_up(
         &self,
@@ -225,10 +227,25 @@ impl<P: Ports> Context<P> {
         deadline: Instant,
     ) -> Result<(), Problem> {
         self.authenticator.authorize_operator(headers, Role::Viewer)?;
-        let (inventory, only_shard) =
-            (self.ports.inventory(), product.map(|product| self.shard_of(&product)));
-        let shards = only_shard.map_or(0..inventory.shard_count(), |shard| shard.0..shard.0 + 1);
-        let barriers = shards.map(ShardId).map(|shard| async move {
+        let shard_count = self.ports.inventory().shard_count();
+        let Some(product) = product else {
+            return self.catch_up_shards((0..shard_count).map(ShardId).collect(), deadline).await;
+        };
+        self.catch_up_shards(vec![self.shard_of(&product)], deadline).await?;
+        // The group's products are now known. Their lanes are on the same consecutive shards.
+        let group = ProductFilter { sku: None, group: product.group().parse().ok() };
+        let products = self.ports.inventory().products(&group, None, PRODUCTS_PER_SHARD);
+        let lanes = products.into_iter().map(|view| view.terms.lanes).max().unwrap_or(1);
+        self.catch_up_shards(
+            (1..lanes).map(|lane| lane_shard(&product, lane, shard_count)).collect(),
+            deadline,
+        )
+        .await
+    }
+
+    async fn catch_up_shards(&self, shards: Vec<ShardId>, deadline: Instant) -> Result<(), Problem> {
+        let inventory = self.ports.inventory();
+        let barriers = shards.into_iter().map(|shard| async move {
             let response = self.query(shard, Query::EventSequence, deadline).await?;
             let ShardResponse::EventSequence(sequence) = response else {
                 return Err(Problem::unexpected(&response));

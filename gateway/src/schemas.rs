@@ -240,6 +240,10 @@ pub(crate) fn event_cursor() -> Object {
     string().pattern(Some("^[A-Za-z0-9_-]+$")).examples(["now"]).build()
 }
 
+pub(crate) fn capture_name() -> Object {
+    string().pattern(Some("^[0-9]{1,10}-[0-9a-f]{16}$")).build()
+}
+
 pub(crate) fn archive_file_name() -> Object {
     string().pattern(Some(r"^(0|[1-9][0-9]{0,17})-(0|[1-9][0-9]{0,17})-[0-9a-f]{32}\.orders$")).build()
 }

@@ -1,5 +1,8 @@
 //! Serves the parts of a backup: a shard's snapshot, and the events and archive files that belong to it.
 
+pub(crate) mod cut;
+pub(crate) mod download;
+pub(crate) mod exports;
 pub(crate) mod journal_page;
 
 use std::time::Duration;
@@ -14,6 +17,7 @@ use tokio::time::Instant;
 
 use self::journal_page::JournalPage;
 use crate::journal::{READERS_CONSUMER, ReadError};
+use crate::remote::Read;
 use crate::{Node, ReplicaReport};
 
 /// Interval between checks for the finished snapshot.
@@ -22,10 +26,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Interval between snapshot triggers until a snapshot covers the required index.
 const TRIGGER_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Timeout for reading about a megabyte from another node's busy disk.
+const REMOTE_TIMEOUT: Duration = Duration::from_secs(20);
+
 #[derive(Debug, thiserror::Error)]
 pub enum BackupSnapshotError {
     #[error("no such shard")]
     UnknownShard,
+    #[error("the capture is unknown or has expired; take a new cut")]
+    UnknownCapture,
     /// Fewer than a quorum of members reported their last log index.
     #[error("cannot reach a quorum of the shard's members")]
     NoQuorum,
@@ -59,7 +68,7 @@ fn unavailable(reason: impl ToString) -> BackupReadError {
 const BEHIND: &str = "this node has not caught up with the snapshot";
 
 impl Node {
-    /// Returns a snapshot of `shard` that includes every write acknowledged before this call.
+    /// Returns a snapshot of a shard held here that includes every write acknowledged before this call.
     ///
     /// Writes the shard's state to disk unless the current snapshot is already up to date.
     pub async fn snapshot(
@@ -67,7 +76,7 @@ impl Node {
         shard: ShardId,
         deadline: Instant,
     ) -> Result<SnapshotFile, BackupSnapshotError> {
-        let replica = self.replicas.get(usize::from(shard.0)).ok_or(BackupSnapshotError::UnknownShard)?;
+        let replica = self.replicas.get(shard).ok_or(BackupSnapshotError::UnknownShard)?;
         let reports = self.reports(shard, false, None).await;
         // Every quorum includes a node whose log has all acknowledged entries, so the highest reported index
         // covers them.
@@ -107,7 +116,9 @@ impl Node {
         after: u64,
         through: u64,
     ) -> Result<Bytes, BackupReadError> {
-        self.replicas.get(usize::from(shard.0)).ok_or(BackupReadError::UnknownShard)?;
+        if !self.holds(shard) {
+            return self.read_remote_file(shard, Read::JournalPage { after, through }).await;
+        }
         // A replica that is behind may have the events, but not know of a later erasure.
         if self.inspect(shard, Shard::event_sequence).await.is_none_or(|applied| applied < through) {
             return Err(unavailable(BEHIND));
@@ -133,7 +144,9 @@ impl Node {
         id: ArchiveFileId,
         log_index: u64,
     ) -> Result<Bytes, BackupReadError> {
-        let replica = self.replicas.get(usize::from(shard.0)).ok_or(BackupReadError::UnknownShard)?;
+        let Some(replica) = self.replicas.serving(shard) else {
+            return self.read_remote_file(shard, Read::ArchiveFile { id, log_index }).await;
+        };
         if replica.stats.applied_index() < log_index {
             return Err(unavailable(BEHIND));
         }
@@ -156,6 +169,13 @@ impl Node {
             return Err(BackupReadError::FileOutdated);
         }
         self.read_archive_bytes(shard, id).await.map_err(unavailable)
+    }
+
+    async fn read_remote_file(&self, shard: ShardId, read: Read) -> Result<Bytes, BackupReadError> {
+        self.replicas.slot(shard).ok_or(BackupReadError::UnknownShard)?;
+        let file: Option<Vec<u8>> =
+            self.read_remote(shard, read, REMOTE_TIMEOUT).await.map_err(unavailable)?;
+        file.map(Bytes::from).ok_or(BackupReadError::FileOutdated)
     }
 }
 

@@ -3,6 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use engine::ProductId;
+use engine::lanes::CutError;
+
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("cannot {action} {path}: {source}")]
@@ -33,6 +36,15 @@ pub(crate) enum Error {
          new backup"
     )]
     ArchiveChanging { shard: u16, file: String, attempts: u32 },
+    #[error(
+        "the snapshots of product {product} are inconsistent: {cause}; run `flashsale audit` and take a new backup"
+    )]
+    InconsistentLanes { product: ProductId, cause: CutError },
+    #[error(
+        "cannot download the capture of shard {shard} ({reason}); check `flashsale cluster status` and the nodes' \
+         logs, then take a new backup"
+    )]
+    CaptureLost { shard: u16, reason: String },
     #[error(transparent)]
     Files(#[from] node::restore::Error),
     #[error(transparent)]

@@ -10,7 +10,7 @@ use engine::archive::ArchiveFileId;
 use node::restore::{self, BackupFiles, VerifiedSnapshot};
 use serde::{Deserialize, Serialize};
 
-use super::{Error, private};
+use super::{Error, lanes, private};
 
 const FILE_NAME: &str = "manifest.json";
 /// The format of a backup that has only snapshots. Releases without a journal can restore it.
@@ -98,7 +98,7 @@ impl Shard {
     }
 
     /// Verifies the files of `shard` in `dir`, and that none of the snapshot's archive files is left out.
-    fn verify(&self, dir: &Path, shard: u16) -> Result<(), Error> {
+    fn verify(&self, dir: &Path, shard: u16) -> Result<VerifiedSnapshot, Error> {
         let path = dir.join(shard_file_name(shard));
         let snapshot = restore::verify_snapshot(&path, ShardId(shard))?;
         if (snapshot.bytes, snapshot.crc32c, snapshot.log_index) != (self.bytes, self.crc32c, self.log_index)
@@ -111,7 +111,8 @@ impl Shard {
         if let Some(file) = required.find(|file| !listed.contains(file)) {
             return Err(Error::ArchiveFileUnlisted { path: dir.join(file) });
         }
-        self.history().try_for_each(|file| file.verify(dir, shard))
+        self.history().try_for_each(|file| file.verify(dir, shard))?;
+        Ok(snapshot)
     }
 }
 
@@ -202,11 +203,13 @@ impl Manifest {
             return Err(invalid("checksum mismatch".to_owned()));
         }
         let mut files = BackupFiles { dir: dir.to_owned(), snapshots: Vec::new(), history: Vec::new() };
+        let mut snapshots = Vec::new();
         for (number, shard) in (0..).zip(&manifest.shards) {
-            shard.verify(dir, number)?;
+            snapshots.push(shard.verify(dir, number)?);
             files.snapshots.push(dir.join(shard_file_name(number)));
             files.history.extend(shard.history().map(|entry| entry.file.clone()));
         }
+        lanes::check(&snapshots)?;
         Ok((manifest, files))
     }
 

@@ -1,12 +1,13 @@
 //! `flashsale backup`: downloads every shard and writes the manifest.
 
+mod download;
 mod shard;
 
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use self::shard::ShardDownload;
+use self::download::Download;
 use super::responses::ClusterStatus;
 use super::{Call, Error, Target};
 use crate::backup::{self, Manifest, manifest};
@@ -15,7 +16,8 @@ use crate::output;
 /// Backs up a running cluster, for use with `flashsale restore`.
 ///
 /// Each shard is snapshotted at one committed log index and includes every write acknowledged before the
-/// backup started, with its retained events and archived orders. Sales continue during the backup. All files
+/// backup started, with its retained events and archived orders. The shards that have lanes are captured
+/// together, so that no unit in a transfer is duplicated or lost. Sales continue during the backup. All files
 /// are verified and listed in a manifest, which is written last: a directory without one is incomplete. A
 /// backup contains buyer data, so protect it like the data directories.
 #[derive(Debug, clap::Args)]
@@ -36,11 +38,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let (api, status) = (target.api_at(&urls)?, reply.json::<ClusterStatus>()?);
     prepare_dir(&out)?;
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
-    let mut shards = Vec::new();
-    for shard in 0..shard_count {
-        shards.push(ShardDownload { api: &api, out: &out, shard }.run().await?);
-        output::note(format!("downloaded {} of {shard_count} shards", shards.len()));
-    }
+    let shards = Download::new(&api, &out, shard_count).run().await?;
     let nodes = status.nodes.iter().map(|node| manifest::Node { id: node.id, http: node.http.clone() });
     let manifest = Manifest::new(status.name, nodes.collect(), shards);
     manifest.clone().write(&out)?;

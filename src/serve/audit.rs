@@ -1,10 +1,13 @@
 //! The cluster audit: checks each replica's counts and payments, and that the replicas agree.
 
+mod collect;
+mod lanes;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(super) use collect::run;
 use engine::snapshot::{
     CappedList, Mismatch, MismatchKind, OpenAlarms, PaymentStats, ProductAudit as EngineAudit,
 };
@@ -12,8 +15,27 @@ use engine::{ShardId, Stock};
 use gateway::port::{AuditReport, PaymentAudit, PaymentCounts, ProductAudit, ReplicaHash, ShardAudit};
 use node::{AuditResult, ReplicaReport};
 
+/// The reports of a shard's reachable voters.
+struct ShardReports {
+    shard: ShardId,
+    voters: BTreeSet<u64>,
+    reports: Vec<ReplicaReport>,
+}
+
+impl ShardReports {
+    /// Returns the audit with the highest applied index, and its node.
+    fn latest(&self) -> Option<(u64, &AuditResult)> {
+        let audits = self.reports.iter().filter_map(|report| Some((report.node, audit_result(report)?)));
+        audits.max_by_key(|(_, audit)| audit.index)
+    }
+
+    fn is_missing(&self, node: u64) -> bool {
+        self.voters.contains(&node) && self.reports.iter().all(|report| report.node != node)
+    }
+}
+
 /// Returns the highest log index for which every report has a state hash.
-pub(super) fn common_index(reports: &[ReplicaReport]) -> Option<u64> {
+fn common_index(reports: &[ReplicaReport]) -> Option<u64> {
     let mut indexes = reports
         .iter()
         .filter_map(audit_result)
@@ -23,11 +45,11 @@ pub(super) fn common_index(reports: &[ReplicaReport]) -> Option<u64> {
 }
 
 /// Combines the replicas' reports into one audit report.
-pub(super) fn build_report(nodes: &BTreeSet<u64>, reports: &[(ShardId, Vec<ReplicaReport>)]) -> AuditReport {
+fn build_report(audited: &[ShardReports]) -> AuditReport {
     let (mut violations, mut products, mut shards) = (Vec::new(), Vec::new(), Vec::new());
-    for (shard, reports) in reports {
-        if reports.len() * 2 <= nodes.len() {
-            let (reached, total) = (reports.len(), nodes.len());
+    for ShardReports { shard, voters, reports } in audited {
+        if reports.len() * 2 <= voters.len() {
+            let (reached, total) = (reports.len(), voters.len());
             violations.push(format!("shard {shard}: only {reached} of {total} replicas could be reached"));
         }
         shards.push(compare_hashes(*shard, reports, &mut violations));
@@ -37,31 +59,28 @@ pub(super) fn build_report(nodes: &BTreeSet<u64>, reports: &[(ShardId, Vec<Repli
                 violations.push(format!("shard {shard} on node {node}: the state does not match its hash"));
             }
             for product_audit in &audit.products {
-                products.push(audit_product(node, audit.index, product_audit, &mut violations));
+                let row = audit_product(node, audit.index, product_audit, &mut violations);
+                products.extend(product_audit.lane.is_none().then_some(row));
             }
             violations.extend(payment_violations(node, audit));
         }
     }
-    let (reached, not_reached) =
-        nodes.iter().partition(|&&node| reports.iter().all(|entry| has_report(node, entry)));
-    let (ok, payments) = (violations.is_empty(), sum_payments(reports));
+    products.extend(lanes::by_product(audited).values().filter_map(|lanes| lanes::merge(lanes)));
+    let nodes: BTreeSet<u64> = audited.iter().flat_map(|shard| &shard.voters).copied().collect();
+    let (not_reached, reached) =
+        nodes.into_iter().partition(|&node| audited.iter().any(|shard| shard.is_missing(node)));
+    let (ok, payments) = (violations.is_empty(), sum_payments(audited));
     AuditReport { ok, violations, reached, not_reached, products, shards, payments }
 }
 
 /// Sums payments and alarms over the shards, using each shard's replica with the highest applied index.
-fn sum_payments(reports: &[(ShardId, Vec<ReplicaReport>)]) -> PaymentAudit {
+fn sum_payments(audited: &[ShardReports]) -> PaymentAudit {
     let (mut totals, mut alarms) = (PaymentStats::default(), OpenAlarms::default());
-    for (_, reports) in reports {
-        if let Some(latest) = reports.iter().filter_map(audit_result).max_by_key(|audit| audit.index) {
-            latest.products.iter().for_each(|product| totals.add(&product.payments));
-            alarms.append(latest.payments.alarms.clone());
-        }
+    for (_, latest) in audited.iter().filter_map(ShardReports::latest) {
+        latest.products.iter().for_each(|product| totals.add(&product.payments));
+        alarms.append(latest.payments.alarms.clone());
     }
     PaymentAudit::new(&totals, alarms)
-}
-
-fn has_report(node: u64, (_, reports): &(ShardId, Vec<ReplicaReport>)) -> bool {
-    reports.iter().any(|report| report.node == node)
 }
 
 fn audit_result(report: &ReplicaReport) -> Option<&AuditResult> {
@@ -99,7 +118,9 @@ fn audit_product(
     let EngineAudit { ref product, stock, counted_held, counted_sold, orders, frozen, .. } = *product_audit;
     let Stock { total, available, held, sold, .. } = stock;
     let mut add_violation = |message: &str| {
-        violations.push(format!("product {product} on node {node} at log index {index}: {message}"));
+        let lane =
+            product_audit.lane.0.as_ref().map(|view| format!(", lane {},", view.lane)).unwrap_or_default();
+        violations.push(format!("product {product}{lane} on node {node} at log index {index}: {message}"));
     };
     if available.checked_add(held).and_then(|sum| sum.checked_add(sold)) != Some(total) {
         add_violation(&format!(

@@ -1,32 +1,22 @@
 //! The gateway's operator backend: cluster status, audit, membership changes, snapshots and readiness.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use engine::{ProductId, ShardId};
-use futures_util::future::join_all;
-use futures_util::stream::{StreamExt, try_unfold};
 use gateway::port::{
-    AuditReport, ClusterAdmin, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus, Replacement,
-    ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus, ShardSnapshot, SnapshotExportError,
+    AuditReport, ClusterAdmin, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus, Cut,
+    CutShard, Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus,
+    ShardSnapshot, SnapshotExportError,
 };
 use node::restore::BackupReadError;
-use node::{BackupSnapshotError, ChangeError, Node, ReplaceError, ReplaceStage, ReplicaReport};
-use raft::snapshot::SnapshotFile;
+use node::{BackupSnapshotError, CaptureId, ChangeError, Node, ReplaceError, ReplaceStage, SnapshotDownload};
 use tokio::sync::Semaphore;
 
 use super::{audit, cluster_status};
-
-/// Maximum polls while waiting for the replicas to have a state hash at the same log index.
-const POLLS_MAX: u32 = 20;
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum number of times that one audit recounts a shard's state.
-const RECOUNTS_MAX: u32 = 3;
-const CHUNK_BYTES: usize = 1 << 20;
 
 /// The [`ClusterAdmin`] implementation backed by this node.
 pub(super) struct NodeClusterAdmin {
@@ -41,33 +31,6 @@ pub(super) struct NodeClusterAdmin {
     pub(super) was_ready: AtomicBool,
 }
 
-impl NodeClusterAdmin {
-    fn shards(&self) -> impl Iterator<Item = ShardId> {
-        (0..self.node.config().shards).map(ShardId)
-    }
-
-    /// Collects the replicas' audit reports. Their state hashes must share a log index, so the audit is run
-    /// up to `RECOUNTS_MAX` times. It is slow, so cheap status polls first wait for lagging replicas.
-    async fn audit_shard(&self, shard: ShardId, product: Option<&ProductId>) -> Vec<ReplicaReport> {
-        for _ in 1..POLLS_MAX {
-            let reports = self.node.reports(shard, false, None).await;
-            if is_comparable(&reports) {
-                break;
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        let mut reports = self.node.reports(shard, true, product.cloned()).await;
-        for _ in 1..RECOUNTS_MAX {
-            if is_comparable(&reports) {
-                break;
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-            reports = self.node.reports(shard, true, product.cloned()).await;
-        }
-        reports
-    }
-}
-
 impl ClusterAdmin for NodeClusterAdmin {
     async fn cluster_status(&self) -> ClusterStatus {
         cluster_status::collect(&self.node, &self.http_addresses).await
@@ -75,21 +38,7 @@ impl ClusterAdmin for NodeClusterAdmin {
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {
         let _permit = self.audit_permit.acquire().await.expect("the semaphore is never closed");
-        let product = product.as_ref();
-        let shard_count = self.node.config().shards;
-        let shards: BTreeSet<ShardId> = match product {
-            Some(product) => [product.shard(shard_count)].into(),
-            None => self.shards().collect(),
-        };
-        let requests =
-            shards.into_iter().map(|shard| async move { (shard, self.audit_shard(shard, product).await) });
-        let reports = join_all(requests).await;
-        let members = reports.iter().map(|(shard, _)| self.node.members(*shard));
-        let nodes: BTreeSet<u64> = members.flat_map(|members| members.all_voters()).collect();
-        let mut report = audit::build_report(&nodes, &reports);
-        report.violations.extend(self.node.audit_archive(product).await);
-        report.ok &= report.violations.is_empty();
-        report
+        Box::pin(audit::run(&self.node, product.as_ref())).await
     }
 
     async fn change_cluster(
@@ -127,22 +76,27 @@ impl ClusterAdmin for NodeClusterAdmin {
 
     /// Streams a snapshot that includes every write acknowledged so far.
     async fn snapshot(&self, shard: u16, deadline: Instant) -> Result<ShardSnapshot, SnapshotExportError> {
-        let file =
-            self.node.snapshot(ShardId(shard), deadline.into()).await.map_err(|error| match error {
-                BackupSnapshotError::UnknownShard => SnapshotExportError::ShardNotFound,
-                cause => {
-                    tracing::warn!(shard, error = %cause, "cannot provide a snapshot");
-                    SnapshotExportError::Unavailable
-                }
-            })?;
-        let index = file.meta().last_log_id.map_or(0, |last| last.index);
-        let size_bytes = file.file_bytes();
-        let content = try_unfold((file, 0), |(file, offset)| async move {
-            let (file, chunk) = read_chunk(file, offset).await?;
-            let next_offset = offset + chunk.len() as u64;
-            io::Result::Ok((!chunk.is_empty()).then_some((chunk, (file, next_offset))))
-        });
-        Ok(ShardSnapshot { index, size_bytes, content: content.boxed() })
+        to_port(shard, self.node.download_snapshot(ShardId(shard), deadline.into()).await)
+    }
+
+    async fn cut(&self) -> Result<Cut, SnapshotExportError> {
+        let captures = self.node.cut_lanes().await.map_err(|error| {
+            tracing::warn!(%error, "cannot take a cut across lanes");
+            SnapshotExportError::Unavailable
+        })?;
+        let shards =
+            captures.into_iter().map(|(shard, id)| CutShard { id: shard.0, capture: id.to_string() });
+        Ok(Cut { shards: shards.collect() })
+    }
+
+    async fn capture(
+        &self,
+        shard: u16,
+        name: &str,
+        deadline: Instant,
+    ) -> Result<ShardSnapshot, SnapshotExportError> {
+        let id = CaptureId::parse(name).ok_or(SnapshotExportError::CaptureNotFound)?;
+        to_port(shard, self.node.download_capture(ShardId(shard), id, deadline.into()).await)
     }
 
     async fn journal_page(&self, shard: u16, after: u64, through: u64) -> Result<Bytes, SnapshotExportError> {
@@ -177,12 +131,16 @@ impl ClusterAdmin for NodeClusterAdmin {
         }
         if !self.node.is_member() {
             return Err(
-                "this node is not a member of the cluster yet; add it with `flashsale cluster replace`"
+                "this node is not a member of the cluster yet; add it with `flashsale cluster add-node` or \
+                 `flashsale cluster replace`"
                     .into(),
             );
         }
         if !self.node.can_reach_quorum() {
             return Err("this node cannot reach a quorum".into());
+        }
+        if !self.was_ready.load(Ordering::Acquire) && !self.node.is_mirror_loaded() {
+            return Err("this node is loading the products of the shards that it does not hold".into());
         }
         // After a process pause, such as a VM suspend, new requests are timestamped with the start of the
         // pause. A leader elected since then rejects them. Check this only at startup: an overloaded machine
@@ -206,8 +164,21 @@ fn export_error(shard: u16, error: &BackupReadError) -> SnapshotExportError {
     }
 }
 
-fn is_comparable(reports: &[ReplicaReport]) -> bool {
-    reports.len() < 2 || audit::common_index(reports).is_some()
+fn to_port(
+    shard: u16,
+    result: Result<SnapshotDownload, BackupSnapshotError>,
+) -> Result<ShardSnapshot, SnapshotExportError> {
+    match result {
+        Ok(SnapshotDownload { index, size_bytes, content }) => {
+            Ok(ShardSnapshot { index, size_bytes, content })
+        }
+        Err(BackupSnapshotError::UnknownShard) => Err(SnapshotExportError::ShardNotFound),
+        Err(BackupSnapshotError::UnknownCapture) => Err(SnapshotExportError::CaptureNotFound),
+        Err(error) => {
+            tracing::warn!(shard, %error, "cannot provide a snapshot");
+            Err(SnapshotExportError::Unavailable)
+        }
+    }
 }
 
 fn map_stage(stage: ReplaceStage) -> ReplacementStage {
@@ -219,12 +190,4 @@ fn map_stage(stage: ReplaceStage) -> ReplacementStage {
         ReplaceStage::Swapping => ReplacementStage::Swapping,
         ReplaceStage::Waiting(reason) | ReplaceStage::Refused(reason) => ReplacementStage::Waiting { reason },
     }
-}
-
-async fn read_chunk(file: SnapshotFile, offset: u64) -> io::Result<(SnapshotFile, Bytes)> {
-    let reading = tokio::task::spawn_blocking(move || {
-        let chunk = file.read_raw_at(offset, CHUNK_BYTES)?;
-        Ok((file, chunk))
-    });
-    reading.await.map_err(io::Error::other)?
 }

@@ -2,13 +2,15 @@
 
 use std::cmp::Reverse;
 
+use bincode::{Decode, Encode};
+
 use crate::shard::Shard;
-use crate::types::view::OrderView;
+use crate::types::view::{OrderView, ReservationView};
 use crate::types::{LogTime, OrderId, ReservationId};
 
 /// A record's position in every list: newest first, with ties broken by the random bits of the id. It never
 /// changes and is the same on every replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct ListCursor {
     created_at: Reverse<LogTime>,
     random: u64,
@@ -20,6 +22,10 @@ impl ListCursor {
 
     pub(crate) fn new(created_at: LogTime, random: u64) -> ListCursor {
         ListCursor { created_at: Reverse(created_at), random }
+    }
+
+    pub fn of_reservation(reservation: &ReservationView) -> ListCursor {
+        ListCursor::new(reservation.created_at, reservation.id.random())
     }
 
     pub fn of_order(order: &OrderView) -> ListCursor {

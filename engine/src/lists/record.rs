@@ -1,5 +1,7 @@
 //! The interface that lists need from reservations and orders, and the filter that selects among them.
 
+use bincode::{Decode, Encode};
+
 use super::cursor::ListCursor;
 use crate::snapshot::StateSnapshot;
 use crate::state::Slot;
@@ -71,7 +73,7 @@ impl Record for Order {
 }
 
 /// Selects the records that match every field that is set. `S` is the status type.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Filter<S> {
     pub product: Option<ProductId>,
     pub group: Option<GroupId>,

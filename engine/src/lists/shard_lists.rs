@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bincode::{Decode, Encode};
 use itertools::Itertools;
 
 use super::cursor::ListCursor;
@@ -72,11 +73,22 @@ fn update_slots<K: Ord + Clone, T>(
 }
 
 /// A page of a list, newest first.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Page<T> {
     pub items: Vec<T>,
     /// Whether more items follow. The last item's cursor starts the next page.
     pub has_more: bool,
+}
+
+impl<T> Page<T> {
+    /// Combines pages of different shards, which start at the same cursor, into one of up to `limit` items.
+    pub fn merge(pages: Vec<Page<T>>, limit: usize, cursor_of: fn(&T) -> ListCursor) -> Page<T> {
+        let has_more = pages.iter().any(|page| page.has_more);
+        let mut merged =
+            pages.into_iter().map(|page| page.items).kmerge_by(|a, b| cursor_of(a) < cursor_of(b));
+        let items = merged.by_ref().take(limit).collect();
+        Page { items, has_more: has_more || merged.next().is_some() }
+    }
 }
 
 /// Returns up to `limit` reservations from `shards`, newest first, starting after the cursor `after`.

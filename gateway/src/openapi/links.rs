@@ -2,7 +2,7 @@
 
 use utoipa::ToSchema;
 
-use crate::port::{AuditReport, ClusterChangeStatus, ClusterStatus, ReplacementStatus};
+use crate::port::{AuditReport, ClusterChangeStatus, ClusterStatus, Cut, ReplacementStatus};
 use crate::view::{
     AccessJson, AdjustmentJson, BatchJson, DrawEntryJson, EventJson, GroupJson, OrderJson, PlaceJson,
     ProductJson, RefundJson, ReservationJson, ReturnJson, StockJson, WaitlistEntryJson,
@@ -91,4 +91,5 @@ impl ResponseObject for EventJson<'_> {}
 impl ResponseObject for AuditReport {}
 impl ResponseObject for ClusterChangeStatus {}
 impl ResponseObject for ClusterStatus {}
+impl ResponseObject for Cut {}
 impl ResponseObject for ReplacementStatus {}

@@ -48,6 +48,24 @@ pub trait ClusterAdmin: Send + Sync + 'static {
         deadline: Instant,
     ) -> impl Future<Output = Result<ShardSnapshot, SnapshotExportError>> + Send;
 
+    /// Captures the shards that have lanes while no units move between them. The captures include every write
+    /// acknowledged before the call.
+    ///
+    /// # Errors
+    /// Fails if one of those shards has no leader, or its leader does not respond in time.
+    fn cut(&self) -> impl Future<Output = Result<Cut, SnapshotExportError>> + Send;
+
+    /// Returns the snapshot of a shard that a cut captured under `name`.
+    ///
+    /// # Errors
+    /// Fails if the capture has expired, or if its node does not respond.
+    fn capture(
+        &self,
+        shard: u16,
+        name: &str,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<ShardSnapshot, SnapshotExportError>> + Send;
+
     /// Returns the next encoded page of a shard's events, from `after + 1` up to at most `through`.
     ///
     /// # Errors
@@ -178,6 +196,22 @@ pub struct ReplicaStatus {
     pub snapshot_index: u64,
 }
 
+/// The shards that were captured together for a backup.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Cut {
+    /// The shards that have a lane of any product.
+    pub shards: Vec<CutShard>,
+}
+
+/// A shard of a cut.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct CutShard {
+    /// The shard number.
+    pub id: u16,
+    /// The name under which the shard's snapshot can be downloaded.
+    pub capture: String,
+}
+
 /// A shard's snapshot file, as a stream.
 pub struct ShardSnapshot {
     /// Last log index included in the snapshot.
@@ -191,6 +225,8 @@ pub struct ShardSnapshot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotExportError {
     ShardNotFound,
+    /// No cut has this capture, or it has expired.
+    CaptureNotFound,
     /// The text is not the name of an archive file.
     InvalidFileName,
     /// The archive file was replaced, or must be rewritten first.

@@ -4,7 +4,7 @@ pub use engine::lists::{Filter, Page};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{OrderId, ReservationId};
 
-/// Lists served from this node's replicas. They can be about a second out of date.
+/// Lists served from any replica of each shard. They can be about a second out of date.
 pub trait Lists: Send + Sync + 'static {
     /// Returns a page of reservations, newest first, starting after `after`.
     fn reservations(

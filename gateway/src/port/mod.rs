@@ -18,7 +18,7 @@ mod verifier;
 pub use access::{BeaconError, FairAccess};
 pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
 pub use cluster_admin::{
-    ClusterAdmin, ClusterStatus, MemberRole, MemberStatus, NodeRole, NodeStatus, ReplicaStatus,
+    ClusterAdmin, ClusterStatus, Cut, CutShard, MemberRole, MemberStatus, NodeRole, NodeStatus, ReplicaStatus,
     ShardSnapshot, ShardStatus, SnapshotExportError,
 };
 pub use cluster_change::{

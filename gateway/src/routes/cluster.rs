@@ -19,11 +19,11 @@ use crate::body::{ClusterChangeForm, ReplacementForm};
 use crate::call::Call;
 use crate::context::{Context, with_deadline};
 use crate::identity::Role;
-use crate::openapi::{Access, get, parameters, put};
+use crate::openapi::{Access, get, parameters, post, put};
 use crate::path_id::{NodeId, PathId, ShardNumber};
 use crate::port::{
-    AuditReport, ClusterAdmin, ClusterChangeError, ClusterChangeStatus, ClusterStatus, Replacement,
-    ReplacementError, ReplacementStatus, SnapshotExportError, SubmitError,
+    AuditReport, ClusterAdmin, ClusterChangeError, ClusterChangeStatus, ClusterStatus, Cut, Replacement,
+    ReplacementError, ReplacementStatus, ShardSnapshot, SnapshotExportError, SubmitError,
 };
 use crate::problem::{Code, Problem};
 use crate::responses::json;
@@ -38,6 +38,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const BINARY: &str = "application/octet-stream";
 const POSITION_EXPECTED: &str = "a non-negative integer";
 const FILE_NAME_EXPECTED: &str = "the name of an archive file, as `NUMBER-VERSION-CHECKSUM.orders`";
+const CAPTURE_EXPECTED: &str = "a `capture` from the response to `POST /v1/cluster/cuts`";
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
@@ -80,6 +81,24 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         .raw_response(BINARY, "Returns the snapshot file, which includes checksums.")
         .response_headers(&[("Log-Index", "The last log index that the snapshot includes.")])
         .serve(table, RouteGroup::Operator, snapshot);
+    post("/v1/cluster/cuts", "create_cut", "Capture the shards that have lanes")
+        .access(Access::Role(Role::Admin))
+        .description(
+            "Used by `flashsale backup`. Briefly pauses transfers between lanes, and captures a snapshot of \
+             each shard that has a lane.",
+        )
+        .json_response::<Cut>(200, "Returns the name of each shard's capture.")
+        .serve(table, RouteGroup::Operator, cut);
+    get("/v1/cluster/shards/{id}/capture", "get_capture", "Download a shard's snapshot from a cut")
+        .access(Access::Role(Role::Admin))
+        .parameters([parameters::required(parameters::query(
+            "name",
+            schemas::capture_name(),
+            "The capture's name.",
+        ))])
+        .raw_response(BINARY, "Returns the snapshot file, which includes checksums.")
+        .response_headers(&[("Log-Index", "The last log index that the snapshot includes.")])
+        .serve(table, RouteGroup::Operator, capture);
     let position = |name, description| {
         parameters::required(parameters::query(name, schemas::integer(0, u64::MAX >> 1), description))
     };
@@ -185,7 +204,32 @@ async fn snapshot<P: Ports>(
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
-    let snapshot = with_deadline(deadline, context.ports.cluster_admin().snapshot(shard, deadline)).await;
+    stream_snapshot(context.ports.cluster_admin().snapshot(shard, deadline), deadline).await
+}
+
+async fn cut<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
+    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    let cut = with_deadline(Instant::now() + READ_TIMEOUT, context.ports.cluster_admin().cut()).await;
+    Ok(json(StatusCode::OK, &cut.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?))
+}
+
+async fn capture<P: Ports>(
+    State(context): State<Context<P>>,
+    PathId(shard): PathId<ShardNumber>,
+    call: Call,
+) -> Result<Response, Problem> {
+    let query = call.query(&["name"])?;
+    let name = query.get("name").ok_or_else(|| Problem::invalid_field("name", CAPTURE_EXPECTED))?;
+    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
+    stream_snapshot(context.ports.cluster_admin().capture(shard, name, deadline), deadline).await
+}
+
+async fn stream_snapshot(
+    open: impl Future<Output = Result<ShardSnapshot, SnapshotExportError>>,
+    deadline: Instant,
+) -> Result<Response, Problem> {
+    let snapshot = with_deadline(deadline, open).await;
     let snapshot = snapshot.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?;
     let mut response = Response::new(Body::from_stream(snapshot.content));
     let headers = response.headers_mut();
@@ -237,6 +281,9 @@ async fn download(
 fn export_problem(error: SnapshotExportError) -> Problem {
     match error {
         SnapshotExportError::ShardNotFound => Problem::not_found(),
+        SnapshotExportError::CaptureNotFound => {
+            Problem::new(Code::NotFound, "the capture is unknown or has expired; take a new cut")
+        }
         SnapshotExportError::InvalidFileName => Problem::invalid_field("file", FILE_NAME_EXPECTED),
         SnapshotExportError::FileOutdated => Problem::new(
             Code::Conflict,

@@ -169,4 +169,12 @@ async fn snapshot_download_includes_log_index() {
     shop.get(&path("1")).token(ADMIN).await.assert_problem(503, "unavailable");
     shop.get(&path("2")).token(ADMIN).await.assert_problem(404, "not_found");
     shop.get(&path("one")).token(ADMIN).await.assert_problem(400, "invalid_request");
+
+    shop.post("/v1/cluster/cuts").token(VIEWER).await.assert_problem(403, "forbidden");
+    let response = shop.post("/v1/cluster/cuts").token(ADMIN).await;
+    let name = response.assert_status(200)["shards"][0]["capture"].as_str().expect("a name").to_owned();
+    let path = |name: &str| format!("/v1/cluster/shards/0/capture?name={name}");
+    assert_eq!(shop.get(&path(&name)).token(ADMIN).await.text(), "a snapshot");
+    shop.get(&path(&name)).token(VIEWER).await.assert_problem(403, "forbidden");
+    shop.get(&path("1-0000000000000000")).token(ADMIN).await.assert_problem(404, "not_found");
 }

@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{Archive, ArchiveView, Context, file_name, maintenance};
 use crate::replica::Replica;
+use crate::replicas::Slot;
 use crate::{Node, call};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -112,30 +113,22 @@ impl Archive {
 }
 
 impl Node {
-    /// Makes every reachable replica verify its archive files, or only those of `product`. Returns a violation
-    /// for each replica that lacks a file or has a damaged one.
-    pub async fn audit_archive(&self, product: Option<&ProductId>) -> Vec<String> {
-        let is_selected = |replica: &&Replica| {
-            product.is_none_or(|product| product.shard(self.config.shards) == replica.shard)
-        };
-        let audits = self
-            .replicas
-            .iter()
-            .filter(is_selected)
-            .map(|replica| self.audit_shard_archive(replica, product));
-        join_all(audits).await.concat()
-    }
-
-    async fn audit_shard_archive(&self, replica: &Replica, product: Option<&ProductId>) -> Vec<String> {
-        if view(replica).await.is_none_or(|view| view.is_empty()) {
+    /// Makes every reachable replica of `shard` verify its archive files, or only those of `product`. Returns a
+    /// violation for each replica that lacks a file or has a damaged one.
+    pub async fn audit_archive(&self, shard: ShardId, product: Option<&ProductId>) -> Vec<String> {
+        let replica = self.replicas.serving(shard);
+        let replica = replica.as_deref();
+        if let Some(replica) = replica
+            && view(replica).await.is_none_or(|view| view.is_empty())
+        {
             return Vec::new();
         }
-        let (shard, request) = (replica.shard, encode(&Request::Audit(product.cloned())));
+        let request = encode(&Request::Audit(product.cloned()));
         let audit = |node: NodeId| {
             let request = request.clone();
             async move {
                 let response = if node == self.config.node {
-                    self.archive.handle_call(replica, &request).await.ok()?
+                    self.archive.handle_call(replica?, &request).await.ok()?
                 } else {
                     send(&self.peers, node, shard, request).await.ok()?
                 };
@@ -147,7 +140,7 @@ impl Node {
                 ))
             }
         };
-        join_all(replica.membership.get().all_voters().into_iter().map(audit))
+        join_all(self.directory.members(shard).all_voters().into_iter().map(audit))
             .await
             .into_iter()
             .flatten()
@@ -194,13 +187,18 @@ pub(super) async fn fetch(
 }
 
 /// Returns whether the shard's leader is known to run the initial rules version, which has no archive.
-pub(super) async fn leader_has_initial_rules(replica: &Replica, peers: &Peers, deadline: Instant) -> bool {
-    let leader = *replica.leader.borrow();
+pub(super) async fn leader_has_initial_rules(
+    slot: &Slot,
+    own_id: NodeId,
+    peers: &Peers,
+    deadline: Instant,
+) -> bool {
+    let leader = *slot.leader.borrow();
     let Some(leader) = leader else { return false };
-    if leader == *replica.raft.node_id() {
-        return replica.stats.active_rules() == INITIAL_RULES_VERSION;
+    if leader == own_id {
+        return slot.stats.active_rules() == INITIAL_RULES_VERSION;
     }
-    match peers.call(leader, replica.shard.0, call::ARCHIVE, encode(&Request::ActiveRules), deadline).await {
+    match peers.call(leader, slot.shard.0, call::ARCHIVE, encode(&Request::ActiveRules), deadline).await {
         Ok(response) => codec::decode::<u16>(&response).is_ok_and(|rules| rules == INITIAL_RULES_VERSION),
         Err(error) => matches!(error, peer::Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
     }

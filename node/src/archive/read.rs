@@ -16,6 +16,7 @@ use super::index::{Index, Key, Positions};
 use super::store::OrderReader;
 use super::{Archive, ArchiveUnavailable, ShardArchive, format};
 use crate::Node;
+use crate::remote::{PageQuery, READ_TIMEOUT, Read};
 
 /// How long a read waits for maintenance to fetch or index the files that it needs.
 const SYNC_WAIT: Duration = Duration::from_secs(1);
@@ -61,13 +62,7 @@ impl ArchiveView {
     }
 }
 
-/// The parameters of one page of a list.
-#[derive(Clone)]
-struct ListQuery {
-    filter: Filter<OrderStatus>,
-    after: Option<ListCursor>,
-    limit: usize,
-}
+type ListQuery = PageQuery<OrderStatus>;
 
 impl ListQuery {
     fn key(&self) -> Option<Key> {
@@ -261,7 +256,12 @@ impl Node {
     /// Returns the list position of an order in memory or in the archive. That of an unknown order, which may
     /// also name a shard that does not exist, is estimated from its id.
     pub async fn order_cursor(&self, id: OrderId) -> Result<ListCursor, ArchiveUnavailable> {
-        let inspection = self.inspect(ShardId(id.shard().0 % self.config.shards), move |shard| {
+        let shard = ShardId(id.shard().0 % self.config.shards);
+        if !self.holds(shard) {
+            let cursor = self.read_remote(shard, Read::OrderCursor(id), READ_TIMEOUT).await;
+            return cursor.map_err(|error| ArchiveUnavailable(error.to_string()));
+        }
+        let inspection = self.inspect(shard, move |shard| {
             let is_in_memory = matches!(shard.query(&Query::Order(id, None)), Ok(ShardResponse::Order(_)));
             (shard.order_cursor(id), (!is_in_memory).then(|| ArchiveView::of(shard)))
         });

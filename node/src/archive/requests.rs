@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bincode::{Decode, Encode};
 use engine::archive::{ArchivedOrder, RestoreOrder};
 use engine::{
     BuyerId, Command, CommandResult, IntentId, OrderId, Query, RefundId, Refusal, ReservationId, Shard,
@@ -14,6 +15,7 @@ use tracing::debug;
 use super::index::Key;
 use super::{ArchiveView, calls};
 use crate::Node;
+use crate::remote::Read;
 use crate::route::Router;
 use crate::shard::request::ShardOp;
 
@@ -24,11 +26,13 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const DEADLINE_MARGIN: Duration = Duration::from_millis(50);
 /// Maximum orders that an erasure restores at once.
 const RESTORES_MAX: usize = 64;
+/// Timeout for one lookup on another node. It leaves a command time to run after a failed lookup.
+const REMOTE_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 const NOT_FOUND: CommandResult = CommandResult::Refused(Refusal::NotFound);
 
 /// How an operation names its order.
-#[derive(Clone)]
-enum Target {
+#[derive(Clone, Encode, Decode)]
+pub(crate) enum Target {
     Order(OrderId),
     Refund(RefundId),
     Payment(ReservationId, IntentId),
@@ -67,8 +71,9 @@ impl Target {
     }
 }
 
-/// Where an order is in one state of the local replica.
-enum Location {
+/// Where an order is in one state of a replica.
+#[derive(Encode, Decode)]
+pub(crate) enum Location {
     Memory,
     Archive(Box<RestoreOrder>),
     Nowhere,
@@ -156,10 +161,19 @@ impl Node {
         }
     }
 
-    /// Returns the local replica's generation and the order's location in it, or `None` if the replica has not
+    /// Returns a replica's generation and the order's location in it, or `None` if the replica has not
     /// reached `generation_min` or the archive is not readable.
-    async fn locate(&self, shard: ShardId, target: &Target, generation_min: u64) -> Option<(u64, Location)> {
+    pub(crate) async fn locate(
+        &self,
+        shard: ShardId,
+        target: &Target,
+        generation_min: u64,
+    ) -> Option<(u64, Location)> {
         let wanted = target.clone();
+        if !self.holds(shard) {
+            let read = Read::Locate { target: wanted, generation_min };
+            return self.read_remote(shard, read, REMOTE_LOOKUP_TIMEOUT).await.ok();
+        }
         let inspection =
             self.inspect(shard, move |shard| (ArchiveView::of(shard), wanted.is_in_memory(shard)));
         let (view, is_in_memory) = inspection.await?;
@@ -180,8 +194,8 @@ impl Node {
     async fn archive_generation(&self, shard: ShardId, deadline: Instant) -> Result<u64, SubmitError> {
         // A leader of the previous release cannot decode the query, but this replica may also just be behind.
         while self.has_initial_rules(shard) {
-            let replica = self.replicas.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
-            if calls::leader_has_initial_rules(replica, &self.peers, deadline).await {
+            let slot = self.replicas.slot(shard).ok_or(SubmitError::Unavailable)?;
+            if calls::leader_has_initial_rules(slot, self.config.node, &self.peers, deadline).await {
                 return Ok(0);
             }
             if Instant::now() >= deadline {
@@ -226,12 +240,18 @@ impl Node {
 
     /// Restores the archived orders of a buyer that was just erased. That redacts them, and makes the leader
     /// rewrite their files. Retries until it is cancelled.
-    async fn restore_erased_orders(
+    pub(crate) async fn restore_erased_orders(
         &self,
         shard: ShardId,
         buyer: &BuyerId,
         deadline: Instant,
     ) -> Result<(), SubmitError> {
+        if !self.holds(shard) {
+            // Later reads may use any replica, and must not show the buyer.
+            self.require_sequence(shard, self.newest_event_sequence(shard, deadline).await?);
+            let timeout = deadline.saturating_duration_since(Instant::now());
+            return self.read_remote(shard, Read::RestoreErasedOrders(buyer.clone()), timeout).await;
+        }
         let (generation, key) = (self.archive_generation(shard, deadline).await?, Key::Buyer(buyer.clone()));
         loop {
             let view = self.inspect(shard, ArchiveView::of).await.ok_or(SubmitError::Unavailable)?;

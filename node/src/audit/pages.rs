@@ -10,8 +10,8 @@ use engine::limits::PRODUCTS_PER_SHARD;
 use engine::snapshot::ProductAudit;
 use tokio::time::{Duration, Instant};
 
-/// Maximum rows per response. A product takes one row, plus one per currency with payments. At up to 230
-/// bytes per row, a page fills a third of the largest frame.
+/// Maximum rows per response. A product takes one row, plus one per currency with payments and one per two
+/// lanes. At up to 230 bytes per row, a page fills a third of the largest frame.
 const ROWS_PER_PAGE: usize = 12_288;
 /// Maximum cached audits per replica: one per requesting peer, plus some abandoned ones. The oldest is
 /// evicted first.
@@ -105,7 +105,8 @@ impl AuditPageCache {
 /// because the number of currencies is bounded.
 fn page_len(products: &[ProductAudit]) -> usize {
     let rows = products.iter().scan(0, |rows, product| {
-        *rows += 1 + product.payments.totals.len();
+        let lanes = product.lane.0.as_ref().map_or(0, |lane| lane.neighbours.len());
+        *rows += 1 + product.payments.totals.len() + lanes.div_ceil(2);
         Some(*rows)
     });
     rows.take_while(|&rows| rows <= ROWS_PER_PAGE).count().max(products.len().min(1))
@@ -143,6 +144,7 @@ mod tests {
         let max = u64::MAX;
         ProductAudit {
             product: format!("{number:064}").parse().expect("the longest id"),
+            lane: Default::default(),
             stock: Stock { total: max, available: max, held: max, sold: max, version: max },
             counted_held: max,
             counted_sold: max,

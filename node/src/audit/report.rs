@@ -1,9 +1,12 @@
 //! Replica status reports, with an optional audit that recounts stock and payments from the records.
 
+use std::time::Duration;
+
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::snapshot::{PaymentAudit, ProductAudit, StateSnapshot};
 use engine::{ProductId, ShardId, codec};
+use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::blocking;
 use raft::peer::{CallKind, Peers, Refusal};
@@ -12,8 +15,14 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use crate::audit::pages::AuditContinuation;
-use crate::call;
 use crate::replica::Replica;
+use crate::{Node, call};
+
+/// Timeout for a peer's status report if it includes an audit (a recount of stock and payments).
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a report without an audit. Well below a client's timeout, so that the client sees a hung peer
+/// as unreachable instead of timing out.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ReportRequest {
@@ -59,6 +68,28 @@ pub(crate) struct ReportResponse {
     pub(crate) report: ReplicaReport,
     /// Present if the audit has more pages.
     pub(crate) continuation: Option<AuditContinuation>,
+}
+
+impl Node {
+    /// Collects a status report from each reachable replica of `shard`, optionally with an audit of its state.
+    pub async fn reports(
+        &self,
+        shard: ShardId,
+        include_audit: bool,
+        product: Option<ProductId>,
+    ) -> Vec<ReplicaReport> {
+        if shard.0 >= self.config.shards {
+            return Vec::new();
+        }
+        let request = ReportRequest { include_audit, product };
+        let deadline = Instant::now() + if include_audit { AUDIT_TIMEOUT } else { REPORT_TIMEOUT };
+        let peer_ids: Vec<NodeId> =
+            self.directory.members(shard).nodes().filter(|&node| node != self.config.node).collect();
+        let requests = peer_ids.into_iter().map(|node| fetch(&self.peers, node, shard, &request, deadline));
+        let own = async { local(&*self.replicas.get(shard)?, request.clone()).await };
+        let (own_report, peer_reports) = tokio::join!(own, join_all(requests));
+        own_report.into_iter().chain(peer_reports.into_iter().flatten()).collect()
+    }
 }
 
 pub(crate) async fn local(replica: &Replica, request: ReportRequest) -> Option<ReplicaReport> {

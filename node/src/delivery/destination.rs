@@ -1,9 +1,10 @@
 //! The interface that webhooks and sinks implement.
 
+use bincode::{Decode, Encode};
 use engine::{Event, ShardId};
 
 /// A consumer's replicated position in one shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Position {
     /// The sequence number of the last event that was delivered.
     pub cursor: u64,

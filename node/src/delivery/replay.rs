@@ -11,7 +11,7 @@ use super::destination::Position;
 use crate::Node;
 use crate::shard::request::ShardOp;
 
-/// Interval between checks whether the local replica has applied a replay.
+/// Interval between checks whether the replica has applied a replay.
 const APPLY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The first event of a replay. Only [`ReplayStart::Now`] skips events that were not delivered yet.
@@ -54,18 +54,13 @@ impl Node {
         Ok(plans.iter().map(|plan| plan.event_count).sum())
     }
 
-    /// Returns the consumer's position in the local replica, or `None` if it is not subscribed.
+    /// Returns the consumer's position in a replica, or `None` if it is not subscribed.
     pub(super) async fn consumer_position(
         &self,
         shard: ShardId,
         consumer: &ConsumerName,
     ) -> Option<Position> {
-        let consumer = consumer.clone();
-        let position = move |engine: &engine::Shard| {
-            let cursor = engine.consumer_cursor(&consumer)?;
-            Some(Position { cursor, replay_count: engine.replay_count(&consumer) })
-        };
-        self.inspect(shard, position).await?
+        self.consumers(shard).await?.1.remove(consumer)
     }
 
     async fn plan_replay(
@@ -105,7 +100,7 @@ impl Node {
         if let CommandResult::Refused(refusal) = result.map_err(ReplayError::Submit)? {
             return Err(ReplayError::Refused(refusal));
         }
-        // Wait for the local replica, so that a status request to this node shows the new cursor.
+        // Wait for the replica that this node reads, so that a status request to this node shows the new cursor.
         let is_old = |position: Position| position.replay_count == plan.replay_count;
         while Instant::now() + APPLY_POLL_INTERVAL < deadline
             && self.consumer_position(plan.shard, consumer).await.is_some_and(is_old)

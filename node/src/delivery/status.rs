@@ -12,13 +12,17 @@ use raft::types::NodeId;
 use tokio::time::Instant;
 
 use super::consumer::Consumer;
+use super::destination::Position;
 use super::progress::{DeliveryStats, Progress, ShardReport};
 use crate::journal::ReadError;
+use crate::remote::Read;
 use crate::shard::request::ShardOp;
 use crate::{Node, call};
 
 /// Well below a client's timeout, so that a hung peer does not fail the whole status request.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+
+const NO_REPLICA: &str = "no replica reported the cursor; run `flashsale cluster status`";
 
 /// One node's response to [`call::DELIVERY_STATUS`]: an entry for each consumer in its configuration.
 pub(super) type NodeReport = BTreeMap<ConsumerName, ShardReport>;
@@ -72,20 +76,19 @@ impl Node {
     /// Returns the status of each of `consumers` on `shard`, in the same order.
     pub async fn consumer_statuses(&self, shard: ShardId, consumers: &[Consumer]) -> Vec<ConsumerStatus> {
         let newest = self.newest_event_sequence(shard, Instant::now() + PEER_TIMEOUT);
-        let (newest, reports) = tokio::join!(newest, self.delivery_reports(shard));
-        let local = |engine: &engine::Shard| {
-            let cursors = engine.consumers().map(|(name, cursor)| (name.clone(), cursor));
-            (engine.event_sequence(), cursors.collect::<BTreeMap<_, _>>())
-        };
-        let (local_newest, cursors) = self.inspect(shard, local).await.unwrap_or_default();
-        let newest = newest.unwrap_or(local_newest);
-        let leader = self.replicas.get(usize::from(shard.0)).and_then(|replica| *replica.leader.borrow());
+        let (newest, reports, replica) =
+            tokio::join!(newest, self.delivery_reports(shard), self.consumers(shard));
+        let is_readable = replica.is_some();
+        let (applied, positions) = replica.unwrap_or_default();
+        let newest = newest.unwrap_or(applied);
+        let leader = self.replicas.slot(shard).and_then(|slot| *slot.leader.borrow());
         let mut statuses = Vec::new();
         for consumer in consumers {
             let name = consumer.cursor_name();
-            let cursor = cursors.get(&name).copied().unwrap_or(newest);
+            let cursor = positions.get(&name).map_or(newest, |position| position.cursor);
             let pending_at = if newest > cursor { self.next_event_time(shard, cursor).await } else { None };
             let (failures, error) = failures_of_leader(&name, leader, &reports);
+            let error = error.or_else(|| (!is_readable).then(|| NO_REPLICA.to_owned()));
             let of_all_nodes = reports.values().filter_map(|report| report.get(&name));
             statuses.push(ConsumerStatus {
                 leader,
@@ -100,20 +103,36 @@ impl Node {
         statuses
     }
 
-    /// Collects the reports of this node and of the peers that respond.
+    /// Returns a replica's newest event and the position of each of its consumers.
+    pub(crate) async fn consumers(&self, shard: ShardId) -> Option<(u64, BTreeMap<ConsumerName, Position>)> {
+        if !self.holds(shard) {
+            return self.read_remote(shard, Read::Consumers, PEER_TIMEOUT).await.ok();
+        }
+        let read = |engine: &engine::Shard| {
+            let positions = engine.consumers().map(|(name, cursor)| {
+                (name.clone(), Position { cursor, replay_count: engine.replay_count(name) })
+            });
+            (engine.event_sequence(), positions.collect::<BTreeMap<_, _>>())
+        };
+        self.inspect(shard, read).await
+    }
+
+    /// Collects the reports of this node and of the shard's members that respond.
     pub(super) async fn delivery_reports(&self, shard: ShardId) -> BTreeMap<NodeId, NodeReport> {
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {
             let response = self.peers.call(peer, shard.0, call::DELIVERY_STATUS, Bytes::new(), deadline);
             Some((peer, codec::decode(&response.await.ok()?).ok()?))
         };
-        let of_peers = join_all(self.peers.connected_nodes().into_iter().map(fetch)).await;
+        let (members, mut peers) = (self.directory.members(shard), self.peers.connected_nodes());
+        peers.retain(|&peer| members.contains(peer));
+        let of_peers = join_all(peers.into_iter().map(fetch)).await;
         let own = (self.config.node, self.delivery_status.report(shard));
         of_peers.into_iter().flatten().chain([own]).collect()
     }
 
     /// Fetches the sequence number of the newest event from the shard's leader.
-    pub(super) async fn newest_event_sequence(
+    pub(crate) async fn newest_event_sequence(
         &self,
         shard: ShardId,
         deadline: Instant,

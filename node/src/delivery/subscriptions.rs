@@ -2,6 +2,7 @@
 //! replicated state, such as a webhook's delivery position. Runs on the shard's leader.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use engine::limits::CONSUMERS_MAX;
@@ -24,13 +25,13 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const REMOVAL_GRACE: Duration = Duration::from_secs(3_600);
 
 /// Subscribes `configured` and unsubscribes other consumers on the shards that this node leads, until the future
-/// is dropped or the node stops. Run it on the node's thread, so that it reacts before the first client does.
+/// is dropped. Run it on the node's thread, so that it reacts before the first client does.
 pub async fn sync_subscriptions(node: &Node, configured: &BTreeSet<ConsumerName>) {
-    let sync = |replica| async move {
+    let sync = |replica: Arc<Replica>| async move {
         let mut sync = ConsumerSync::new(configured);
-        while while_leader(replica, sync.run(node, replica)).await {}
+        while while_leader(&replica, sync.run(node, &replica)).await {}
     };
-    join_all(node.replicas.iter().map(sync)).await;
+    node.replicas.for_each(sync).await;
 }
 
 /// Waits until this node leads the shard, then runs `task` until it completes or the term ends. Returns `false`

@@ -95,12 +95,9 @@ pub(super) async fn highest_peer_floor(replica: &Replica, peers: &Peers) -> u64 
         let response = peers.call(node, replica.shard.0, call::JOURNAL, body, deadline).await.ok()?;
         Some(codec::decode::<FetchResponse>(&response).ok()?.floor)
     };
-    join_all(peers.connected_nodes().into_iter().map(fetch_floor))
-        .await
-        .into_iter()
-        .flatten()
-        .max()
-        .unwrap_or(0)
+    let (members, mut nodes) = (replica.membership.get(), peers.connected_nodes());
+    nodes.retain(|&node| members.contains(node));
+    join_all(nodes.into_iter().map(fetch_floor)).await.into_iter().flatten().max().unwrap_or(0)
 }
 
 /// Fills the replica's gaps as they appear. Each fetch takes one of `permits`. Never returns.

@@ -128,7 +128,9 @@ impl Backfill<'_> {
         let (sender, mut receiver) = mpsc::channel(1);
         // The thread ends early if the receiver is dropped.
         let producer = spawn_blocking(move || {
-            upserts(&cluster, shard, sequence, snapshot.product_views())
+            // Lane 0 has the whole product's terms and total, and the other lanes have no row.
+            let products = snapshot.product_views().filter_map(|view| engine::lanes::merge([&view]));
+            upserts(&cluster, shard, sequence, products)
                 .chain(upserts(&cluster, shard, sequence, snapshot.order_views()))
                 .chain(upserts(&cluster, shard, sequence, snapshot.refund_views()))
                 .chain(upserts(&cluster, shard, sequence, snapshot.reservation_views()))

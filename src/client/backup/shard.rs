@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use engine::{EventBlock, ShardId};
 use node::restore::{self, JournalPage, VerifiedSnapshot};
@@ -15,12 +14,6 @@ use crate::client::api::Api;
 use crate::client::{Call, Error};
 use crate::output;
 
-/// Maximum number of snapshots that are tried.
-const ATTEMPTS_MAX: u32 = 8;
-/// Number of attempts after which a gap is kept. With a short retention, a busy shard always has one.
-const GAP_ATTEMPTS_MAX: u32 = 3;
-/// Time for the leader to rewrite archive files. It is multiplied by the number of attempts so far.
-const REWRITE_DELAY: Duration = Duration::from_secs(1);
 /// Number of event blocks, of about 64 KiB each, that may wait to be written.
 const QUEUED_BLOCKS_MAX: usize = 64;
 /// The file that holds a response until it is verified.
@@ -34,38 +27,41 @@ pub(super) struct ShardDownload<'a> {
 
 /// Whether a snapshot's events could be downloaded.
 #[derive(PartialEq)]
-enum Journal {
+pub(super) enum Journal {
     Downloaded,
     /// Events that are pending in the snapshot were delivered and dropped since.
     SnapshotOutdated,
 }
 
 impl ShardDownload<'_> {
-    /// Starts again with a newer snapshot if the cluster has deleted data that the current one needs.
-    pub(super) async fn run(&self) -> Result<manifest::Shard, Error> {
-        let (shard, mut attempts) = (self.shard, 0);
-        loop {
-            attempts += 1;
-            let path = self.out.join(manifest::shard_file_name(shard));
-            self.api.download(&self.call("snapshot"), &path).await?;
-            let snapshot = restore::verify_snapshot(&path, ShardId(shard)).map_err(backup::Error::from)?;
-            if let Some(file) = self.download_archive(&snapshot).await? {
-                if attempts == ATTEMPTS_MAX {
-                    return Err(backup::Error::ArchiveChanging { shard, file, attempts }.into());
-                }
-                output::note(format!("shard {shard}: waiting for the rewrite of an archive file"));
-                tokio::time::sleep(REWRITE_DELAY * attempts).await;
-            } else if !snapshot.needs_journal
-                || self.download_journal(&snapshot, attempts < GAP_ATTEMPTS_MAX).await? == Journal::Downloaded
-            {
-                return Ok(manifest::Shard::from_dir(self.out, shard, &snapshot)?);
-            }
+    /// Downloads the snapshot of a cut, or else a new one, and removes the events of an earlier attempt.
+    pub(super) async fn download_snapshot(&self, capture: Option<String>) -> Result<VerifiedSnapshot, Error> {
+        let (shard, journal) = (self.shard, self.out.join(manifest::journal_dir(self.shard)));
+        if journal.exists() {
+            std::fs::remove_dir_all(&journal).map_err(backup::Error::io("remove", &journal))?;
         }
+        let path = self.out.join(manifest::shard_file_name(shard));
+        if capture.is_none() {
+            self.api.download(&self.call("snapshot"), &path).await?;
+        } else {
+            let downloaded = self.api.download(&self.call("capture").query("name", capture), &path).await;
+            downloaded.map_err(|error| match error {
+                Error::NoResponse { reasons: reason }
+                | Error::Refused { status: 404, detail: reason, .. } => {
+                    backup::Error::CaptureLost { shard, reason }.into()
+                }
+                error => error,
+            })?;
+        }
+        Ok(restore::verify_snapshot(&path, ShardId(shard)).map_err(backup::Error::from)?)
     }
 
     /// Downloads the snapshot's archive files, keeping those that earlier attempts stored. Returns the name of
     /// an outdated file, if there is one.
-    async fn download_archive(&self, snapshot: &VerifiedSnapshot) -> Result<Option<String>, Error> {
+    pub(super) async fn download_archive(
+        &self,
+        snapshot: &VerifiedSnapshot,
+    ) -> Result<Option<String>, Error> {
         let path_of = |id| manifest::archive_path(self.shard, id);
         // A file with restored orders is about to be rewritten, and may name an erased buyer until then.
         let (current, outdated): (Vec<_>, Vec<_>) =
@@ -100,7 +96,11 @@ impl ShardDownload<'_> {
     }
 
     /// Writes the retained events up to the snapshot's last one as journal segments.
-    async fn download_journal(&self, snapshot: &VerifiedSnapshot, can_retry: bool) -> Result<Journal, Error> {
+    pub(super) async fn download_journal(
+        &self,
+        snapshot: &VerifiedSnapshot,
+        can_retry: bool,
+    ) -> Result<Journal, Error> {
         let (sender, mut receiver) = mpsc::channel::<EventBlock>(QUEUED_BLOCKS_MAX);
         let (out, shard, through) = (self.out.to_owned(), ShardId(self.shard), snapshot.event_sequence);
         let writer = tokio::task::spawn_blocking(move || {
@@ -111,9 +111,6 @@ impl ShardDownload<'_> {
         let downloaded = self.send_events(snapshot, can_retry, sender).await;
         let dir = self.out.join(manifest::journal_dir(self.shard));
         writer.await.map_err(std::io::Error::other).flatten().map_err(backup::Error::io("write", &dir))?;
-        if let Ok(Journal::SnapshotOutdated) = downloaded {
-            std::fs::remove_dir_all(&dir).map_err(backup::Error::io("remove", &dir))?;
-        }
         downloaded
     }
 

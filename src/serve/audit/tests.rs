@@ -11,6 +11,7 @@ const NODES: [u64; 3] = [1, 2, 3];
 fn report(node: u64, hash: u64) -> ReplicaReport {
     let product = EngineAudit {
         product: "shoe".parse().expect("a product"),
+        lane: Default::default(),
         stock: Stock::default(),
         counted_held: 0,
         counted_sold: 0,
@@ -43,7 +44,8 @@ fn audit_hashes(shards: &[&[(u64, u64)]]) -> AuditReport {
 }
 
 fn audit_reports(shards: Vec<Vec<ReplicaReport>>) -> AuditReport {
-    build_report(&NODES.into(), &(0..).map(ShardId).zip(shards).collect::<Vec<_>>())
+    let audited = |(shard, reports)| ShardReports { shard: ShardId(shard), voters: NODES.into(), reports };
+    build_report(&(0..).zip(shards).map(audited).collect::<Vec<_>>())
 }
 
 #[test]
@@ -52,6 +54,17 @@ fn quorum_passes_and_unreached_nodes_are_listed() {
     assert_eq!((all.ok, all.reached, all.not_reached), (true, vec![1, 2, 3], vec![]));
     let two = audit_hashes(&[&[(1, 5), (3, 5)], &[(1, 6), (2, 6), (3, 6)]]);
     assert_eq!((two.ok, two.reached, two.not_reached), (true, vec![1, 3], vec![2]));
+}
+
+#[test]
+fn each_shard_needs_only_its_own_voters() {
+    let audited = |shard, voters: [u64; 3], reached: &[u64]| ShardReports {
+        shard: ShardId(shard),
+        voters: voters.into(),
+        reports: reached.iter().map(|&node| report(node, 5)).collect(),
+    };
+    let report = build_report(&[audited(0, [1, 2, 3], &[1, 2, 3]), audited(1, [4, 5, 6], &[4, 6])]);
+    assert_eq!((report.ok, report.reached, report.not_reached), (true, vec![1, 2, 3, 4, 6], vec![5]));
 }
 
 #[test]

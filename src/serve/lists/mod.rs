@@ -1,4 +1,5 @@
-//! Serves the list endpoints for reservations and orders from this node's replicas (ADR 22).
+//! Serves the list endpoints for reservations and orders (ADR 22). It merges a page of this node's
+//! replicas with one of each other shard, which a node that holds the shard computes.
 
 mod worker;
 
@@ -7,21 +8,24 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use engine::lanes::lane_shard;
 use engine::lists::ListCursor;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{BuyerId, OrderId, ReservationId, ShardId};
-use futures_util::future::join_all;
+use futures_util::TryFutureExt;
+use futures_util::future::{join_all, try_join, try_join_all};
 use gateway::port::{Filter, Lists, ListsUnavailable, Page};
-use node::Node;
 use node::archive::{ArchiveUnavailable, ArchiveView};
+use node::{LocalLists, Node, PageQuery};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
-use worker::{ListRequest, ListWorker, LiveOrders, PageRequest};
+use worker::{ListRequest, ListWorker, LiveOrders, PageRequest, Scope};
 
-/// Maximum queued page requests. A page takes tens of microseconds, plus a shard lookup if it has a cursor.
+/// Maximum queued page requests. A page takes tens of microseconds.
 const QUEUE_MAX: usize = 1_024;
+const QUEUE_FULL: &str = "too many list requests are queued";
 /// Maximum orders of one buyer that a shard's actor returns. A buyer with more is listed from the index.
 const BUYER_ORDERS_MAX: usize = 1_000;
 /// How long and how often a page is retried while the archive is not readable.
@@ -34,8 +38,8 @@ pub(super) struct NodeLists {
     requests: SyncSender<ListRequest>,
     is_stale: Arc<AtomicBool>,
     node: Weak<Node>,
-    /// Bounds the order pages in progress, because not all of them pass through the worker's queue.
-    order_pages: Arc<Semaphore>,
+    /// Bounds the pages in progress, because not all of them pass through the worker's queue.
+    pages: Arc<Semaphore>,
 }
 
 impl NodeLists {
@@ -44,8 +48,8 @@ impl NodeLists {
         let (requests, receiver) = sync_channel(QUEUE_MAX);
         let is_stale = Arc::new(AtomicBool::new(false));
         let worker = ListWorker::new(Arc::downgrade(node), Handle::current(), Arc::clone(&is_stale));
-        let (node, order_pages) = (Arc::downgrade(node), Arc::new(Semaphore::new(QUEUE_MAX)));
-        (NodeLists { requests, is_stale, node, order_pages }, spawn_blocking(move || worker.run(&receiver)))
+        let (node, pages) = (Arc::downgrade(node), Arc::new(Semaphore::new(QUEUE_MAX)));
+        (NodeLists { requests, is_stale, node, pages }, spawn_blocking(move || worker.run(&receiver)))
     }
 
     /// Makes the next page request reflect everything that this node has applied so far.
@@ -53,78 +57,127 @@ impl NodeLists {
         self.is_stale.store(true, Ordering::Release);
     }
 
-    async fn request_page<S, I, T>(
+    /// No reference is held while the worker builds its index, so that the node can stop meanwhile.
+    fn node(&self) -> Result<Arc<Node>, ListsUnavailable> {
+        self.node.upgrade().ok_or_else(|| unavailable("the node is stopping"))
+    }
+
+    /// Returns the shards that can have matches: those that this node holds, and the others.
+    fn shards_for<S>(&self, filter: &Filter<S>) -> Result<(Scope, Vec<ShardId>), ListsUnavailable> {
+        let node = self.node()?;
+        let shard_count = node.config().shards;
+        // A product's number of lanes never changes, so a stale view is enough.
+        let shards: Vec<ShardId> =
+            match filter.product.as_ref().and_then(|id| node.product_cache().product(id)) {
+                Some(product) => {
+                    (0..product.terms.lanes).map(|lane| lane_shard(&product.id, lane, shard_count)).collect()
+                }
+                None => (0..shard_count).map(ShardId).collect(),
+            };
+        let (shards, remote) = shards.into_iter().partition(|&shard| node.holds(shard));
+        Ok((Scope { shards, sequence_min: 0 }, remote))
+    }
+
+    async fn request_page<S, T>(
         &self,
-        filter: Filter<S>,
-        after: Option<I>,
-        limit: usize,
-        wrap: fn(PageRequest<S, I, T>) -> ListRequest,
+        scope: Scope,
+        query: PageQuery<S>,
+        wrap: fn(PageRequest<S, T>) -> ListRequest,
     ) -> Result<T, ListsUnavailable> {
         let (reply, page) = oneshot::channel();
-        let request = PageRequest { filter, after, limit, reply };
         self.requests
-            .try_send(wrap(request))
-            .map_err(|_| unavailable("too many list requests are queued"))?;
+            .try_send(wrap(PageRequest { scope, query, reply }))
+            .map_err(|_| unavailable(QUEUE_FULL))?;
         page.await.map_err(|_| unavailable("the lists could not be built"))
     }
 
-    /// Merges the orders in memory with the archived ones. The inner error may be gone in a newer state.
-    async fn order_page(
+    /// Merges the local orders in memory with the archived ones. The inner error may be gone in a newer state.
+    async fn try_local_orders(
         &self,
-        filter: &Filter<OrderStatus>,
-        after: Option<OrderId>,
-        limit: usize,
+        scope: &Scope,
+        query: &PageQuery<OrderStatus>,
     ) -> Result<Result<Page<OrderView>, ArchiveUnavailable>, ListsUnavailable> {
-        // No reference is held while the worker builds its index, so that the node can stop meanwhile.
-        let node = || self.node.upgrade().ok_or_else(|| unavailable("the node is stopping"));
-        let after = match after {
-            Some(id) => match node()?.order_cursor(id).await {
-                Ok(cursor) => Some(cursor),
-                Err(error) => return Ok(Err(error)),
-            },
-            None => None,
-        };
-        let of_buyer = match &filter.buyer {
-            Some(buyer) => live_orders_of_buyer(&*node()?, buyer, filter, after, limit).await,
+        let of_buyer = match &query.filter.buyer {
+            Some(buyer) => live_orders_of_buyer(&*self.node()?, &scope.shards, buyer, query).await,
             None => None,
         };
         let LiveOrders { page, archives } = match of_buyer {
             Some(live) => live,
-            None => self.request_page(filter.clone(), after, limit, ListRequest::Orders).await?,
+            None => self.request_page(scope.clone(), query.clone(), ListRequest::Orders).await?,
         };
-        Ok(node()?.merge_archived_orders(&archives, filter, after, limit, page).await)
+        Ok(self.node()?.merge_archived_orders(&archives, &query.filter, query.after, query.limit, page).await)
+    }
+
+    async fn local_orders(
+        &self,
+        scope: Scope,
+        query: &PageQuery<OrderStatus>,
+    ) -> Result<Page<OrderView>, ListsUnavailable> {
+        let deadline = Instant::now() + ARCHIVE_TIMEOUT;
+        loop {
+            match self.try_local_orders(&scope, query).await? {
+                Ok(page) => return Ok(page),
+                Err(error) => self.wait_for_archive(&error, deadline).await?,
+            }
+        }
+    }
+
+    async fn order_cursor(&self, id: OrderId) -> Result<ListCursor, ListsUnavailable> {
+        let deadline = Instant::now() + ARCHIVE_TIMEOUT;
+        loop {
+            let cursor = self.node()?.order_cursor(id).await;
+            match cursor {
+                Ok(cursor) => return Ok(cursor),
+                Err(error) => self.wait_for_archive(&error, deadline).await?,
+            }
+        }
+    }
+
+    /// Prepares another attempt after `error`, or returns it after `deadline`.
+    async fn wait_for_archive(
+        &self,
+        error: &ArchiveUnavailable,
+        deadline: Instant,
+    ) -> Result<(), ListsUnavailable> {
+        if Instant::now() >= deadline {
+            return Err(unavailable(error));
+        }
+        // The cached states may list a file that was replaced since.
+        self.invalidate();
+        sleep(ARCHIVE_RETRY_INTERVAL).await;
+        Ok(())
     }
 }
 
 /// Reads a buyer's orders from the shards, which needs no list index. Returns `None` if a shard has too many, or
-/// if the node is stopping.
+/// if its replica has closed.
 async fn live_orders_of_buyer(
     node: &Node,
+    shards: &[ShardId],
     buyer: &BuyerId,
-    filter: &Filter<OrderStatus>,
-    after: Option<ListCursor>,
-    limit: usize,
+    query: &PageQuery<OrderStatus>,
 ) -> Option<LiveOrders> {
-    let inspections = (0..node.config().shards).map(|shard| {
+    let inspect = |shard: ShardId| {
         let buyer = buyer.clone();
-        node.inspect(ShardId(shard), move |shard| {
+        node.inspect(shard, move |shard| {
             Some((shard.orders_of_buyer(&buyer, BUYER_ORDERS_MAX)?, ArchiveView::of(shard)))
         })
-    });
-    let shards = join_all(inspections).await.into_iter().map(Option::flatten);
+    };
+    let shards = join_all(shards.iter().copied().map(inspect)).await.into_iter().map(Option::flatten);
     let (orders, archives): (Vec<_>, Vec<_>) = shards.collect::<Option<_>>()?;
     let is_listed = |order: &OrderView| {
-        filter.matches_view(order) && after.is_none_or(|after| ListCursor::of_order(order) > after)
+        query.filter.matches_view(order)
+            && query.after.is_none_or(|after| ListCursor::of_order(order) > after)
     };
     let mut items: Vec<_> = orders.into_iter().flatten().filter(is_listed).collect();
     items.sort_unstable_by_key(ListCursor::of_order);
-    let has_more = items.len() > limit;
-    items.truncate(limit);
+    let has_more = items.len() > query.limit;
+    items.truncate(query.limit);
     Some(LiveOrders { page: Page { items, has_more }, archives })
 }
 
-fn unavailable(reason: &str) -> ListsUnavailable {
-    ListsUnavailable { reason: reason.to_owned() }
+fn unavailable(reason: impl ToString) -> ListsUnavailable {
+    ListsUnavailable { reason: reason.to_string() }
 }
 
 impl Lists for NodeLists {
@@ -134,7 +187,21 @@ impl Lists for NodeLists {
         after: Option<ReservationId>,
         limit: usize,
     ) -> Result<Page<ReservationView>, ListsUnavailable> {
-        self.request_page(filter, after, limit, ListRequest::Reservations).await
+        let _permit = self.pages.try_acquire().map_err(|_| unavailable(QUEUE_FULL))?;
+        let after = match after {
+            Some(id) => Some(self.node()?.reservation_cursor(id).await.map_err(unavailable)?),
+            None => None,
+        };
+        let (scope, remote) = self.shards_for(&filter)?;
+        let query = &PageQuery { filter, after, limit };
+        let fetch = |shard| async move {
+            self.node()?.remote_reservations(shard, query.clone()).map_err(unavailable).await
+        };
+        let remote = try_join_all(remote.into_iter().map(fetch));
+        let local = self.request_page(scope, query.clone(), ListRequest::Reservations);
+        let (mut pages, local) = try_join(remote, local).await?;
+        pages.push(local);
+        Ok(Page::merge(pages, limit, ListCursor::of_reservation))
     }
 
     async fn orders(
@@ -143,18 +210,42 @@ impl Lists for NodeLists {
         after: Option<OrderId>,
         limit: usize,
     ) -> Result<Page<OrderView>, ListsUnavailable> {
-        let _permit =
-            self.order_pages.try_acquire().map_err(|_| unavailable("too many list requests are queued"))?;
-        let deadline = Instant::now() + ARCHIVE_TIMEOUT;
-        loop {
-            match self.order_page(&filter, after, limit).await? {
-                Ok(page) => return Ok(page),
-                Err(error) if Instant::now() >= deadline => return Err(unavailable(&error.0)),
-                // The cached states may list a file that was replaced since.
-                Err(_) => self.invalidate(),
-            }
-            sleep(ARCHIVE_RETRY_INTERVAL).await;
-        }
+        let _permit = self.pages.try_acquire().map_err(|_| unavailable(QUEUE_FULL))?;
+        let after = match after {
+            Some(id) => Some(self.order_cursor(id).await?),
+            None => None,
+        };
+        let (scope, remote) = self.shards_for(&filter)?;
+        let query = &PageQuery { filter, after, limit };
+        let fetch = |shard| async move {
+            self.node()?.remote_orders(shard, query.clone()).map_err(unavailable).await
+        };
+        let remote = try_join_all(remote.into_iter().map(fetch));
+        let (mut pages, local) = try_join(remote, self.local_orders(scope, query)).await?;
+        pages.push(local);
+        Ok(Page::merge(pages, limit, ListCursor::of_order))
+    }
+}
+
+impl LocalLists for NodeLists {
+    async fn shard_reservations(
+        &self,
+        shard: ShardId,
+        sequence_min: u64,
+        query: PageQuery<ReservationStatus>,
+    ) -> Option<Page<ReservationView>> {
+        self.request_page(Scope { shards: vec![shard], sequence_min }, query, ListRequest::Reservations)
+            .await
+            .ok()
+    }
+
+    async fn shard_orders(
+        &self,
+        shard: ShardId,
+        sequence_min: u64,
+        query: PageQuery<OrderStatus>,
+    ) -> Option<Page<OrderView>> {
+        self.local_orders(Scope { shards: vec![shard], sequence_min }, &query).await.ok()
     }
 }
 

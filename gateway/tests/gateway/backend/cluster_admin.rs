@@ -8,8 +8,8 @@ use engine::ProductId;
 use engine::snapshot::{OpenAlarms, PaymentStats};
 use futures_util::StreamExt;
 use gateway::port::{
-    AuditReport, ClusterAdmin, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus,
-    MoveStage, NodeRole, NodeStatus, PaymentAudit, PaymentCounts, ProductAudit, Replacement,
+    AuditReport, ClusterAdmin, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus, Cut,
+    CutShard, MoveStage, NodeRole, NodeStatus, PaymentAudit, PaymentCounts, ProductAudit, Replacement,
     ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus, ShardMove, ShardSnapshot,
     SnapshotExportError,
 };
@@ -18,6 +18,8 @@ use super::{FakeBackend, Fault};
 
 /// The snapshot of shard 9: a single chunk that is larger than the socket buffers.
 pub(crate) static LARGE_SNAPSHOT: LazyLock<Bytes> = LazyLock::new(|| vec![0; 128 << 20].into());
+
+const CAPTURE: &str = "1-00000000000000ab";
 
 impl ClusterAdmin for FakeBackend {
     async fn cluster_status(&self) -> ClusterStatus {
@@ -98,6 +100,23 @@ impl ClusterAdmin for FakeBackend {
                 Ok(ShardSnapshot { index: 7, size_bytes: LARGE_SNAPSHOT.len() as u64, content })
             }
             _ => Err(SnapshotExportError::ShardNotFound),
+        }
+    }
+
+    async fn cut(&self) -> Result<Cut, SnapshotExportError> {
+        Ok(Cut { shards: vec![CutShard { id: 0, capture: CAPTURE.to_owned() }] })
+    }
+
+    async fn capture(
+        &self,
+        shard: u16,
+        name: &str,
+        deadline: Instant,
+    ) -> Result<ShardSnapshot, SnapshotExportError> {
+        if name == CAPTURE {
+            self.snapshot(shard, deadline).await
+        } else {
+            Err(SnapshotExportError::CaptureNotFound)
         }
     }
 

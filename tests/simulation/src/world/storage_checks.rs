@@ -121,7 +121,7 @@ async fn check_archive(
     erased: Rc<BTreeSet<BuyerId>>,
 ) -> Result<(), String> {
     // The archiver is still running, so a file may be on its way or just replaced.
-    while !node.audit_archive(None).await.is_empty() {
+    while !node.audit_archive(shard, None).await.is_empty() {
         sleep(RETRY_INTERVAL).await;
     }
     loop {

@@ -1,0 +1,81 @@
+//! Captures all shards that have lanes while no units move between them (ADR 15).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use engine::ShardId;
+use engine::lanes::lane_shard;
+use futures_util::future::{join_all, try_join_all};
+use raft::types::NodeId;
+use tokio::time::Instant;
+
+use super::BackupSnapshotError;
+use super::exports::{PAUSE_MAX, new_id};
+use crate::Node;
+use crate::remote::ExportRequest;
+
+/// A pause that does not get the request ends after [`PAUSE_MAX`].
+const END_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Names the snapshots that one node captured for one cut.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CaptureId {
+    pub(super) node: NodeId,
+    pub(super) id: u64,
+}
+
+impl CaptureId {
+    /// Parses the output of `Display`.
+    pub fn parse(text: &str) -> Option<CaptureId> {
+        let (node, id) = text.split_once('-')?;
+        Some(CaptureId { node: node.parse().ok()?, id: u64::from_str_radix(id, 16).ok()? })
+    }
+}
+
+impl fmt::Display for CaptureId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}-{:016x}", self.node, self.id)
+    }
+}
+
+impl Node {
+    /// Captures each shard that has a lane on its leader, for [`Node::download_capture`]. The captures include
+    /// every write acknowledged before the call.
+    ///
+    /// A command that an earlier leader proposed, or a product that this node has not cached yet, can still make
+    /// the cut inconsistent. The caller must check it with [`engine::lanes::check_cut`].
+    pub async fn cut_lanes(&self) -> Result<BTreeMap<ShardId, CaptureId>, BackupSnapshotError> {
+        let id = new_id();
+        let mut captures = BTreeMap::new();
+        for product in self.product_cache().products_with_lanes() {
+            for lane in 0..self.product_cache().lane_count(&product) {
+                let shard = lane_shard(&product, lane, self.config.shards);
+                let leader = self.replicas.slot(shard).and_then(|slot| *slot.leader.borrow());
+                captures.insert(shard, CaptureId { node: leader.ok_or(BackupSnapshotError::NoQuorum)?, id });
+            }
+        }
+        // These include the leaders of the first lanes, which send all commands between lanes.
+        let leaders: BTreeSet<NodeId> = captures.values().map(|capture| capture.node).collect();
+        let send = |node, shard, request, deadline| {
+            let client = self.export_client(node);
+            async move { client.call::<()>(shard, request, deadline).await }
+        };
+        let deadline = Instant::now() + PAUSE_MAX;
+        let pause = |&node: &NodeId| send(node, ShardId(0), ExportRequest::PauseLanes { id }, deadline);
+        let pauses: Vec<_> = leaders.iter().map(pause).collect();
+        // Wait for all, so that no pause starts after its end was sent.
+        let mut result: Result<(), String> = join_all(pauses).await.into_iter().collect();
+        if result.is_ok() {
+            let capture = |(&shard, capture): (&ShardId, &CaptureId)| {
+                send(capture.node, shard, ExportRequest::Capture { id }, deadline)
+            };
+            let requests: Vec<_> = captures.iter().map(capture).collect();
+            result = try_join_all(requests).await.map(drop);
+        }
+        let (is_complete, deadline) = (result.is_ok(), Instant::now() + END_TIMEOUT);
+        let end = |node| send(node, ShardId(0), ExportRequest::EndCut { id, is_complete }, deadline);
+        join_all(leaders.into_iter().map(end)).await;
+        result.map(|()| captures).map_err(BackupSnapshotError::Unreadable)
+    }
+}

@@ -1,0 +1,103 @@
+//! Streams a shard's snapshot file from this node or from another one.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use engine::ShardId;
+use futures_util::StreamExt;
+use futures_util::stream::{BoxStream, try_unfold};
+use raft::blocking;
+use raft::snapshot::SnapshotFile;
+use tokio::time::Instant;
+
+use super::BackupSnapshotError;
+use super::cut::CaptureId;
+use super::exports::OpenSnapshot;
+use crate::Node;
+use crate::remote::{ExportRequest, Read};
+
+const CHUNK_BYTES: usize = 1 << 20;
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A snapshot file as a stream. The receiver verifies its checksums.
+pub struct SnapshotDownload {
+    /// The last log index that the snapshot includes.
+    pub index: u64,
+    pub size_bytes: u64,
+    pub content: BoxStream<'static, io::Result<Bytes>>,
+}
+
+impl Node {
+    /// Like [`Node::snapshot`], as a stream and for any shard.
+    pub async fn download_snapshot(
+        &self,
+        shard: ShardId,
+        deadline: Instant,
+    ) -> Result<SnapshotDownload, BackupSnapshotError> {
+        self.replicas.slot(shard).ok_or(BackupSnapshotError::UnknownShard)?;
+        if !self.holds(shard) {
+            let timeout = deadline.saturating_duration_since(Instant::now());
+            let opened = self.read_remote(shard, Read::OpenSnapshot, timeout).await;
+            let opened = opened.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
+            return Ok(self.stream_from_node(shard, &opened));
+        }
+        let file = self.snapshot(shard, deadline).await?;
+        let (index, size_bytes) = (file.meta().last_log_id.map_or(0, |last| last.index), file.file_bytes());
+        Ok(stream(index, size_bytes, move |offset| read_chunk(file.clone(), offset)))
+    }
+
+    /// Streams the snapshot of `shard` that [`Node::cut_lanes`] captured.
+    pub async fn download_capture(
+        &self,
+        shard: ShardId,
+        CaptureId { node, id }: CaptureId,
+        deadline: Instant,
+    ) -> Result<SnapshotDownload, BackupSnapshotError> {
+        if node != self.config.node && !self.directory.nodes().contains(&node) {
+            return Err(BackupSnapshotError::UnknownCapture);
+        }
+        let opened: Result<Option<OpenSnapshot>, _> =
+            self.export_client(node).call(shard, ExportRequest::OpenCapture { id }, deadline).await;
+        let opened = opened.map_err(BackupSnapshotError::Unreadable)?;
+        Ok(self.stream_from_node(shard, &opened.ok_or(BackupSnapshotError::UnknownCapture)?))
+    }
+
+    fn stream_from_node(&self, shard: ShardId, opened: &OpenSnapshot) -> SnapshotDownload {
+        let (client, id) = (self.export_client(opened.node), opened.id);
+        stream(opened.index, opened.size_bytes, move |offset| {
+            let client = client.clone();
+            async move {
+                let (request, deadline) =
+                    (ExportRequest::Chunk { id, offset }, Instant::now() + CHUNK_TIMEOUT);
+                client
+                    .call::<Vec<u8>>(shard, request, deadline)
+                    .await
+                    .map(Bytes::from)
+                    .map_err(io::Error::other)
+            }
+        })
+    }
+}
+
+/// Calls `read` with consecutive offsets until it has returned `size_bytes`.
+fn stream<F: Future<Output = io::Result<Bytes>> + Send + 'static>(
+    index: u64,
+    size_bytes: u64,
+    read: impl Fn(u64) -> F + Send + 'static,
+) -> SnapshotDownload {
+    let content = try_unfold(0, move |offset| {
+        let chunk = (offset < size_bytes).then(|| read(offset));
+        async move {
+            let Some(chunk) = chunk else { return Ok(None) };
+            let chunk = chunk.await?;
+            let next_offset = offset + chunk.len() as u64;
+            io::Result::Ok((!chunk.is_empty()).then_some((chunk, next_offset)))
+        }
+    });
+    SnapshotDownload { index, size_bytes, content: content.boxed() }
+}
+
+pub(super) async fn read_chunk(file: SnapshotFile, offset: u64) -> io::Result<Bytes> {
+    blocking::run(move || file.read_raw_at(offset, CHUNK_BYTES)).await?.map_err(io::Error::other)
+}

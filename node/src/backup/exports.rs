@@ -1,0 +1,214 @@
+//! What a node keeps for backups in progress: pauses of lane commands, and snapshots that are being downloaded.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::{ShardId, StateSnapshot, codec};
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared, ready};
+use raft::blocking;
+use raft::peer::Refusal;
+use raft::snapshot::{SnapshotFile, SnapshotStore, SnapshotWriter};
+use raft::types::{NodeId, SnapshotMeta};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::download::read_chunk;
+use crate::Node;
+use crate::remote::ExportRequest;
+use crate::shard::state_machine;
+
+/// The longest that one cut pauses lane commands, also if its node fails.
+pub(super) const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// How long a capture waits for its download, which follows those of the cut's other shards.
+const CAPTURE_TTL: Duration = Duration::from_secs(3_600);
+/// How long a snapshot is kept after a request for it. Longer than a download waits for the file.
+const IDLE_TTL: Duration = Duration::from_secs(180);
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
+/// Each snapshot may keep a file on disk.
+const SNAPSHOTS_PER_SHARD_MAX: usize = 4;
+
+type PendingFile = Shared<BoxFuture<'static, Result<SnapshotFile, String>>>;
+
+/// A snapshot file that can be read in chunks from `node`.
+#[derive(Encode, Decode)]
+pub(crate) struct OpenSnapshot {
+    pub(super) node: NodeId,
+    pub(super) id: u64,
+    pub(super) index: u64,
+    pub(super) size_bytes: u64,
+}
+
+impl OpenSnapshot {
+    fn new(node: NodeId, id: u64, file: &SnapshotFile) -> OpenSnapshot {
+        let index = file.meta().last_log_id.map_or(0, |last| last.index);
+        OpenSnapshot { node, id, index, size_bytes: file.file_bytes() }
+    }
+}
+
+struct KeptSnapshot {
+    file: PendingFile,
+    expires_at: Instant,
+}
+
+#[derive(Default)]
+struct State {
+    /// Each task holds the lanes' gate.
+    pauses: BTreeMap<u64, AbortOnDropHandle<()>>,
+    snapshots: BTreeMap<(ShardId, u64), KeptSnapshot>,
+}
+
+pub(crate) struct Exports {
+    state: Mutex<State>,
+    /// Captures are written one at a time.
+    writer: Arc<Semaphore>,
+}
+
+impl Default for Exports {
+    fn default() -> Exports {
+        Exports { state: Mutex::default(), writer: Arc::new(Semaphore::new(1)) }
+    }
+}
+
+impl Exports {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Drops what abandoned backups left behind. Never returns.
+    pub(crate) async fn expire(&self) {
+        loop {
+            sleep(EXPIRY_INTERVAL).await;
+            let (mut state, now) = (self.state(), Instant::now());
+            state.pauses.retain(|_, pause| !pause.is_finished());
+            state.snapshots.retain(|_, kept| kept.expires_at > now);
+        }
+    }
+
+    /// Keeps `file` readable for a download, also after a newer snapshot replaces it.
+    pub(crate) fn open_file(&self, node: NodeId, shard: ShardId, file: SnapshotFile) -> OpenSnapshot {
+        let opened = OpenSnapshot::new(node, new_id(), &file);
+        self.keep(shard, opened.id, ready(Ok(file)).boxed().shared(), IDLE_TTL);
+        opened
+    }
+
+    pub(crate) async fn handle(
+        &self,
+        node: &Node,
+        shard: ShardId,
+        request: ExportRequest,
+        deadline: Instant,
+    ) -> Result<Bytes, Refusal> {
+        let response = match request {
+            ExportRequest::PauseLanes { id } => self.pause(node, id).await.map(|()| codec::encode(&()))?,
+            ExportRequest::Capture { id } => {
+                let (meta, state) = capture(node, shard, deadline).await?;
+                let write = write(node.snapshots.clone(), Arc::clone(&self.writer), shard, meta, state);
+                // The file is written now, because the state keeps every page that the shard changes meanwhile.
+                let task = AbortOnDropHandle::new(tokio::spawn(write));
+                let file = task.map(|joined| joined.unwrap_or_else(|error| Err(error.to_string())));
+                self.keep(shard, id, file.boxed().shared(), CAPTURE_TTL);
+                codec::encode(&())
+            }
+            ExportRequest::EndCut { id, is_complete } => {
+                let mut state = self.state();
+                state.pauses.remove(&id);
+                state.snapshots.retain(|&(_, kept_id), _| is_complete || kept_id != id);
+                codec::encode(&())
+            }
+            ExportRequest::OpenCapture { id } => {
+                let _bypass = node.snapshots.throttle_bypass().engage();
+                let file = self.file(shard, id).await?;
+                codec::encode(&file.map(|file| OpenSnapshot::new(node.config.node, id, &file)))
+            }
+            ExportRequest::Chunk { id, offset } => {
+                let file = self.file(shard, id).await?;
+                let file =
+                    file.ok_or_else(|| Refusal::failed("the snapshot has expired; download it again"))?;
+                codec::encode(&&read_chunk(file, offset).await.map_err(Refusal::failed)?[..])
+            }
+        };
+        Ok(response.into())
+    }
+
+    /// Waits for the lane commands in progress on this node, and holds back new ones.
+    async fn pause(&self, node: &Node, id: u64) -> Result<(), Refusal> {
+        let ends_at = Instant::now() + PAUSE_MAX;
+        let guard = timeout_at(ends_at, Arc::clone(&node.lanes.gate).write_owned()).await;
+        let guard = guard.map_err(|_| Refusal::failed("a command between lanes did not finish in time"))?;
+        let hold = tokio::spawn(async move {
+            sleep_until(ends_at).await;
+            drop(guard);
+        });
+        self.state().pauses.insert(id, AbortOnDropHandle::new(hold));
+        Ok(())
+    }
+
+    fn keep(&self, shard: ShardId, id: u64, file: PendingFile, ttl: Duration) {
+        let snapshots = &mut self.state().snapshots;
+        let of_shard = snapshots.range((shard, 0)..=(shard, u64::MAX));
+        if of_shard.clone().count() >= SNAPSHOTS_PER_SHARD_MAX
+            && let Some((&key, _)) = of_shard.min_by_key(|(_, kept)| kept.expires_at)
+        {
+            snapshots.remove(&key);
+        }
+        snapshots.insert((shard, id), KeptSnapshot { file, expires_at: Instant::now() + ttl });
+    }
+
+    /// Waits until the snapshot is written. Returns `None` if it is unknown or has expired.
+    async fn file(&self, shard: ShardId, id: u64) -> Result<Option<SnapshotFile>, Refusal> {
+        let pending = self.state().snapshots.get_mut(&(shard, id)).map(|kept| {
+            kept.expires_at = Instant::now() + IDLE_TTL;
+            kept.file.clone()
+        });
+        let Some(pending) = pending else { return Ok(None) };
+        pending.await.map(Some).map_err(Refusal::failed)
+    }
+}
+
+pub(super) fn new_id() -> u64 {
+    uuid::Uuid::new_v4().as_u64_pair().1
+}
+
+/// Returns a copy-on-write view of a shard that this node leads. It has every write acknowledged before the call.
+async fn capture(
+    node: &Node,
+    shard: ShardId,
+    deadline: Instant,
+) -> Result<(SnapshotMeta, StateSnapshot), Refusal> {
+    let replica = node.replicas.serving(shard).ok_or(Refusal::UnknownShard)?;
+    let term = || replica.leader_info.borrow().as_ref().map(|info| info.leader_term);
+    let term_before = term();
+    // The query confirms the leadership with a quorum.
+    node.newest_event_sequence(shard, deadline).await.map_err(Refusal::failed)?;
+    if term_before.is_none() || term() != term_before {
+        return Err(Refusal::failed("this node no longer leads the shard"));
+    }
+    let captured = replica.inbox.inspect(|core| (core.applied(), core.engine().snapshot())).await;
+    let (last_log_id, state) = captured.ok_or(Refusal::Stopping)?;
+    // A restore replaces the membership.
+    Ok((SnapshotMeta { last_log_id, ..SnapshotMeta::default() }, state))
+}
+
+async fn write(
+    snapshots: SnapshotStore,
+    writer: Arc<Semaphore>,
+    shard: ShardId,
+    meta: SnapshotMeta,
+    state: StateSnapshot,
+) -> Result<SnapshotFile, String> {
+    let _permit = writer.acquire().await;
+    let cancelled = CancellationToken::new();
+    let _cancel_on_drop = cancelled.clone().drop_guard();
+    let written = blocking::run(move || {
+        let writer = state_machine::write_chunks(&snapshots, shard, meta, state.chunks(), &cancelled)?;
+        writer.map(SnapshotWriter::finish_unlinked).transpose()
+    });
+    let file = written.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+    file.ok_or_else(|| "the capture was dropped".to_owned())
+}

@@ -1,0 +1,168 @@
+//! Reads a shard's events from the local journal, or from a node that holds the shard.
+
+use std::sync::Arc;
+
+use bincode::{Decode, Encode};
+use engine::{Event, EventBlock, LogTime, ShardId, codec};
+
+use super::contents::Progress;
+use super::{JournalStats, ReadError, repair, retention};
+use crate::Node;
+use crate::remote::{READ_TIMEOUT, Read};
+use crate::replica::Replica;
+use crate::shard::clock::ClockReading;
+
+/// The encoded size at which a response with events ends. It is half of the largest peer frame.
+const RUN_BYTES_MAX: usize = 4 << 20;
+
+/// The events in one response to another node.
+#[derive(Encode, Decode)]
+pub(crate) struct EventRun {
+    events: Vec<Event>,
+    /// Whether requested events were left out because of their size.
+    is_truncated: bool,
+}
+
+impl Node {
+    /// Reads up to `limit` consecutive events after the sequence number `after`, with erased buyers redacted.
+    /// Returns none if the replica has applied no later event. Returns fewer than `limit` only at the newest
+    /// event or before a gap.
+    pub async fn read_events(
+        &self,
+        shard: ShardId,
+        after: u64,
+        limit: usize,
+    ) -> Result<Vec<Event>, ReadError> {
+        let Some(replica) = self.replicas.serving(shard) else {
+            return self.read_remote_events(shard, after, limit).await;
+        };
+        let mut events = replica.journal.read_events(after, limit).await?;
+        if !events.is_empty() {
+            let erasures = replica.inbox.inspect(|core| core.engine().erasures()).await;
+            let erasures = erasures.ok_or(ReadError::Unavailable)?;
+            events.iter_mut().for_each(|event| erasures.redact_event(event));
+        }
+        Ok(events)
+    }
+
+    async fn read_remote_events(
+        &self,
+        shard: ShardId,
+        mut after: u64,
+        limit: usize,
+    ) -> Result<Vec<Event>, ReadError> {
+        let mut events: Vec<Event> = Vec::new();
+        loop {
+            let read = Read::Events { after, limit: limit.saturating_sub(events.len()) };
+            let run: EventRun = match self.read_remote_journal(shard, read).await {
+                Err(ReadError::Missed { .. }) if !events.is_empty() => return Ok(events),
+                result => result?,
+            };
+            events.extend(run.events);
+            match events.last() {
+                Some(last) if run.is_truncated && last.sequence > after => after = last.sequence,
+                _ => return Ok(events),
+            }
+        }
+    }
+
+    /// Like [`Node::read_events`], within the size of one response.
+    pub(crate) async fn read_event_run(
+        &self,
+        shard: ShardId,
+        after: u64,
+        limit: usize,
+    ) -> Result<EventRun, ReadError> {
+        let (mut events, mut bytes) = (self.read_events(shard, after, limit).await?, 0);
+        let last = events.iter().position(|event| {
+            bytes += codec::encoded_len(event);
+            bytes >= RUN_BYTES_MAX
+        });
+        let count = last.map_or(events.len(), |last| last + 1);
+        let is_truncated = count < events.len();
+        events.truncate(count);
+        Ok(EventRun { events, is_truncated })
+    }
+
+    /// Returns the sequence number of a replica's newest event. This node's later reads reflect that event.
+    pub async fn applied_event_sequence(&self, shard: ShardId) -> Result<u64, ReadError> {
+        if self.holds(shard) {
+            return self.inspect(shard, engine::Shard::event_sequence).await.ok_or(ReadError::Unavailable);
+        }
+        let sequence = self.read_remote_journal(shard, Read::EventSequence).await?;
+        self.require_sequence(shard, sequence);
+        Ok(sequence)
+    }
+
+    /// Reads consecutive events from `after + 1` up to at most `last`, about 1 MiB per call, for a backup.
+    /// Returns none if this replica has applied none of them. Erased buyers are not redacted.
+    pub async fn read_event_blocks(
+        &self,
+        shard: ShardId,
+        after: u64,
+        last: u64,
+    ) -> Result<Vec<EventBlock>, ReadError> {
+        let journal = &self.journal_replica(shard)?.journal;
+        journal.read_blocks(journal.applied_range(after, last)).await
+    }
+
+    /// Returns the cursor before the local journal's oldest event that is not about to be dropped.
+    pub async fn oldest_event_cursor(&self, shard: ShardId) -> Result<u64, ReadError> {
+        let replica = self.journal_replica(shard)?;
+        let contents = replica.journal.store.contents();
+        let now = LogTime(ClockReading::now().wall_ms);
+        Ok(contents.skip_missed(retention::expired_through(&contents, self.config.journal.max_age, now)))
+    }
+
+    /// Like [`Node::oldest_event_cursor`], for a cursor that other nodes will read from. Nodes drop whole
+    /// segments, whose boundaries differ, so this skips the events that a peer may have dropped.
+    pub async fn oldest_shared_event_cursor(&self, shard: ShardId) -> Result<u64, ReadError> {
+        let Some(replica) = self.replicas.serving(shard) else {
+            return self.read_remote_journal(shard, Read::OldestEventCursor).await;
+        };
+        let max_age_ms = u64::try_from(self.config.journal.max_age.as_millis()).unwrap_or(u64::MAX);
+        let expired_before = LogTime(ClockReading::now().wall_ms.saturating_sub(max_age_ms));
+        let unexpired = self.event_cursor_at(shard, expired_before).await?;
+        let peer_floor = repair::highest_peer_floor(&replica, &self.peers).await;
+        let contents = replica.journal.store.contents();
+        let Progress { applied, oldest_cursor, acknowledged } = contents.progress;
+        let cursor = unexpired.min(acknowledged).max(oldest_cursor).max(peer_floor.min(applied));
+        Ok(contents.skip_missed(cursor))
+    }
+
+    /// Returns the cursor before the first retained event that occurred at or after `time`.
+    pub async fn event_cursor_at(&self, shard: ShardId, time: LogTime) -> Result<u64, ReadError> {
+        let Some(replica) = self.replicas.serving(shard) else {
+            return self.read_remote_journal(shard, Read::EventCursorAt(time)).await;
+        };
+        let journal = &replica.journal;
+        let mut low = self.oldest_event_cursor(shard).await?;
+        let mut high = journal.store.contents().progress.applied;
+        // A binary search, since event times never decrease.
+        while low < high {
+            let middle = low.midpoint(high);
+            let cursor = journal.store.contents().skip_missed(middle);
+            match journal.read_events(cursor, 1).await.map_err(|_| ReadError::Unavailable)?.first() {
+                Some(event) if event.occurred_at < time => low = event.sequence,
+                _ => high = middle,
+            }
+        }
+        Ok(journal.store.contents().skip_missed(low))
+    }
+
+    /// Returns the state of each open replica's journal.
+    pub fn journal_stats(&self) -> impl Iterator<Item = (ShardId, JournalStats)> {
+        self.replicas.all().into_iter().map(|replica| {
+            let stats = replica.journal.store.contents().stats();
+            (replica.shard, stats)
+        })
+    }
+
+    fn journal_replica(&self, shard: ShardId) -> Result<Arc<Replica>, ReadError> {
+        self.replicas.get(shard).ok_or(ReadError::Unavailable)
+    }
+
+    async fn read_remote_journal<T: Decode<()>>(&self, shard: ShardId, read: Read) -> Result<T, ReadError> {
+        self.read_remote(shard, read, READ_TIMEOUT).await.unwrap_or(Err(ReadError::Unavailable))
+    }
+}

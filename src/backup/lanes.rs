@@ -1,0 +1,19 @@
+//! Checks that a backup's snapshots are a consistent cut across the lanes of each product.
+
+use std::collections::BTreeMap;
+
+use engine::lanes::check_cut;
+use node::restore::VerifiedSnapshot;
+
+use super::Error;
+
+/// Fails if restoring `snapshots` would duplicate or lose a unit, or leave a lane newer than lane 0.
+pub(crate) fn check<'a>(snapshots: impl IntoIterator<Item = &'a VerifiedSnapshot>) -> Result<(), Error> {
+    let mut products = BTreeMap::<_, Vec<_>>::new();
+    for (product, lane) in snapshots.into_iter().flat_map(|snapshot| &snapshot.lanes) {
+        products.entry(product).or_default().push(lane.clone());
+    }
+    products.into_iter().try_for_each(|(product, lanes)| {
+        check_cut(&lanes).map_err(|cause| Error::InconsistentLanes { product: product.clone(), cause })
+    })
+}

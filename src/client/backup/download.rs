@@ -1,0 +1,132 @@
+//! Downloads all shards: those that have lanes from one consistent cut, and each other shard on its own.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use node::restore::VerifiedSnapshot;
+use serde::Deserialize;
+
+use super::shard::{Journal, ShardDownload};
+use crate::backup::{self, manifest};
+use crate::client::api::Api;
+use crate::client::{Call, Error};
+use crate::output;
+
+/// Maximum number of snapshots of a shard that are tried.
+const ATTEMPTS_MAX: u32 = 8;
+/// Number of attempts after which a gap is kept. With a short retention, a busy shard always has one.
+const GAP_ATTEMPTS_MAX: u32 = 3;
+/// Time for the leader to rewrite archive files. It is multiplied by the number of attempts so far.
+const REWRITE_DELAY: Duration = Duration::from_secs(1);
+/// Time for transfers to proceed between two cuts.
+const CUT_DELAY: Duration = Duration::from_millis(500);
+
+#[derive(Deserialize)]
+struct Cut {
+    shards: Vec<CutShard>,
+}
+
+#[derive(Deserialize)]
+struct CutShard {
+    id: u16,
+    capture: String,
+}
+
+pub(super) struct Download<'a> {
+    api: &'a Api,
+    out: &'a Path,
+    shard_count: u16,
+    /// The shards whose files are all in `out`.
+    complete: BTreeMap<u16, VerifiedSnapshot>,
+}
+
+impl<'a> Download<'a> {
+    pub(super) fn new(api: &'a Api, out: &'a Path, shard_count: u16) -> Download<'a> {
+        Download { api, out, shard_count, complete: BTreeMap::new() }
+    }
+
+    pub(super) async fn run(mut self) -> Result<Vec<manifest::Shard>, Error> {
+        for attempts in 1.. {
+            match self.download_from_cut(attempts).await {
+                Ok(true) => break,
+                Ok(false) => {}
+                // A product got lanes during the backup, a leader changed, or a node with a capture failed.
+                Err(Error::Backup(
+                    error @ (backup::Error::InconsistentLanes { .. } | backup::Error::CaptureLost { .. }),
+                )) if attempts < ATTEMPTS_MAX => {
+                    output::note(format!("starting again with the shards that have lanes, after: {error}"));
+                    tokio::time::sleep(CUT_DELAY).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        let describe = |(&shard, snapshot)| manifest::Shard::from_dir(self.out, shard, snapshot);
+        Ok(self.complete.iter().map(describe).collect::<Result<_, _>>()?)
+    }
+
+    /// Takes a cut and downloads its shards, then the missing ones. Returns `false` if a newer cut is needed.
+    async fn download_from_cut(&mut self, attempts: u32) -> Result<bool, Error> {
+        let cut = match self.api.call(Call::post("/v1/cluster/cuts", None)).await {
+            Ok(reply) => reply.json::<Cut>()?.shards,
+            // A release without this route has no lanes.
+            Err(Error::Refused { status: 404, .. }) => Vec::new(),
+            Err(error) => return Err(error),
+        };
+        let captures = cut.into_iter().map(|shard| (shard.id, Some(shard.capture))).collect();
+        if !self.download_together(captures, attempts).await? {
+            return Ok(false);
+        }
+        for shard in 0..self.shard_count {
+            let mut attempts = 0;
+            while !self.complete.contains_key(&shard) {
+                attempts += 1;
+                self.download_together(vec![(shard, None)], attempts).await?;
+            }
+        }
+        backup::lanes::check(self.complete.values())?;
+        Ok(true)
+    }
+
+    /// Downloads the shards, each from its capture if it has one. Returns `false` if newer snapshots are needed,
+    /// because the cluster has deleted data that belongs to one of these. That is an error in the last attempt.
+    async fn download_together(
+        &mut self,
+        shards: Vec<(u16, Option<String>)>,
+        attempts: u32,
+    ) -> Result<bool, Error> {
+        let (api, out, mut snapshots) = (self.api, self.out, Vec::new());
+        for (shard, capture) in shards {
+            self.complete.remove(&shard);
+            let download = ShardDownload { api, out, shard };
+            let snapshot = download.download_snapshot(capture).await?;
+            snapshots.push((download, snapshot));
+        }
+        // Continue after an outdated file, so that the next attempt is short and less likely to meet another.
+        let mut outdated = None;
+        for (download, snapshot) in &snapshots {
+            outdated =
+                download.download_archive(snapshot).await?.map(|file| (download.shard, file)).or(outdated);
+        }
+        if let Some((shard, file)) = outdated {
+            if attempts >= ATTEMPTS_MAX {
+                return Err(backup::Error::ArchiveChanging { shard, file, attempts }.into());
+            }
+            output::note(format!("shard {shard}: waiting for the rewrite of an archive file"));
+            tokio::time::sleep(REWRITE_DELAY * attempts).await;
+            return Ok(false);
+        }
+        for (download, snapshot) in snapshots.iter().filter(|(_, snapshot)| snapshot.needs_journal) {
+            if download.download_journal(snapshot, attempts < GAP_ATTEMPTS_MAX).await?
+                == Journal::SnapshotOutdated
+            {
+                return Ok(false);
+            }
+        }
+        for (download, snapshot) in snapshots {
+            self.complete.insert(download.shard, snapshot);
+            output::note(format!("downloaded {} of {} shards", self.complete.len(), self.shard_count));
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,156 @@
+//! Collects the replicas' audits, and checks the units of products that have lanes.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use engine::lane::LaneView;
+use engine::lanes::{CutError, check_cut, lane_shard};
+use engine::{CommandResult, ProductId, Query, Refusal, ShardId, ShardResponse};
+use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
+use gateway::port::AuditReport;
+use node::shard::request::ShardOp;
+use node::{Node, ReplicaReport};
+use tokio::time::{Instant, sleep};
+
+use super::{ShardReports, build_report, common_index, lanes};
+
+/// Maximum polls while waiting for the replicas to have a state hash at the same log index.
+const POLLS_MAX: u32 = 20;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum number of times that one audit recounts a shard's state.
+const RECOUNTS_MAX: u32 = 3;
+/// Time for reading again the lanes whose recounts were separated by a transfer.
+const LANES_TIMEOUT: Duration = Duration::from_secs(5);
+const CONCURRENT_PRODUCTS_MAX: usize = 16;
+
+/// Audits one product, or all products.
+pub(in crate::serve) async fn run(node: &Node, product: Option<&ProductId>) -> AuditReport {
+    let shard_count = node.config().shards;
+    let shards = match product {
+        None => audit_shards(node, (0..shard_count).map(ShardId).collect(), None).await,
+        // The first lane's audit has the lane count, which the product cache may not have yet.
+        Some(product) => {
+            let mut shards = vec![audit_shard(node, product.shard(shard_count), Some(product)).await];
+            let count = lanes::by_product(&shards).get(product).map_or(1, |lanes| lanes::count(lanes));
+            let others = (1..count).map(|lane| lane_shard(product, lane, shard_count)).collect();
+            shards.extend(audit_shards(node, others, Some(product)).await);
+            shards
+        }
+    };
+    let mut report = build_report(&shards);
+    let deadline = Instant::now() + LANES_TIMEOUT;
+    let mut checks = Vec::new();
+    for (product, audited) in lanes::by_product(&shards) {
+        let views = audited.iter().map(|lane| lane.view.clone()).collect();
+        checks.push(check_units(node, product, lanes::count(&audited), views, deadline));
+    }
+    let violations: Vec<_> = stream::iter(checks).buffered(CONCURRENT_PRODUCTS_MAX).collect().await;
+    report.violations.extend(violations.into_iter().flatten());
+    let archives: Vec<_> = shards.iter().map(|audited| node.audit_archive(audited.shard, product)).collect();
+    report.violations.extend(join_all(archives).await.concat());
+    report.ok &= report.violations.is_empty();
+    report
+}
+
+async fn audit_shards(
+    node: &Node,
+    shards: BTreeSet<ShardId>,
+    product: Option<&ProductId>,
+) -> Vec<ShardReports> {
+    join_all(shards.into_iter().map(|shard| audit_shard(node, shard, product))).await
+}
+
+/// Collects the voters' audit reports. Their state hashes must share a log index, so the audit is run up to
+/// `RECOUNTS_MAX` times. It is slow, so cheap status polls first wait for lagging replicas.
+async fn audit_shard(node: &Node, shard: ShardId, product: Option<&ProductId>) -> ShardReports {
+    for _ in 1..POLLS_MAX {
+        if is_comparable(&voter_reports(node, shard, false, None).await.reports) {
+            break;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    let mut audited = voter_reports(node, shard, true, product).await;
+    for _ in 1..RECOUNTS_MAX {
+        if is_comparable(&audited.reports) {
+            break;
+        }
+        sleep(POLL_INTERVAL).await;
+        audited = voter_reports(node, shard, true, product).await;
+    }
+    audited
+}
+
+/// Leaves out learners, which are too far behind to compare while they copy the shard.
+async fn voter_reports(
+    node: &Node,
+    shard: ShardId,
+    include_audit: bool,
+    product: Option<&ProductId>,
+) -> ShardReports {
+    let voters = node.members(shard).all_voters();
+    let mut reports = node.reports(shard, include_audit, product.cloned()).await;
+    reports.retain(|report| voters.contains(&report.node));
+    ShardReports { shard, voters, reports }
+}
+
+fn is_comparable(reports: &[ReplicaReport]) -> bool {
+    reports.len() < 2 || common_index(reports).is_some()
+}
+
+/// Returns a violation if the lanes have gained or lost units.
+///
+/// Lanes that were read at different instants can disagree about a transfer or an edit. That is a violation only
+/// if two rounds of reads are the same, because the lanes then were in that state between the rounds.
+async fn check_units(
+    node: &Node,
+    product: &ProductId,
+    lane_count: u16,
+    mut views: Vec<LaneView>,
+    deadline: Instant,
+) -> Option<String> {
+    let mut previous: Option<Vec<LaneView>> = None;
+    let mut is_linearizable = false;
+    loop {
+        let error = check_cut(&views).err()?;
+        if matches!(error, CutError::Total { .. })
+            || previous.is_some_and(|previous| is_unchanged(&previous, &views))
+        {
+            return Some(format!("product {product}: {error}"));
+        }
+        if Instant::now() >= deadline {
+            return None;
+        }
+        // The audit's own views may come from replicas that are behind.
+        previous = is_linearizable.then_some(views);
+        (views, is_linearizable) = (read_lanes(node, product, lane_count, deadline).await?, true);
+    }
+}
+
+fn is_unchanged(before: &[LaneView], after: &[LaneView]) -> bool {
+    let is_same =
+        |(a, b): (&LaneView, &LaneView)| (a.terms_version, &a.neighbours) == (b.terms_version, &b.neighbours);
+    before.len() == after.len() && before.iter().zip(after).all(is_same)
+}
+
+/// Reads the lanes that exist. Returns `None` if a shard does not respond.
+async fn read_lanes(
+    node: &Node,
+    product: &ProductId,
+    lane_count: u16,
+    deadline: Instant,
+) -> Option<Vec<LaneView>> {
+    let read = |lane| {
+        let shard = lane_shard(product, lane, node.config().shards);
+        node.request(shard, ShardOp::Query(Query::Lane(product.clone())), deadline)
+    };
+    let mut views = Vec::new();
+    for result in join_all((0..lane_count).map(read)).await {
+        match result.ok()? {
+            CommandResult::Done { response: ShardResponse::Lane(view), .. } => views.push(*view),
+            CommandResult::Refused(Refusal::NotFound) => {}
+            CommandResult::Done { .. } | CommandResult::Refused(_) => return None,
+        }
+    }
+    Some(views)
+}

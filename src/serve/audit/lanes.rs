@@ -1,0 +1,65 @@
+//! Combines the audits of a product's lanes into one row.
+
+use std::collections::BTreeMap;
+
+use engine::ProductId;
+use engine::lane::LaneView;
+use engine::snapshot::{PaymentStats, ProductAudit as EngineAudit};
+use gateway::port::{PaymentCounts, ProductAudit};
+
+use super::ShardReports;
+
+/// A lane on the most advanced replica of its shard.
+pub(super) struct AuditedLane<'a> {
+    node: u64,
+    index: u64,
+    audit: &'a EngineAudit,
+    pub(super) view: &'a LaneView,
+}
+
+pub(super) fn by_product(shards: &[ShardReports]) -> BTreeMap<&ProductId, Vec<AuditedLane<'_>>> {
+    let mut products = BTreeMap::<_, Vec<_>>::new();
+    for (node, latest) in shards.iter().filter_map(ShardReports::latest) {
+        for audit in &latest.products {
+            if let Some(view) = audit.lane.0.as_deref() {
+                let lane = AuditedLane { node, index: latest.index, audit, view };
+                products.entry(&audit.product).or_default().push(lane);
+            }
+        }
+    }
+    products
+}
+
+/// Returns the product's number of lanes, audited or not.
+pub(super) fn count(lanes: &[AuditedLane<'_>]) -> u16 {
+    lanes.first().map_or(1, |lane| u16::try_from(lane.view.neighbours.len()).unwrap_or(u16::MAX))
+}
+
+/// Returns the whole product's row, which names the replica of lane 0. Returns `None` if that was not audited.
+pub(super) fn merge(lanes: &[AuditedLane<'_>]) -> Option<ProductAudit> {
+    let first = lanes.iter().find(|lane| lane.view.lane == 0)?;
+    let sum = |field: fn(&EngineAudit) -> u64| {
+        lanes.iter().map(|lane| field(lane.audit)).fold(0, u64::saturating_add)
+    };
+    let total = first.view.stock.total.saturating_add_signed(first.view.exported);
+    // Recounts at different instants count a unit twice if it was freed in one lane and taken in another.
+    let cap = |held: u64, sold: u64| (held.min(total - sold.min(total)), sold.min(total));
+    let (held, sold) = cap(sum(|audit| audit.stock.held), sum(|audit| audit.stock.sold));
+    let (counted_held, counted_sold) = cap(sum(|audit| audit.counted_held), sum(|audit| audit.counted_sold));
+    let mut payments = PaymentStats::default();
+    lanes.iter().for_each(|lane| payments.add(&lane.audit.payments));
+    Some(ProductAudit {
+        product_id: first.audit.product.to_string(),
+        node: first.node,
+        index: first.index,
+        total,
+        available: total - sold - held,
+        held,
+        sold,
+        counted_held,
+        counted_sold,
+        orders: sum(|audit| audit.orders),
+        frozen: lanes.iter().any(|lane| lane.audit.frozen),
+        payments: PaymentCounts::from(&payments),
+    })
+}

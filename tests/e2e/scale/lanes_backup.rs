@@ -1,0 +1,103 @@
+//! Backups that are taken while units move between lanes.
+
+use std::cell::Cell;
+
+use cluster::invariants::clean_audit;
+use cluster::{Api, ApiRequest, Cluster, Product, ReserveAttempt, Settings, assert_no_violations, cancel};
+use serde_json::{Value, json};
+use tokio::sync::watch;
+
+const STOCK: u32 = 30;
+/// More than half of the stock, so that each hold needs a transfer.
+const QUANTITY: u32 = 20;
+/// Their home lanes are 0, 1 and 2.
+const BUYERS: [&str; 3] = ["alice", "dora", "bob"];
+
+/// Checks that the audit passes and shows `shoe` once, with its whole stock.
+async fn check_audit(api: &Api, node: u64) {
+    let audit = api.call(node, &ApiRequest::get("/v1/audit").admin()).await.body;
+    assert_no_violations(&clean_audit::violations(node, &audit));
+    let rows = audit["products"].as_array().expect("JSON array");
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["total"])), [&json!(STOCK)], "{audit}");
+}
+
+/// Writes the backup `mixed`, which has the shard of lane 0 from `early` and the others from `late`.
+fn mix_backups(cluster: &Cluster) {
+    let mixed = cluster.file("mixed");
+    std::fs::create_dir(&mixed).expect("create directory");
+    let copy = |shard: u16| {
+        let source = cluster.file(if shard == cluster.shard_of("shoe") { "early" } else { "late" });
+        let text = std::fs::read(source.join("manifest.json")).expect("read manifest");
+        let manifest: Value = serde_json::from_slice(&text).expect("JSON");
+        let entry = &manifest["manifest"]["shards"][usize::from(shard)];
+        let name = entry["file"].as_str().expect("a name");
+        std::fs::copy(source.join(name), mixed.join(name)).expect("copy snapshot");
+        // The manifest's checksum depends on the order of the fields.
+        let fields =
+            ["file", "bytes", "crc32c", "log_index"].map(|field| format!("\"{field}\":{}", entry[field]));
+        format!("{{{}}}", fields.join(","))
+    };
+    let shards = [0, 1, 2].map(copy).join(",");
+    let manifest = format!(
+        r#"{{"format":1,"cluster":"test","taken_at":"","version":"","nodes":[],"shards":[{shards}]}}"#
+    );
+    let crc32c = node::restore::crc32c(manifest.as_bytes());
+    std::fs::write(mixed.join("manifest.json"), format!(r#"{{"manifest":{manifest},"crc32c":{crc32c}}}"#))
+        .expect("write file");
+}
+
+#[tokio::test]
+async fn backup_during_transfers_restores_every_unit_once() {
+    const RESTORED: [u64; 4] = [4, 5, 6, 7];
+    let mut cluster =
+        Cluster::start(Settings { replicas: Some(3), spare_nodes: &RESTORED, ..Settings::default() }).await;
+    let api = cluster.api.clone();
+    let fields = json!({ "lanes": 3, "max_per_buyer": 100 });
+    assert!(api.put_product_with(&Product::new("shoe", STOCK.into()), fields).await.is_success());
+
+    let (holds, is_done) = (watch::Sender::new(0), Cell::new(false));
+    let move_units = async {
+        for (number, buyer) in BUYERS.into_iter().cycle().enumerate().take_while(|_| !is_done.get()) {
+            let attempt = ReserveAttempt::new("shoe", buyer, format!("key-{number}"));
+            let hold = api.call(1, &attempt.request_with_quantity(QUANTITY)).await;
+            assert_eq!(hold.status, 201, "{hold:?}");
+            assert!(api.call(1, &cancel(hold.text("id"), buyer)).await.is_success());
+            holds.send_replace(number);
+        }
+    };
+    let back_up = async {
+        for out in ["early", "late"] {
+            // Two rounds, so that lane 0 has sent units since the previous backup.
+            let target = *holds.borrow() + 2 * BUYERS.len();
+            drop(holds.subscribe().wait_for(|&count| count >= target).await);
+            cluster.cli(&[2], &format!("backup --out {out}")).await.assert_success();
+            check_audit(&api, 3).await;
+        }
+        is_done.set(true);
+    };
+    tokio::join!(move_units, back_up);
+    cluster.kill(&[1, 2, 3]);
+
+    let config = cluster.other_cluster_config("restored", &RESTORED, false);
+    mix_backups(&cluster);
+    let refused = cluster.cli(&[1], "restore --from mixed --config restored.toml").await;
+    refused.assert_one_line_error(1, &["the snapshots of product shoe are inconsistent"]);
+    cluster.cli(&[1], "restore --from late --config restored.toml").await.assert_success();
+    api.client.set_members(RESTORED);
+    RESTORED.into_iter().for_each(|node| cluster.start_node_with(node, &config));
+    cluster.wait_until_ready().await;
+    assert!(cluster.voters().await.iter().all(|voters| voters.len() == 3));
+    check_audit(&api, 4).await;
+
+    let held = api.call(5, &ApiRequest::get("/v1/reservations?status=held&consistent=true").admin()).await;
+    for hold in held.body["data"].as_array().expect("JSON array") {
+        let [id, buyer] = ["id", "buyer_id"].map(|field| hold[field].as_str().expect("text"));
+        assert!(api.call(6, &cancel(id, buyer)).await.is_success());
+    }
+    let all = api.call(7, &ReserveAttempt::new("shoe", "bob", "all").request_with_quantity(STOCK)).await;
+    assert_eq!(all.status, 201, "no unit is lost: {all:?}");
+    for buyer in BUYERS {
+        let extra = api.call(4, &ReserveAttempt::new("shoe", buyer, "extra").request()).await;
+        assert_eq!(extra.text("code"), "sold_out", "no unit is duplicated: {extra:?}");
+    }
+}

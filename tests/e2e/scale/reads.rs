@@ -1,0 +1,122 @@
+//! Lists, events, archived orders, erasure, audits and delivery status on nodes that lack some or all shards.
+
+use std::future::IntoFuture;
+
+use axum::Router;
+use axum::http::StatusCode;
+use cluster::{ApiRequest, NODES, Settings, assert_no_violations, invariants, refund, until};
+use serde_json::{Value, json};
+
+use crate::archive::past_sale::{PastSale, TIMEOUT, id_of};
+
+const GATEWAY: u64 = 4;
+const BUYERS: [&str; 3] = ["alice", "dora", "bob"];
+
+/// Starts a webhook receiver that accepts nothing, and returns its URL.
+async fn failing_webhook() -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let url = format!("http://{}/", listener.local_addr().expect("an address"));
+    let app = Router::new().fallback(|| async { StatusCode::SERVICE_UNAVAILABLE });
+    drop(tokio::spawn(axum::serve(listener, app).into_future()));
+    url
+}
+
+/// Archives `shoe`, restarts the storage nodes two days later, and starts the gateway.
+async fn finish(sale: &mut PastSale, archived_orders: u64) {
+    sale.ok(&ApiRequest::post("/v1/products/shoe/archive").admin().key("archive")).await;
+    sale.cluster.kill(&NODES);
+    NODES.into_iter().for_each(|node| sale.cluster.clock(node).set(0));
+    sale.cluster.start_all().await;
+    until("the orders are archived", TIMEOUT, || async {
+        let mut sum = 0;
+        for node in NODES {
+            sum += sale.cluster.api.metric(node, "flashsale_archive_orders", "").await.unwrap_or(0);
+        }
+        sum == archived_orders
+    })
+    .await;
+}
+
+async fn ids(sale: &PastSale, node: u64, request: ApiRequest) -> Vec<String> {
+    let mut ids: Vec<_> = sale.list(node, &request).await.iter().map(|item| id_of(item).to_owned()).collect();
+    ids.sort();
+    ids
+}
+
+fn sorted<'a>(ids: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+    let mut ids: Vec<_> = ids.into_iter().cloned().collect();
+    ids.sort();
+    ids
+}
+
+/// Each storage node holds one shard, and `shoe` has a lane on each. Its three buyers have different home lanes.
+#[tokio::test]
+async fn any_node_reads_every_shard() {
+    let webhook_url = Some(failing_webhook().await);
+    let mut sale =
+        PastSale::prepare(Settings { replicas: Some(1), gateways: 1, webhook_url, ..Settings::default() });
+    sale.cluster.start_and_wait(&NODES).await;
+    sale.put_product("shoe", json!({ "lanes": 3 })).await;
+    sale.put_product("hat", json!({})).await;
+    let (mut shoes, mut hats) = (Vec::new(), Vec::new());
+    for (number, buyer) in BUYERS.into_iter().cycle().take(6).enumerate() {
+        shoes.push(sale.buy("shoe", buyer, &format!("shoe-{number}")).await);
+        if buyer == "bob" {
+            hats.push(sale.buy("hat", buyer, &format!("hat-{number}")).await);
+        }
+    }
+    let get = |path: &str| ApiRequest::get(path).admin();
+    let holds = ids(&sale, 1, get("/v1/products/shoe/reservations")).await;
+    assert_eq!(holds.len(), 6);
+    assert_eq!(ids(&sale, 2, get("/v1/reservations?group=shoe")).await, holds);
+
+    finish(&mut sale, 6).await;
+    let orders = sale.all_orders(1).await;
+    assert!(orders.is_sorted_by(|a, b| a["created_at"].as_str() >= b["created_at"].as_str()), "{orders:?}");
+    let events = sale.cluster.events(1).await.expect("node 1 serves the events");
+    assert!(shoes.iter().all(|id| events.iter().any(|event| event["data"]["id"] == **id)), "{events:?}");
+    for node in [2, GATEWAY] {
+        assert_eq!(sale.all_orders(node).await, orders);
+        assert_eq!(ids(&sale, node, get("/v1/orders")).await, sorted(shoes.iter().chain(&hats)));
+        assert_eq!(ids(&sale, node, get("/v1/products/shoe/orders")).await, sorted(&shoes));
+        assert_eq!(ids(&sale, node, get("/v1/orders").buyer("dora")).await, sorted([&shoes[1], &shoes[4]]));
+        for id in &shoes {
+            assert!(orders.contains(&sale.read_from(node, &get(&format!("/v1/orders/{id}"))).await));
+        }
+        let feed = sale.cluster.events(node).await.expect("the node serves the events");
+        assert!(events.iter().all(|event| feed.contains(event)), "{feed:?}");
+    }
+
+    let api = &sale.cluster.api;
+    assert!(api.call(GATEWAY, &refund(&shoes[1], "late", json!({ "amount": 100 }))).await.is_success());
+    sale.cluster.cli(&[GATEWAY], "buyer erase alice").await.assert_success();
+    for path in ["/v1/orders?limit=100", "/v1/events?limit=100"] {
+        let page = sale.read_from(GATEWAY, &get(path)).await.to_string();
+        assert!(!page.contains("alice") && page.contains("dora"), "{page}");
+    }
+
+    let audit = sale.read_from(GATEWAY, &get("/v1/audit?product_id=shoe")).await;
+    assert_no_violations(&invariants::clean_audit::violations(GATEWAY, &audit));
+    let rows = audit["products"].as_array().expect("JSON array");
+    let counts = |row: &Value| ["total", "available", "sold", "orders"].map(|name| row[name].as_u64());
+    assert_eq!(Vec::from_iter(rows.iter().map(counts)), [[100, 94, 6, 6].map(Some)]);
+
+    let cursors = async || {
+        let status = sale.read_from(GATEWAY, &get("/v1/sinks")).await;
+        let shards = status["sinks"][0]["shards"].as_array().expect("JSON array");
+        Vec::from_iter(shards.iter().map(|shard| shard["cursor"].as_u64().expect("a number")))
+    };
+    let before = cursors().await;
+    let skip = ApiRequest::post("/v1/sinks/shop/replay").admin().body(json!({ "from": "now" }));
+    assert_eq!(api.call(GATEWAY, &skip).await.status, 202);
+    let after = cursors().await;
+    assert!(
+        before.len() == 3 && before.iter().zip(&after).all(|(before, after)| before < after),
+        "{before:?} {after:?}"
+    );
+
+    // The cut has the shards of `shoe`, which are all. The other route must work too.
+    sale.cluster.cli(&[GATEWAY], "backup --out backup").await.assert_success();
+    let snapshot = api.client.send_for_text(GATEWAY, &get("/v1/cluster/shards/0/snapshot")).await;
+    assert!(snapshot.is_some_and(|snapshot| !snapshot.is_empty()));
+}
