@@ -39,6 +39,7 @@ fn count_decodable(body: &[u8]) -> usize {
         codec::decode::<JournalRequest>(call_body).is_ok(),
         codec::decode::<FetchResponse>(body).is_ok(),
         codec::decode::<UnitsRequest>(call_body).is_ok(),
+        codec::decode::<crate::remote::Request>(call_body).is_ok(),
         codec::decode::<PollRequest>(call_body).is_ok(),
         codec::decode::<ChangesPage>(body).is_ok(),
     ];

@@ -88,7 +88,7 @@ pub(crate) enum ExportRequest {
 }
 
 #[derive(Encode, Decode)]
-struct Request {
+pub(crate) struct Request {
     /// The event that the replica must have applied.
     sequence_min: u64,
     timeout_ms: u32,
