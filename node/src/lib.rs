@@ -63,6 +63,7 @@ pub use remote::{LocalLists, PageQuery};
 pub use config::{Config, Env, NodeAttributes, Role, Timing};
 pub use error::Error;
 pub use failover::leadership::GroupStatus;
+pub use lanes::LaneStats;
 pub use membership::change::ReplaceStage;
 pub use membership::layout::{ActiveChange, ClusterChange, Layout, LayoutNode, PlannedMove};
 pub use membership::replace::{ReplaceError, ReplaceProgress, Replacement};

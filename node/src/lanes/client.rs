@@ -28,7 +28,7 @@ pub(super) struct LaneClient {
 impl LaneClient {
     pub(super) fn new(node: &Node) -> LaneClient {
         let gate = Arc::clone(&node.lanes.gate);
-        LaneClient { router: node.router().clone(), shard_count: node.config().shards, gate }
+        LaneClient { router: node.router().for_lane_control(), shard_count: node.config().shards, gate }
     }
 
     /// Reads one lane linearizably. Returns `None` if it does not exist.

@@ -1,6 +1,8 @@
 //! The coordinator of one product. It works in rounds: it reads all lanes, answers the requests that the reads
 //! decide, and performs the transfers that [`Rebalancer`] plans.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use engine::ProductId;
@@ -10,8 +12,8 @@ use futures_util::future::{join, join_all, join3};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::PendingRequest;
 use super::client::{LaneClient, STEP_TIMEOUT};
+use super::{LaneStats, PendingRequest};
 
 /// Minimum time between the starts of rounds. Under load, one round therefore serves the requests of all lanes.
 const ROUND_INTERVAL: Duration = Duration::from_millis(5);
@@ -42,6 +44,7 @@ pub(super) struct Coordinator {
     product: ProductId,
     lane_count: u16,
     client: LaneClient,
+    stats: Arc<LaneStats>,
     rebalancer: Rebalancer,
     /// The unanswered requests, in arrival order.
     requests: Vec<PendingRequest>,
@@ -52,12 +55,18 @@ pub(super) struct Coordinator {
 }
 
 impl Coordinator {
-    pub(super) fn new(product: ProductId, lane_count: u16, client: LaneClient) -> Coordinator {
+    pub(super) fn new(
+        product: ProductId,
+        lane_count: u16,
+        client: LaneClient,
+        stats: Arc<LaneStats>,
+    ) -> Coordinator {
         Coordinator {
             rebalancer: Rebalancer::new(product.clone()),
             product,
             lane_count,
             client,
+            stats,
             requests: Vec::new(),
             kept: None,
             should_report: false,
@@ -120,8 +129,8 @@ impl Coordinator {
         let requested = self.requests.iter().map(|pending| pending.request.demand);
         let demands: Vec<Demand> = self.kept.iter().map(|kept| kept.demand).chain(requested).collect();
         let plan = self.rebalancer.on_round(&views, &demands);
-        if let Some(bound) = plan.bound {
-            self.answer_sold_out(bound);
+        if !self.requests.is_empty() {
+            self.answer_sold_out(plan.bound);
         }
 
         let usage = self.usage_to_report(&views);
@@ -150,18 +159,33 @@ impl Coordinator {
     async fn transfer(&self, plan: &Plan) -> Vec<Transfer> {
         let unfinished = plan.unfinished.iter().map(|transfer| self.client.finish_transfer(transfer));
         let new = plan.new.iter().map(|transfer| self.client.start_transfer(transfer));
-        let (_, results) = join(join_all(unfinished), join_all(new)).await;
+        let (resumed, results) = join(join_all(unfinished), join_all(new)).await;
+        for (transfer, result) in plan.unfinished.iter().zip(&resumed).chain(plan.new.iter().zip(&results)) {
+            if result.is_ok() {
+                self.stats.completed_transfers.fetch_add(1, Ordering::Relaxed);
+                self.stats.transferred_units.fetch_add(transfer.units, Ordering::Relaxed);
+            } else {
+                self.stats.failed_transfers.fetch_add(1, Ordering::Relaxed);
+            }
+        }
         let completed = plan.new.iter().zip(results).filter(|(_, result)| result.is_ok());
         completed.map(|(transfer, _)| transfer.clone()).collect()
     }
 
-    fn answer_sold_out(&mut self, bound: StockBound) {
+    fn answer_sold_out(&mut self, bound: Option<StockBound>) {
+        let Some(bound) = bound else {
+            self.stats.inconclusive_checks.fetch_add(1, Ordering::Relaxed);
+            return;
+        };
+        let mut checks = &self.stats.in_stock_checks;
         let is_sold_out =
             |pending: &mut PendingRequest| bound.refusal(pending.request.demand.quantity).is_some();
         for pending in self.requests.extract_if(.., is_sold_out) {
             // The sender may have stopped waiting.
             let _ignored = pending.answer.send(Some(bound));
+            checks = &self.stats.sold_out_checks;
         }
+        checks.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Answers the requests whose lane has had enough units. Another read would not show them, because the
@@ -186,8 +210,8 @@ impl Coordinator {
     /// Returns the counts of the lanes other than lane 0, if a report is due and they have changed.
     fn usage_to_report(&mut self, views: &[Option<LaneView>]) -> Option<Vec<LaneUsage>> {
         let usage: Vec<LaneUsage> = views.iter().skip(1).flatten().map(LaneUsage::from).collect();
-        let counts = |usage: &LaneUsage| (usage.lane, usage.held, usage.sold);
-        self.should_report &= !usage.iter().map(counts).eq(self.reported.iter().map(counts));
+        // Versions count too: a gateway may have reported other counts since, which have now changed back.
+        self.should_report &= usage != self.reported;
         self.should_report.then_some(usage)
     }
 }

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::client::LaneClient;
 use super::coordinator::{Coordinator, JOBS_MAX, Job};
-use super::{PendingRequest, REQUEST_TIMEOUT};
+use super::{LaneStats, PendingRequest, REQUEST_TIMEOUT};
 use crate::product_cache::ProductCache;
 use crate::replicas::{Replicas, Slot};
 use crate::{Node, call};
@@ -37,6 +37,7 @@ pub(crate) struct Dispatcher {
     peers: Peers,
     product_cache: Arc<ProductCache>,
     client: LaneClient,
+    stats: Arc<LaneStats>,
     running: BTreeMap<ProductId, Running>,
     /// The coordinators, and the calls to other nodes.
     tasks: FuturesUnordered<BoxFuture<'static, ()>>,
@@ -58,6 +59,7 @@ impl Dispatcher {
             peers: node.peers().clone(),
             product_cache: Arc::clone(&node.product_cache),
             client: LaneClient::new(node),
+            stats: Arc::clone(&node.lanes.stats),
             running: BTreeMap::new(),
             tasks: FuturesUnordered::new(),
         }
@@ -92,8 +94,8 @@ impl Dispatcher {
         self.running.entry(product.clone()).or_insert_with(|| {
             let (jobs, queue) = mpsc::channel(JOBS_MAX);
             let lane_count = self.product_cache.lane_count(product);
-            self.tasks
-                .push(Coordinator::new(product.clone(), lane_count, self.client.clone()).run(queue).boxed());
+            let (client, stats) = (self.client.clone(), Arc::clone(&self.stats));
+            self.tasks.push(Coordinator::new(product.clone(), lane_count, client, stats).run(queue).boxed());
             Running { jobs, reported_version: None, next_report_at: Instant::now() }
         })
     }

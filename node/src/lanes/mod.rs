@@ -9,6 +9,7 @@ mod coordinator;
 mod dispatcher;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
@@ -56,13 +57,29 @@ pub(crate) struct Lanes {
     /// Held for reading while a command changes a lane on behalf of another. A backup holds it for writing, so
     /// that the shards that it captures are likely to agree.
     pub(crate) gate: Arc<RwLock<()>>,
+    stats: Arc<LaneStats>,
+}
+
+/// Counts the work of this node's coordinators.
+#[derive(Debug, Default)]
+pub struct LaneStats {
+    pub completed_transfers: AtomicU64,
+    pub failed_transfers: AtomicU64,
+    /// The units of the completed transfers.
+    pub transferred_units: AtomicU64,
+    /// Rounds that proved that the product has too few units for a waiting request.
+    pub sold_out_checks: AtomicU64,
+    /// Rounds with waiting requests, for each of which the product may have enough units.
+    pub in_stock_checks: AtomicU64,
+    /// Rounds with waiting requests in which a lane had gained units or could not be read.
+    pub inconclusive_checks: AtomicU64,
 }
 
 impl Lanes {
     /// Creates a handle, and the queue that the caller must pass to [`Dispatcher::run`].
     pub(crate) fn new() -> (Lanes, mpsc::Receiver<PendingRequest>) {
         let (requests, queue) = mpsc::channel(QUEUED_MAX);
-        (Lanes { requests, gate: Arc::default() }, queue)
+        (Lanes { requests, gate: Arc::default(), stats: Arc::default() }, queue)
     }
 
     /// Requests units for a lane. Returns a bound if the product had too few at an instant during the call, and
@@ -96,6 +113,10 @@ impl Lanes {
 }
 
 impl Node {
+    pub fn lane_stats(&self) -> &LaneStats {
+        &self.lanes.stats
+    }
+
     /// Creates the product's missing lanes, and copies to all of them every edit that was acknowledged before
     /// the call. Does nothing if the product is unknown or has no lanes.
     ///

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::{CommandResult, Refusal, ShardId, SubmitError};
+use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, StreamExt};
 use raft::peer::Peers;
 use raft::process::abort_on_panic;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -16,7 +16,7 @@ use super::forward::Forwarder;
 use super::home_lane::{self, Next};
 use super::leader_cache::LeaderCache;
 use super::pause_detector::PauseDetector;
-use super::send::{Route, SendOutcome, time_left};
+use super::send::{PendingSend, Route, SendOutcome, time_left};
 use crate::replicas::{Replicas, Slot};
 use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
@@ -26,6 +26,8 @@ const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(20);
 /// Extra time to wait after the deadline, so that the leader's own timeout reply can arrive.
 const RESPONSE_GRACE: Duration = Duration::from_millis(200);
+/// Maximum time for which the slow operations of a batch delay the retries of the others.
+const FIRST_SEND_WAIT_MAX: Duration = Duration::from_millis(250);
 /// Maximum wait for the shard to activate the rules version (version of the state machine's logic) that a
 /// request needs. A new or restored shard activates the newest version just after it elects a leader.
 const ACTIVATION_WAIT_MS: u64 = 1_000;
@@ -33,6 +35,8 @@ const ACTIVATION_WAIT_MS: u64 = 1_000;
 #[derive(Clone)]
 pub struct Router {
     routes: Arc<[Route]>,
+    /// The same routes with forwarders of their own; see [`Router::for_lane_control`].
+    lane_control_routes: Arc<[Route]>,
     pause_detector: Arc<PauseDetector>,
 }
 
@@ -47,10 +51,8 @@ impl Router {
         let pause_detector = Arc::new(PauseDetector::new(ClockReading::now()));
         let (detector, stop) = (Arc::clone(&pause_detector), stop.clone());
         tasks.spawn(abort_on_panic(async move { detector.run(stop).await }));
-        let route = |slot: &Slot| {
+        let route = |slot: &Slot, leader_cache: Arc<LeaderCache>| {
             let (leader, stats) = (slot.leader.subscribe(), Arc::clone(&slot.stats));
-            let leader_cache =
-                Arc::new(LeaderCache::new(slot.shard, slot.leader_info.clone(), peers.clone()));
             let (forwarder, forward_task) = Forwarder::new(
                 slot.shard,
                 peers.clone(),
@@ -62,7 +64,20 @@ impl Router {
             tasks.spawn(abort_on_panic(forward_task.run()));
             Route { inbox: Arc::clone(&slot.inbox), leader, leader_cache, forwarder, stats }
         };
-        Router { routes: replicas.slots().iter().map(route).collect(), pause_detector }
+        let both_routes = |slot: &Slot| {
+            let leader_cache =
+                Arc::new(LeaderCache::new(slot.shard, slot.leader_info.clone(), peers.clone()));
+            (route(slot, Arc::clone(&leader_cache)), route(slot, leader_cache))
+        };
+        let (routes, lane_control_routes): (Vec<Route>, Vec<Route>) =
+            replicas.slots().iter().map(both_routes).unzip();
+        Router { routes: routes.into(), lane_control_routes: lane_control_routes.into(), pause_detector }
+    }
+
+    /// Returns a router for the reads and transfers that attempts at a short lane wait for. A forwarded batch is
+    /// answered as a whole and the calls in flight are limited, so these must not share a forwarder with attempts.
+    pub(crate) fn for_lane_control(&self) -> Router {
+        Router { routes: Arc::clone(&self.lane_control_routes), ..self.clone() }
     }
 
     /// Returns whether this process was just paused, so that requests are dated to the start of the pause
@@ -103,7 +118,7 @@ impl Router {
     /// Like [`Router::request`] for many operations, whose results are returned in order.
     ///
     /// Usually the first send decides every operation. That send therefore needs no future per operation, and
-    /// retries start once it is complete.
+    /// retries start once it is complete or turns out to be slow.
     pub async fn request_all(
         &self,
         shard: ShardId,
@@ -115,41 +130,59 @@ impl Router {
         let route = self.routes.get(usize::from(shard.0));
         let target =
             route.and_then(|route| Some((route, route.cached_target(send_time)?, time_left(deadline)?)));
-        let sends = Vec::from_iter(ops.iter().map(|op| {
-            let (route, target, timeout) = target.filter(|(route, ..)| route.has_rules_for(op))?;
-            Some(route.start_send(op, target, (arrived_at, send_time), (deadline, timeout)))
-        }));
-        // A late reply must not cost the caller the results that are already known.
-        let give_up_at = deadline + RESPONSE_GRACE;
-        let (mut results, mut unsettled) = (Vec::with_capacity(ops.len()), Vec::new());
-        for (mut op, send) in ops.into_iter().zip(sends) {
-            let outcome = match send {
-                Some(send) => timeout_at(give_up_at, send.outcome()).await.unwrap_or(SendOutcome::Unknown),
-                None => SendOutcome::NotExecuted,
-            };
-            let mut may_have_executed = false;
-            let result = outcome.settle(&op, &mut may_have_executed);
-            match result
-                .map_or(Next::Resend(shard), |result| home_lane::after(&mut op, result, self.routes.len()))
-            {
-                Next::Reply(result) => results.push(result),
-                Next::Resend(shard) => {
-                    unsettled.push((results.len(), shard, op, may_have_executed));
-                    results.push(Err(SubmitError::OutcomeUnknown));
-                }
+        let sends = Vec::from_iter(ops.iter().map(|op| match target {
+            Some((route, target, timeout)) if route.has_rules_for(op) => {
+                route.start_send(op, target, (arrived_at, send_time), (deadline, timeout))
             }
+            _ => PendingSend::NotStarted,
+        }));
+        let now = Instant::now();
+        let slow_at = now + FIRST_SEND_WAIT_MAX.min(deadline.saturating_duration_since(now) / 4);
+        let (mut results, mut unsettled) = (Vec::with_capacity(ops.len()), FuturesUnordered::new());
+        for (mut op, mut send) in ops.into_iter().zip(sends) {
+            let outcome = timeout_at(slow_at, &mut send).await.ok();
+            let mut may_have_executed = false;
+            let next =
+                outcome.map(|outcome| self.after_send(shard, &mut op, outcome, &mut may_have_executed));
+            if let Some(Next::Reply(result)) = next {
+                results.push(result);
+                continue;
+            }
+            let index = results.len();
+            results.push(Err(SubmitError::OutcomeUnknown));
+            unsettled.push(async move {
+                let next = match next {
+                    Some(next) => next,
+                    None => self.after_send(shard, &mut op, send.await, &mut may_have_executed),
+                };
+                let shard = match next {
+                    Next::Reply(result) => return (index, result),
+                    Next::Resend(shard) => shard,
+                };
+                let times = (arrived_at, ClockReading::now());
+                (index, self.send_with_retries(shard, op, times, may_have_executed, deadline).await)
+            });
         }
-        let times = (arrived_at, ClockReading::now());
-        let mut retries = FuturesUnordered::from_iter(unsettled.into_iter().map(
-            |(index, shard, op, may_have_executed)| {
-                self.send_with_retries(shard, op, times, may_have_executed, deadline)
-                    .map(move |result| (index, result))
-            },
-        ));
-        while let Ok(Some((index, result))) = timeout_at(give_up_at, retries.next()).await {
+        // A late reply must not cost the caller the results that are already known.
+        while let Ok(Some((index, result))) = timeout_at(deadline + RESPONSE_GRACE, unsettled.next()).await {
             results[index] = result;
         }
         results
+    }
+
+    /// Decides what follows one send of `op` to `shard`.
+    #[inline]
+    fn after_send(
+        &self,
+        shard: ShardId,
+        op: &mut ShardOp,
+        outcome: SendOutcome,
+        may_have_executed: &mut bool,
+    ) -> Next {
+        match outcome.settle(op, may_have_executed) {
+            Some(result) => home_lane::after(op, result, self.routes.len()),
+            None => Next::Resend(shard),
+        }
     }
 
     /// `may_have_executed` says whether an earlier send of `op` had an unknown outcome.

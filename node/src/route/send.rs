@@ -1,9 +1,12 @@
 //! One send of an operation to its shard's leader, which is on this node or another.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use engine::{CommandResult, LogDuration, LogTime, SubmitError};
+use futures_util::FutureExt;
 use raft::types::NodeId;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
@@ -39,19 +42,21 @@ pub(super) struct Target {
     is_local: bool,
 }
 
-/// A send whose outcome has not been read yet.
+/// A send whose outcome has not been read yet. Awaiting it cannot hang, because the receiver always either
+/// replies or drops the request.
 pub(super) enum PendingSend<'r> {
     Local(oneshot::Receiver<Reply>),
     Forwarded(oneshot::Receiver<ForwardOutcome>, &'r LeaderCache, LeaderTerm),
     QueueFull,
+    NotStarted,
 }
 
 pub(super) enum SendOutcome {
     Definite(CommandResult),
     /// This send was not executed and can be retried.
     NotExecuted,
-    /// The leader may have refused a later request with the same idempotency key. Neither this send nor any
-    /// earlier one was executed.
+    /// The leader may have refused a later request with the same idempotency key, or it stopped waiting for units
+    /// from other lanes. Neither this send nor any earlier one was executed.
     Superseded,
     Overloaded,
     Unknown,
@@ -92,7 +97,7 @@ impl Route {
                 Target { leader, is_local: false }
             }
         };
-        self.start_send(op, target, (arrived_at, send_time), (deadline, timeout)).outcome().await
+        self.start_send(op, target, (arrived_at, send_time), (deadline, timeout)).await
     }
 
     /// Queues `op` for the local actor or the forwarder.
@@ -115,23 +120,29 @@ impl Route {
     }
 }
 
-impl PendingSend<'_> {
-    /// Cannot hang, because the receiver always either replies or drops the request.
-    pub(super) async fn outcome(self) -> SendOutcome {
-        match self {
-            PendingSend::Local(reply) => reply.await.map_or(SendOutcome::Unknown, classify_reply),
-            PendingSend::Forwarded(outcome, leader_cache, leader_term) => match outcome.await {
-                Ok(ForwardOutcome::Replied(reply)) => {
-                    if reply == Reply::NotExecuted(NotExecutedReason::NotLeader) {
-                        leader_cache.invalidate(leader_term);
+impl Future for PendingSend<'_> {
+    type Output = SendOutcome;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<SendOutcome> {
+        Poll::Ready(match self.get_mut() {
+            PendingSend::Local(reply) => {
+                ready!(reply.poll_unpin(context)).map_or(SendOutcome::Unknown, classify_reply)
+            }
+            PendingSend::Forwarded(outcome, leader_cache, leader_term) => {
+                match ready!(outcome.poll_unpin(context)) {
+                    Ok(ForwardOutcome::Replied(reply)) => {
+                        if reply == Reply::NotExecuted(NotExecutedReason::NotLeader) {
+                            leader_cache.invalidate(*leader_term);
+                        }
+                        classify_reply(reply)
                     }
-                    classify_reply(reply)
+                    Ok(ForwardOutcome::NotSent) => SendOutcome::NotExecuted,
+                    Ok(ForwardOutcome::Unknown) | Err(_) => SendOutcome::Unknown,
                 }
-                Ok(ForwardOutcome::NotSent) => SendOutcome::NotExecuted,
-                Ok(ForwardOutcome::Unknown) | Err(_) => SendOutcome::Unknown,
-            },
+            }
             PendingSend::QueueFull => SendOutcome::Overloaded,
-        }
+            PendingSend::NotStarted => SendOutcome::NotExecuted,
+        })
     }
 }
 

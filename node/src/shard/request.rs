@@ -101,8 +101,8 @@ pub enum NotExecutedReason {
     Expired,
     /// A queue or the payment provider is at capacity.
     Overloaded,
-    /// A later request with the same idempotency key was, or may have been, refused. No request sent so far
-    /// with that key has taken effect or will.
+    /// A later request with the same idempotency key was, or may have been, refused, or the leader stopped
+    /// waiting for units from other lanes. No request sent so far with that key has taken effect or will.
     Superseded,
 }
 

@@ -2,6 +2,7 @@
 
 use engine::{Availability, Claim, ProductId, Proposal, Refusal, Shard};
 
+use super::clock::ClockReading;
 use super::inflight::PendingProposal;
 use super::leader_state::LeaderState;
 use super::message::Context;
@@ -11,7 +12,8 @@ use super::shortage::requested_units;
 
 enum Decision {
     Propose(Option<Claim>),
-    Refuse(Refusal),
+    /// Ends the request without proposing it, and fences its key.
+    Reply(Reply),
 }
 
 impl<R> LeaderState<R> {
@@ -24,7 +26,7 @@ impl<R> LeaderState<R> {
         let mut parked = std::mem::replace(&mut self.parked, ParkedRequests::new(0));
         parked.update_queues(|product, queue| {
             let is_lane = engine.lane_count(product) > 1;
-            while let Some(decision) = self.decide_head(engine, product, is_lane, queue)
+            while let Some(decision) = self.decide_head(engine, ctx.reading, product, is_lane, queue)
                 && let Some(mut pending) = queue.pop()
             {
                 match decision {
@@ -36,12 +38,12 @@ impl<R> LeaderState<R> {
                             self.reject(ctx, pending, NotExecutedReason::Overloaded);
                         }
                     }
-                    Decision::Refuse(refusal) => {
+                    Decision::Reply(reply) => {
                         let PendingProposal { proposal, meta } = pending;
                         self.release_payment_slot(&proposal, &meta);
                         decided_arrivals.push(meta.arrived_at);
                         let waiters = self.take_waiters(&proposal, meta);
-                        self.refuse(ctx, proposal.key.as_ref(), waiters, &refusal);
+                        self.fence_and_reply(ctx, proposal.key.as_ref(), waiters, &reply);
                     }
                 }
             }
@@ -54,29 +56,42 @@ impl<R> LeaderState<R> {
     fn decide_head(
         &self,
         engine: &Shard,
+        reading: ClockReading,
         product: &ProductId,
         is_lane: bool,
         queue: &ParkedQueue<R>,
     ) -> Option<Decision> {
-        let (sequence, PendingProposal { proposal, .. }) = queue.head()?;
-        let refusal = match check(engine, product, proposal) {
+        let (sequence, pending @ PendingProposal { proposal, .. }) = queue.head()?;
+        let reply = match check(engine, product, proposal) {
             Ok(availability) => {
                 return self
                     .claims
                     .allows(&availability)
                     .then_some(Decision::Propose(Some(availability.claim)));
             }
-            Err(refusal) if !is_lane => return Some(Decision::Refuse(refusal)),
-            Err(Refusal::SoldOut { .. }) => queue.inquiry.as_ref()?.refusal(
-                *sequence,
-                proposal,
-                requested_units(engine, &proposal.command),
-            )?,
-            Err(refusal) => refusal,
+            Err(refusal) if !is_lane => return Some(Decision::Reply(Reply::Refused(refusal))),
+            Err(Refusal::SoldOut { .. }) => {
+                let units = requested_units(engine, &proposal.command);
+                match queue.inquiry.as_ref().and_then(|inquiry| inquiry.refusal(*sequence, proposal, units)) {
+                    Some(refusal) => Reply::Refused(refusal),
+                    None if self.has_used_half_its_time(reading, pending) => {
+                        Reply::NotExecuted(NotExecutedReason::Superseded)
+                    }
+                    None => return None,
+                }
+            }
+            Err(refusal) => Reply::Refused(refusal),
         };
         // A batch that was reported as lost may have committed the key since. Applying the request replays that.
         let is_stored = proposal.key.as_ref().is_some_and(|key| engine.lookup_key(key).is_some());
-        Some(if is_stored { Decision::Propose(None) } else { Decision::Refuse(refusal) })
+        Some(if is_stored { Decision::Propose(None) } else { Decision::Reply(reply) })
+    }
+
+    /// Limits the wait for other lanes. A forwarded batch is answered as a whole, so a request that waited until
+    /// its deadline would make the others in its batch miss theirs, whatever their product.
+    fn has_used_half_its_time(&self, reading: ClockReading, pending: &PendingProposal<R>) -> bool {
+        let waited_ms = reading.boot_us.saturating_sub(pending.meta.arrived_at) / 1_000;
+        self.now(reading).is_some_and(|now| waited_ms >= pending.proposal.not_after.since(now).0)
     }
 
     /// Applies the limits on memory and payments, which a request skips on arrival if its lane is short of units.

@@ -142,6 +142,21 @@ fn expired_request_unblocks_the_next_and_its_answer_is_ignored() {
 }
 
 #[test]
+fn request_without_units_or_proof_ends_halfway_to_its_deadline() {
+    let mut shard = lane(0);
+    reserve(&mut shard, "ann", 1);
+    shard.flush();
+    shard.advance_ms(2_400);
+    reserve(&mut shard, "bob", 1);
+    assert!(shard.pending_checks.is_empty());
+    shard.advance_ms(200);
+    shard.finish_check(true);
+    assert!(is_not_executed(shard.replies.get("ann"), NotExecutedReason::Superseded));
+    receive(&mut shard, 1, 1);
+    assert!(is_done(shard.replies.get("bob"), false));
+}
+
+#[test]
 fn units_being_sent_are_not_promised_to_a_request() {
     let mut shard = lane(1);
     let send = Command::SendUnits(Transfer { product: shoe(), from: 0, to: 1, number: 1, units: 1 });

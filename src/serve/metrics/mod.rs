@@ -4,6 +4,7 @@
 mod access;
 pub(super) mod delivery;
 mod history;
+mod lanes;
 pub(super) mod payments;
 mod process;
 mod sale;
@@ -38,6 +39,7 @@ impl Collector for NodeMetrics {
         let writer = &mut MetricWriter(&mut encoder);
         sale::write(writer, &node)?;
         access::write(writer, &node)?;
+        lanes::write(writer, &node)?;
         shards::write_requests(writer, &node)?;
         shards::write_replication(writer, &node)?;
         shards::write_storage(writer, &node)?;

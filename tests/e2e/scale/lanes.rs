@@ -89,6 +89,14 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
         assert_eq!(reserve(api, node, ("erin", buyer), 1).await.text("code"), "sold_out");
         assert!(api.call(node, &cancel(hold.text("id"), buyer)).await.is_success());
     }
+    for (name, label) in [
+        ("flashsale_lane_transfers_total", "completed"),
+        ("flashsale_lane_transferred_units_total", ""),
+        ("flashsale_lane_sold_out_checks_total", "sold_out"),
+    ] {
+        let counts = join_all(NODES.map(|node| api.metric(node, name, label))).await;
+        assert!(counts.iter().flatten().sum::<u64>() > 0, "{name}");
+    }
 
     assert_eq!(reserve(api, 1, ("dora", "two"), 2).await.status, 201);
     let reduced =
