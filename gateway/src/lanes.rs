@@ -1,7 +1,7 @@
 //! Presents a product whose stock is split into lanes as one product. A lane is one shard's share of the stock.
 //! Lane 0 is on the product's ordinary shard and receives every edit.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::http::HeaderMap;
 use engine::command::StockChange;
@@ -21,6 +21,9 @@ use crate::responses;
 
 /// How often a stock reduction gathers units that buyers then take before it is applied.
 const GATHERINGS_MAX: u32 = 8;
+/// First pause before a stock reduction is repeated. The leader rejects a request that it cannot date after its last
+/// refusal of the same idempotency key, and it dates in milliseconds.
+const REPEAT_PAUSE: Duration = Duration::from_millis(25);
 /// The number of a group's products whose lanes are updated concurrently.
 const CONCURRENT_SYNCS: usize = 16;
 
@@ -159,7 +162,7 @@ impl<P: Ports> Context<P> {
         if lanes == 1 {
             return self.submit(shard, command, Some(scope), deadline).await;
         }
-        for _ in 0..GATHERINGS_MAX {
+        for gathering in 0..GATHERINGS_MAX {
             let others = self.report_lanes(id, lanes, deadline).await?;
             let first = self.read_lane(id, 0, deadline).await?;
             let stock = merge(others.iter().chain(first.as_deref())).ok_or_else(Problem::internal)?.stock;
@@ -177,8 +180,11 @@ impl<P: Ports> Context<P> {
             }
             match self.submit(shard, command.clone(), Some(scope.clone()), deadline).await {
                 Err(problem) if is_possible && problem.code() == Code::StockCommitted => {}
+                // A node that was just paused dates the request before this loop's own refusal.
+                Err(problem) if gathering > 0 && problem.code() == Code::Unavailable => {}
                 result => return result,
             }
+            tokio::time::sleep(REPEAT_PAUSE * (gathering + 1)).await;
         }
         Err(Problem::from(SubmitError::Unavailable).detail(
             "buyers took the units while they were collected from the product's lanes; the request had no effect, so \
