@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use engine::view::ProductView;
-use engine::{ProductFilter, ProductId, ProductStatus, ReservationId, SalesStats, ShardId, Sku, Stock};
+use engine::{ProductFilter, ProductId, ProductStatus, ReservationId, SalesStats, ShardId, Sku};
 
 use self::entry::{Entry, Part};
 use self::feed::Feed;
@@ -133,11 +133,6 @@ impl ProductCache {
     /// Returns the view of each lane, by index. A lane is `None` until it exists and has reached this cache.
     pub fn lane_views(&self, product: &ProductId) -> Vec<Option<Arc<ProductView>>> {
         self.read().products.get(product).map(Entry::lane_views).unwrap_or_default()
-    }
-
-    /// Like [`ProductCache::lane_views`], but returns only the stock.
-    pub fn lane_stocks(&self, product: &ProductId) -> Vec<Option<Stock>> {
-        self.lane_views(product).into_iter().map(|view| view.map(|view| view.stock)).collect()
     }
 
     /// Stores the changes of the local replica of `shard`.

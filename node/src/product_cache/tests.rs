@@ -1,5 +1,5 @@
 use engine::lane::LaneShare;
-use engine::{Extension, LogDuration, LogTime, Money, PaymentMode, SaleTerms, codec};
+use engine::{Extension, LogDuration, LogTime, Money, PaymentMode, SaleTerms, Stock, codec};
 
 use super::*;
 use crate::changes::RESERVATIONS_MAX;
@@ -105,7 +105,8 @@ fn lanes_appear_as_one_product() {
     cache.update(SHARD, update(1, [first.clone()]));
     let stocks = Vec::from_iter(cache.products(None, 10).iter().map(|view| view.stock));
     assert_eq!(stocks, [Stock { total: 10, available: 7, held: 0, sold: 3, version: 2 }]);
-    assert_eq!(cache.lane_stocks(id), [Some(first.stock), None, Some(last.stock)]);
+    let stocks = Vec::from_iter(cache.lane_views(id).into_iter().map(|view| Some(view?.stock)));
+    assert_eq!(stocks, [Some(first.stock), None, Some(last.stock)]);
 }
 
 #[test]
