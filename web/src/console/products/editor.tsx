@@ -39,6 +39,8 @@ import {
     rememberPayment,
 } from "./model";
 
+const LANES_MAX = 64;
+
 type CreateProps = { currency: string | undefined; onCancel: () => void };
 
 export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Element {
@@ -47,6 +49,7 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
         currency: currency.toUpperCase(),
         id: "",
         stock: "",
+        lanes: "1",
         opens_at: "",
         closes_at: "",
         paused: false,
@@ -59,6 +62,7 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
             ...draftParsers(values),
             id: parseProductId,
             stock: (text: string) => parseCount(text, 0),
+            lanes: (text: string) => parseCount(text, 1, LANES_MAX),
             opens_at: timeParser(),
             closes_at: closingParser(values.opens_at),
             paused: Boolean,
@@ -81,6 +85,14 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
     }
 
     const opensNow = !values.paused && tryParse(() => isOpenNow({ opens_at: timeParser()(values.opens_at) }));
+    const lanes = (
+        <TextField
+            label="Lanes"
+            inputMode="numeric"
+            hint="Permanent. The number of shards that share the stock. More than 1 rules out queues, draws, waitlists and group limits."
+            {...inputs.lanes}
+        />
+    );
     return (
         <FormDialog
             title="Create a product"
@@ -98,7 +110,7 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
                 />
                 <TextField label="Stock" inputMode="numeric" {...inputs.stock} />
             </div>
-            <Fields values={values} inputs={inputs}>
+            <Fields values={values} inputs={inputs} moreOptions={lanes}>
                 <div class="columns times">
                     <TimeField label="Opens" hint="Leave empty to open now." {...inputs.opens_at} />
                     <TimeField label="Closes" hint="Leave empty to stay open." {...inputs.closes_at} />
@@ -164,9 +176,11 @@ type FieldsProps = {
     inputs: Form<Draft>["inputs"];
     /** Fields that precede the rare ones. */
     children?: ComponentChildren;
+    /** Additional rare fields. */
+    moreOptions?: ComponentChildren;
 };
 
-function Fields({ values, inputs, children }: FieldsProps): JSX.Element {
+function Fields({ values, inputs, children, moreOptions }: FieldsProps): JSX.Element {
     const field = <K extends keyof typeof LABELS>(name: K) => ({ label: LABELS[name], ...inputs[name] });
     const price = tryParse(() =>
         money(draftParsers(values).price(values.price), parseCurrency(values.currency)),
@@ -212,6 +226,7 @@ function Fields({ values, inputs, children }: FieldsProps): JSX.Element {
                     {...field("require_charges")}
                     hint="Your shop must set shipping and tax on each hold."
                 />
+                {moreOptions}
                 <MetadataFields {...inputs.metadata} />
             </MoreOptions>
         </>

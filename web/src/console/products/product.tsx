@@ -131,6 +131,7 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
                                 "Limit in the group",
                                 max_per_buyer_in_group ? count(max_per_buyer_in_group) : "None",
                             ],
+                            ["Lanes", count(product.lanes)],
                             ["Hold time", formatDuration(hold_seconds)],
                             [
                                 "Waitlist",
