@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft::peer::{CallKind, Direction, Error, FrameKind, Options, Peers, Refusal, Server};
+use futures_util::FutureExt;
+use raft::peer::{CallKind, Direction, Error, FrameKind, Options, PeerRegistry, Peers, Refusal, Server};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
@@ -279,4 +280,24 @@ async fn shutdown_stops_calls_and_listener() {
     assert!(tokio::net::TcpStream::connect(address).await.is_err());
     let idle = Peers::new(options(1), []);
     timeout(TEST_TIMEOUT, idle.shutdown()).await.unwrap();
+}
+
+/// Node 2 belongs to another cluster of the same name, which has its own node 1.
+#[tokio::test]
+async fn node_of_another_cluster_cannot_evict_a_visitor() {
+    let (server, _) = start_server(options(2), ANY_PORT).await;
+    let namesake =
+        peers_for(Options { registry: PeerRegistry::in_memory(99), ..options(1) }, 2, server.address());
+    call(&namesake, ECHO).await.expect("node 2 registers its own node 1");
+
+    let (own_options, address) = (options(1), server.address().to_string());
+    let (registry, peers) = (own_options.registry.clone(), Peers::new(own_options, []));
+    let probed = peers.probe(2, &address).await;
+    let called = peers.call_once(2, &address, ECHO, deadline_in_ms(CALL_TIMEOUT_MS)).await;
+    for error in [probed.expect_err("rejected"), called.expect_err("rejected")] {
+        assert!(error.to_string().contains("different data directory"), "{error}");
+    }
+    assert_eq!(registry.wait_for_eviction().now_or_never(), None);
+    namesake.shutdown().await;
+    server.shutdown().await;
 }

@@ -109,14 +109,15 @@ impl Peers {
         lock(&self.inner.match_indexes).retain(|(id, _), _| *id != node);
     }
 
-    /// Checks that `node` is at `address` by connecting and disconnecting. The only lasting effect is that
-    /// both nodes record the id of each other's data directory.
+    /// Checks that `node` is at `address` by connecting and disconnecting. Like [`Peers::call_once`], it has
+    /// no lasting effect on this node.
     ///
     /// # Errors
     /// Fails if the address is unreachable or the handshake fails, for example because a different node is
     /// there.
     pub async fn probe(&self, node: NodeId, address: &str) -> Result<(), Error> {
-        let dialled = dial(&self.inner.options, node, &address.into(), self.inner.counters.clone()).await;
+        let dialled =
+            dial(&self.detached_options(), node, &address.into(), self.inner.counters.clone()).await;
         dialled.map(drop).map_err(|error| Error::Unreachable { node, reason: error.to_string().into() })
     }
 
@@ -132,10 +133,13 @@ impl Peers {
         kind: CallKind,
         deadline: Instant,
     ) -> Result<Bytes, Error> {
-        let options = Options { registry: self.options().registry.detached(), ..self.options().clone() };
-        let peers = Peers::new(options, [(node, address.to_owned())]);
+        let peers = Peers::new(self.detached_options(), [(node, address.to_owned())]);
         let _disconnect = peers.inner.stop.clone().drop_guard();
         peers.call(node, 0, kind, Bytes::new(), deadline).await
+    }
+
+    fn detached_options(&self) -> Options {
+        Options { registry: self.options().registry.detached(), ..self.options().clone() }
     }
 
     /// Returns the currently connected nodes. A node is not connected until it is first dialled.
