@@ -65,7 +65,8 @@ impl Archive {
         response.map(Bytes::from).map_err(Refusal::failed)
     }
 
-    /// Returns whether `node` has every archive file of the shard that this node has or can still fetch.
+    /// Returns whether `node`, which may be this node, has every archive file of the shard that this node has or
+    /// can still fetch.
     pub(crate) async fn is_copied_to(&self, replica: &Replica, peers: &Peers, node: NodeId) -> bool {
         let Some(view) = view(replica).await else { return false };
         let files = &self.shard(replica.shard).files;
@@ -83,7 +84,7 @@ impl Archive {
                 }
             }
         }
-        held.is_empty() || has_all(node, held).await
+        held.is_empty() || node == *replica.raft.node_id() || has_all(node, held).await
     }
 
     /// Returns `None` if the node is stopping.

@@ -86,6 +86,21 @@ pub(crate) async fn is_copied_to(replica: &Replica, peers: &Peers, node: NodeId)
     }
 }
 
+/// Returns whether this node lacks no event of the shard that `node` can supply.
+pub(crate) async fn is_copied_from(replica: &Replica, peers: &Peers, node: NodeId) -> bool {
+    let mut cursor = 0;
+    while let Some(gap) = next_gap(replica, cursor) {
+        if let Ok(_) | Err(Absence::Failed) = fetch_from(replica, peers, node, &gap).await {
+            // The gap may count as lost, because `node` was down when it was last requested.
+            replica.journal.store.repair_needed.notify_one();
+            return false;
+        }
+        cursor = *gap.end();
+    }
+    // Fetched events count as held before they are written.
+    replica.journal.sync().await.is_ok()
+}
+
 /// Returns the highest sequence number up to which a peer that responds has dropped events.
 pub(super) async fn highest_peer_floor(replica: &Replica, peers: &Peers) -> u64 {
     let deadline = Instant::now() + FLOOR_TIMEOUT;

@@ -14,7 +14,9 @@ use raft::types::NodeId;
 use crate::failover::leadership;
 use crate::membership::change::ReplaceStage;
 use crate::membership::coordinator::Coordinator;
-use crate::membership::step::{ChangeStep, LeaderView, PROMOTION_LAG_MAX, check_files_copied};
+use crate::membership::step::{
+    ChangeStep, LeaderView, PROMOTION_LAG_MAX, check_files_copied, check_files_fetched,
+};
 use crate::replica::Replica;
 
 impl Coordinator {
@@ -38,6 +40,9 @@ impl Coordinator {
         let next_step = next_step(&view.members, &target, view.leader, &lags);
         if next_step.is_promoting(&view.members) {
             self.check_connections(&planned.to, &(&planned.to - &view.members.all_voters())).await?;
+            // The leader comes first, because the other voters are compared with it.
+            let outgoing = &(&view.members.all_voters() - &planned.to) & &view.connected;
+            check_files_fetched(replica, &self.peers, &self.archive, outgoing).await?;
             for node in Vec::from_iter(lags.keys().copied().filter(|&node| node != view.leader)) {
                 check_files_copied(replica, &self.peers, &self.archive, node).await?;
             }

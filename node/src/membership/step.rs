@@ -111,6 +111,25 @@ pub(super) async fn check_files_copied(
     Ok(())
 }
 
+/// Fails with the stage to report while the leader lacks events or archive files that `outgoing` voters have.
+pub(super) async fn check_files_fetched(
+    replica: &Replica,
+    peers: &Peers,
+    archive: &Archive,
+    outgoing: BTreeSet<NodeId>,
+) -> Result<(), ReplaceStage> {
+    let leader = *replica.raft.node_id();
+    for node in outgoing {
+        if node != leader && !repair::is_copied_from(replica, peers, node).await {
+            return Err(ReplaceStage::Waiting(format!("node {leader} is copying the event journal")));
+        }
+    }
+    if !archive.is_copied_to(replica, peers, leader).await {
+        return Err(ReplaceStage::Waiting(format!("node {leader} is copying the archive")));
+    }
+    Ok(())
+}
+
 fn describe_change_error(leader: NodeId, error: &RaftError<Types, ClientWriteError<Types>>) -> String {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => not_leader(leader),
