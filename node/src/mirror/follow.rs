@@ -45,7 +45,9 @@ async fn poll_repeatedly(mirror: &Mirror, shard: ShardId, state: &MirroredShard)
     loop {
         let next_poll_at = Instant::now() + POLL_INTERVAL;
         let should_wait = state.is_loaded.load(Ordering::Relaxed);
-        match poll(mirror, shard, should_wait).await {
+        let summary = poll(mirror, shard, should_wait).await;
+        state.is_unavailable.store(summary.is_none(), Ordering::Relaxed);
+        match summary {
             Some(summary) if summary.secret.is_some() => {
                 state.is_loaded.store(true, Ordering::Relaxed);
                 let is_wanted = wanted_sequence.wait_for(|&wanted| wanted > summary.event_sequence);

@@ -51,6 +51,8 @@ pub(crate) struct Mirror {
 pub(crate) struct MirroredShard {
     /// Whether the cache has had the shard's current state at some time since the node started.
     is_loaded: AtomicBool,
+    /// Whether no replica answered the last poll.
+    is_unavailable: AtomicBool,
     /// The highest event sequence that a request has waited for. Polls do not pause until the cache has it.
     wanted_sequence: watch::Sender<u64>,
     pub(crate) queries: QueryQueue,
@@ -150,10 +152,15 @@ fn decode<T: Decode<()>>(body: &[u8]) -> Result<T, Refusal> {
 }
 
 impl Node {
-    /// Returns whether the product cache has loaded every shard that this node does not serve.
+    /// Returns whether the product cache has loaded every shard that this node does not serve. A shard whose
+    /// replicas do not answer is skipped, so that it does not keep the node from serving the others.
     pub fn is_mirror_loaded(&self) -> bool {
         let mut shards = self.replicas.slots().iter().zip(self.mirror.shards.iter());
-        shards.all(|(slot, state)| slot.is_serving() || state.is_loaded.load(Ordering::Relaxed))
+        shards.all(|(slot, state)| {
+            slot.is_serving()
+                || state.is_loaded.load(Ordering::Relaxed)
+                || state.is_unavailable.load(Ordering::Relaxed)
+        })
     }
 
     /// Waits until the product cache has the shard's events up to `sequence`, and so has the local replica if
