@@ -2,15 +2,21 @@
 //!
 //! Decoders must never panic, and must use memory proportional to the input size.
 
+use std::collections::BTreeMap;
+
 use engine::codec;
+use raft::members::Members;
 use raft::replacement_history::ReplacementUpdate;
 
 use crate::audit::pages::PageRequest;
 use crate::audit::report::{ReportRequest, ReportResponse};
+use crate::directory::feed::{Update, UpdateRequest};
+use crate::directory::store::Stored;
 use crate::journal::repair::{FetchResponse, JournalRequest};
 use crate::lanes::UnitsRequest;
 use crate::membership::change::MembershipChangeRequest;
 use crate::membership::status::{PeerStatus, StatusRequest};
+use crate::membership::survey::NodeReport;
 use crate::mirror::follow::PollRequest;
 use crate::product_cache::ChangesPage;
 use crate::route::{ForwardRequest, ForwardResponse};
@@ -36,6 +42,12 @@ fn count_decodable(body: &[u8]) -> usize {
         codec::decode::<ReplaceStage>(body).is_ok(),
         codec::decode::<ReplacementUpdate>(call_body).is_ok(),
         codec::decode::<Option<String>>(body).is_ok(),
+        codec::decode::<UpdateRequest>(call_body).is_ok(),
+        codec::decode::<Update>(body).is_ok(),
+        codec::decode::<Stored>(body).is_ok(),
+        codec::decode::<Option<Members>>(body).is_ok(),
+        codec::decode::<NodeReport>(body).is_ok(),
+        codec::decode::<(u64, BTreeMap<u16, ReplaceStage>)>(body).is_ok(),
         codec::decode::<JournalRequest>(call_body).is_ok(),
         codec::decode::<FetchResponse>(body).is_ok(),
         codec::decode::<UnitsRequest>(call_body).is_ok(),

@@ -187,7 +187,7 @@ impl Replica {
         )
         .with_max_rules(deps.config.max_rules);
         let (state_machine_dropped, tombstone) = (machine.dropped(), slot.tombstone());
-        // `MembershipPublisher` enables elections once the replica has a current membership.
+        // `members::publish` enables elections once the replica has a current membership.
         let raft_config = openraft::Config { enable_elect: tombstone.is_none(), ..deps.raft_config.clone() };
         let started = Raft::new(
             deps.config.node,

@@ -21,6 +21,7 @@ use crate::Config;
 pub use crate::backup::BackupReadError;
 use crate::backup::acknowledged_sequence;
 pub use crate::backup::journal_page::JournalPage;
+use crate::directory::store::mark_all_existing;
 use crate::shard::state_machine;
 
 const COPY_BYTES: usize = 1 << 20;
@@ -138,7 +139,13 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
     let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
     let data_dir = DataDir::open(&disk, &staging, &owner)?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
-    let shards = (0..).map(ShardId).zip(&backup.snapshots).zip(config.founding_placement());
+    let founding = config.founding_placement();
+    if founding.iter().any(|placement| !placement.voters.contains(&config.node)) {
+        // Otherwise, if none of a shard's nodes was restored, they would create it anew and empty.
+        mark_all_existing(Arc::clone(&disk), &staging, config.shards)
+            .map_err(io_error("write to", &staging))?;
+    }
+    let shards = (0..).map(ShardId).zip(&backup.snapshots).zip(founding);
     for ((shard, path), placement) in shards.filter(|(_, placement)| placement.voters.contains(&config.node))
     {
         let mut members = config.members.clone();

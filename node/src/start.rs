@@ -29,7 +29,6 @@ use crate::failover::{fast_failover, leadership};
 use crate::handler::NodeHandler;
 use crate::lanes::{Dispatcher, Lanes};
 use crate::membership::coordinator::Coordinator;
-use crate::membership::members::MembershipPublisher;
 use crate::membership::{bootstrap, rules};
 use crate::mirror::Mirror;
 use crate::payment_tasks::PaymentTaskQueue;
@@ -150,19 +149,7 @@ impl Node {
             payment_tasks: Arc::clone(&payment_tasks),
             payment_admission,
         };
-        let publisher = MembershipPublisher {
-            replicas: replicas.clone(),
-            peers: peers.clone(),
-            configured_addresses: Arc::new(config.members.clone()),
-        };
-        let lifecycle = Lifecycle {
-            deps,
-            store,
-            replicas: replicas.clone(),
-            directory: directory.clone(),
-            registry: registry.clone(),
-            publisher: publisher.clone(),
-        };
+        let lifecycle = Lifecycle { deps, store, replicas: replicas.clone(), directory: directory.clone() };
         if let Err(error) = lifecycle.open_at_startup(states).await {
             join_all(replicas.all().iter().map(|replica| replica.stop())).await;
             peers.shutdown().await;
@@ -176,8 +163,13 @@ impl Node {
         let disk_shortage = disk_monitor.published.subscribe();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let draining = stop.child_token();
-        let mirror =
-            Mirror::new(&config, replicas.clone(), directory.clone(), peers.clone(), Arc::clone(&product_cache));
+        let mirror = Mirror::new(
+            &config,
+            replicas.clone(),
+            directory.clone(),
+            peers.clone(),
+            Arc::clone(&product_cache),
+        );
         let router = Router::start(&replicas, &peers, &tasks, &stop);
         let coordinator = Coordinator {
             config: Arc::new(config.clone()),
@@ -240,23 +232,17 @@ impl Node {
             draining,
             data_dir,
         };
-        node.spawn_tasks(disk, disk_monitor, publisher, allocation_entries);
+        node.spawn_tasks(disk, disk_monitor, allocation_entries);
         node.spawn(Dispatcher::new(&node).run(lane_requests, node.stop.clone()));
         Ok(node)
     }
 
-    fn spawn_tasks(
-        &self,
-        disk: Arc<dyn Disk>,
-        disk_monitor: DiskSpaceMonitor,
-        publisher: MembershipPublisher,
-        allocation_entries: usize,
-    ) {
+    fn spawn_tasks(&self, disk: Arc<dyn Disk>, disk_monitor: DiskSpaceMonitor, allocation_entries: usize) {
         let (replicas, peers) = (|| self.replicas.clone(), || self.peers.clone());
         let (stop, draining) = (|| self.stop.clone(), || self.draining.clone());
         let (config, directory) = (&self.config, || self.directory.clone());
         let marker = || self.data_dir.divergence_marker();
-        self.spawn(leadership::watch_groups(replicas(), publisher, stop()));
+        self.spawn(leadership::watch_groups(replicas(), stop()));
         self.spawn(directory().run(stop()));
         self.spawn(leadership::balance(replicas(), directory(), peers(), draining()));
         self.spawn(fast_failover::run(replicas(), peers(), draining(), stop()));

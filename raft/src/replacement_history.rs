@@ -91,11 +91,6 @@ impl ReplacementHistory {
         self.pairs.iter().any(|&(_, new)| new == node)
     }
 
-    /// Returns whether another node has replaced, or is replacing, `node`.
-    pub fn is_replaced(&self, node: NodeId) -> bool {
-        self.successor(node).is_some()
-    }
-
     /// Returns `(old, new)` of the last link of a replacement that has started and is not complete.
     pub fn unfinished(&self) -> Option<(NodeId, NodeId)> {
         let is_last = |new: NodeId| self.successor(new).is_none();

@@ -97,3 +97,24 @@ impl TombstoneStore {
         AtomicFile { magic: MAGIC, path: self.dir.join(shard.0.to_string()) }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::SimDisk;
+    use crate::types::LeaderId;
+
+    /// Later releases must read these bytes.
+    const FORMAT_1: &[u8] = b"FLASHTOM\x46\x9d\xc4\x5d\x01\x01\x04\x02\xfb\x2c\x01\xfb\x2d\x01\x01";
+
+    #[test]
+    fn file_has_format_1() {
+        let disk = SimDisk::new();
+        let store = TombstoneStore::new(disk.process_handle(), Path::new("/data"));
+        let last_log_id = Some(LogId { leader_id: LeaderId { term: 4, node_id: 2 }, index: 300 });
+        let tombstone = Tombstone { last_log_id, removal_index: 301, is_reopened: true };
+        store.save(ShardId(513), tombstone).expect("saved");
+        assert_eq!(disk.contents(Path::new("/data/tombstones/513")), FORMAT_1);
+        assert_eq!(store.load().expect("readable"), BTreeMap::from([(ShardId(513), tombstone)]));
+    }
+}

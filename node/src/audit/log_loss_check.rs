@@ -26,7 +26,7 @@ pub(crate) type MatchIndexResponse = Option<(LeaderTerm, u64)>;
 
 /// Acknowledged entries that are missing from the local log of a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct LogLoss {
+pub(crate) struct LogLoss {
     leader_term: LeaderTerm,
     log_len: u64,
     acked_index: u64,
@@ -61,7 +61,7 @@ async fn keep_checking(replica: Arc<Replica>, peers: &Peers, marker: &Divergence
 
 /// Compares the leader's match index for this node with the local log. Within one leader term, the log is
 /// never truncated below that index. Reads the Raft state directly, because the metrics may lag.
-async fn check(replica: &Replica, peers: &Peers) -> Option<LogLoss> {
+pub(crate) async fn check(replica: &Replica, peers: &Peers) -> Option<LogLoss> {
     let leader = (*replica.leader.borrow()).filter(|leader| leader != replica.raft.node_id())?;
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let response = peers.call(leader, replica.shard.0, call::MATCH_INDEX, Vec::new().into(), deadline);

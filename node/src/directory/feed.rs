@@ -17,15 +17,15 @@ const REPORTS_PER_UPDATE_MAX: usize = 512;
 
 /// One replica's view of its group.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(super) struct GroupReport {
-    pub(super) shard: ShardId,
+pub(crate) struct GroupReport {
+    pub(crate) shard: ShardId,
     /// `None` during an election.
-    pub(super) leader: Option<LeaderTerm>,
+    pub(crate) leader: Option<LeaderTerm>,
     /// Whether the reporting replica is that leader.
-    pub(super) is_leader: bool,
+    pub(crate) is_leader: bool,
     /// The newest membership in the replica's log, which may be uncommitted.
-    pub(super) members: Members,
-    pub(super) active_rules: u16,
+    pub(crate) members: Members,
+    pub(crate) active_rules: u16,
 }
 
 impl GroupReport {
@@ -48,27 +48,27 @@ impl GroupReport {
 
 /// A position in a node's feed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(super) struct Cursor {
+pub(crate) struct Cursor {
     /// Random for each run of the node, because the numbers restart with it.
-    epoch: u64,
-    number: u64,
+    pub(crate) epoch: u64,
+    pub(crate) number: u64,
 }
 
 /// The body of [`crate::call::DIRECTORY`]: what the caller already has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(super) struct UpdateRequest {
-    pub(super) cursor: Cursor,
-    pub(super) layout_version: Option<u64>,
+pub(crate) struct UpdateRequest {
+    pub(crate) cursor: Cursor,
+    pub(crate) layout_version: Option<u64>,
 }
 
-#[derive(Clone, Debug, Encode, Decode)]
-pub(super) struct Update {
-    pub(super) cursor: Cursor,
-    pub(super) reports: Vec<GroupReport>,
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Update {
+    pub(crate) cursor: Cursor,
+    pub(crate) reports: Vec<GroupReport>,
     /// Present if it is newer than the caller's.
-    pub(super) layout: Option<Layout>,
+    pub(crate) layout: Option<Layout>,
     /// Whether the responder's configuration lists the caller.
-    pub(super) is_caller_configured: bool,
+    pub(crate) is_caller_configured: bool,
 }
 
 pub(super) struct Feed {

@@ -5,8 +5,8 @@
 //! the members. The merged result ([`view`]) only directs requests: the receiver checks that it is the leader.
 
 mod calls;
-mod feed;
-mod store;
+pub(crate) mod feed;
+pub(crate) mod store;
 mod sync;
 mod view;
 
@@ -129,10 +129,10 @@ impl Directory {
         self.0.changes.send_replace(());
     }
 
-    /// Returns the voter that should lead `shard`.
+    /// Returns the voter that should lead `shard`, or `None` while that node has yet to become a voter.
     pub(crate) fn preferred_leader(&self, shard: ShardId) -> Option<NodeId> {
         let voters = self.members(shard).target_voters();
-        self.view().preferred_leader(shard, &voters)
+        self.view().preferred_leader(shard).filter(|node| voters.contains(node))
     }
 
     /// Returns a receiver that changes with the members of any shard, and with the layout.

@@ -25,7 +25,7 @@ const WRITE_PAUSE: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
-pub(super) struct Stored {
+pub(crate) struct Stored {
     /// Peer address of each other node.
     pub(super) addresses: BTreeMap<NodeId, String>,
     /// Shards whose groups exist.
@@ -57,6 +57,13 @@ impl Store {
         let store = self.clone();
         blocking::run(move || store.file.write(&*store.disk, &stored)).await?.map_err(io::Error::other)
     }
+}
+
+/// Records in a new data directory that the groups of all `shards` exist. Blocks the thread.
+pub(crate) fn mark_all_existing(disk: Arc<dyn Disk>, data_dir: &Path, shards: u16) -> io::Result<()> {
+    let Store { disk, file } = Store::new(disk, data_dir);
+    file.write(&*disk, &Stored { existing: (0..shards).collect(), ..Stored::default() })
+        .map_err(io::Error::other)
 }
 
 impl Directory {
@@ -94,5 +101,28 @@ impl Directory {
         addresses.retain(|node, _| !retired.contains(node));
         let existing = existing.into_iter().map(|shard| shard.0).collect();
         Some(Stored { addresses, existing, layout: layout.as_deref().cloned() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft::disk::SimDisk;
+
+    use super::*;
+
+    /// Later releases must read these bytes. The samples of the peer protocol cover the layout.
+    const FORMAT_1: &[u8] = b"FLASHDIR\xc4\x7a\x75\x8a\x01\x01\xfb\x2c\x01\x03\x63\x3a\x31\x02\x00\x01\x00";
+
+    #[tokio::test]
+    async fn file_has_format_1() {
+        let (disk, data_dir) = (SimDisk::new(), Path::new("/data"));
+        let store = Store::new(disk.process_handle(), data_dir);
+        store.disk.create_dir(data_dir).expect("created");
+        mark_all_existing(disk.process_handle(), data_dir, 2).expect("written");
+        let stored =
+            Stored { addresses: [(300, "c:1".to_owned())].into(), ..store.read().expect("readable") };
+        store.write(stored.clone()).await.expect("written");
+        assert_eq!(disk.contents(&data_dir.join("directory")), FORMAT_1);
+        assert_eq!(store.read().expect("readable"), stored);
     }
 }

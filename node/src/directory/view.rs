@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use engine::ShardId;
+use engine::{INITIAL_RULES_VERSION, ShardId};
 use raft::members::Members;
 use raft::types::NodeId;
 
 use super::feed::GroupReport;
 use crate::membership::layout::Layout;
-use crate::membership::placement::ShardPlacement;
+use crate::membership::placement;
 use crate::shard::request::LeaderTerm;
 use crate::{Config, Role};
 
@@ -25,11 +25,9 @@ pub(super) struct ShardView {
 pub(super) struct View {
     shards: Vec<ShardView>,
     pub(super) layout: Option<Arc<Layout>>,
-    /// The placement that this node's configuration would give a new cluster.
-    founding: Vec<ShardPlacement>,
-    /// Shards whose voters differ from `founding`.
-    moved: BTreeSet<ShardId>,
-    /// Configured nodes to which `founding` assigns no replica.
+    /// The preferred leaders without a layout. Empty until they are needed after a change of members.
+    balanced_leaders: Vec<NodeId>,
+    /// Configured nodes to which the founding placement assigns no replica.
     founders_without_replicas: BTreeSet<NodeId>,
     /// Whether a member of the cluster has this node in its configuration.
     pub(super) is_configured_by_member: bool,
@@ -45,8 +43,7 @@ impl View {
         View {
             shards: vec![ShardView::default(); usize::from(config.shards)],
             layout: None,
-            founding,
-            moved: BTreeSet::new(),
+            balanced_leaders: Vec::new(),
             founders_without_replicas: config.members.keys().copied().filter(has_no_replica).collect(),
             is_configured_by_member: false,
         }
@@ -86,14 +83,25 @@ impl View {
         is_newer
     }
 
-    pub(super) fn preferred_leader(&self, shard: ShardId, voters: &BTreeSet<NodeId>) -> Option<NodeId> {
+    /// Returns the node that should lead `shard`. All nodes must agree, or they would pass the leadership back and
+    /// forth. The result therefore does not depend on the configuration, which may differ between them.
+    pub(super) fn preferred_leader(&mut self, shard: ShardId) -> Option<NodeId> {
         let index = usize::from(shard.0);
-        let planned = self.layout.as_ref().and_then(|layout| layout.leaders.get(index).copied());
-        // A configuration that does not describe the cluster may differ between nodes. If they followed it, they
-        // would pass the leadership back and forth.
-        let founding = self.founding.get(index).filter(|_| self.moved.is_empty()).map(|shard| shard.leader);
-        let round_robin = || voters.iter().nth(index.checked_rem(voters.len())?).copied();
-        planned.or(founding).filter(|node| voters.contains(node)).or_else(round_robin)
+        if let Some(layout) = &self.layout {
+            return layout.leaders.get(index).copied();
+        }
+        // Other members may run a release that knows only round-robin order.
+        if self.shard(shard).active_rules <= INITIAL_RULES_VERSION {
+            let voters = self.shard(shard).members.target_voters();
+            return voters.iter().nth(index.checked_rem(voters.len())?).copied();
+        }
+        if self.balanced_leaders.is_empty() {
+            let voters = Vec::from_iter(self.shards.iter().map(|shard| shard.members.target_voters()));
+            if voters.iter().all(|voters| !voters.is_empty()) {
+                self.balanced_leaders = placement::leaders(&voters);
+            }
+        }
+        self.balanced_leaders.get(index).copied()
     }
 
     /// Merges the reports of the peer `from`, and returns the shards whose members changed.
@@ -118,8 +126,7 @@ impl View {
 
     /// Merges one report, and returns whether the shard's members changed.
     pub(super) fn merge(&mut self, report: &GroupReport) -> bool {
-        let index = usize::from(report.shard.0);
-        let known = &mut self.shards[index];
+        let known = &mut self.shards[usize::from(report.shard.0)];
         // A higher index alone does not decide: a new leader may have truncated that entry.
         let is_newer = report.leader >= known.leader
             && (report.is_leader || report.members.log_index > known.members.log_index);
@@ -129,12 +136,7 @@ impl View {
             return false;
         }
         known.members = report.members.clone();
-        if self.founding.get(index).is_some_and(|founding| founding.voters == report.members.target_voters())
-        {
-            self.moved.remove(&report.shard);
-        } else {
-            self.moved.insert(report.shard);
-        }
+        self.balanced_leaders.clear();
         true
     }
 }
@@ -145,14 +147,12 @@ mod tests {
 
     const SHARD: ShardId = ShardId(0);
 
-    /// Returns a view of two shards, which were to be founded on nodes 1 to 3 and 4 to 6.
+    /// Returns a view of two shards.
     fn view() -> View {
-        let placement = |voters: [NodeId; 3], leader| ShardPlacement { voters: voters.into(), leader };
         View {
             shards: vec![ShardView::default(); 2],
             layout: None,
-            founding: vec![placement([1, 2, 3], 3), placement([4, 5, 6], 4)],
-            moved: BTreeSet::new(),
+            balanced_leaders: Vec::new(),
             founders_without_replicas: BTreeSet::new(),
             is_configured_by_member: false,
         }
@@ -205,12 +205,19 @@ mod tests {
     }
 
     #[test]
-    fn founding_leader_is_preferred_only_while_no_shard_has_moved() {
-        let mut view = view();
-        let preferred = |view: &View| view.preferred_leader(SHARD, &[1, 2, 3].into());
-        view.merge(&report(1, (1, 1), 1, &[1, 2, 3]));
-        assert_eq!(preferred(&view), Some(3));
-        view.merge(&GroupReport { shard: ShardId(1), ..report(1, (1, 1), 1, &[1, 2, 3]) });
-        assert_eq!(preferred(&view), Some(1));
+    fn preferred_leader_follows_from_all_memberships_or_the_layout() {
+        let (mut view, second) = (view(), ShardId(1));
+        let upgraded =
+            |shard, index, voters| GroupReport { shard, active_rules: 2, ..report(1, (1, 1), index, voters) };
+        view.merge(&GroupReport { shard: second, ..report(1, (1, 1), 1, &[1, 3, 4]) });
+        assert_eq!(view.preferred_leader(second), Some(3), "round-robin order under the initial rules");
+        view.merge(&upgraded(second, 2, &[2, 3, 4]));
+        assert_eq!(view.preferred_leader(second), None, "the first shard is unknown");
+        view.merge(&upgraded(SHARD, 1, &[1, 2, 3]));
+        assert_eq!([SHARD, second].map(|shard| view.preferred_leader(shard)), [Some(1), Some(2)]);
+        view.merge(&upgraded(SHARD, 2, &[2, 3, 4]));
+        assert_eq!([SHARD, second].map(|shard| view.preferred_leader(shard)), [Some(2), Some(3)]);
+        view.set_layout(&Arc::new(Layout { leaders: vec![4, 5], ..Layout::default() }));
+        assert_eq!(view.preferred_leader(SHARD), Some(4));
     }
 }

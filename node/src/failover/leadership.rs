@@ -16,7 +16,7 @@ use tracing::{debug, info};
 
 use crate::call;
 use crate::directory::Directory;
-use crate::membership::members::MembershipPublisher;
+use crate::membership::members;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::shard::inbox::Work;
@@ -36,17 +36,13 @@ const CAN_LEAD_TIMEOUT: Duration = Duration::from_millis(400);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Publishes each group's leader and membership until `stop` is cancelled.
-pub(crate) async fn watch_groups(
-    replicas: Replicas,
-    publisher: MembershipPublisher,
-    stop: CancellationToken,
-) {
-    stop.run_until_cancelled(replicas.for_each(|replica| watch_group(replica, &publisher))).await;
+pub(crate) async fn watch_groups(replicas: Replicas, stop: CancellationToken) {
+    stop.run_until_cancelled(replicas.for_each(|replica| watch_group(replica, &replicas))).await;
 }
 
 /// Exits the process if the group stops while its replica is open. The replica would no longer vote or apply
 /// entries, and a restart recovers it.
-async fn watch_group(replica: Arc<Replica>, publisher: &MembershipPublisher) {
+async fn watch_group(replica: Arc<Replica>, replicas: &Replicas) {
     let mut metrics = replica.raft.server_metrics();
     loop {
         let (leader_term, own_term, leader, membership) = {
@@ -56,7 +52,7 @@ async fn watch_group(replica: Arc<Replica>, publisher: &MembershipPublisher) {
             let membership = Arc::clone(&metrics.membership_config);
             (leader_term, leader_term.filter(|_| is_leader), metrics.current_leader, membership)
         };
-        let is_serving = publisher.publish(&replica, &membership);
+        let is_serving = members::publish(replicas, &replica, &membership);
         replica.inbox.push_work(Work::Message(Message::LeaderChanged(leader_term)));
         replica.inbox.push_work(Work::Message(Message::LocalLeaderChanged(own_term)));
         // A replica that is catching up may not know the leader, while the node knows it from its peers.

@@ -15,4 +15,4 @@ pub(crate) mod requests;
 pub(crate) mod rules;
 pub(crate) mod status;
 mod step;
-mod survey;
+pub(crate) mod survey;

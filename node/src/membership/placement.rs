@@ -36,9 +36,7 @@ pub(crate) fn plan(current: &[BTreeSet<NodeId>], nodes: &StorageNodes, replicas:
         .values()
         .enumerate()
         .map(|(node, zone)| nodes.values().position(|other| zone.is_some() && other == zone).unwrap_or(node));
-    let current =
-        current.iter().map(|voters| voters.iter().filter_map(|id| ids.binary_search(id).ok()).collect());
-    let planner = Planner { zones: zones.collect(), current: current.collect() };
+    let planner = Planner { zones: zones.collect(), current: positions(current, &ids) };
     let voters = planner.place_replicas(usize::from(replicas).clamp(1, ids.len()));
     let leaders = planner.place_leaders(&voters);
     let placement = |(voters, leader): (Vec<usize>, usize)| ShardPlacement {
@@ -46,6 +44,21 @@ pub(crate) fn plan(current: &[BTreeSet<NodeId>], nodes: &StorageNodes, replicas:
         leader: ids[leader],
     };
     voters.into_iter().zip(leaders).map(placement).collect()
+}
+
+/// Returns a balanced choice of leaders among the `voters` of each shard.
+///
+/// # Panics
+/// Panics if a shard has no voter.
+pub(crate) fn leaders(voters: &[BTreeSet<NodeId>]) -> Vec<NodeId> {
+    let ids = Vec::from_iter(BTreeSet::from_iter(voters.iter().flatten().copied()));
+    let planner = Planner { zones: (0..ids.len()).collect(), current: positions(voters, &ids) };
+    planner.place_leaders(&planner.current).into_iter().map(|node| ids[node]).collect()
+}
+
+/// Returns the positions in `ids` of each shard's `voters`, without those that are not in it.
+fn positions(voters: &[BTreeSet<NodeId>], ids: &[NodeId]) -> Vec<Vec<usize>> {
+    voters.iter().map(|voters| voters.iter().filter_map(|id| ids.binary_search(id).ok()).collect()).collect()
 }
 
 /// Identifies nodes by their position in id order.
@@ -133,6 +146,9 @@ impl Planner {
 fn separate_neighbours(leaders: &mut [usize], voters: &[Vec<usize>]) {
     let repeats = |leaders: &[usize]| leaders.windows(2).filter(|pair| pair[0] == pair[1]).count();
     for second in 1..leaders.len() {
+        if leaders[second] != leaders[second - 1] {
+            continue;
+        }
         for shard in [second, second - 1] {
             for other in 0..leaders.len() {
                 let (own, theirs) = (leaders[shard], leaders[other]);

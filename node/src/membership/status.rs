@@ -42,8 +42,8 @@ pub(crate) struct PeerStatus {
 /// A node's view of one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PeerShardStatus {
-    /// Group membership, or `None` if the node neither has the group nor knows of it. Just after startup, this
-    /// is the configured membership, until the one in the log has been read.
+    /// Group membership, or `None` if the node neither has the group nor knows of it. Empty if it knows only
+    /// that the group exists.
     pub(crate) members: Option<Members>,
     /// The shard's secret, which is unique to the cluster that created the shard. `None` if it was not
     /// requested or the shard is not initialized.
@@ -109,17 +109,18 @@ pub(crate) async fn local(
 }
 
 async fn shard_status(slot: &Slot, directory: &Directory, request: StatusRequest) -> PeerShardStatus {
-    let is_known = || slot.has_tombstone() || directory.knows(slot.shard);
+    // Never the founding voters, which may include a node that is only about to join.
+    let is_logged = |members: &Members| members.log_index.is_some();
+    let known = Some(directory.members(slot.shard)).filter(is_logged);
+    let is_known = slot.has_tombstone() || directory.knows(slot.shard);
     let Some(replica) = slot.replica() else {
-        return PeerShardStatus { members: is_known().then(|| directory.members(slot.shard)), secret: None };
+        return PeerShardStatus { members: is_known.then(|| known.unwrap_or_default()), secret: None };
     };
-    // An empty replica has the founding voters, which may include a node that is only about to join.
-    let members = Some(slot.membership.get()).filter(|members| members.log_index.is_some());
-    let members = members.unwrap_or_else(|| directory.members(slot.shard));
-    // Just after startup, `members` may not reflect the log yet, so ask Raft too. Wrongly reporting no group
-    // would let other nodes bootstrap a second one. A group that has stopped counts as initialized.
-    let has_group = is_known() || replica.raft.is_initialized().await.unwrap_or(true);
-    let members = has_group.then_some(members);
+    // The membership is published after Raft has logged it, so ask Raft too. Wrongly reporting no group would
+    // let other nodes bootstrap a second one. A group that has stopped counts as initialized.
+    let has_group = is_known || replica.raft.is_initialized().await.unwrap_or(true);
+    let members =
+        has_group.then(|| Some(slot.membership.get()).filter(is_logged).or(known).unwrap_or_default());
     let secret = if request.include_secrets { shard_secret(&replica).await } else { None };
     PeerShardStatus { members, secret }
 }

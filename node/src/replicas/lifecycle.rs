@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::ShardId;
+use engine::{INITIAL_RULES_VERSION, ShardId};
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use raft::peer::PeerRegistry;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
@@ -14,7 +13,7 @@ use tracing::{error, info};
 use crate::Error;
 use crate::config::Role;
 use crate::directory::Directory;
-use crate::membership::members::MembershipPublisher;
+use crate::membership::members;
 use crate::replica::{Replica, ReplicaDeps, SavedState};
 use crate::replicas::store::ReplicaStore;
 use crate::replicas::{Replicas, Slot};
@@ -29,8 +28,6 @@ pub(crate) struct Lifecycle {
     pub(crate) store: ReplicaStore,
     pub(crate) replicas: Replicas,
     pub(crate) directory: Directory,
-    pub(crate) registry: PeerRegistry,
-    pub(crate) publisher: MembershipPublisher,
 }
 
 impl Lifecycle {
@@ -107,14 +104,15 @@ impl Lifecycle {
             sleep(CHECK_INTERVAL).await;
             // The leader may stop replicating to a removed voter before that voter has the entry that removes it.
             let is_in_doubt = !slot.is_serving() || !self.directory.members(slot.shard).contains(node);
-            // A node that is being replaced is about to exit, and its directory is left to the operator.
-            if is_in_doubt
-                && !self.registry.replacements().is_replaced(node)
-                && self.confirm_removal(slot.shard).await.is_some()
-            {
+            if is_in_doubt && !self.may_be_downgraded() && self.confirm_removal(slot.shard).await.is_some() {
                 return;
             }
         }
+    }
+
+    /// Returns whether the node may still return to a release that cannot read the deletion of a replica.
+    fn may_be_downgraded(&self) -> bool {
+        self.replicas.slots().iter().all(|slot| slot.stats.active_rules() <= INITIAL_RULES_VERSION)
     }
 
     /// Returns the index of the shard's current membership, if its leader confirms that it excludes this node.
@@ -137,7 +135,7 @@ impl Lifecycle {
         let stored =
             replica.raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;
         if let Ok(stored) = stored {
-            self.publisher.publish(&replica, &stored);
+            members::publish(&self.replicas, &replica, &stored);
         }
         self.replicas.set(slot, Some(replica));
         Ok(())

@@ -4,6 +4,7 @@
 //! encoding of a released message therefore requires a new message kind or protocol version.
 
 mod calls;
+mod cluster;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -17,7 +18,7 @@ pub(crate) fn frames() -> Vec<Vec<u8>> {
 }
 
 fn samples() -> Vec<Sample> {
-    raft::samples::all().into_iter().chain(calls::samples()).collect()
+    raft::samples::all().into_iter().chain(calls::samples()).chain(cluster::samples()).collect()
 }
 
 #[tokio::test]

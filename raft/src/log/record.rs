@@ -201,3 +201,18 @@ fn take<const N: usize>(body: &mut Bytes) -> Result<[u8; N], String> {
     bytes::Buf::advance(body, N);
     Ok(taken)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The sample log in `tests/samples` has no record of this kind.
+    #[test]
+    fn reset_has_format_1() {
+        let stored = Bytes::from_static(b"\x09\x00\x01\x02\x00\x00\x00\x00\x32\x7a\x64\xe2");
+        let mut encoded = Vec::new();
+        Record::Reset.encode(ShardId(513), 7, &mut encoded);
+        assert_eq!(stored, encoded);
+        assert_eq!(Record::decode(&stored, 7), Ok((ShardId(513), Record::Reset, HEADER_BYTES)));
+    }
+}

@@ -75,7 +75,7 @@ async fn a_changed_node_list_moves_nothing() {
 async fn a_backup_restores_into_any_size() {
     let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5, 6, 7], ..Settings::small() }).await;
     let mut records = sell(&cluster, "three").await;
-    for (name, size) in [("one", 1), ("seven", 7), ("five", 5)] {
+    for (name, size) in [("one", 1), ("seven", 7), ("six", 6), ("five", 5)] {
         cluster.cli(&[1], &format!("backup --out backup-{name}")).await.assert_success();
         cluster.kill(&cluster.running_nodes());
         let config = cluster.other_cluster_config(name, &Vec::from_iter(1..=size), false);

@@ -155,3 +155,15 @@ fn neighbours_with_one_leader_are_separated() {
     separate_neighbours(&mut leaders, &[vec![0], vec![0, 1], vec![0, 1], vec![1]]);
     assert_eq!(leaders, [0, 1, 0, 1]);
 }
+
+/// Nodes of different releases must found the same groups.
+#[test]
+fn founding_voters_are_fixed() {
+    let describe = |nodes: StorageNodes| {
+        let digits = |voters: &BTreeSet<NodeId>| String::from_iter(voters.iter().map(NodeId::to_string));
+        Vec::from_iter(voters(&founding(&nodes, 3, 8)).iter().map(digits)).join(" ")
+    };
+    assert_eq!(describe(plain_nodes(5)), "145 234 135 245 125 134 234 135");
+    let zoned = (1..=7).map(|id| (id, Some(format!("zone-{}", id % 3))));
+    assert_eq!(describe(zoned.collect()), "123 246 357 456 357 126 237 156");
+}

@@ -2,9 +2,11 @@
 //! membership through openraft, so that they can leave a member behind.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use openraft::storage::RaftLogReader;
@@ -19,6 +21,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{SHARD, config};
 use crate::Node;
+use crate::audit::log_loss_check;
 use crate::failover::leadership;
 use crate::replica::Replica;
 use crate::replicas::Slot;
@@ -204,6 +207,10 @@ async fn shard_moves_away_and_back_in_one_term() {
     assert!(cluster.slot(2).replica().is_none(), "node 2 is not a founder");
     cluster.set_voters(1, &[1, 2]).await;
     cluster.set_voters(1, &[1]).await;
+    let acknowledged = cluster.nodes[&1].peers.match_index(2, SHARD.0).latest();
+    assert!(acknowledged.is_some(), "the leader remembers the deleted replica's entries");
+    let reopened = cluster.reopen(2).await;
+    assert_eq!(log_loss_check::check(&reopened, &cluster.nodes[&2].peers).await, None);
     cluster.set_voters(1, &[1, 2]).await;
     cluster.set_voters(2, &[2]).await;
 
@@ -212,5 +219,34 @@ async fn shard_moves_away_and_back_in_one_term() {
     cluster.make_leader(2).await;
     cluster.restart(1).await;
     assert!(cluster.slot(1).replica().is_none(), "a founder does not found the group again");
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn replica_that_is_added_again_while_it_stops_keeps_its_data() {
+    let cluster = Cluster::start(2, 1).await;
+    cluster.set_voters(1, &[1, 2]).await;
+    let (leader, replica) = (cluster.slot(1).replica().unwrap(), cluster.slot(2).replica().unwrap());
+    // The replica cannot finish stopping until this future is dropped.
+    let mut user = Box::pin(replica.while_open(pending::<()>()));
+    assert_eq!(user.as_mut().now_or_never(), None);
+    leader.raft.change_membership(BTreeSet::from([1]), false).await.unwrap();
+    wait_until("the replica is stopping", async || cluster.slot(2).replica().is_none()).await;
+    let learner = BTreeMap::from([(2, BasicNode::new(&cluster.members[&2]))]);
+    leader.raft.change_membership(ChangeMembers::AddNodes(learner), false).await.unwrap();
+    drop(user);
+
+    cluster.set_voters(1, &[1, 2]).await;
+    assert!(!cluster.slot(2).has_tombstone());
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn unavailable_shard_does_not_keep_another_node_loading() {
+    let mut cluster = Cluster::start(2, 1).await;
+    cluster.stop(1).await;
+    cluster.restart(2).await;
+    assert!(!cluster.nodes[&2].is_mirror_loaded(), "the node first tries to load the shard");
+    wait_until("the node stops waiting for the shard", async || cluster.nodes[&2].is_mirror_loaded()).await;
     cluster.stop_all().await;
 }

@@ -1,0 +1,76 @@
+//! Samples of the calls that spread the directory and change the cluster. The layout has the same encoding in
+//! the register of shard 0 and in the `directory` file.
+
+use std::collections::BTreeMap;
+
+use engine::ShardId;
+use raft::members::Members;
+use raft::peer::FrameKind;
+use raft::replacement_history::ReplacementHistory;
+use raft::samples::Sample;
+
+use crate::directory::feed::{Cursor, GroupReport, Update, UpdateRequest};
+use crate::membership::layout::{ActiveChange, ClusterChange, Layout, LayoutNode, PlannedMove};
+use crate::membership::survey::NodeReport;
+use crate::shard::request::LeaderTerm;
+use crate::{ReplaceStage, Role, call};
+
+const CURSOR: Cursor = Cursor { epoch: 90_000, number: 7 };
+
+pub(super) fn samples() -> Vec<Sample> {
+    let request = UpdateRequest { cursor: CURSOR, layout_version: Some(300) };
+    let add = ClusterChange::Add { nodes: [(300, "c:9080".to_owned())].into(), replicas: Some(3) };
+    let stages = BTreeMap::from([(0_u16, ReplaceStage::Done), (513, ReplaceStage::Swapping)]);
+    vec![
+        Sample::call(call::DIRECTORY, "call: directory", request),
+        Sample::response("directory update: add", update(add)),
+        Sample::response("directory update: remove", update(ClusterChange::Remove { node: 2 })),
+        Sample::response("directory update: rebalance", update(ClusterChange::Rebalance { replicas: None })),
+        Sample::raw(FrameKind::Call, "call: confirmed members", &[call::CONFIRMED_MEMBERS.0]),
+        Sample::response("confirmed members", Some(members())),
+        Sample::raw(FrameKind::Call, "call: node report", &[call::NODE_REPORT.0]),
+        Sample::response("node report", node_report()),
+        Sample::raw(FrameKind::Call, "call: move step", &[call::MOVE_STEP.0]),
+        Sample::response("move step", ReplaceStage::TransferringLeadership),
+        Sample::raw(FrameKind::Call, "call: move stages", &[call::MOVE_STAGES.0]),
+        Sample::response("move stages", (300_u64, stages)),
+    ]
+}
+
+fn members() -> Members {
+    let addresses = [(1, "a:9080".to_owned()), (300, "c:9080".to_owned())].into();
+    Members { log_index: Some(90_001), voter_sets: vec![[1].into()], addresses }
+}
+
+fn node(zone: Option<&str>, role: Role) -> LayoutNode {
+    LayoutNode { peer: "a:9080".to_owned(), http: "a:8080".to_owned(), zone: zone.map(str::to_owned), role }
+}
+
+fn update(request: ClusterChange) -> Update {
+    let moves = vec![PlannedMove { from: [1].into(), to: [1, 300].into() }];
+    let (joining, leaving) = ([300].into(), [2].into());
+    let layout = Layout {
+        cluster: "shop".to_owned(),
+        version: 301,
+        replicas: 3,
+        nodes: [(1, node(Some("west"), Role::Storage)), (2, node(None, Role::Gateway))].into(),
+        leaders: vec![1, 300],
+        change: Some(ActiveChange { request, moves, joining, leaving, previous_replicas: 1 }),
+        added: [4].into(),
+        removed: [5].into(),
+    };
+    let leader = Some(LeaderTerm { term: 4, node: 1 });
+    let report =
+        GroupReport { shard: ShardId(513), leader, is_leader: true, members: members(), active_rules: 2 };
+    Update { cursor: CURSOR, reports: vec![report], layout: Some(layout), is_caller_configured: false }
+}
+
+fn node_report() -> NodeReport {
+    NodeReport {
+        node: node(None, Role::Gateway),
+        connected: [1, 300].into(),
+        replacements: ReplacementHistory::from_retired([5].into()),
+        members: vec![members()],
+        layout_version: 301,
+    }
+}
