@@ -4,8 +4,9 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use engine::ShardId;
-use raft::types::LogId;
+use engine::{Shard, ShardId};
+use raft::members::Members;
+use raft::types::{LogId, StoredMembership};
 
 use crate::shard::hash_history::HashHistory;
 use crate::shard::message::CommittedEntry;
@@ -19,6 +20,15 @@ pub trait Host: raft::simulation::Host {
 
     /// Called after a replica applies `entry`, with the resulting state hash.
     fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, hash: u64);
+
+    /// Called when a replica is about to apply a committed membership.
+    fn on_membership(&self, shard: ShardId, members: &Members);
+
+    /// Called when a replica opens, before it applies anything. A process can open a shard several times.
+    fn on_opened(&self, shard: ShardId);
+
+    /// Called when a node has decided to delete its closed replica.
+    fn on_deleted(&self, shard: ShardId);
 
     /// Called when a replica starts from its own snapshot, which ends at `applied`.
     fn on_restored(&self, shard: ShardId, applied: LogId, hash: u64);
@@ -59,9 +69,26 @@ pub(crate) fn on_requests(shard: ShardId, requests: &[(Request, ReplyTo)]) {
     }
 }
 
-pub(crate) fn on_restored(shard: ShardId, applied: LogId, hash: u64) {
+pub(crate) fn on_membership(shard: ShardId, stored: &StoredMembership) {
+    if let Some(host) = host()
+        && let Some(members) = Members::from_log(stored)
+    {
+        host.on_membership(shard, &members);
+    }
+}
+
+/// `applied` is the end of the snapshot that the replica starts from, if it has one.
+pub(crate) fn on_opened(shard: ShardId, applied: Option<LogId>, state: &Shard) {
+    let Some(host) = host() else { return };
+    host.on_opened(shard);
+    if let Some(applied) = applied {
+        host.on_restored(shard, applied, state.hash());
+    }
+}
+
+pub(crate) fn on_deleted(shard: ShardId) {
     if let Some(host) = host() {
-        host.on_restored(shard, applied, hash);
+        host.on_deleted(shard);
     }
 }
 

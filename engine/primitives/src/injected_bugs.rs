@@ -32,10 +32,14 @@ pub enum Bug {
     RestockReturned,
     /// A snapshot does not wait for the event journal's sync, so the log is purged ahead of the journal.
     PurgeBeforeJournal,
+    /// A shard's move counts as complete once its target voters are known, even if it is still in joint consensus.
+    JointCountsAsDone,
+    /// The sold-out check ignores that a lane gained units between its two rounds of reads.
+    LaneGainsIgnored,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 13] = [
+    pub const ALL: [Bug; 15] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -49,6 +53,8 @@ impl Bug {
         Bug::ChargeOnCreate,
         Bug::RestockReturned,
         Bug::PurgeBeforeJournal,
+        Bug::JointCountsAsDone,
+        Bug::LaneGainsIgnored,
     ];
 
     pub fn name(self) -> &'static str {
@@ -66,6 +72,8 @@ impl Bug {
             Bug::ChargeOnCreate => "charged-at-once",
             Bug::RestockReturned => "restocked-twice",
             Bug::PurgeBeforeJournal => "purge-before-journal",
+            Bug::JointCountsAsDone => "joint-counts-as-done",
+            Bug::LaneGainsIgnored => "lane-gains-ignored",
         }
     }
 

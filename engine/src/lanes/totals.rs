@@ -34,6 +34,10 @@ impl StockBound {
 /// one is reserved in another.
 pub(super) fn bound_stock(first: &[LaneView], second: &[LaneView]) -> Option<StockBound> {
     let is_unchanged = |(first, second): (&LaneView, &LaneView)| first.gain_count == second.gain_count;
+    #[cfg(feature = "injected-bugs")]
+    let is_unchanged = |views| {
+        is_unchanged(views) || crate::injected_bugs::is_active(crate::injected_bugs::Bug::LaneGainsIgnored)
+    };
     if first.len() != second.len() || !first.iter().zip(second).all(is_unchanged) {
         return None;
     }

@@ -395,9 +395,7 @@ impl Actor for InventoryActor {
     fn started(&mut self, ctx: &mut Context<InventoryActor>) {
         self.update_cache(true);
         #[cfg(feature = "simulation")]
-        if let Some(applied) = self.core.applied() {
-            crate::simulation::on_restored(self.deps.shard, applied, self.core.engine().hash());
-        }
+        crate::simulation::on_opened(self.deps.shard, self.core.applied(), self.core.engine());
         let address = ctx.address();
         // The mailbox holds at most one wakeup, so it is never full. A closed mailbox needs no wakeup.
         self.deps.inbox.set_waker(move || drop(address.try_send(Wake)));

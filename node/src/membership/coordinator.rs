@@ -225,6 +225,12 @@ impl Coordinator {
     /// Requests steps until the shard's leader confirms the target membership.
     async fn move_shard(&self, shard: ShardId, planned: &PlannedMove) {
         loop {
+            #[cfg(feature = "injected-bugs")]
+            if engine::injected_bugs::is_active(engine::injected_bugs::Bug::JointCountsAsDone)
+                && self.directory.members(shard).target_voters() == planned.to
+            {
+                return;
+            }
             let mut stage = self.step_on_leader(shard).await;
             if stage == ReplaceStage::Done {
                 // A deposed leader can report an outdated membership, and nodes are retired on this result.

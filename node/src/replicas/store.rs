@@ -43,6 +43,8 @@ impl ReplicaStore {
         let snapshot = blocking::run(move || snapshots.current(shard)).await?.map_err(io::Error::other)?;
         let snapshot_end = snapshot.and_then(|file| file.meta().last_log_id);
         let last_log_id = slot.log.last_log_id().max(snapshot_end).max(earlier);
+        #[cfg(feature = "simulation")]
+        crate::simulation::on_deleted(shard);
         // Set before the write, because a failed write may still have reached the disk.
         slot.tombstone.send_replace(Some(Tombstone { last_log_id, removal_index, is_reopened: false }));
         self.finish_deletion(slot).await

@@ -117,6 +117,8 @@ impl ShardStateMachine {
             }
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(log_id), membership);
+                #[cfg(feature = "simulation")]
+                crate::simulation::on_membership(self.shard, &self.membership);
                 (None, 0)
             }
             EntryPayload::Blank => (None, 0),

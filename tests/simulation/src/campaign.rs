@@ -6,15 +6,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Instant;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use engine::injected_bugs::Bug;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
-use crate::world::RunReport;
+use crate::check::missing_counters;
+use crate::world::{Focus, RunReport};
 
 /// Number of seeds between progress lines when there is no terminal for a progress bar.
 const PROGRESS_EVERY: u64 = 500;
+const DEFAULT_NODES: u64 = 3;
 
 /// Arguments of the `run` subcommand.
 #[derive(Args)]
@@ -38,9 +40,12 @@ pub(crate) struct CampaignArgs {
 /// Options of both subcommands. A campaign passes them on to the replay of each seed.
 #[derive(Args)]
 pub(crate) struct RunOptions {
-    /// Number of nodes: 1, 3, 5 or 7
-    #[arg(long, default_value_t = 3, value_parser = parse_nodes)]
+    /// Number of nodes that hold each shard at the start: 1, 3, 5 or 7
+    #[arg(long, default_value_t = DEFAULT_NODES, value_parser = parse_nodes)]
     pub(crate) nodes: u64,
+    /// Give every seed this kind of run
+    #[arg(long)]
+    pub(crate) focus: Option<Focus>,
     /// Inject a bug that the checks should detect
     #[arg(long, value_parser = parse_bug)]
     pub(crate) bug: Option<Bug>,
@@ -68,6 +73,8 @@ struct CampaignSummary {
     counts: BTreeMap<String, u64>,
     /// The first violation of each failing seed.
     violations: BTreeMap<u64, String>,
+    /// The counters of the situations that were too rare.
+    missing: Vec<&'static str>,
 }
 
 /// Runs the seeds and prints a summary.
@@ -112,12 +119,17 @@ pub(crate) fn run(args: &CampaignArgs) -> ExitCode {
     });
     bar.finish_and_clear();
     summary.seconds = started_at.elapsed().as_secs();
+    if matches!(args.options, RunOptions { nodes: DEFAULT_NODES, focus: None, bug: None, .. }) {
+        summary.missing = missing_counters(&summary.counts, summary.seeds);
+    }
     print_summary(&summary, args.options.json);
-    ExitCode::from(u8::from(!summary.violations.is_empty()))
+    ExitCode::from(u8::from(!summary.violations.is_empty() || !summary.missing.is_empty()))
 }
 
 fn replay_arguments(options: &RunOptions, seed: u64) -> Vec<String> {
     let mut arguments = vec!["replay".to_owned(), seed.to_string(), format!("--nodes={}", options.nodes)];
+    let focus = options.focus.and_then(|focus| focus.to_possible_value());
+    arguments.extend(focus.map(|focus| format!("--focus={}", focus.get_name())));
     arguments.extend(options.bug.map(|bug| format!("--bug={}", bug.name())));
     arguments
 }
@@ -161,5 +173,6 @@ fn print_summary(summary: &CampaignSummary, json: bool) {
     for (seed, violation) in &summary.violations {
         println!("VIOLATION seed {seed}: {violation}");
     }
+    summary.missing.iter().for_each(|kind| println!("TOO RARE: {kind}"));
     println!("{} of {} seeds had a violation", summary.violations.len(), summary.seeds);
 }

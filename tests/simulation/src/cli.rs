@@ -21,7 +21,8 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum CliCommand {
-    /// Run many seeds in parallel and print a summary. Exits with status 1 if any run has a violation.
+    /// Run many seeds in parallel and print a summary. Exits with status 1 if any run has a violation, or if the
+    /// runs miss a required situation.
     Run(CampaignArgs),
     /// Run one seed. The same seed and build always produce the same run.
     Replay(ReplayArgs),
@@ -57,7 +58,7 @@ fn replay(args: &ReplayArgs) -> ExitCode {
     if let Some(filter) = &args.log {
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).without_time().init();
     }
-    let report = simulate(args.seed, args.options.nodes, args.story);
+    let report = simulate(args.seed, &args.options, args.story);
     if args.options.json {
         println!("{}", serde_json::to_string(&report).expect("the report is serializable"));
     } else {
@@ -70,9 +71,9 @@ fn replay(args: &ReplayArgs) -> ExitCode {
 ///
 /// Hash map seeds come from thread-local state that changes with every map created. A new thread keeps the
 /// maps made by argument parsing and log setup from changing the run.
-fn simulate(seed: u64, nodes: u64, is_verbose: bool) -> RunReport {
+fn simulate(seed: u64, &RunOptions { nodes, focus, .. }: &RunOptions, is_verbose: bool) -> RunReport {
     entropy::init(seed);
-    let run = move || world::run(seed, nodes, is_verbose);
+    let run = move || world::run(seed, nodes, focus, is_verbose);
     let thread = std::thread::Builder::new().name("world".to_owned()).stack_size(STACK_BYTES).spawn(run);
     let report = thread.expect("failed to spawn the simulation thread").join();
     report.expect("the simulation thread panicked outside a task")

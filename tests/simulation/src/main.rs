@@ -15,6 +15,7 @@ mod network;
 mod provider;
 mod receiver;
 mod rng;
+mod roster;
 mod stepped_runtime;
 mod timeline;
 mod watchdog;

@@ -16,9 +16,15 @@ struct Summary {
 fn find_violations(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
     // Few seeds expose this bug. To save time, start at one that did; if it no longer does, the search continues.
     let first_seed = if bug == "late-twin" { "167" } else { "1" };
+    // Only the bugs in cluster changes and lanes need those runs, which are slower.
+    let focus = match bug {
+        "joint-counts-as-done" => "membership",
+        "lane-gains-ignored" => "lanes",
+        _ => "basic",
+    };
     let output = Command::new(env!("CARGO_BIN_EXE_simulation"))
         .args(["run", "--bug", bug, "--until-found", "--json", "--seeds", &seeds.to_string()])
-        .args(["--nodes", &nodes.to_string(), "--from", first_seed])
+        .args(["--nodes", &nodes.to_string(), "--from", first_seed, "--focus", focus])
         .output();
     let summary: Summary = serde_json::from_slice(&output.expect("failed to run the simulation").stdout)
         .expect("invalid summary");
@@ -106,6 +112,18 @@ fn detects_fresh_key_per_provider_call() {
 #[test]
 fn detects_duplicate_charge_after_timeout() {
     assert_detected(3, "charged-at-once", 40, &["single charge", "settlement (I5): charge without an order"]);
+}
+
+/// A shard in joint consensus can lose its quorum when the removed node exits.
+#[test]
+fn detects_move_that_ends_in_joint_consensus() {
+    assert_detected(3, "joint-counts-as-done", 40, &["membership (I19)", "recovery (I10)"]);
+}
+
+#[test]
+fn detects_sold_out_while_another_lane_has_units() {
+    // The check of a single lane notices too, if that lane gained the units.
+    assert_detected(3, "lane-gains-ignored", 40, &["linearizability", "lanes (I20)"]);
 }
 
 #[test]

@@ -13,6 +13,7 @@ struct Summary {
     seeds: u64,
     counts: BTreeMap<String, u64>,
     violations: BTreeMap<String, String>,
+    missing: Vec<String>,
 }
 
 /// The JSON output of `replay`.
@@ -38,8 +39,8 @@ fn campaign(arguments: &[&str]) -> Summary {
     serde_json::from_slice(&stdout).expect("invalid summary")
 }
 
-fn replay(seed: &str) -> Report {
-    serde_json::from_slice(&run_simulation(&["replay", seed])).expect("invalid report")
+fn replay(arguments: &[&str]) -> Report {
+    serde_json::from_slice(&run_simulation(&[&["replay"], arguments].concat())).expect("invalid report")
 }
 
 #[test]
@@ -48,7 +49,11 @@ fn three_nodes_pass_and_cover_every_fault() {
     let summary = campaign(&["--seeds", &seeds.to_string()]);
     assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
     assert_eq!(summary.seeds, seeds);
-    let effective = summary.counts.iter().filter(|(kind, _)| kind.starts_with("faults effective: "));
+    assert!(summary.missing.is_empty(), "too rare: {:?} in {:#?}", summary.missing, summary.counts);
+    // `missing` covers the fault that only the runs with cluster changes have.
+    let is_counted =
+        |kind: &str| kind.starts_with("faults effective: ") && !kind.ends_with("joint consensus");
+    let effective = summary.counts.iter().filter(|(kind, _)| is_counted(kind));
     assert_eq!(effective.clone().count(), 21, "{:#?}", summary.counts);
     assert!(effective.map(|(_, count)| *count).all(|count| count >= seeds / 40), "{:#?}", summary.counts);
     let faultless_runs = summary.counts["runs without an effective fault"];
@@ -134,7 +139,7 @@ const REGRESSION_SEEDS: [&str; 11] =
 #[test]
 fn regression_seeds_pass() {
     for seed in REGRESSION_SEEDS {
-        let report = replay(seed);
+        let report = replay(&[seed, "--focus=basic"]);
         assert!(report.violations.is_empty(), "seed {seed}: {:#?}", report.violations);
     }
 }
@@ -143,11 +148,19 @@ fn regression_seeds_pass() {
 fn same_seed_reproduces_trace() {
     // Any change to the nodes' scheduling changes which seeds reach the archive.
     let (seed, first) = (13..100)
-        .map(|seed: u64| (seed, replay(&seed.to_string())))
+        .map(|seed: u64| (seed, replay(&[&seed.to_string(), "--focus=basic"])))
         .find(|(_, report)| report.counts.contains_key("archive files rewritten"))
         .expect("a seed has an archive phase");
-    let [repeated, other] = [seed, seed + 1].map(|seed| replay(&seed.to_string()));
+    let [repeated, other] = [seed, seed + 1].map(|seed| replay(&[&seed.to_string(), "--focus=basic"]));
     assert!(first.violations.is_empty(), "{:#?}", first.violations);
     assert_eq!(first.trace, repeated.trace);
     assert_ne!(first.trace, other.trace);
+}
+
+#[test]
+fn same_seed_reproduces_trace_with_cluster_changes_and_lanes() {
+    let [first, repeated] = [(); 2].map(|()| replay(&["2", "--focus=membership"]));
+    assert!(first.violations.is_empty(), "{:#?}", first.violations);
+    assert!(first.counts.contains_key("lanes: transfers"), "choose a seed with lanes: {:#?}", first.counts);
+    assert_eq!(first.trace, repeated.trace);
 }

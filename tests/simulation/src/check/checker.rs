@@ -8,6 +8,7 @@ use draw::LocalBeacon;
 use engine::{Done, Outcome, ReservationId, ShardId};
 use node::shard::message::CommittedEntry;
 use node::shard::request::Request;
+use raft::members::Members;
 use raft::types::LogId;
 
 use super::access::AccessCheck;
@@ -15,6 +16,8 @@ use super::delivery::DeliveryCheck;
 use super::expiry::ExpiryCheck;
 use super::fairness::FairnessCheck;
 use super::inventory::InventoryCheck;
+use super::lanes::LaneCheck;
+use super::membership::MembershipCheck;
 use super::payments::PaymentCheck;
 use super::reference::ReferenceShard;
 use super::{coverage, edits};
@@ -35,7 +38,9 @@ pub(crate) struct InvariantChecker {
     fairness: FairnessCheck,
     pub(crate) expiry: ExpiryCheck,
     pub(crate) payments: PaymentCheck,
-    /// The last entry that each replica has applied in its current process.
+    pub(crate) membership: MembershipCheck,
+    pub(crate) lanes: LaneCheck,
+    /// The last entry that each replica has applied since it opened.
     last_applied: BTreeMap<(u64, ShardId), LogId>,
     violations: Vec<String>,
 }
@@ -53,6 +58,8 @@ impl InvariantChecker {
             timeline,
             references: shards.clone().map(|shard| (shard, ReferenceShard::new(shard))).collect(),
             delivery: shards.clone().map(|shard| (shard, DeliveryCheck::new(shard, receiver))).collect(),
+            membership: MembershipCheck::new(shards.clone()),
+            lanes: LaneCheck::default(),
             inventory: shards.map(|shard| (shard, InventoryCheck::default())).collect(),
             fairness: FairnessCheck::default(),
             expiry: ExpiryCheck::default(),
@@ -90,7 +97,7 @@ impl InvariantChecker {
         self.inventory.values().flat_map(InventoryCheck::live_reservations)
     }
 
-    /// Returns the last entry that a replica has applied in its current process.
+    /// Returns the last entry that a replica has applied since it opened.
     pub(crate) fn last_applied(&self, node: u64, shard: ShardId) -> Option<LogId> {
         self.last_applied.get(&(node, shard)).copied()
     }
@@ -99,6 +106,33 @@ impl InvariantChecker {
     pub(crate) fn on_process_start(&mut self, node: u64) {
         self.last_applied.retain(|(replica_node, _), _| *replica_node != node);
         self.delivery.values_mut().for_each(|check| check.on_process_start(node));
+    }
+
+    pub(crate) fn on_replica_opened(&mut self, node: u64, shard: ShardId) {
+        self.last_applied.remove(&(node, shard));
+        if self.membership.on_opened(node, shard) {
+            self.timeline.log(format_args!("node {node} opened shard {shard} again"));
+            self.timeline.increment("replicas opened after a deletion");
+        }
+    }
+
+    pub(crate) fn on_replica_deleted(&mut self, node: u64, shard: ShardId) {
+        self.timeline.log(format_args!("node {node} is deleting its replica of shard {shard}"));
+        self.timeline.increment("replicas deleted");
+        self.last_applied.remove(&(node, shard));
+        let violation = self.membership.on_deleted(node, shard);
+        self.report_violations(violation);
+    }
+
+    /// Records that a replica applied a membership. Returns whether it was the first to do so.
+    pub(crate) fn on_membership(&mut self, shard: ShardId, members: &Members) -> bool {
+        let is_new = self.membership.on_membership(shard, members);
+        if is_new {
+            let (voters, nodes) = (&members.voter_sets, Vec::from_iter(members.nodes()));
+            self.timeline
+                .log(format_args!("shard {shard} has the voters {voters:?} among the members {nodes:?}"));
+        }
+        is_new
     }
 
     /// Starts to track the state of each order. No order may be archived yet.
@@ -186,7 +220,9 @@ impl InvariantChecker {
                 violations.extend(edits::violations(&effects));
                 coverage::counters(&effects).for_each(|counter| self.timeline.increment(counter));
                 self.payments.on_events(&effects.events);
+                violations.extend(self.lanes.violations(now, &effects, &self.timeline));
                 violations.extend(effects.limit_violations);
+                self.lanes.record_terms(reference.state());
                 let delivery = self.delivery.get_mut(&shard).expect("every shard has a delivery check");
                 violations.extend(delivery.on_entry(reference));
                 let access = reference.access.as_mut().zip(batch);

@@ -1,11 +1,53 @@
 //! Counts the rarer things that a run did, so that tests can require a campaign to reach each of them.
 
+use std::collections::BTreeMap;
+
 use engine::access::AccessCommand;
 use engine::saga::ProviderResult;
 use engine::view::RefundStatus;
 use engine::{Command, Event, EventPayload, Outcome};
 
 use super::reference::EntryEffects;
+
+/// Counters of placement, cluster changes and lanes that a campaign must reach once per 50 seeds.
+const COMMON: [&str; 17] = [
+    "responses from nodes without a replica",
+    "responses from gateways",
+    "nodes added",
+    "nodes removed",
+    "nodes replaced",
+    "replica counts changed",
+    "replicas deleted",
+    "lanes: purchases",
+    "lanes: holds expired",
+    "lanes: restocks",
+    "lanes: stock reductions",
+    "lanes: edits synced",
+    "lanes: refunds",
+    "lanes: transfers",
+    "lanes: sold-out refusals",
+    "lanes: attempts sent to another lane",
+    "lanes: last units reserved",
+];
+/// Those that it must reach once per 200 seeds.
+const RARE: [&str; 6] = [
+    "replicas opened after a deletion",
+    "gateways added",
+    "additions cancelled",
+    "nodes lost",
+    "faults effective: kill in joint consensus",
+    "lanes: holds enlarged",
+];
+
+/// Returns the counters that are too low for a campaign of `seeds` runs with the default options.
+pub(crate) fn missing_counters(counts: &BTreeMap<String, u64>, seeds: u64) -> Vec<&'static str> {
+    let required =
+        COMMON.map(|name| (name, seeds / 50)).into_iter().chain(RARE.map(|name| (name, seeds / 200)));
+    required
+        .filter(|&(name, min)| counts.get(name).copied().unwrap_or(0) < min)
+        .map(|(name, _)| name)
+        .collect()
+}
 
 /// Returns the counters to increment for an applied entry.
 pub(super) fn counters(effects: &EntryEffects<'_>) -> impl Iterator<Item = &'static str> {

@@ -1,9 +1,12 @@
 //! Checks fairness (I11): within a leader term, units of a product are granted in the order in which the
 //! leader received the reservation requests.
+//!
+//! With lanes, this holds for each lane, with one exception. If an edit of a hold or a transfer takes a request's
+//! units after it was proposed, it waits for units from another lane, while the requests proposed with it do not.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use engine::{Outcome, ProductId, ReservationId, ShardId};
+use engine::{Outcome, ProductId, Refusal, ReservationId, ShardId};
 use node::shard::request::{LeaderTerm, Request};
 
 use super::reference::EntryEffects;
@@ -16,6 +19,8 @@ pub(crate) struct FairnessCheck {
     arrival_count: u64,
     arrivals: BTreeMap<(ShardId, LeaderTerm, ReservationId), Vec<u64>>,
     last_granted: BTreeMap<(ShardId, LeaderTerm, ProductId), u64>,
+    /// The requests that lacked units when they were applied.
+    found_short: BTreeSet<(LeaderTerm, ReservationId)>,
 }
 
 impl FairnessCheck {
@@ -40,9 +45,18 @@ impl FairnessCheck {
         let leader_term = LeaderTerm::from(effects.leader);
         let mut violations = Vec::new();
         for (proposal, outcome) in effects.batch.proposals.iter().zip(&effects.outcomes) {
-            let (Some(reserve), Outcome::Done(_)) = (reserve_of_command(&proposal.command), outcome) else {
+            let Some(reserve) = reserve_of_command(&proposal.command) else { continue };
+            let request = (leader_term, reserve.reservation);
+            if matches!(outcome, Outcome::Refused(Refusal::SoldOut { .. })) {
+                self.found_short.insert(request);
+            }
+            let has_lanes = effects
+                .changed_products
+                .iter()
+                .any(|view| view.id == reserve.product && view.terms.lanes > 1);
+            if !matches!(outcome, Outcome::Done(_)) || (has_lanes && self.found_short.contains(&request)) {
                 continue;
-            };
+            }
             let arrivals = self.arrivals.get(&(shard, leader_term, reserve.reservation));
             let Some(arrivals) = arrivals else {
                 let id = reserve.reservation;

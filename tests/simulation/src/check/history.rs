@@ -68,6 +68,9 @@ impl History {
             let is_archived = self.checker.borrow().reference(record.shard).state().query(query).is_err();
             self.timeline.increment_by("archived orders read", is_archived.into());
         }
+        if record.response().is_some() && !self.checker.borrow().membership.is_voter(node, record.shard) {
+            self.timeline.increment("responses from nodes without a replica");
+        }
         let violation = check_acknowledged_write(record, &self.checker.borrow());
         self.checker.borrow_mut().report_violations(violation);
     }
@@ -91,6 +94,7 @@ impl History {
         let records = self.records.borrow();
         let mut violations = idempotency::violations(&records, &self.checker.borrow());
         violations.extend(linearizability::violations(&records, &self.checker.borrow()));
+        violations.extend(self.checker.borrow().lanes.sold_out_violations(&records, &self.timeline));
         self.checker.borrow_mut().report_violations(violations);
     }
 }

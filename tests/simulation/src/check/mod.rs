@@ -15,7 +15,9 @@ mod fixtures;
 mod history;
 mod idempotency;
 mod inventory;
+mod lanes;
 mod linearizability;
+mod membership;
 mod op_record;
 mod orders;
 mod payments;
@@ -25,5 +27,6 @@ mod versions;
 mod write_id;
 
 pub(crate) use checker::InvariantChecker;
+pub(crate) use coverage::missing_counters;
 pub(crate) use history::History;
 pub(crate) use payments::{duplicate_charges, is_open, is_settled};

@@ -31,7 +31,8 @@ impl FinishedSale {
 /// Archives every product, some of them later than others.
 pub(super) async fn archive_products(client: SimClient) {
     let access_products = client.env.access_sales.iter().flat_map(|sale| &sale.products);
-    for product in client.env.catalog.products.iter().chain(access_products) {
+    let lane_products = client.env.lane_sales.iter().map(|sale| &sale.product);
+    for product in client.env.catalog.products.iter().chain(access_products).chain(lane_products) {
         let command = Command::ArchiveProduct(product.id.clone());
         client.submit(product.shard, command, None).await;
         if client.rng.percent(30) {

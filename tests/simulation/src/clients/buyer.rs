@@ -82,12 +82,7 @@ impl Buyer {
         let rng = &self.client.rng;
         let quantity = u32::try_from(rng.in_range(1..=3)).expect("the quantity fits in u32");
         let has_key = rng.percent(85);
-        let scope = IdempotencyScope {
-            principal: self.id.to_string(),
-            route: format!("POST /v1/products/{}/reservations", product.id),
-            key: format!("{}-{number}", self.id),
-        };
-        let scope = has_key.then_some(scope);
+        let scope = has_key.then(|| self.reserve_scope(product, number));
         // Some requests reserve and pay in one step.
         let params = self.payer(product).filter(|_| rng.percent(30)).map(|payer| payer.payment_params());
         let build_op = |quantity| {
@@ -121,6 +116,21 @@ impl Buyer {
             self.client.send_with_retry(product.shard, || build_op(quantity + u32::from(changes_body))).await;
         }
         view
+    }
+
+    /// Makes the buyer's only reservation, of `quantity` units.
+    pub(super) async fn reserve_exactly(&self, product: &SimProduct, quantity: u32) -> Option<ReservationId> {
+        let (command, scope) =
+            (self.reserve_command(product, quantity, None), self.reserve_scope(product, 0));
+        Some(reservation_in(self.client.submit(product.shard, command, Some(scope)).await?)?.id)
+    }
+
+    fn reserve_scope(&self, product: &SimProduct, number: u64) -> IdempotencyScope {
+        IdempotencyScope {
+            principal: self.id.to_string(),
+            route: format!("POST /v1/products/{}/reservations", product.id),
+            key: format!("{}-{number}", self.id),
+        }
     }
 
     /// Sends `op` once while concurrently reading the reservation that it would create.
@@ -185,7 +195,7 @@ impl Buyer {
         }
     }
 
-    async fn cancel(&self, product: &SimProduct, reservation: ReservationId) {
+    pub(super) async fn cancel(&self, product: &SimProduct, reservation: ReservationId) {
         self.client.pause(0, 2_000).await;
         let cancel = Cancel { reservation, buyer: Some(self.id.clone()) };
         self.client.submit(product.shard, Command::Cancel(cancel), None).await;

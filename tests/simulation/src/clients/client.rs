@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use engine::view::ReservationView;
@@ -9,34 +10,45 @@ use engine::{
     BuyerId, Command, CommandResult, ConsumerName, IdempotencyScope, OrderId, Query, ReservationId, ShardId,
     ShardResponse,
 };
+use futures_util::FutureExt;
+use node::Node;
 use node::delivery::ReplayStart;
 use node::shard::request::ShardOp;
 use payment::webhook::VerifiedEvent;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::access::AccessSale;
 use super::catalog::SimCatalog;
-use crate::check::History;
+use super::lanes::LaneSale;
+use crate::check::{History, InvariantChecker};
 use crate::clock::SimClock;
 use crate::machine::{ClientLink, ClientRequest, ClientResult};
 use crate::provider::SimProvider;
 use crate::rng::SimRng;
+use crate::roster::Roster;
+use crate::timeline::RunTimeline;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of times that an operation is sent.
 const SENDS_MAX: u32 = 60;
 /// Number of orders that count as recent.
 const RECENT_COUNT: usize = 4;
+/// Percentage of reservation requests that go to lane 0 although the buyer has another lane.
+const STALE_ROUTE_PERCENT: u64 = 15;
 
 /// State shared by all clients.
 pub(crate) struct ClientEnv {
     pub(crate) clock: SimClock,
     pub(crate) link: ClientLink,
     pub(crate) history: Rc<History>,
+    pub(crate) checker: Rc<RefCell<InvariantChecker>>,
+    pub(crate) timeline: Rc<RunTimeline>,
     pub(crate) catalog: SimCatalog,
     /// Empty in the runs without queues, waitlists and draws.
     pub(crate) access_sales: Vec<Rc<AccessSale>>,
-    pub(crate) nodes: Vec<u64>,
+    /// Empty in the runs without lanes.
+    pub(crate) lane_sales: Vec<Rc<LaneSale>>,
+    pub(crate) roster: Rc<RefCell<Roster>>,
     pub(crate) shards: u16,
     /// The name of the event receiver's cursor.
     pub(crate) consumer: ConsumerName,
@@ -57,16 +69,56 @@ impl SimClient {
         self.env.may_start_work.get()
     }
 
+    fn choose_node(&self) -> u64 {
+        *self.rng.choose(&self.env.roster.borrow().nodes)
+    }
+
     /// Sends `op` once to a random node and records it in the history.
     pub(super) async fn send(&self, shard: ShardId, op: &ShardOp) -> ClientResult {
-        let node = *self.rng.choose(&self.env.nodes);
+        let node = self.choose_node();
         let record_id = self.env.history.record_invocation(shard, op);
         let history = Rc::clone(&self.env.history);
         let on_arrival = move || history.record_arrival(record_id);
         let result =
-            self.env.link.send(node, ClientRequest::Op(shard, op.clone()), REQUEST_TIMEOUT, on_arrival).await;
+            self.env.link.send(node, self.route(shard, op.clone()), REQUEST_TIMEOUT, on_arrival).await;
         self.env.history.record_completion(record_id, node, &result);
+        if matches!(result, ClientResult::Definite(_)) && self.env.roster.borrow().gateways.contains(&node) {
+            self.env.timeline.increment("responses from gateways");
+        }
         result
+    }
+
+    /// Sometimes addresses a reservation request to lane 0, like a gateway whose cache lacks the product. The router
+    /// must resend it to `shard`, which restores its ids.
+    fn route(&self, shard: ShardId, mut op: ShardOp) -> ClientRequest {
+        let reserve = match &mut op {
+            ShardOp::Command(Command::Reserve(reserve), _) => reserve,
+            ShardOp::Command(Command::Purchase(purchase), _) => &mut purchase.reserve,
+            _ => return ClientRequest::Op(shard, op),
+        };
+        let first = reserve.product.shard(self.env.shards);
+        if first == shard || !self.rng.percent(STALE_ROUTE_PERCENT) {
+            return ClientRequest::Op(shard, op);
+        }
+        self.env.timeline.increment("lanes: attempts sent to another lane");
+        reserve.reservation =
+            ReservationId::new(first, reserve.reservation.millis(), reserve.reservation.random());
+        reserve.order = OrderId::new(first, reserve.order.millis(), reserve.order.random());
+        ClientRequest::Op(first, op)
+    }
+
+    /// Runs `call` once on a random node, with a deadline. Returns `None` if it fails or its response is lost.
+    pub(super) async fn call<T: 'static, F: Future<Output = Option<T>> + 'static>(
+        &self,
+        call: impl FnOnce(Arc<Node>, Instant) -> F + 'static,
+    ) -> Option<T> {
+        let output = Rc::new(Cell::new(None));
+        let slot = Rc::clone(&output);
+        let body = ClientRequest::Call(Box::new(move |node, deadline| {
+            async move { slot.set(call(node, deadline).await) }.boxed_local()
+        }));
+        let result = self.env.link.send(self.choose_node(), body, REQUEST_TIMEOUT, || ()).await;
+        output.take().filter(|_| matches!(result, ClientResult::Definite(_)))
     }
 
     /// Sends the operation from `make_op` until the result is definite. Returns `None` after [`SENDS_MAX`]
@@ -103,7 +155,7 @@ impl SimClient {
         for _ in 0..SENDS_MAX {
             let records: Vec<_> =
                 (0..self.env.shards).map(|shard| history.record_invocation(ShardId(shard), &op)).collect();
-            let (node, body) = (*self.rng.choose(&self.env.nodes), ClientRequest::Erase(buyer.clone()));
+            let (node, body) = (self.choose_node(), ClientRequest::Erase(buyer.clone()));
             let result = self.env.link.send(node, body, REQUEST_TIMEOUT, || ()).await;
             records.into_iter().for_each(|record_id| history.record_completion(record_id, node, &result));
             if let ClientResult::Definite(result) = result {
@@ -117,12 +169,12 @@ impl SimClient {
     /// Asks a random node once to deliver events again.
     pub(super) async fn replay(&self, start: ReplayStart) {
         let body = ClientRequest::Replay(self.env.consumer.clone(), start);
-        self.env.link.send(*self.rng.choose(&self.env.nodes), body, REQUEST_TIMEOUT, || ()).await;
+        self.env.link.send(self.choose_node(), body, REQUEST_TIMEOUT, || ()).await;
     }
 
     /// Sends a provider's webhook once to a random node. Returns whether the node acknowledged it.
     pub(super) async fn send_webhook(&self, event: &VerifiedEvent) -> bool {
-        let (node, body) = (*self.rng.choose(&self.env.nodes), ClientRequest::Webhook(event.clone()));
+        let (node, body) = (self.choose_node(), ClientRequest::Webhook(event.clone()));
         matches!(self.env.link.send(node, body, REQUEST_TIMEOUT, || ()).await, ClientResult::Definite(_))
     }
 
@@ -161,13 +213,15 @@ pub(super) fn reservation_in(result: CommandResult) -> Option<Box<ReservationVie
     }
 }
 
-/// Queries `shard` through `node` until the result is definite.
+/// Queries `shard` through `node` until the result is definite or the node leaves the cluster.
 pub(super) async fn probe(env: &ClientEnv, node: u64, shard: ShardId) {
     let query = ShardOp::Query(Query::Product("nothing.here".parse().expect("valid product id")));
-    while !matches!(
-        env.link.send(node, ClientRequest::Op(shard, query.clone()), REQUEST_TIMEOUT, || ()).await,
-        ClientResult::Definite(_)
-    ) {
+    while !env.roster.borrow().leaving.contains(&node)
+        && !matches!(
+            env.link.send(node, ClientRequest::Op(shard, query.clone()), REQUEST_TIMEOUT, || ()).await,
+            ClientResult::Definite(_)
+        )
+    {
         sleep(Duration::from_millis(20)).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Simulated clients: buyers, an operator, support staff, a user of the provider's dashboard, and the sender
+//! Simulated clients: buyers, operators, support staff, a user of the provider's dashboard, and the sender
 //! of the provider's webhooks.
 
 mod access;
@@ -6,8 +6,10 @@ mod after_sale;
 mod buyer;
 mod catalog;
 mod client;
+mod cluster_operator;
 mod dashboard;
 mod editor;
+mod lanes;
 mod operator;
 mod payer;
 mod support;
@@ -22,6 +24,7 @@ pub(crate) use catalog::{SimCatalog, price};
 pub(crate) use client::ClientEnv;
 use client::SimClient;
 use engine::ShardId;
+pub(crate) use lanes::LaneSale;
 use webhook_sender::WebhookSender;
 
 use crate::rng::SimRng;
@@ -64,7 +67,25 @@ impl ClientDriver {
                 driver.spawn("access buyer", |client| access::buyer::run(client, Rc::clone(sale), number));
             }
         }
+        for sale in &driver.env.lane_sales {
+            driver.spawn("lane operator", |client| lanes::operate(client, Rc::clone(sale)));
+            for number in 0..lanes::BUYERS_PER_SALE {
+                driver.spawn("lane buyer", |client| lanes::buy(client, Rc::clone(sale), number));
+            }
+        }
         driver
+    }
+
+    /// Spawns an operator that changes the cluster until the clients are stopped.
+    pub(crate) fn start_cluster_changes(&self, can_spare_replicas: bool) {
+        self.spawn("cluster operator", |client| cluster_operator::run(client, can_spare_replicas));
+    }
+
+    /// Spawns the clients that take the remaining units of each product with lanes.
+    pub(crate) fn sell_remainders(&self) {
+        for sale in &self.env.lane_sales {
+            self.spawn("remainder", |client| lanes::sell_remainder(client, Rc::clone(sale)));
+        }
     }
 
     /// Spawns the clients of a finished sale. The earlier clients must have finished.
@@ -104,7 +125,7 @@ impl ClientDriver {
     /// pending.
     pub(crate) fn probe(&self, shards: u16) -> Rc<Cell<usize>> {
         let pending = Rc::new(Cell::new(0));
-        for node in self.env.nodes.clone() {
+        for &node in &self.env.roster.borrow().nodes {
             for shard in (0..shards).map(ShardId) {
                 pending.set(pending.get() + 1);
                 let (pending, env) = (Rc::clone(&pending), Rc::clone(&self.env));

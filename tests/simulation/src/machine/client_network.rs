@@ -2,9 +2,12 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use engine::{BuyerId, CommandResult, ConsumerName, ShardId, ShardResponse, SubmitError};
+use futures_util::future::LocalBoxFuture;
+use node::Node;
 use node::delivery::{ReplayError, ReplayStart};
 use node::provider_events;
 use node::shard::request::ShardOp;
@@ -37,7 +40,12 @@ pub(crate) enum ClientRequest {
     Webhook(VerifiedEvent),
     Erase(BuyerId),
     Replay(ConsumerName, ReplayStart),
+    /// Any other method of the node. Like an HTTP handler, it is cancelled when the client stops waiting.
+    Call(NodeCall),
 }
+
+/// Gets the node and the request's deadline.
+type NodeCall = Box<dyn FnOnce(Arc<Node>, Instant) -> LocalBoxFuture<'static, ()>>;
 
 /// A request in flight to a node.
 struct InflightRequest {
@@ -99,8 +107,8 @@ impl ClientNetwork {
     }
 
     fn dispatch(self: &Rc<ClientNetwork>, machine: &SimMachine, request: InflightRequest) {
-        let (network, liveness) = (Rc::clone(self), std::sync::Arc::clone(machine.liveness()));
-        let InflightRequest { body, request_timeout, reply, on_arrival, .. } = request;
+        let (network, liveness) = (Rc::clone(self), Arc::clone(machine.liveness()));
+        let InflightRequest { body, request_timeout, mut reply, on_arrival, .. } = request;
         let Some(process) = machine.process() else { return };
         on_arrival();
         let provider = process.provider();
@@ -117,6 +125,11 @@ impl ClientNetwork {
                     Ok(_) => Ok(DONE),
                     Err(ReplayError::Refused(refusal)) => Ok(CommandResult::Refused(refusal)),
                     Err(ReplayError::Submit(error)) => Err(error),
+                },
+                ClientRequest::Call(call) => tokio::select! {
+                    biased;
+                    () = reply.closed() => return,
+                    () = call(node, deadline) => Ok(DONE),
                 },
                 ClientRequest::Webhook(event) => {
                     let provider = provider.expect("a node that receives webhooks has a provider");

@@ -10,6 +10,7 @@ use engine::ShardId;
 use node::shard::message::CommittedEntry;
 use node::shard::reply::ReplyTo;
 use node::shard::request::Request;
+use raft::members::Members;
 use raft::types::LogId;
 
 use super::liveness::Liveness;
@@ -78,6 +79,9 @@ impl MachineTiming {
 /// accident.
 const UPTIME_STEP_MS: u64 = 3_600_000;
 
+/// If set, the next leader that commits a joint membership crashes before it can send the final one.
+pub(crate) type JointCrash = Rc<Cell<Option<FaultHandle>>>;
+
 /// The simulated host of one process.
 pub(crate) struct SimHost {
     pub(crate) node: u64,
@@ -85,6 +89,7 @@ pub(crate) struct SimHost {
     pub(crate) timing: Rc<MachineTiming>,
     pub(crate) liveness: Arc<Liveness>,
     pub(crate) checker: Rc<RefCell<InvariantChecker>>,
+    pub(crate) joint_crash: JointCrash,
 }
 
 impl SimHost {
@@ -125,6 +130,29 @@ impl node::simulation::Host for SimHost {
     fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, hash: u64) {
         if self.liveness.is_alive() {
             self.checker.borrow_mut().on_applied(self.node, shard, entry, hash);
+        }
+    }
+
+    fn on_membership(&self, shard: ShardId, members: &Members) {
+        let is_new = self.liveness.is_alive() && self.checker.borrow_mut().on_membership(shard, members);
+        if is_new
+            && members.is_joint()
+            && let Some(fault) = self.joint_crash.take()
+        {
+            self.liveness.crash_after_sends(0);
+            fault.mark_effective();
+        }
+    }
+
+    fn on_opened(&self, shard: ShardId) {
+        if self.liveness.is_alive() {
+            self.checker.borrow_mut().on_replica_opened(self.node, shard);
+        }
+    }
+
+    fn on_deleted(&self, shard: ShardId) {
+        if self.liveness.is_alive() {
+            self.checker.borrow_mut().on_replica_deleted(self.node, shard);
         }
     }
 

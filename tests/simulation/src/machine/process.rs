@@ -1,14 +1,18 @@
 //! A simulated process: a real node in a runtime that advances only when stepped.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::future::Future;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::ShardId;
+use engine::lists::Page;
+use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
+use futures_util::future::join3;
 use node::payments::PaymentWorker;
 use node::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
-use node::{Config, Env, Node};
+use node::{Config, Env, LocalLists, Node, PageQuery};
 use payment::Provider;
 use raft::log::OnFatal;
 use tokio::task::{JoinHandle, spawn_local};
@@ -20,13 +24,15 @@ use crate::provider::SimProvider;
 use crate::receiver::SimReceiver;
 use crate::stepped_runtime::SteppedRuntime;
 
-/// A node with its payment worker and event delivery.
+/// A node with its payment worker and the tasks that the server runs for it.
 pub(crate) struct SimProcess {
     runtime: SteppedRuntime,
     host: Rc<SimHost>,
     state: Rc<RefCell<NodeState>>,
     payment_worker: Rc<RefCell<Option<PaymentWorker>>>,
-    delivery: Rc<RefCell<Option<JoinHandle<()>>>>,
+    /// The task that delivers events, serves other nodes' reads and waits for an eviction.
+    services: Rc<RefCell<Option<JoinHandle<()>>>>,
+    eviction: Rc<OnceCell<String>>,
     job_count: Rc<Cell<usize>>,
 }
 
@@ -55,8 +61,9 @@ impl SimProcess {
         let (listener, task_state) = (dialer.listen(), Rc::clone(&state));
         let payment_worker = Rc::<RefCell<Option<PaymentWorker>>>::default();
         let (liveness, worker_slot) = (Arc::clone(&host.liveness), Rc::clone(&payment_worker));
-        let delivery = Rc::<RefCell<Option<JoinHandle<()>>>>::default();
-        let delivery_slot = Rc::clone(&delivery);
+        let (services, eviction) =
+            (Rc::<RefCell<Option<JoinHandle<()>>>>::default(), Rc::<OnceCell<String>>::default());
+        let (services_slot, eviction_slot) = (Rc::clone(&services), Rc::clone(&eviction));
         let _host_guard = node::simulation::enter(host.clone());
         runtime.spawn(async move {
             let provider_handle = provider.map(|provider| provider.provider_handle(&liveness));
@@ -69,14 +76,14 @@ impl SimProcess {
                     let node = Arc::new(node);
                     *worker_slot.borrow_mut() =
                         provider_handle.map(|provider_handle| PaymentWorker::start(provider_handle, &node));
-                    delivery_slot
-                        .replace(Some(spawn_local(receiver.run_delivery(Arc::clone(&node), liveness))));
+                    let services = run_services(Arc::clone(&node), receiver, liveness, eviction_slot);
+                    services_slot.replace(Some(spawn_local(services)));
                     *task_state.borrow_mut() = NodeState::Up(node);
                 }
                 Err(error) => *task_state.borrow_mut() = NodeState::Failed(error.to_string()),
             }
         });
-        SimProcess { runtime, host, state, payment_worker, delivery, job_count: Rc::default() }
+        SimProcess { runtime, host, state, payment_worker, services, eviction, job_count: Rc::default() }
     }
 
     /// Returns a handler for fatal log errors that terminates the process.
@@ -99,6 +106,11 @@ impl SimProcess {
 
     pub(crate) fn state(&self) -> NodeState {
         self.state.borrow().clone()
+    }
+
+    /// Returns why the node must leave the cluster, once it has learned that.
+    pub(crate) fn eviction(&self) -> Option<&String> {
+        self.eviction.get()
     }
 
     /// Returns the node's client for the payment provider, if it is running.
@@ -127,7 +139,7 @@ impl SimProcess {
         let NodeState::Up(node) = self.state() else { return false };
         self.state.replace(NodeState::Stopping);
         let (job_count, state) = (Rc::clone(&self.job_count), Rc::clone(&self.state));
-        let (payment_worker, delivery) = (self.payment_worker.take(), self.delivery.take());
+        let (payment_worker, services) = (self.payment_worker.take(), self.services.take());
         self.runtime.spawn(async move {
             node.transfer_leadership().await;
             let mut poll_interval = tokio::time::interval(Duration::from_millis(5));
@@ -137,9 +149,9 @@ impl SimProcess {
             if let Some(payment_worker) = payment_worker {
                 payment_worker.shutdown().await;
             }
-            if let Some(delivery) = delivery {
-                delivery.abort();
-                let _cancelled = delivery.await;
+            if let Some(services) = services {
+                services.abort();
+                let _cancelled = services.await;
             }
             let node = Arc::into_inner(node).expect("finished jobs hold no reference to the node");
             node.stop().await;
@@ -150,11 +162,41 @@ impl SimProcess {
 
     /// Drops the process's tasks. It must already be terminated, so that destructors have no external effect.
     pub(crate) fn destroy(self) {
-        let SimProcess { runtime, host, state, payment_worker, delivery, .. } = self;
+        let SimProcess { runtime, host, state, payment_worker, services, .. } = self;
         let _host_guard = node::simulation::enter(host);
         // The handle would keep the task's memory beyond the runtime's shutdown.
-        drop(delivery);
+        drop(services);
         runtime.shutdown();
         drop((state, payment_worker));
+    }
+}
+
+async fn run_services(
+    node: Arc<Node>,
+    receiver: SimReceiver,
+    liveness: Arc<Liveness>,
+    eviction: Rc<OnceCell<String>>,
+) {
+    let record_eviction =
+        async { eviction.set(node.wait_for_eviction().await).expect("it is set only here") };
+    join3(receiver.run_delivery(Arc::clone(&node), liveness), node.serve_reads(&NoLists), record_eviction)
+        .await;
+}
+
+/// The server builds the lists, and no simulated client reads them.
+struct NoLists;
+
+impl LocalLists for NoLists {
+    async fn shard_reservations(
+        &self,
+        _: ShardId,
+        _: u64,
+        _: PageQuery<ReservationStatus>,
+    ) -> Option<Page<ReservationView>> {
+        None
+    }
+
+    async fn shard_orders(&self, _: ShardId, _: u64, _: PageQuery<OrderStatus>) -> Option<Page<OrderView>> {
+        None
     }
 }

@@ -10,7 +10,7 @@ use node::{Config, Env};
 use raft::disk::SimDisk;
 use raft::log::WriteMode;
 
-use super::host::{MachineTiming, SimHost};
+use super::host::{JointCrash, MachineTiming, SimHost};
 use super::liveness::{LiveProcesses, Liveness};
 use super::process::{NodeState, SimProcess};
 use crate::check::InvariantChecker;
@@ -56,6 +56,7 @@ pub(crate) struct MachineEnv {
     pub(crate) provider: Option<Rc<SimProvider>>,
     pub(crate) receiver: SimReceiver,
     pub(crate) beacon: Beacon,
+    pub(crate) joint_crash: JointCrash,
 }
 
 impl SimMachine {
@@ -85,7 +86,8 @@ impl SimMachine {
         self.env.network.reset_connections(self.node);
         self.liveness = Liveness::new(self.disk.clone());
         self.env.processes.register(self.node, Arc::clone(&self.liveness));
-        let MachineEnv { clock, network, processes, checker, provider, receiver, beacon } = self.env.clone();
+        let MachineEnv { clock, network, processes, checker, provider, receiver, beacon, joint_crash } =
+            self.env.clone();
         let dialer = Dialer::new(self.node, Arc::clone(&self.liveness), processes, network);
         let host = Rc::new(SimHost {
             node: self.node,
@@ -93,6 +95,7 @@ impl SimMachine {
             timing: Rc::clone(&self.timing),
             liveness: Arc::clone(&self.liveness),
             checker,
+            joint_crash,
         });
         let disk = self.disk.process_handle();
         disk.create_dir(Path::new("/")).expect("the disk has power");

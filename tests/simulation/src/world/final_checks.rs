@@ -8,14 +8,18 @@ use std::rc::Rc;
 use engine::saga::{Task, TaskStep};
 use engine::{Outcome, ShardId};
 
-use super::storage_checks;
 use super::world::World;
+use super::{placement_checks, storage_checks};
 use crate::check;
 
 /// Time after healing within which every node must serve every shard.
 const RECOVERY_TIMEOUT_MS: u64 = 5_000;
 /// Time for all clients to finish, given that each request may take five seconds.
 const CLIENTS_TIMEOUT_MS: u64 = 60_000;
+/// Time for the cluster change in progress to finish.
+const CHANGE_TIMEOUT_MS: u64 = 40_000;
+/// Time for the coordinators to finish their transfers and copy edits. Exceeds their longest backoff.
+const LANES_TIMEOUT_MS: u64 = 10_000;
 /// Time for all holds to end. Exceeds the longest hold plus its allowed lateness.
 const HOLDS_TIMEOUT_MS: u64 = 15_000;
 /// Time for a draw to finish, and for every waiting buyer to get a turn and miss it.
@@ -43,6 +47,9 @@ pub(super) fn run(world: &mut World) {
     let now = world.clock.now();
     world.checker.borrow_mut().expiry.healthy_since.get_or_insert(now);
     world.clients.stop_new_work();
+    run_until(world, CHANGE_TIMEOUT_MS, "membership (I19): a change did not finish", |world| {
+        !world.roster.borrow().is_changing
+    });
     run_until(world, CLIENTS_TIMEOUT_MS, "recovery (I10): clients did not finish", |world| {
         world.clients.active_count() == 0
     });
@@ -61,6 +68,8 @@ pub(super) fn run(world: &mut World) {
     run_until(world, HOLDS_TIMEOUT_MS, "final status (I6): holds did not end", |world| {
         world.checker.borrow().live_reservations().next().is_none()
     });
+    check_lanes(world);
+    placement_checks::run(world);
     run_until(world, DELIVERY_TIMEOUT_MS, "delivery (I13): events were not delivered", |world| {
         world.checker.borrow().are_events_delivered()
     });
@@ -75,6 +84,20 @@ pub(super) fn run(world: &mut World) {
     world.history.check();
     let violation = check_not_vacuous(world);
     world.checker.borrow_mut().report_violations(violation);
+}
+
+/// Checks that the lanes settle without further requests, and that their remaining units can be sold.
+fn check_lanes(world: &mut World) {
+    run_until(world, LANES_TIMEOUT_MS, "lanes (I20): a transfer or an edit did not finish", |world| {
+        world.checker.borrow().lanes.is_settled()
+    });
+    // The archive phase has archived the products.
+    if world.checker.borrow().references().all(|(_, reference)| reference.order_history().is_none()) {
+        world.clients.sell_remainders();
+        run_until(world, CLIENTS_TIMEOUT_MS, "lanes (I20): the last units were not sold", |world| {
+            world.clients.active_count() == 0
+        });
+    }
 }
 
 /// Returns a violation if no reservation was granted or no fault was injected, because such a run proves
@@ -140,9 +163,9 @@ fn check_payments(world: &mut World) {
 
 fn have_replicas_converged(world: &World) -> bool {
     let checker = world.checker.borrow();
-    world.slots.iter().all(|slot| {
-        checker.references().all(|(shard, reference)| {
-            let last_applied = checker.last_applied(slot.machine.node, shard);
+    checker.references().all(|(shard, reference)| {
+        checker.membership.voters(shard).into_iter().all(|node| {
+            let last_applied = checker.last_applied(node, shard);
             last_applied.is_some_and(|last_applied| last_applied.index == reference.last_index())
         })
     })
@@ -162,7 +185,8 @@ fn audit_replicas(world: &mut World) {
     let (snapshots, pending) = (Rc::new(RefCell::new(Vec::new())), Rc::new(Cell::new(0_usize)));
     for slot in &world.slots {
         let node_id = slot.machine.node;
-        for shard in (0..world.plan.shards).map(ShardId) {
+        let is_voter = |shard: &ShardId| world.checker.borrow().membership.is_voter(node_id, *shard);
+        for shard in (0..world.plan.shards).map(ShardId).filter(is_voter) {
             let Some(process) = slot.machine.process() else {
                 world.report_violation(format!("recovery (I10): node {node_id} is not running at the end"));
                 continue;

@@ -3,7 +3,9 @@
 
 mod final_checks;
 mod nemesis;
+mod placement_checks;
 mod plan;
+mod scale_plan;
 mod storage_checks;
 #[expect(clippy::module_inception, reason = "the module is named after its main type")]
 mod world;
@@ -12,6 +14,7 @@ use std::collections::BTreeMap;
 
 use nemesis::Nemesis;
 use plan::ArchivePhase;
+pub(crate) use scale_plan::Focus;
 use serde::{Deserialize, Serialize};
 use world::World;
 
@@ -33,8 +36,8 @@ pub(crate) struct RunReport {
 
 /// Runs the fault injection phases and their final checks for `seed`. If `is_verbose`, the timeline is printed
 /// during the run.
-pub(crate) fn run(seed: u64, nodes: u64, is_verbose: bool) -> RunReport {
-    let mut world = World::new(seed, nodes, is_verbose);
+pub(crate) fn run(seed: u64, nodes: u64, focus: Option<Focus>, is_verbose: bool) -> RunReport {
+    let mut world = World::new(seed, nodes, focus, is_verbose);
     let mut nemesis = Nemesis::new(SimRng::new(seed).fork("nemesis"));
     let fault_phase_ms = world.plan.fault_phase_ms;
     run_fault_phase(&mut world, &mut nemesis, fault_phase_ms);
@@ -50,6 +53,9 @@ pub(crate) fn run(seed: u64, nodes: u64, is_verbose: bool) -> RunReport {
 fn run_fault_phase(world: &mut World, nemesis: &mut Nemesis, duration_ms: u64) {
     let end = world.clock.now() + duration_ms;
     world.receiver.set_faulty(true);
+    if world.plan.scale.has_changes {
+        world.clients.start_cluster_changes(world.plan.can_spare_replicas());
+    }
     while world.clock.now() < end && world.is_passing() {
         nemesis.step(world);
         world.tick();

@@ -70,6 +70,7 @@ impl Nemesis {
         world.network.reset_faulted_connections();
         self.repair(world, Repair::Provider);
         world.receiver.set_faulty(false);
+        world.machine_env.joint_crash.set(None);
         let now = world.clock.now();
         for slot in &mut world.slots {
             slot.is_disk_full = false;
@@ -154,7 +155,7 @@ impl Nemesis {
     }
 
     fn inject(&mut self, world: &mut World, fault: FaultKind, handle: FaultHandle) {
-        let node = *self.rng.choose(&world.plan.nodes);
+        let node = *self.rng.choose(&world.nodes());
         world.timeline.log(format_args!("injecting {fault:?}, node {node}"));
         match fault {
             FaultKind::Kill => {
@@ -182,6 +183,7 @@ impl Nemesis {
                 slot.machine.liveness().crash_after_sends(sends);
                 slot.send_crash_fault = Some(handle);
             }
+            FaultKind::KillInJointConsensus => world.machine_env.joint_crash.set(Some(handle)),
             FaultKind::CrashSeveral => self.crash_several(world, node, &handle),
             FaultKind::Restart => {
                 if world.slot(node).machine.process().is_some_and(SimProcess::shut_down) {
@@ -319,7 +321,7 @@ impl Nemesis {
     /// Returns a random minority that includes `node`. With five or more nodes, a deposed leader can keep
     /// followers on its side.
     fn minority(&self, world: &World, node: u64) -> BTreeSet<u64> {
-        let nodes = &world.plan.nodes;
+        let nodes = &world.nodes();
         let minority = (1..nodes.len() / 2).map(|_| *self.rng.choose(nodes)).chain([node]).collect();
         world.timeline.log(format_args!("minority: {minority:?}"));
         minority
@@ -330,8 +332,7 @@ impl Nemesis {
         let is_power_loss = self.rng.percent(50);
         let mut crashed = 0;
         let spared = self.minority(world, spared_node);
-        for node in world.plan.nodes.clone().into_iter().filter(|node| crashes_all || !spared.contains(node))
-        {
+        for node in world.nodes().into_iter().filter(|node| crashes_all || !spared.contains(node)) {
             let seed = self.rng.next_u64();
             let kind = if is_power_loss { CrashKind::PowerLoss(seed) } else { CrashKind::Kill };
             crashed += u32::from(self.crash(world, node, kind));
@@ -342,7 +343,7 @@ impl Nemesis {
     }
 
     fn cut(&mut self, world: &World, handle: &FaultHandle, should_cut: impl Fn(u64, u64) -> bool) {
-        for (from, to) in pairs(&world.plan.nodes).filter(|&(from, to)| should_cut(from, to)) {
+        for (from, to) in pairs(&world.nodes()).filter(|&(from, to)| should_cut(from, to)) {
             world.network.update_link(from, to, |conditions| conditions.cut = Some(handle.clone()));
         }
         self.schedule_repair(world, 200, 6_000, Repair::Links);
@@ -351,7 +352,7 @@ impl Nemesis {
     fn degrade_links(&mut self, world: &World, node: u64, update: impl Fn(&mut network::LinkConditions)) {
         let affects_all_links = self.rng.percent(40);
         for (from, to) in
-            pairs(&world.plan.nodes).filter(|&(from, to)| affects_all_links || from == node || to == node)
+            pairs(&world.nodes()).filter(|&(from, to)| affects_all_links || from == node || to == node)
         {
             world.network.update_link(from, to, &update);
         }

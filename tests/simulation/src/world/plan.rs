@@ -8,12 +8,14 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use node::journal::Retention;
-use node::{Config, Timing};
+use node::{Config, NodeAttributes, Role, Timing};
 
+use super::scale_plan::ScalePlan;
 use crate::network::address;
 use crate::provider::ProviderPlan;
 use crate::receiver::ReceiverPlan;
 use crate::rng::SimRng;
+use crate::roster::Roster;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FaultKind {
@@ -23,6 +25,8 @@ pub(crate) enum FaultKind {
     KillBeforeDiskOp,
     /// `kill -9` just before an upcoming message or response.
     KillBeforeSend,
+    /// `kill -9` of the next leader that commits a joint membership, before it sends the final one.
+    KillInJointConsensus,
     /// A machine loses power, immediately or before an upcoming disk operation.
     PowerLoss,
     /// A majority of the nodes, or all of them, crash at the same time.
@@ -101,6 +105,7 @@ impl FaultKind {
             FaultKind::Kill => "kill",
             FaultKind::KillBeforeDiskOp => "kill before a disk operation",
             FaultKind::KillBeforeSend => "kill before a send",
+            FaultKind::KillInJointConsensus => "kill in joint consensus",
             FaultKind::PowerLoss => "power loss",
             FaultKind::CrashSeveral => "crash of several nodes",
             FaultKind::Restart => "restart",
@@ -125,7 +130,9 @@ impl FaultKind {
 
 #[derive(Clone, Debug)]
 pub(crate) struct RunPlan {
-    pub(crate) nodes: Vec<u64>,
+    /// The replica count of the new cluster.
+    replicas: u64,
+    pub(crate) scale: ScalePlan,
     pub(crate) shards: u16,
     pub(crate) buyers: u64,
     /// Whether the run also has a queue, a waitlist and a draw, with buyers of their own.
@@ -175,6 +182,11 @@ pub(super) const OLD_NODE: u64 = 1;
 const LONG_FAULTS_PERCENT: u64 = 10;
 const LONG_FAULTS_FACTOR: u64 = 8;
 
+/// Minimum duration of the fault phase in a run with cluster changes, so that it has time for several.
+const CHANGES_PHASE_MS_MIN: u64 = 16_000;
+/// Percentage of the runs with cluster changes that kill leaders in joint consensus.
+const JOINT_KILLS_PERCENT: u64 = 70;
+
 impl RunPlan {
     pub(crate) fn random(rng: &SimRng, nodes: u64) -> RunPlan {
         let possible: &[FaultKind] = if nodes == 1 { &SINGLE_NODE_FAULTS } else { &CLUSTER_FAULTS };
@@ -199,7 +211,8 @@ impl RunPlan {
             faults.insert(FaultKind::FileDamage);
         }
         let mut plan = RunPlan {
-            nodes: (1..=nodes).collect(),
+            replicas: nodes,
+            scale: ScalePlan::default(),
             shards: u16::try_from(rng.in_range(1..=3)).expect("the shard count fits in u16"),
             buyers: rng.in_range(10..=40),
             fault_phase_ms: rng.in_range(8_000..=20_000) * duration_factor.min(3),
@@ -228,16 +241,46 @@ impl RunPlan {
         plan
     }
 
-    pub(crate) fn node_config(&self, node: u64) -> Config {
+    /// Adds placement, cluster changes and lanes. A basic `scale` changes nothing.
+    pub(super) fn with_scale(mut self, scale: ScalePlan, rng: &SimRng) -> RunPlan {
+        if !scale.is_basic() {
+            // Lanes need two shards, and with two every founding storage node has a replica.
+            (self.scale, self.shards) = (scale, self.shards.max(2));
+            // Offsets some of the cost of the further nodes and buyers.
+            self.buyers /= 2;
+        }
+        if scale.has_changes {
+            self.fault_phase_ms = self.fault_phase_ms.max(CHANGES_PHASE_MS_MIN);
+            self.faults.extend(rng.percent(JOINT_KILLS_PERCENT).then_some(FaultKind::KillInJointConsensus));
+        }
+        self
+    }
+
+    pub(super) fn founding_roster(&self) -> Roster {
+        let replicas = u16::try_from(self.replicas).expect("the replica count fits in u16");
+        Roster::founding(replicas, self.replicas + self.scale.extra_nodes, self.scale.gateways)
+    }
+
+    /// Returns whether shards may lose a replica or shrink to one. Only the other replicas correct a wrong wall
+    /// clock or a damaged file.
+    pub(super) fn can_spare_replicas(&self) -> bool {
+        !self.faults.iter().any(|fault| matches!(fault, FaultKind::WallClock | FaultKind::FileDamage))
+    }
+
+    /// Returns the configuration of `node`, which lists the nodes of `roster`. Later changes leave it outdated.
+    pub(crate) fn node_config(&self, node: u64, roster: &Roster) -> Config {
+        let gateways = roster.nodes.iter().filter(|node| roster.gateways.contains(node));
         let millis = Duration::from_millis;
         let is_old = node == OLD_NODE && self.upgrade_at.is_some();
         Config {
             cluster: "simulated".to_owned(),
             node,
             http: String::new(),
-            members: self.nodes.iter().map(|&node| (node, address(node).to_string())).collect(),
-            attributes: std::collections::BTreeMap::new(),
-            replicas: Config::default_replicas(self.nodes.len()),
+            members: roster.nodes.iter().map(|&node| (node, address(node).to_string())).collect(),
+            attributes: gateways
+                .map(|&node| (node, NodeAttributes { zone: None, role: Role::Gateway }))
+                .collect(),
+            replicas: roster.replicas,
             shards: self.shards,
             data_dir: "/data".into(),
             timing: Timing { heartbeat: millis(50), election_min: millis(150), election_max: millis(300) },

@@ -25,7 +25,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 type Checker = Rc<RefCell<InvariantChecker>>;
 
 pub(super) fn run(world: &mut World) {
-    on_every_replica(world, "journal (I13): a replica did not return its events", check_journal);
+    on_every_node(world, "journal (I13): a node did not return its events", check_journal);
     if world.checker.borrow().references().all(|(_, reference)| reference.order_history().is_none()) {
         return;
     }
@@ -33,13 +33,13 @@ pub(super) fn run(world: &mut World) {
         world.clock.now().is_multiple_of(LIST_INTERVAL_MS) && do_disks_match_manifests(world)
     });
     let erased = Rc::new(world.history.erased_buyers());
-    on_every_replica(world, "archive (I14): a replica did not pass its audit", |node, shard, checker| {
+    on_every_node(world, "archive (I14): a replica did not pass its audit", |node, shard, checker| {
         check_archive(node, shard, checker, Rc::clone(&erased))
     });
 }
 
 /// Runs `check` for each shard on each node, and reports the violation that it returns.
-fn on_every_replica<F: Future<Output = Result<(), String>> + 'static>(
+fn on_every_node<F: Future<Output = Result<(), String>> + 'static>(
     world: &mut World,
     timeout_failure: &str,
     check: impl Fn(Arc<Node>, ShardId, Checker) -> F,
@@ -68,7 +68,7 @@ fn on_every_replica<F: Future<Output = Result<(), String>> + 'static>(
     run_until(world, REPAIR_TIMEOUT_MS, timeout_failure, |_| pending.get() == 0);
 }
 
-/// Compares every event that the replica must retain with the reference.
+/// Compares every event that a replica must retain with the reference. A node without one reads from another.
 async fn check_journal(node: Arc<Node>, shard: ShardId, checker: Checker) -> Result<(), String> {
     let last = checker.borrow().reference(shard).state().event_sequence();
     let mut cursor = checker.borrow().retained_after(shard);
@@ -95,21 +95,25 @@ async fn check_journal(node: Arc<Node>, shard: ShardId, checker: Checker) -> Res
     Ok(())
 }
 
-/// Returns whether no file needs a rewrite, and every disk has all listed files and no obsolete one.
+/// Returns whether no file needs a rewrite, and every voter's disk has all listed files and no obsolete one.
 fn do_disks_match_manifests(world: &World) -> bool {
-    world.checker.borrow().references().all(|(shard, reference)| {
+    let checker = world.checker.borrow();
+    checker.references().all(|(shard, reference)| {
         let manifest = reference.state().archive();
         let listed: BTreeSet<_> = manifest.files().map(|file| file.id).collect();
         let directory = format!("archive/{}", shard.0);
         manifest.files().all(|file| file.restored.is_empty())
-            && world.slots.iter().all(|slot| {
-                let paths = slot.machine.disk.files();
-                let paths =
-                    paths.iter().filter(|path| path.parent().is_some_and(|dir| dir.ends_with(&directory)));
-                let ids = paths.filter_map(|path| parse_file_name(path.file_name()?.to_str()?));
-                // A file of the current generation may still be listed.
-                ids.filter(|id| id.version < manifest.generation()).collect::<BTreeSet<_>>() == listed
-            })
+            && world.slots.iter().filter(|slot| checker.membership.is_voter(slot.machine.node, shard)).all(
+                |slot| {
+                    let paths = slot.machine.disk.files();
+                    let paths = paths
+                        .iter()
+                        .filter(|path| path.parent().is_some_and(|dir| dir.ends_with(&directory)));
+                    let ids = paths.filter_map(|path| parse_file_name(path.file_name()?.to_str()?));
+                    // A file of the current generation may still be listed.
+                    ids.filter(|id| id.version < manifest.generation()).collect::<BTreeSet<_>>() == listed
+                },
+            )
     })
 }
 
@@ -120,6 +124,9 @@ async fn check_archive(
     checker: Checker,
     erased: Rc<BTreeSet<BuyerId>>,
 ) -> Result<(), String> {
+    if !node.holds(shard) {
+        return Ok(());
+    }
     // The archiver is still running, so a file may be on its way or just replaced.
     while !node.audit_archive(shard, None).await.is_empty() {
         sleep(RETRY_INTERVAL).await;

@@ -4,22 +4,25 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use node::Config;
 use node::journal::Retention;
 
 use super::plan::RunPlan;
+use super::scale_plan::{Focus, ScalePlan};
 use crate::beacon::SimBeacon;
 use crate::check::{History, InvariantChecker, duplicate_charges};
-use crate::clients::{AccessSale, ClientDriver, ClientEnv, SimCatalog};
+use crate::clients::{AccessSale, ClientDriver, ClientEnv, LaneSale, SimCatalog};
 use crate::clock::SimClock;
 use crate::fault_stats::{FaultHandle, FaultStats};
 use crate::machine::{
     ClientLink, ClientNetwork, CrashKind, CrashPoint, LiveProcesses, MachineEnv, MachineTiming, NodeState,
-    SimMachine,
+    SimMachine, SimProcess,
 };
 use crate::network::{SegmentDelivery, SimNetwork};
 use crate::provider::SimProvider;
 use crate::receiver::SimReceiver;
 use crate::rng::SimRng;
+use crate::roster::{MachineRequest, Roster};
 use crate::timeline::RunTimeline;
 use crate::watchdog::{self, Watchdog};
 
@@ -44,6 +47,22 @@ pub(crate) struct NodeSlot {
 }
 
 impl NodeSlot {
+    /// Creates a machine with an empty disk, which starts in the next step.
+    fn new(config: Config, rng: &SimRng, env: MachineEnv) -> NodeSlot {
+        let timing = MachineTiming::new(rng.fork(&format!("pace {}", config.node)));
+        NodeSlot {
+            machine: SimMachine::new(config, timing, env),
+            crash_kind: CrashKind::Kill,
+            may_exit: false,
+            is_disk_full: false,
+            disk_crash_fault: None,
+            send_crash_fault: None,
+            sync_fault: None,
+            disk_full_fault: None,
+            start_at: Some(0),
+        }
+    }
+
     /// Schedules a crash after `disk_ops` more disk operations.
     pub(super) fn schedule_crash(&mut self, kind: CrashKind, handle: FaultHandle, disk_ops: u64) {
         if self.machine.is_up() {
@@ -81,6 +100,10 @@ pub(crate) struct World {
     pub(crate) checker: Rc<RefCell<InvariantChecker>>,
     pub(crate) history: Rc<History>,
     pub(crate) slots: Vec<NodeSlot>,
+    /// The machines that never start again. Pending faults and repairs may still name them.
+    retired_slots: Vec<NodeSlot>,
+    pub(crate) roster: Rc<RefCell<Roster>>,
+    pub(crate) machine_env: MachineEnv,
     pub(crate) clients: ClientDriver,
     pub(crate) provider: Option<Rc<SimProvider>>,
     pub(crate) receiver: SimReceiver,
@@ -89,21 +112,23 @@ pub(crate) struct World {
     watchdog: Watchdog,
     step_order_rng: SimRng,
     restart_rng: SimRng,
+    scale_rng: SimRng,
 }
 
 impl World {
     /// Builds the simulation for `seed`. If `is_verbose`, the timeline is printed during the run.
-    pub(crate) fn new(seed: u64, nodes: u64, is_verbose: bool) -> World {
+    pub(crate) fn new(seed: u64, nodes: u64, focus: Option<Focus>, is_verbose: bool) -> World {
         let (rng, clock) = (SimRng::new(seed), SimClock::default());
-        let plan = RunPlan::random(&rng.fork("plan"), nodes);
+        // Separate generators, so that these choices do not change the rest of the run.
+        let (access_rng, scale_rng) = (SimRng::new(seed).fork("access"), SimRng::new(seed).fork("scale"));
+        let scale = ScalePlan::random(&scale_rng, nodes, focus);
+        let plan = RunPlan::random(&rng.fork("plan"), nodes).with_scale(scale, &scale_rng);
         let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
         let mut checker =
             InvariantChecker::new(clock.clone(), Rc::clone(&timeline), plan.shards, plan.receiver);
         if plan.event_retention < Retention::default().max_age {
             checker.allow_event_expiry();
         }
-        // A separate generator, so that these choices do not change the rest of the run.
-        let access_rng = SimRng::new(seed).fork("access");
         let (beacon, mut access_sales) = (SimBeacon::random(access_rng.fork("beacon")), Vec::new());
         if plan.has_access_sales {
             checker.check_access(&beacon.signer);
@@ -125,30 +150,24 @@ impl World {
             provider: provider.clone(),
             receiver: receiver.clone(),
             beacon: beacon.for_node(),
+            joint_crash: Rc::default(),
         };
-        let new_slot = |node| NodeSlot {
-            machine: SimMachine::new(
-                plan.node_config(node),
-                MachineTiming::new(rng.fork(&format!("pace {node}"))),
-                machine_env.clone(),
-            ),
-            crash_kind: CrashKind::Kill,
-            may_exit: false,
-            is_disk_full: false,
-            disk_crash_fault: None,
-            send_crash_fault: None,
-            sync_fault: None,
-            disk_full_fault: None,
-            start_at: Some(0),
-        };
-        let slots = plan.nodes.iter().copied().map(new_slot).collect();
+        let roster = plan.founding_roster();
+        let new_slot = |node| NodeSlot::new(plan.node_config(node, &roster), &rng, machine_env.clone());
+        let slots = roster.nodes.iter().copied().map(new_slot).collect();
+        let roster = Rc::new(RefCell::new(roster));
+        let lane_sales =
+            scale.has_lanes.then(|| LaneSale::random(&scale_rng, plan.shards, provider.is_some()));
         let client_env = ClientEnv {
             clock: clock.clone(),
             link: ClientLink(Rc::clone(&client_network)),
             history: Rc::clone(&history),
+            checker: Rc::clone(&checker),
+            timeline: Rc::clone(&timeline),
             catalog: SimCatalog::random(&rng.fork("shelf"), plan.shards, provider.is_some()),
             access_sales,
-            nodes: plan.nodes.clone(),
+            lane_sales: lane_sales.unwrap_or_default(),
+            roster: Rc::clone(&roster),
             shards: plan.shards,
             consumer: plan.receiver.cursor_name(),
             provider: provider.clone(),
@@ -168,6 +187,9 @@ impl World {
             checker,
             history,
             slots,
+            retired_slots: Vec::new(),
+            roster,
+            machine_env,
             clients,
             provider,
             receiver,
@@ -176,6 +198,7 @@ impl World {
             watchdog,
             step_order_rng,
             restart_rng,
+            scale_rng,
         }
     }
 
@@ -186,7 +209,13 @@ impl World {
     }
 
     pub(crate) fn slot(&mut self, node: u64) -> &mut NodeSlot {
-        self.slots.iter_mut().find(|slot| slot.machine.node == node).expect("every node has a slot")
+        let mut slots = self.slots.iter_mut().chain(&mut self.retired_slots);
+        slots.find(|slot| slot.machine.node == node).expect("every node has a slot")
+    }
+
+    /// Returns the nodes that have a machine, including those that are joining or leaving.
+    pub(crate) fn nodes(&self) -> Vec<u64> {
+        self.slots.iter().map(|slot| slot.machine.node).collect()
     }
 
     pub(crate) fn report_violation(&self, violation: String) {
@@ -214,6 +243,7 @@ impl World {
         self.receiver.step().iter().for_each(|delivery| self.checker.borrow_mut().on_delivery(delivery));
         self.beacon.step(self.clock.wall_ms(), &self.timeline);
         self.clients.step();
+        self.update_machines();
         if let Some(provider) = &self.provider {
             provider.step();
             if now.is_multiple_of(LEDGER_CHECK_INTERVAL_MS) {
@@ -243,7 +273,19 @@ impl World {
             slot.machine.crash(slot.crash_kind);
             slot.start_at.get_or_insert(now + restart_delay);
         }
+        let eviction = slot.machine.process().and_then(SimProcess::eviction).cloned();
+        if let Some(reason) = &eviction
+            && slot.machine.process().is_some_and(SimProcess::shut_down)
+        {
+            self.timeline.log(format_args!("node {node} was evicted: {reason}"));
+            if !self.roster.borrow().leaving.contains(&node) {
+                report(format!("membership (I19): node {node} was evicted without a request: {reason}"));
+            }
+        }
         match slot.machine.state() {
+            Some(NodeState::Stopped) if eviction.is_some() => {
+                self.roster.borrow_mut().requests.push(MachineRequest::Stop(node));
+            }
             Some(NodeState::Failed(reason)) => {
                 self.timeline.log(format_args!("node {node} failed to start: {reason}"));
                 if !slot.may_exit {
@@ -261,6 +303,34 @@ impl World {
         }
         if slot.start_at.is_some_and(|start_at| start_at <= now) && !slot.machine.is_up() {
             self.start_node(index);
+        }
+    }
+
+    /// Adds and retires the machines that the roster requests.
+    fn update_machines(&mut self) {
+        let requests = std::mem::take(&mut self.roster.borrow_mut().requests);
+        for request in requests {
+            match request {
+                MachineRequest::Start(node, listed) => {
+                    let config = self.plan.node_config(node, &listed);
+                    self.slots.push(NodeSlot::new(config, &self.scale_rng, self.machine_env.clone()));
+                }
+                MachineRequest::Stop(node) => self.retire(node, CrashKind::Kill),
+                MachineRequest::Lose(node) => self.retire(node, CrashKind::PowerLoss(0)),
+            }
+        }
+    }
+
+    fn retire(&mut self, node: u64, kind: CrashKind) {
+        let Some(index) = self.slots.iter().position(|slot| slot.machine.node == node) else { return };
+        self.timeline.log(format_args!("node {node} is permanently down ({kind:?})"));
+        let mut slot = self.slots.remove(index);
+        slot.machine.crash(kind);
+        self.retired_slots.push(slot);
+        self.roster.borrow_mut().remove(node);
+        // The node may have been a leader.
+        if let Some(healthy_since) = &mut self.checker.borrow_mut().expiry.healthy_since {
+            *healthy_since = self.clock.now();
         }
     }
 

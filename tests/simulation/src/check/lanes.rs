@@ -1,0 +1,217 @@
+//! Checks each product with lanes as a whole (I20). The other checks treat each lane as a product of its shard.
+//!
+//! The lanes have no common log. Their entries are ordered by the time of their first apply, from which every
+//! linearizable read shows them. The product's total comes from its events and the units in transit from the
+//! logged commands, independently of the lanes' counters.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine::lane::{LaneTerms, Transfer};
+use engine::view::{RefundStatus, ReservationStatus};
+use engine::{
+    Command, Event, EventPayload, OrderId, Outcome, ProductId, Refusal, ReservationId, Shard, Stock,
+};
+use node::shard::request::ShardOp;
+
+use super::buyer_limit::BuyerLimitCheck;
+use super::op_record::OpRecord;
+use super::reference::EntryEffects;
+use super::versions::Versions;
+use super::write_id::reserve_of_op;
+use crate::timeline::RunTimeline;
+
+#[derive(Default)]
+pub(crate) struct LaneCheck {
+    products: BTreeMap<ProductId, WholeProduct>,
+    /// The product of each reservation, and the smallest quantity that it has had.
+    reservations: BTreeMap<ReservationId, (ProductId, u32)>,
+    orders: BTreeSet<OrderId>,
+    /// Counts each buyer's units over all lanes.
+    buyer_limits: BuyerLimitCheck,
+}
+
+#[derive(Debug, Default)]
+struct WholeProduct {
+    /// The initial stock plus all adjustments.
+    total: u64,
+    stocks: BTreeMap<u16, Stock>,
+    terms: BTreeMap<u16, LaneTerms>,
+    /// The number of the last transfer from one lane to another, and its units until they are received.
+    transfers: BTreeMap<(u16, u16), (u64, u64)>,
+    /// The units that no buyer has, by virtual time.
+    available: Versions<u64>,
+}
+
+impl WholeProduct {
+    fn in_transit(&self) -> u64 {
+        self.transfers.values().map(|(_, units)| units).sum()
+    }
+
+    /// Returns whether `transfer` is sent for the first time.
+    fn on_sent(&mut self, transfer: &Transfer) -> bool {
+        let last = self.transfers.entry((transfer.from, transfer.to)).or_default();
+        let is_new = transfer.number > last.0;
+        if is_new {
+            *last = (transfer.number, transfer.units);
+        }
+        is_new
+    }
+
+    fn on_received(&mut self, transfer: &Transfer) {
+        let last = self.transfers.entry((transfer.from, transfer.to)).or_default();
+        if transfer.number == last.0 {
+            last.1 = 0;
+        }
+    }
+}
+
+impl LaneCheck {
+    /// Returns the units that no buyer has, or `None` if the product does not exist.
+    pub(crate) fn available(&self, product: &ProductId) -> Option<u64> {
+        self.products.get(product)?.available.latest().copied()
+    }
+
+    /// Processes an entry that was first applied at `now`.
+    pub(super) fn violations(
+        &mut self,
+        now: u64,
+        effects: &EntryEffects<'_>,
+        timeline: &RunTimeline,
+    ) -> Vec<String> {
+        let mut lane_indexes = BTreeMap::new();
+        for view in effects.changed_products.iter().filter(|view| view.terms.lanes > 1) {
+            let new = || WholeProduct { total: view.terms.stock, ..WholeProduct::default() };
+            self.products
+                .entry(view.id.clone())
+                .or_insert_with(new)
+                .stocks
+                .insert(view.lane_index(), view.stock);
+            lane_indexes.insert(&view.id, view.lane_index());
+        }
+        for (proposal, outcome) in effects.batch.proposals.iter().zip(&effects.outcomes) {
+            if let (Command::SendUnits(transfer) | Command::ReceiveUnits(transfer), Outcome::Done(_)) =
+                (&proposal.command, outcome)
+                && let Some(product) = self.products.get_mut(&transfer.product)
+            {
+                if matches!(proposal.command, Command::SendUnits(_)) {
+                    timeline.increment_by("lanes: transfers", product.on_sent(transfer).into());
+                } else {
+                    product.on_received(transfer);
+                }
+            }
+        }
+        let mut violations = Vec::new();
+        for event in &effects.events {
+            violations.extend(self.check_product_event(event, &lane_indexes));
+            self.on_event(now, event).into_iter().for_each(|counter| timeline.increment(counter));
+        }
+        violations.extend(self.buyer_limits.violations(&effects.changed_products));
+        for (id, product) in self.products.iter_mut().filter(|(id, _)| lane_indexes.contains_key(id)) {
+            let (stocks, in_transit) = (product.stocks.values(), product.in_transit());
+            let taken: u64 = stocks.clone().map(|stock| stock.held + stock.sold).sum();
+            if stocks.map(|stock| stock.total).sum::<u64>() + in_transit != product.total {
+                violations.push(format!(
+                    "unit conservation (I2): {id} has {} units, but {in_transit} are in transit and its \
+                     lanes have {:?}",
+                    product.total, product.stocks
+                ));
+            }
+            product.available.push(now, product.total.saturating_sub(taken));
+        }
+        violations
+    }
+
+    /// Records the terms of the lanes in a shard that has applied an entry.
+    pub(super) fn record_terms(&mut self, state: &Shard) {
+        for (id, product) in &mut self.products {
+            product.terms.extend(state.lane(id).map(|view| view.lane).zip(state.lane_terms(id)));
+        }
+    }
+
+    /// Checks that an event about the whole product comes from lane 0 and has the whole total.
+    fn check_product_event(
+        &mut self,
+        event: &Event,
+        lane_indexes: &BTreeMap<&ProductId, u16>,
+    ) -> Option<String> {
+        let (id, delta, stock) = match &event.payload {
+            EventPayload::Product(view) => (&view.id, 0, view.stock),
+            EventPayload::Adjustment(adjustment) => (&adjustment.product, adjustment.delta, adjustment.stock),
+            _ => return None,
+        };
+        let product = self.products.get_mut(id)?;
+        product.total = product.total.saturating_add_signed(delta);
+        let lane = lane_indexes.get(id).copied().unwrap_or(0);
+        (lane > 0 || stock.total != product.total).then(|| {
+            format!("lanes (I20): {id} has {} units, but lane {lane} emitted {event:?}", product.total)
+        })
+    }
+
+    /// Returns the counter to increment, if any.
+    fn on_event(&mut self, now: u64, event: &Event) -> Option<&'static str> {
+        self.buyer_limits.on_event(now, event);
+        match &event.payload {
+            EventPayload::Reservation(view) if self.products.contains_key(&view.product) => {
+                let new = || (view.product.clone(), view.quantity);
+                let (_, quantity_min) = self.reservations.entry(view.id).or_insert_with(new);
+                *quantity_min = view.quantity.min(*quantity_min);
+                self.orders.extend(view.order);
+                match view.status {
+                    ReservationStatus::Held if view.quantity > *quantity_min => Some("lanes: holds enlarged"),
+                    ReservationStatus::Paid => Some("lanes: purchases"),
+                    ReservationStatus::Expired => Some("lanes: holds expired"),
+                    _ => None,
+                }
+            }
+            EventPayload::Adjustment(adjustment) if self.products.contains_key(&adjustment.product) => {
+                Some(if adjustment.delta > 0 { "lanes: restocks" } else { "lanes: stock reductions" })
+            }
+            EventPayload::Refund(refund) if self.orders.contains(&refund.order) => {
+                (refund.status == RefundStatus::Succeeded).then_some("lanes: refunds")
+            }
+            _ => None,
+        }
+    }
+
+    /// Checks that the whole product had too few units at some instant of each request that was refused as sold out.
+    pub(super) fn sold_out_violations(&self, records: &[OpRecord], timeline: &RunTimeline) -> Vec<String> {
+        let refused =
+            records.iter().filter(|record| matches!(record.refusal(), Some(Refusal::SoldOut { .. })));
+        let violations = refused.filter_map(|record| {
+            let (id, units) = self.requested_units(&record.op)?;
+            let (available, from, to) = (&self.products.get(id)?.available, record.invoked_at, record.completed_at?);
+            timeline.increment("lanes: sold-out refusals");
+            available.first_match(from, to, |&available| available < u64::from(units)).is_none().then(|| {
+                format!(
+                    "linearizability across lanes (I20): {id} had at least {units} units available from {from} to \
+                     {to}, but {:?} was refused as sold out",
+                    record.op
+                )
+            })
+        });
+        violations.collect()
+    }
+
+    /// Returns the product that `op` needs units of, and at most how many.
+    fn requested_units<'a>(&'a self, op: &'a ShardOp) -> Option<(&'a ProductId, u32)> {
+        let ShardOp::Command(Command::EditReservation(edit), _) = op else {
+            return reserve_of_op(op).map(|reserve| (&reserve.product, reserve.quantity));
+        };
+        let (product, quantity_min) = self.reservations.get(&edit.reservation)?;
+        Some((product, edit.quantity?.saturating_sub(*quantity_min)))
+    }
+
+    /// Checks that all lanes of the product exist and have the terms of lane 0.
+    pub(crate) fn check_terms(&self, id: &ProductId) -> Option<String> {
+        let terms = &self.products.get(id)?.terms;
+        let first = terms.get(&0)?;
+        let is_synced =
+            terms.len() == usize::from(first.terms.lanes) && terms.values().all(|other| other == first);
+        (!is_synced).then(|| format!("lanes (I20): a lane of {id} is missing or lacks an edit: {terms:?}"))
+    }
+
+    /// Returns whether every lane has its product's terms, and no units are in transit.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.products.iter().all(|(id, product)| product.in_transit() == 0 && self.check_terms(id).is_none())
+    }
+}

@@ -1,0 +1,181 @@
+//! The clients of a product whose stock is split into lanes. They call the nodes as the gateway does.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use engine::command::{AdjustStock, SaveProduct};
+use engine::lanes::{home_lane, lane_shard};
+use engine::{AdjustmentId, BuyerId, Command, CommandResult, Details, Query, Refusal};
+use node::shard::request::ShardOp;
+
+use super::buyer::Buyer;
+use super::catalog::{SimProduct, random_product};
+use super::client::SimClient;
+use super::operator::operator_scope;
+use crate::rng::SimRng;
+
+pub(super) const BUYERS_PER_SALE: u64 = 8;
+/// How often a stock reduction gathers units that buyers may take again, as in the gateway.
+const GATHERINGS_MAX: u32 = 8;
+/// The units that [`sell_remainder`] reserves. No product has a lower limit per buyer.
+const LAST_UNITS: u32 = 2;
+
+pub(crate) struct LaneSale {
+    /// Its shard is that of lane 0.
+    pub(super) product: SimProduct,
+    /// Whether lane 0 exists. The other lanes may not exist yet.
+    is_created: Cell<bool>,
+}
+
+impl LaneSale {
+    /// Generates a product that sells out, and sometimes a larger one. There must be at least two `shards`.
+    pub(crate) fn random(rng: &SimRng, shards: u16, has_provider: bool) -> Vec<Rc<LaneSale>> {
+        let stocks = [1..=8, 10..=60].into_iter().take(if rng.percent(40) { 2 } else { 1 });
+        let sales = stocks.enumerate().map(|(number, stock)| {
+            // A payment keeps its units for long, so most of these products do without the provider.
+            let has_provider = has_provider && rng.percent(50);
+            let mut product = random_product(&format!("split{number}.a"), rng, shards, has_provider);
+            let terms = &mut product.put.terms;
+            (terms.stock, terms.lanes) = (rng.in_range(stock), *rng.choose(&Vec::from_iter(2..=shards)));
+            Rc::new(LaneSale { product, is_created: Cell::new(false) })
+        });
+        sales.collect()
+    }
+
+    /// Returns a buyer, and the product with the shard of that buyer's home lane.
+    fn buyer(&self, client: SimClient, name: &str) -> (Buyer, SimProduct) {
+        let SimProduct { id: product, put, .. } = &self.product;
+        let id: BuyerId = format!("{}-{name}", product.group()).parse().expect("valid buyer id");
+        let shard = lane_shard(product, home_lane(product, &id, put.terms.lanes), client.env.shards);
+        (Buyer { id, client }, SimProduct { id: product.clone(), shard, put: put.clone() })
+    }
+}
+
+/// Runs a buyer until the clients are stopped.
+pub(super) async fn buy(client: SimClient, sale: Rc<LaneSale>, number: u64) {
+    let (buyer, lane) = sale.buyer(client, &number.to_string());
+    let (client, mut purchases) = (&buyer.client, 0);
+    while client.may_start_work() {
+        if !sale.is_created.get() {
+            client.pause(10, 200).await;
+            continue;
+        }
+        if client.rng.percent(10) {
+            client.send(lane.shard, &ShardOp::Query(Query::Product(lane.id.clone()))).await;
+        }
+        purchases += 1;
+        buyer.buy(&lane, purchases).await;
+        client.pause(50, 900).await;
+        // Several lanes then compete for the same units.
+        if client.rng.percent(30) {
+            client.wait_for_next_second().await;
+        }
+    }
+}
+
+/// Creates the product, then restocks, reduces, edits and pauses it until the clients are stopped.
+pub(super) async fn operate(client: SimClient, sale: Rc<LaneSale>) {
+    let (product, rng, mut round) = (&sale.product, &client.rng, 0);
+    // The cluster refuses lanes until its rolling upgrade is complete.
+    while client.may_start_work() && !sale.is_created.get() {
+        round += 1;
+        sale.is_created.set(save(&client, product, round, false).await);
+        // This operator does not call `sync_lanes`, as if its node had crashed. The coordinator creates the lanes.
+        client.pause(200, 600).await;
+    }
+    while client.may_start_work() {
+        round += 2;
+        match rng.below(6) {
+            0..=2 => adjust_stock(&client, product, *rng.choose(&[1, 2, 3, 5]), round).await,
+            3 => adjust_stock(&client, product, *rng.choose(&[-1, -2, -3]), round).await,
+            choice => {
+                if choice == 4 {
+                    edit(&client, product, round, true).await;
+                }
+                // The product must not stay paused, however long its shard is down.
+                while !edit(&client, product, round + 1, false).await {}
+            }
+        }
+        client.pause(300, 2_000).await;
+    }
+}
+
+/// Shows that no unit is stranded, once the product is idle: the operator can remove all units but a few, and one
+/// buyer can reserve the rest, whichever lanes they are in.
+pub(super) async fn sell_remainder(client: SimClient, sale: Rc<LaneSale>) {
+    let (env, product) = (Rc::clone(&client.env), &sale.product);
+    let available = || env.checker.borrow().lanes.available(&product.id);
+    let Some(before) = available() else { return };
+    let quantity = u32::try_from(before).map_or(LAST_UNITS, |units| units.min(LAST_UNITS));
+    let surplus = i64::try_from(before - u64::from(quantity)).expect("the stock fits in i64");
+    if surplus > 0 {
+        adjust_stock(&client, product, -surplus, 0).await;
+    }
+    let name = format!("last{}", client.rng.below(100));
+    let (buyer, lane) = sale.buyer(client, &name);
+    let hold = if quantity > 0 { buyer.reserve_exactly(&lane, quantity).await } else { None };
+    if let Some(stranded) = available().filter(|&units| units > 0) {
+        let violation =
+            format!("lanes (I20): {stranded} of the last {before} units of {} are stranded", product.id);
+        env.checker.borrow_mut().report_violation(violation);
+    }
+    if let Some(hold) = hold {
+        env.timeline.increment("lanes: last units reserved");
+        buyer.cancel(&lane, hold).await;
+    }
+}
+
+/// Creates or edits the product in lane 0, and returns whether that succeeded.
+async fn save(client: &SimClient, product: &SimProduct, number: u64, is_paused: bool) -> bool {
+    let details =
+        Details { sku: format!("SKU {number}").parse().ok(), buyer_can_edit: true, ..Details::default() };
+    let save = SaveProduct { put: product.put.clone(), details, paused: Some(is_paused) };
+    let scope = operator_scope(format!("PUT /v1/products/{}", product.id), number.to_string());
+    let result = client.submit(product.shard, Command::SaveProduct(Box::new(save)), Some(scope)).await;
+    matches!(result, Some(CommandResult::Done { .. }))
+}
+
+/// Edits the product, and checks that every lane has the edit once `sync_lanes` has succeeded. Returns whether
+/// lane 0 accepted the edit.
+async fn edit(client: &SimClient, product: &SimProduct, number: u64, is_paused: bool) -> bool {
+    let is_saved = save(client, product, number, is_paused).await;
+    // The coordinator must copy an edit whose node crashes before it calls `sync_lanes`.
+    if !is_saved || client.rng.percent(30) {
+        return is_saved;
+    }
+    let id = product.id.clone();
+    let synced = client.call(move |node, deadline| async move { node.sync_lanes(&id, deadline).await.ok() });
+    if synced.await.is_some() {
+        client.env.timeline.increment("lanes: edits synced");
+        let mut checker = client.env.checker.borrow_mut();
+        let violation = checker.lanes.check_terms(&product.id);
+        checker.report_violations(violation);
+    }
+    true
+}
+
+/// Adds units to lane 0, or gathers units there and removes them.
+async fn adjust_stock(client: &SimClient, product: &SimProduct, delta: i64, number: u64) {
+    let make_op = || {
+        let id = AdjustmentId::new(product.shard, client.unix_millis(), client.rng.next_u64());
+        let reason = "counted again".parse().expect("valid reason");
+        let command = AdjustStock { id, product: product.id.clone(), delta, reason };
+        let scope = operator_scope(format!("POST /v1/products/{}/stock", product.id), number.to_string());
+        ShardOp::Command(Command::AdjustStock(command), Some(scope))
+    };
+    for _ in 0..GATHERINGS_MAX {
+        let (id, removed) = (product.id.clone(), delta.min(0).unsigned_abs());
+        if removed > 0 {
+            client
+                .call(
+                    move |node, deadline| async move { node.gather_units(&id, removed, deadline).await.ok() },
+                )
+                .await;
+        }
+        let result = client.send_with_retry(product.shard, make_op).await;
+        let is_possible = client.env.checker.borrow().lanes.available(&product.id) >= Some(removed);
+        if !is_possible || !matches!(result, Some(CommandResult::Refused(Refusal::StockCommitted { .. }))) {
+            return;
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! The parameters of the runs with placement, cluster changes or lanes.
+
+use clap::ValueEnum;
+
+use crate::rng::SimRng;
+
+/// The kind of run that every seed gets, instead of the kind that the seed selects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Focus {
+    /// Every node holds every shard, the nodes stay the same, and no product has lanes
+    Basic,
+    /// An operator adds, removes and replaces nodes
+    Membership,
+    /// Some products have lanes
+    Lanes,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ScalePlan {
+    /// The founding storage nodes beyond the replica count.
+    pub(crate) extra_nodes: u64,
+    pub(crate) gateways: u64,
+    pub(crate) has_changes: bool,
+    pub(crate) has_lanes: bool,
+}
+
+/// Percentage of runs with more nodes than replicas and no changes, and of runs with changes.
+const PLACEMENT_PERCENT: u64 = 10;
+const CHANGES_PERCENT: u64 = 20;
+/// Percentage of runs with lanes, in clusters of any kind.
+const LANES_PERCENT: u64 = 25;
+/// Runs with more replicas get no further nodes unless that is their focus, because each node slows a run down.
+const REPLICAS_MAX: u64 = 3;
+
+impl ScalePlan {
+    pub(super) fn random(rng: &SimRng, replicas: u64, focus: Option<Focus>) -> ScalePlan {
+        let (kind, has_lanes) = (rng.below(100), rng.percent(LANES_PERCENT));
+        let is_small = replicas <= REPLICAS_MAX;
+        let has_changes =
+            focus.map_or(is_small && kind < CHANGES_PERCENT, |focus| focus == Focus::Membership);
+        let (extra_nodes, gateways) = if has_changes {
+            (rng.below(2), rng.below(2))
+        } else if is_small && kind >= 100 - PLACEMENT_PERCENT {
+            (rng.in_range(1..=replicas.min(2)), 1)
+        } else {
+            (0, 0)
+        };
+        match focus {
+            Some(Focus::Basic) => ScalePlan::default(),
+            _ => ScalePlan {
+                extra_nodes,
+                gateways,
+                has_changes,
+                has_lanes: has_lanes || focus == Some(Focus::Lanes),
+            },
+        }
+    }
+
+    pub(super) fn is_basic(self) -> bool {
+        self.extra_nodes + self.gateways == 0 && !self.has_changes && !self.has_lanes
+    }
+}
