@@ -7,7 +7,8 @@
 use std::path::Path;
 
 use engine::archive::ArchivedOrder;
-use engine::{Batch, EventBlock, INITIAL_RULES_VERSION, Proposal, Shard, codec};
+use engine::command::Register;
+use engine::{Batch, Command, EventBlock, INITIAL_RULES_VERSION, Proposal, Shard, codec};
 
 use crate::fixtures::{self, START};
 use crate::sample::{
@@ -106,6 +107,21 @@ fn reads_format_1_access_views() {
     let reads = sample_access::reads();
     let stored = read_sample("views-1-access.hex", || reads.iter().map(codec::encode).collect());
     assert_eq!(stored.iter().map(|bytes| codec::decode(bytes)).collect::<Result<Vec<_>, _>>(), Ok(reads));
+}
+
+#[test]
+fn reads_format_1_register() {
+    let command = Command::SetRegister(Box::new(Register { version: 1, value: b"layout".to_vec() }));
+    let batch = Batch { now: START, rules_version: 2, proposals: vec![Proposal::new(command.clone())] };
+    let stored = read_sample("batch-1-register.hex", || vec![codec::encode(&batch)]);
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
+
+    let mut shard = Shard::new(SHARD);
+    for command in [fixtures::INIT, fixtures::ACTIVATE_RULES_2, command] {
+        fixtures::apply(&mut shard, START, [Proposal::new(command)]).assert_done();
+    }
+    let loaded = load(&read_sample("snapshot-1-register.hex", || chunks(&shard)));
+    assert_eq!((loaded.hash(), loaded.register()), (shard.hash(), shard.register()));
 }
 
 fn load(chunks: &[Vec<u8>]) -> Shard {
