@@ -1,8 +1,13 @@
 //! Reads the CPU time of processes from procfs, grouped by thread purpose.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use procfs::process::Process;
+
+/// A server is idle if it uses less than a quarter of a core for this long.
+const IDLE_WINDOW: Duration = Duration::from_millis(60);
+const IDLE_WINDOWS_MAX: usize = 100;
 
 /// CPU time in nanoseconds per thread group.
 pub type CpuTimes = BTreeMap<&'static str, u64>;
@@ -26,6 +31,23 @@ pub fn by_thread_group(pid: i32) -> CpuTimes {
 /// Returns a process's total CPU time so far, in nanoseconds.
 pub fn total(pid: i32) -> u64 {
     by_thread_group(pid).into_values().sum()
+}
+
+/// Returns the CPU time so far of a process's main thread, in nanoseconds. A node runs its shards there.
+pub fn main_thread(pid: i32) -> u64 {
+    Process::new(pid).unwrap().task_main_thread().unwrap().schedstat().unwrap().sum_exec_runtime
+}
+
+/// Waits up to six seconds until the processes of a server are idle and `is_busy` returns `false`.
+pub fn wait_until_idle(pids: &[i32], is_busy: impl Fn() -> bool) {
+    let nanos = || pids.iter().map(|&pid| total(pid)).sum::<u64>();
+    for _ in 0..IDLE_WINDOWS_MAX {
+        let before = nanos();
+        std::thread::sleep(IDLE_WINDOW);
+        if Duration::from_nanos(nanos().saturating_sub(before)) < IDLE_WINDOW / 4 && !is_busy() {
+            return;
+        }
+    }
 }
 
 fn thread_group(thread_name: &str) -> &'static str {

@@ -63,11 +63,20 @@ impl HttpClients {
     pub fn with_workload(addresses: &[SocketAddr], count: usize, workload: &Workload) -> HttpClients {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let (local_set, mut tasks) = (LocalSet::new(), JoinSet::new());
-        for &address in addresses.iter().cycle().take(count) {
-            tasks.spawn_local_on(Client::connect(address, workload.clone()), &local_set);
+        for (index, &address) in addresses.iter().cycle().take(count).enumerate() {
+            let request = Request::new(workload, &workload.products_of(index));
+            tasks.spawn_local_on(Client::connect(address, request, workload.clone()), &local_set);
         }
         let clients = local_set.block_on(&runtime, tasks.join_all());
         HttpClients { clients, workload: workload.clone(), runtime }
+    }
+
+    /// Returns the number of attempts with `status` in each client's last response, and the number of others. No run
+    /// counts the requests that the clients send when they connect.
+    pub fn count_last_responses(&self, status: u16) -> (u64, u64) {
+        let counter = StatusCounter::new(&self.workload, status);
+        let counts = self.clients.iter().map(|client| counter.count(&client.response));
+        counts.fold((0, 0), |sums, (matching, others)| (sums.0 + matching, sums.1 + others))
     }
 
     /// Signs the tokens for a run of `duration`. Call this before starting a measurement that would otherwise
@@ -131,8 +140,8 @@ impl LoadRun {
 }
 
 impl Client {
-    async fn connect(address: SocketAddr, workload: Workload) -> Client {
-        let (request, response) = (Request::new(&workload, "sample"), Vec::with_capacity(4_096));
+    async fn connect(address: SocketAddr, request: Request, workload: Workload) -> Client {
+        let response = Vec::with_capacity(4_096);
         let mut client = Client { address, connection: None, request, in_stock_request: None, response };
         client.send(&workload, false).await;
         client
@@ -141,7 +150,7 @@ impl Client {
     async fn run(mut self, run: Rc<LoadRun>) -> Client {
         while let Some((due, is_for_in_stock)) = run.next_slot().await {
             let (request, counter) = if is_for_in_stock {
-                let create = || Request::new(&run.workload, IN_STOCK_PRODUCT);
+                let create = || Request::new(&run.workload, &[IN_STOCK_PRODUCT]);
                 (self.in_stock_request.get_or_insert_with(create), &run.granted)
             } else {
                 (&mut self.request, &run.expected)

@@ -6,7 +6,6 @@ use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -18,9 +17,6 @@ use super::cpu_time;
 const UNITS: u32 = 999_000_000;
 /// Maximum number of threads that create products.
 const CREATE_THREADS: usize = 16;
-/// A server is idle if it uses less than a quarter of a core for this long.
-const IDLE_WINDOW: Duration = Duration::from_millis(60);
-const IDLE_WINDOWS_MAX: usize = 100;
 
 /// A running server, stopped on drop.
 pub struct Server {
@@ -138,14 +134,7 @@ impl Server {
         // Redis rewrites its log in a child process.
         let has_forked =
             || self.database.iter().flat_map(Database::pids).any(|pid| !self.pids.contains(&pid));
-        for _ in 0..IDLE_WINDOWS_MAX {
-            let before = self.cpu_nanos();
-            std::thread::sleep(IDLE_WINDOW);
-            let used = Duration::from_nanos(self.cpu_nanos().saturating_sub(before));
-            if used < IDLE_WINDOW / 4 && !has_forked() {
-                return;
-            }
-        }
+        cpu_time::wait_until_idle(&self.pids, has_forked);
     }
 
     /// Returns the directory that `up` keeps the cluster in.

@@ -20,6 +20,8 @@ static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 #[derive(Clone, Default)]
 pub struct Workload {
     pub credentials: Credentials,
+    /// The products that the clients' attempts cycle through. If empty, all are for the sample product.
+    pub products: Vec<String>,
     /// Attempts per request to the batch route, or `None` for the single route.
     pub batch_size: Option<usize>,
     /// Whether all attempts of a client are by the same buyer.
@@ -49,8 +51,8 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// Returns a request that is ready to be sent.
-    pub(crate) fn new(workload: &Workload, product: &str) -> Request {
+    /// Returns a request that is ready to be sent. Its attempts cycle through `products`.
+    pub(crate) fn new(workload: &Workload, products: &[&str]) -> Request {
         let mut headers = String::new();
         let (token, is_jwt) = match &workload.credentials {
             Credentials::BuyerId => (None, false),
@@ -65,17 +67,19 @@ impl Request {
             headers += "connection: close\r\n";
         }
         let (path, body) = if let Some(size) = workload.batch_size {
-            let attempt = format!(
-                r#"{{"product_id":"{product}","buyer_id":"b{BUYER}","idempotency_key":"k{KEY}","quantity":1}}"#
-            );
-            let body = format!(r#"{{"attempts":[{}]}}"#, vec![attempt; size].join(","));
+            let attempts = products.iter().cycle().take(size).map(|product| {
+                format!(
+                    r#"{{"product_id":"{product}","buyer_id":"b{BUYER}","idempotency_key":"k{KEY}","quantity":1}}"#
+                )
+            });
+            let body = format!(r#"{{"attempts":[{}]}}"#, Vec::from_iter(attempts).join(","));
             ("/v1/reservations/batch".to_owned(), body)
         } else {
             if !is_jwt {
                 headers += &format!("buyer-id: b{BUYER}\r\n");
             }
             headers += &format!("idempotency-key: k{KEY}\r\n");
-            (format!("/v1/products/{product}/reservations"), r#"{"quantity":1}"#.to_owned())
+            (format!("/v1/products/{}/reservations", products[0]), r#"{"quantity":1}"#.to_owned())
         };
         let text = format!(
             "POST {path} HTTP/1.1\r\nhost: shop\r\n{headers}content-type: application/json\r\n\
@@ -112,6 +116,15 @@ impl Request {
 }
 
 impl Workload {
+    /// Returns the products of each request of client number `client`. They follow those of the previous client.
+    pub(crate) fn products_of(&self, client: usize) -> Vec<&str> {
+        if self.products.is_empty() {
+            return vec!["sample"];
+        }
+        let attempts = self.batch_size.unwrap_or(1);
+        self.products.iter().map(String::as_str).cycle().skip(client * attempts).take(attempts).collect()
+    }
+
     /// Returns the issuer if every request needs a new token.
     pub(crate) fn issuer_of_new_buyers(&self) -> Option<&TokenIssuer> {
         match &self.credentials {
@@ -176,7 +189,7 @@ mod tests {
 
     #[test]
     fn batches_never_repeat_a_buyer_or_key() {
-        let (mut request, mut ids) = (Request::new(&batch_of_three(), "sample"), HashSet::new());
+        let (mut request, mut ids) = (Request::new(&batch_of_three(), &["sample"]), HashSet::new());
         for _ in 0..2 {
             let (_, body) = str::from_utf8(&request.bytes).unwrap().split_once("\r\n\r\n").unwrap();
             for attempt in serde_json::from_str::<Value>(body).unwrap()["attempts"].as_array().unwrap() {
@@ -188,13 +201,23 @@ mod tests {
     }
 
     #[test]
+    fn clients_cycle_through_the_products() {
+        let workload =
+            Workload { products: ["a", "b", "c", "d"].map(String::from).into(), ..batch_of_three() };
+        let request = Request::new(&workload, &workload.products_of(1));
+        let (_, body) = str::from_utf8(&request.bytes).unwrap().split_once("\r\n\r\n").unwrap();
+        let body: Value = serde_json::from_str(body).unwrap();
+        assert_eq!([0, 1, 2].map(|index| &body["attempts"][index]["product_id"]), ["d", "a", "b"]);
+    }
+
+    #[test]
     fn each_token_is_sent_once() {
         let issuer = Rc::new(TokenIssuer::generate());
         issuer.presign(1);
         let token = issuer.take_presigned().unwrap();
         issuer.presign(1);
         let workload = Workload { credentials: Credentials::Jwt(issuer), ..Workload::default() };
-        let mut request = Request::new(&workload, "sample");
+        let mut request = Request::new(&workload, &["sample"]);
         let sent_token =
             |request: &Request| request.bytes[request.token_offset.unwrap()..][..token.len()].to_vec();
         let first = sent_token(&request);

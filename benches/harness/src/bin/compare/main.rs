@@ -6,6 +6,7 @@
 mod attempts;
 mod baselines;
 mod batch;
+mod cluster;
 mod comparison;
 mod holds;
 mod jwt;
@@ -13,6 +14,7 @@ mod overload;
 mod production;
 mod report;
 mod restart;
+mod scale_out;
 mod setup;
 mod table;
 mod target;
@@ -27,7 +29,7 @@ use clap::{Parser, Subcommand};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Measures a three-node flashsale cluster and its baselines in alternating rounds.
+/// Measures flashsale clusters and their baselines in alternating rounds.
 ///
 /// FLASHSALE_BIN names the binary to measure; the default is `flashsale` in this program's directory. Build both
 /// with the same profile, because this program also serves the baselines.
@@ -56,7 +58,9 @@ enum Scenario {
     Overload(overload::Options),
     /// The restart of a cluster with many live orders, beside that of another binary.
     Restart(restart::Options),
-    /// Runs the other scenarios and prints their ratios as one Markdown table.
+    #[command(flatten)]
+    ScaleOut(scale_out::Scenario),
+    /// Runs the scenarios from `attempts` to `restart` and prints their ratios as one Markdown table.
     Table(table::Options),
     /// Exercises the server and the baselines for profile-guided optimization.
     Train(train::Options),
@@ -85,6 +89,7 @@ fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
         Scenario::Connections(options) => overload::connections::run(options, binary).print(&options.run),
         Scenario::Overload(options) => overload::run(options, binary).print(&options.run),
         Scenario::Restart(options) => restart::run(options, binary).print(&options.run),
+        Scenario::ScaleOut(scenario) => scale_out::run(scenario, binary),
         Scenario::Table(options) => return table::run(options),
         Scenario::Train(options) => train::run(options, binary),
         Scenario::Serve(options) => baselines::serve(options),

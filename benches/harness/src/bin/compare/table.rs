@@ -2,6 +2,7 @@
 //!
 //! Each scenario runs in its own process, so that a failure does not lose the other rows.
 
+use std::fmt::Display;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::Instant;
@@ -77,7 +78,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
     if options.json {
         println!("{}", json!({ "rows": rows, "failures": failures }));
     } else {
-        print_markdown(&rows);
+        println!("{}", markdown(&rows));
     }
     failures.iter().for_each(|failure| eprintln!("the table is incomplete: {failure}"));
     if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -101,10 +102,11 @@ fn run_scenario(name: &str, arguments: &str, options: &Options) -> Result<Output
     serde_json::from_slice(&output.stdout).map_err(|error| format!("invalid output: {error}"))
 }
 
-fn print_markdown(rows: &[Row<String>]) {
-    println!("| Measurement | Medians | Ratio (range) | Target |\n|---|---|---|---|");
+pub(crate) fn markdown(rows: &[Row<impl Display>]) -> String {
+    let mut table = "| Measurement | Medians | Ratio (range) | Target |\n|---|---|---|---|".to_owned();
     for Row { measurement, figures, ratio: [min, median, max], target } in rows {
         let range = if min < max { format!(" ({min:.2} to {max:.2})") } else { String::new() };
-        println!("| {measurement} | {figures} | {median:.2}{range} | {target} |");
+        table += &format!("\n| {measurement} | {figures} | {median:.2}{range} | {target} |");
     }
+    table
 }

@@ -4,7 +4,6 @@
 //! restart lasts from starting the nodes until each node has answered a linearizable read, each for another shard. The
 //! files stay in the page cache.
 
-mod cluster;
 mod orders;
 
 use std::fmt::Write;
@@ -12,11 +11,11 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::value_parser;
-use cluster::Cluster;
 use harness::{RunOptions, min_median_max};
 use rustix::process::Signal;
 use serde_json::json;
 
+use crate::cluster::{Cluster, Topology};
 use crate::report::{Report, Row, thousands};
 
 const STOPS: [(&str, Signal); 2] = [("a graceful stop", Signal::TERM), ("kill -9", Signal::KILL)];
@@ -79,10 +78,10 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
 fn filled_cluster(binary: &Path, dir: PathBuf, count: u64) -> Cluster {
     let marker = dir.join("filled");
     if marker.exists() {
-        return Cluster::open(binary, dir);
+        return Cluster::open(binary, dir, Topology::default());
     }
     eprintln!("{}: placing {} orders", binary.display(), thousands(count as f64));
-    let mut cluster = Cluster::create(binary, dir);
+    let mut cluster = Cluster::create(binary, dir, Topology::default());
     cluster.start();
     orders::place(&mut cluster, count);
     cluster.stop(Signal::TERM);

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-use super::cluster::{Cluster, NODES};
+use crate::cluster::{Cluster, NODES};
 
 /// Enough that many orders share each sync, and few enough for the usual limit of 1,024 open files.
 const CONNECTIONS_PER_SHARD: usize = 300;

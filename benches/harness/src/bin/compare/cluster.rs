@@ -1,0 +1,225 @@
+//! `flashsale serve` processes that can be stopped and started on the same data. `flashsale up` would add its own
+//! startup and polling to a measured time, and has no gateways, zones or nodes that join later.
+
+use std::fmt::Write;
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+
+use procfs::process::Process;
+use rustix::process::{Pid, Signal, kill_process};
+
+/// The default number of nodes and of shards. Node `n`, counted from 0, is the preferred leader of shard `n`.
+pub(crate) const NODES: u16 = 3;
+/// Below the ephemeral ports, one of which a connection could take while the nodes are stopped.
+const FIRST_PORTS: Range<u16> = 32_000..32_700;
+const CONFIG_FILE: &str = "cluster.toml";
+/// Also lists the spare node, which would otherwise take part in founding the cluster.
+const SPARE_CONFIG_FILE: &str = "cluster-with-spare.toml";
+
+/// The limits are those of `flashsale up`.
+const CONFIG: &str = r#"
+[storage]
+data = "."
+
+[auth]
+buyers = "open"
+tokens = { admin = ["file:admin.token"] }
+
+[limits]
+unlimited = ["127.0.0.0/8"]
+per_buyer = "off"
+suspicious = "off"
+"#;
+
+/// Nodes are numbered from 0: the storage nodes, then the gateways, then a spare storage node. A node's id is its
+/// number plus 1.
+#[derive(Clone, Copy)]
+pub(crate) struct Topology {
+    pub(crate) storage_nodes: u16,
+    pub(crate) gateways: u16,
+    pub(crate) shards: u16,
+    /// The nodes are assigned to this many zones in turn.
+    pub(crate) zones: Option<u16>,
+    pub(crate) threads: u16,
+    /// The election timeouts keep their default proportion to it.
+    pub(crate) heartbeat_ms: u64,
+}
+
+impl Default for Topology {
+    fn default() -> Topology {
+        Topology {
+            storage_nodes: NODES,
+            gateways: 0,
+            shards: NODES,
+            zones: None,
+            threads: 1,
+            heartbeat_ms: 100,
+        }
+    }
+}
+
+impl Topology {
+    /// Returns the nodes that found the cluster. The end of the range is the spare node.
+    pub(crate) fn nodes(&self) -> Range<u16> {
+        0..self.storage_nodes + self.gateways
+    }
+
+    pub(crate) fn zone(&self, node: u16) -> Option<u16> {
+        self.zones.map(|zones| node % zones)
+    }
+}
+
+/// Running nodes are killed on drop.
+pub(crate) struct Cluster {
+    pub(crate) binary: PathBuf,
+    pub(crate) admin_token: String,
+    pub(crate) topology: Topology,
+    dir: PathBuf,
+    /// The HTTP ports start here, and the peer ports follow them.
+    first_port: u16,
+    nodes: Vec<(u16, Child)>,
+}
+
+impl Cluster {
+    /// Writes the configuration of a new cluster to `dir`, which must not exist. Its ports are free until its nodes run.
+    pub(crate) fn create(binary: &Path, dir: PathBuf, topology: Topology) -> Cluster {
+        assert!(!dir.exists(), "{} holds a partly filled cluster; delete it", dir.display());
+        let spare = topology.nodes().end;
+        let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+        let first_port =
+            FIRST_PORTS.into_iter().find(|&first| (first..first + 2 * (spare + 1)).all(is_free)).unwrap();
+        fs::create_dir_all(&dir).unwrap();
+        fs::write(dir.join("admin.token"), uuid::Uuid::new_v4().to_string()).unwrap();
+        fs::write(dir.join("port"), first_port.to_string()).unwrap();
+        let cluster = Cluster::open(binary, dir, topology);
+        for (name, nodes) in [(CONFIG_FILE, 0..spare), (SPARE_CONFIG_FILE, 0..spare + 1)] {
+            fs::write(cluster.dir.join(name), cluster.config(nodes)).unwrap();
+        }
+        cluster
+    }
+
+    pub(crate) fn open(binary: &Path, dir: PathBuf, topology: Topology) -> Cluster {
+        let [admin_token, port] =
+            ["admin.token", "port"].map(|name| fs::read_to_string(dir.join(name)).unwrap());
+        let (binary, first_port) = (binary.to_owned(), port.parse().unwrap());
+        Cluster { binary, admin_token, topology, dir, first_port, nodes: Vec::new() }
+    }
+
+    /// Leaves out zones and roles that have their default, so that 0.1.0 accepts the default topology.
+    fn config(&self, nodes: Range<u16>) -> String {
+        let Topology { storage_nodes, shards, threads, heartbeat_ms, .. } = self.topology;
+        let mut config = format!(
+            "{CONFIG}threads = {threads}\n\n[cluster]\nname = \"benchmark\"\nshards = {shards}\n\
+             heartbeat = \"{heartbeat_ms}ms\"\nelection_timeout_min = \"{}ms\"\nelection_timeout_max = \"{}ms\"\n",
+            3 * heartbeat_ms,
+            6 * heartbeat_ms
+        );
+        for node in nodes {
+            let [http, peer] = [self.address(node), self.peer_address(node)]
+                .map(|address| format!(r#"{{ listen = "{address}" }}"#));
+            write!(config, "\n[[node]]\nid = {}\nhttp = {http}\npeer = {peer}\n", node + 1).unwrap();
+            if let Some(zone) = self.topology.zone(node) {
+                writeln!(config, "zone = \"zone-{zone}\"").unwrap();
+            }
+            if (storage_nodes..self.topology.nodes().end).contains(&node) {
+                config += "role = \"gateway\"\n";
+            }
+        }
+        config
+    }
+
+    pub(crate) fn address(&self, node: u16) -> SocketAddr {
+        (Ipv4Addr::LOCALHOST, self.first_port + node).into()
+    }
+
+    pub(crate) fn peer_address(&self, node: u16) -> SocketAddr {
+        self.address(self.topology.nodes().end + 1 + node)
+    }
+
+    /// Starts the founding nodes without waiting for them.
+    pub(crate) fn start(&mut self) {
+        self.topology.nodes().for_each(|node| self.start_node(node, &[]));
+    }
+
+    /// Starts a node without waiting for it. It reaches the nodes in `proxies` at the addresses given there.
+    pub(crate) fn start_node(&mut self, node: u16, proxies: &[(u16, SocketAddr)]) {
+        let config = if self.topology.nodes().contains(&node) { CONFIG_FILE } else { SPARE_CONFIG_FILE };
+        let mut command = Command::new(&self.binary);
+        command.args(["serve", "--node", &(node + 1).to_string(), "--config"]).arg(self.dir.join(config));
+        for (peer, address) in proxies {
+            command.env(format!("FLASHSALE__NODE__{}__PEER__ADVERTISE", peer + 1), address.to_string());
+        }
+        let child = command.stderr(fs::File::create(self.log_path(node)).unwrap()).spawn();
+        self.nodes.push((
+            node,
+            child.unwrap_or_else(|error| panic!("cannot run {}: {error}", self.binary.display())),
+        ));
+    }
+
+    /// Panics with a node's log if that node has exited.
+    pub(crate) fn assert_running(&mut self) {
+        let exit = self.nodes.iter_mut().find_map(|(node, child)| Some((*node, child.try_wait().unwrap()?)));
+        if let Some((node, status)) = exit {
+            panic!(
+                "node {} exited with {status}:\n{}",
+                node + 1,
+                fs::read_to_string(self.log_path(node)).unwrap()
+            );
+        }
+    }
+
+    /// Returns the process ids of the running nodes, in the order in which they were started.
+    pub(crate) fn pids(&self) -> Vec<i32> {
+        self.nodes.iter().map(|(_, child)| child.id().cast_signed()).collect()
+    }
+
+    /// Returns the total CPU time of the running nodes, including that of threads that have exited.
+    pub(crate) fn cpu_seconds(&self) -> f64 {
+        let stat = |pid| Process::new(pid).unwrap().stat().unwrap();
+        let ticks: u64 = self.pids().into_iter().map(stat).map(|stat| stat.utime + stat.stime).sum();
+        ticks as f64 / procfs::ticks_per_second() as f64
+    }
+
+    /// Kills one node, and waits until it has exited.
+    pub(crate) fn kill(&mut self, node: u16) {
+        for (_, mut child) in self.nodes.extract_if(.., |(running, _)| *running == node) {
+            child.kill().unwrap();
+            child.wait().unwrap();
+        }
+    }
+
+    /// Signals all nodes at once, and waits until they have exited.
+    pub(crate) fn stop(&mut self, signal: Signal) {
+        for (_, child) in &mut self.nodes {
+            // The id of a process that was waited for may belong to another one by now.
+            if child.try_wait().unwrap().is_none() {
+                kill_process(Pid::from_child(child), signal).unwrap();
+            }
+        }
+        for (_, mut child) in self.nodes.drain(..) {
+            let status = child.wait().unwrap();
+            assert!(signal == Signal::KILL || status.success(), "a node stopped with {status}");
+        }
+    }
+
+    fn log_path(&self, node: u16) -> PathBuf {
+        self.dir.join(format!("node-{}.log", node + 1))
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            // The directory may be temporary.
+            for &(node, _) in &self.nodes {
+                let log = fs::read_to_string(self.log_path(node)).unwrap_or_default();
+                let last_lines = log.lines().skip(log.lines().count().saturating_sub(10));
+                last_lines.for_each(|line| eprintln!("node {}: {line}", node + 1));
+            }
+        }
+        self.stop(Signal::KILL);
+    }
+}

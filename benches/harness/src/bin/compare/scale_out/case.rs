@@ -1,0 +1,250 @@
+//! A closed-loop load on a cluster, and what it costs each node.
+
+use std::time::Duration;
+
+use harness::{GRANTED, HttpClients, Workload, cpu_time, min_median_max, ratio};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::LoadOptions;
+use super::shop::Shop;
+use crate::report::{Report, Row, thousands};
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Route {
+    Single,
+    Batch,
+}
+
+impl Route {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Route::Single => "single",
+            Route::Batch => "batched",
+        }
+    }
+}
+
+pub(super) struct Load {
+    pub(super) products: Vec<String>,
+    /// The status that every attempt should have.
+    pub(super) status: u16,
+    pub(super) route: Route,
+    /// The nodes that the clients are spread over.
+    pub(super) nodes: Vec<u16>,
+}
+
+/// CPU times are in microseconds per attempt with the expected status, for each node.
+#[derive(Clone, Serialize)]
+pub(super) struct Round {
+    pub(super) attempts: u64,
+    pub(super) failed: u64,
+    pub(super) seconds: f64,
+    p50_ms: f64,
+    p99_ms: f64,
+    cpu_us: Vec<f64>,
+    main_thread_us: Vec<f64>,
+}
+
+impl Round {
+    /// Joins consecutive rounds into one, which has the median of their p50 and the maximum of their p99.
+    pub(super) fn join(parts: &[Round]) -> Round {
+        let attempts = parts.iter().map(|part| part.attempts).sum();
+        let mean = |times: fn(&Round) -> &[f64]| {
+            // A part without attempts has no time per attempt.
+            let counted = || parts.iter().filter(|part| part.attempts > 0);
+            let total =
+                |node: usize| counted().map(|part| times(part)[node] * part.attempts as f64).sum::<f64>();
+            (0..times(&parts[0]).len()).map(|node| total(node) / attempts as f64).collect()
+        };
+        Round {
+            attempts,
+            failed: parts.iter().map(|part| part.failed).sum(),
+            seconds: parts.iter().map(|part| part.seconds).sum(),
+            p50_ms: min_median_max(parts, |part| part.p50_ms)[1],
+            p99_ms: min_median_max(parts, |part| part.p99_ms)[2],
+            cpu_us: mean(|part| &part.cpu_us),
+            main_thread_us: mean(|part| &part.main_thread_us),
+        }
+    }
+
+    pub(super) fn rate(&self) -> f64 {
+        self.attempts as f64 / self.seconds
+    }
+
+    pub(super) fn total_cpu(&self) -> f64 {
+        self.cpu_us.iter().sum()
+    }
+
+    pub(super) fn busiest_cpu(&self) -> f64 {
+        self.cpu_us.iter().copied().fold(0.0, f64::max)
+    }
+
+    pub(super) fn node_cpu(&self, node: u16) -> f64 {
+        self.cpu_us[usize::from(node)]
+    }
+}
+
+impl Load {
+    /// Returns batches of holds that mix `products`, sent to all founding nodes.
+    pub(super) fn batched_holds(shop: &Shop, products: Vec<String>) -> Load {
+        Load {
+            products,
+            status: GRANTED,
+            route: Route::Batch,
+            nodes: shop.cluster.topology.nodes().collect(),
+        }
+    }
+
+    /// Connects the clients. Returns a function that runs one round of the given length.
+    pub(super) fn connect(&self, shop: &Shop, options: &LoadOptions) -> impl FnMut(Duration) -> Round {
+        let (batch_size, connections) = match self.route {
+            Route::Single => (None, options.connections),
+            Route::Batch => (Some(options.batch_size.into()), options.batch_connections),
+        };
+        let workload = Workload { products: self.products.clone(), batch_size, ..Workload::default() };
+        let addresses = Vec::from_iter(self.nodes.iter().map(|&node| shop.cluster.address(node)));
+        let mut clients = HttpClients::with_workload(&addresses, connections.into(), &workload);
+        let (status, pids) = (self.status, shop.cluster.pids());
+        let count_holds = move |(expected, failed)| {
+            if status == GRANTED {
+                shop.count_holds(expected, failed);
+            }
+        };
+        count_holds(clients.count_last_responses(status));
+        move |duration| {
+            let cpu_times = || {
+                [cpu_time::total, cpu_time::main_thread]
+                    .map(|read| Vec::from_iter(pids.iter().copied().map(read)))
+            };
+            let (before, result, after) =
+                (cpu_times(), clients.run_closed_loop(duration, status), cpu_times());
+            count_holds((result.expected, result.unexpected));
+            let [cpu_us, main_thread_us] = [0, 1].map(|kind| {
+                let nanos = after[kind]
+                    .iter()
+                    .zip(&before[kind])
+                    .map(|(after, &before)| after.saturating_sub(before));
+                nanos.map(|nanos| result.micros_per_request(nanos)).collect()
+            });
+            Round {
+                attempts: result.expected,
+                failed: result.unexpected,
+                seconds: result.elapsed.as_secs_f64(),
+                p50_ms: result.latency_ms(0.5),
+                p99_ms: result.latency_ms(0.99),
+                cpu_us,
+                main_thread_us,
+            }
+        }
+    }
+}
+
+/// The rounds of one load on one cluster.
+pub(super) struct Case {
+    pub(super) name: String,
+    pub(super) rounds: Vec<Round>,
+}
+
+/// Warms up each named load, and then measures them in alternating rounds. Panics if over 1% of a load's attempts
+/// fail, because their cost would distort the figures.
+pub(super) fn alternate(loads: &[(String, &Shop, Load)], options: &LoadOptions) -> Vec<Case> {
+    let mut cases =
+        Vec::from_iter(loads.iter().map(|(name, ..)| Case { name: name.clone(), rounds: Vec::new() }));
+    let mut order = Vec::from_iter(0..loads.len());
+    for round in 0..=options.run.rounds() {
+        for &index in &order {
+            let (_, shop, load) = &loads[index];
+            let result = load.connect(shop, options)(options.run.round_duration());
+            cases[index].rounds.extend((round > 0).then_some(result));
+            // An unoptimized build may never become idle.
+            if !options.run.quick {
+                shop.wait_until_idle();
+            }
+        }
+        // A drift in the machine's speed then favors no load.
+        order.reverse();
+    }
+    for case in &cases {
+        let attempts: u64 = case.rounds.iter().map(|round| round.attempts).sum();
+        let is_valid = attempts > 0 && case.failed() <= attempts / 100;
+        assert!(
+            is_valid,
+            "{}: too many attempts failed; use fewer connections\n{}",
+            case.name,
+            report(&cases).text
+        );
+    }
+    cases
+}
+
+impl Case {
+    fn median(&self, metric: impl Fn(&Round) -> f64) -> f64 {
+        min_median_max(&self.rounds, metric)[1]
+    }
+
+    fn failed(&self) -> u64 {
+        self.rounds.iter().map(|round| round.failed).sum()
+    }
+
+    fn median_by_node(&self, times: fn(&Round) -> &[f64]) -> Vec<f64> {
+        (0..times(&self.rounds[0]).len()).map(|node| self.median(|round| times(round)[node])).collect()
+    }
+
+    /// Returns the ratio of a CPU time to that of `baseline`.
+    pub(super) fn cpu_row(
+        &self,
+        baseline: &Case,
+        what: &str,
+        cpu: impl Fn(&Round) -> f64,
+        target: &'static str,
+    ) -> Row {
+        Row {
+            measurement: format!("{what}: {} ÷ {}", self.name, baseline.name),
+            figures: format!("{:.2} µs ÷ {:.2} µs", self.median(&cpu), baseline.median(&cpu)),
+            ratio: ratio(&self.rounds, &baseline.rounds, cpu),
+            target,
+        }
+    }
+
+    /// Returns the ratio of the throughput to that of `baseline`.
+    pub(super) fn rate_row(&self, baseline: &Case, target: &'static str) -> Row {
+        Row {
+            measurement: format!("Throughput: {} ÷ {}", self.name, baseline.name),
+            figures: [self, baseline]
+                .map(|case| format!("{}/s", thousands(case.median(Round::rate))))
+                .join(" ÷ "),
+            ratio: ratio(&self.rounds, &baseline.rounds, Round::rate),
+            target,
+        }
+    }
+}
+
+/// Reports the medians of each case as a Markdown table. The JSON also has every round.
+pub(super) fn report(cases: &[Case]) -> Report {
+    let mut text = "| Load | Attempts/s | Failed | p50 ms | p99 ms | CPU µs per attempt | By node | Main thread by node |\n\
+                    |---|---|---|---|---|---|---|---|"
+        .to_owned();
+    let mut results: Vec<Value> = Vec::new();
+    for case @ Case { name, rounds } in cases {
+        let (rate, failed, cpu) = (case.median(Round::rate), case.failed(), case.median(Round::total_cpu));
+        let (p50, p99) = (case.median(|round| round.p50_ms), case.median(|round| round.p99_ms));
+        let by_node = case.median_by_node(|round| &round.cpu_us);
+        let main_threads = case.median_by_node(|round| &round.main_thread_us);
+        text += &format!(
+            "\n| {name} | {} | {failed} | {p50:.1} | {p99:.1} | {cpu:.2} | {by_node:.2?} | {main_threads:.2?} |",
+            thousands(rate)
+        );
+        results.push(json!({
+            "name": name, "attempts_per_second": rate, "failed": failed, "p50_ms": p50, "p99_ms": p99,
+            "cpu_us": cpu, "cpu_us_by_node": by_node, "main_thread_us_by_node": main_threads, "rounds": rounds,
+        }));
+    }
+    Report { text, json: json!({ "loads": results }), rows: Vec::new() }
+}
+
+/// Audits `shops`, and reports them with their cases and ratios.
+pub(super) fn finish(shops: &mut [Shop], cases: &[Case], rows: Vec<Row>) -> Report {
+    let loads = Report { rows, ..report(cases) };
+    Report::join([loads].into_iter().chain(shops.iter_mut().map(Shop::finish)))
+}

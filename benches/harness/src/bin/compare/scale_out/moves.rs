@@ -1,0 +1,103 @@
+//! Measures throughput while a fourth node takes over a quarter of the replicas of three others.
+//!
+//! Each round has a new cluster, because the holds that one round adds would make the next move longer.
+
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use clap::Args;
+use harness::min_median_max;
+use serde_json::json;
+
+use super::LoadOptions;
+use super::case::{self, Case, Load, Round};
+use super::shop::{PLENTY, Shop, TIMEOUT};
+use crate::cluster::NODES;
+use crate::report::Report;
+
+const SHARDS: u16 = 12;
+/// The new node's number.
+const SPARE: u16 = NODES;
+/// Length of the baseline, in intervals of `--seconds`.
+const BASELINE_INTERVALS: usize = 3;
+
+#[derive(Args)]
+#[command(mut_arg("rounds", |arg| arg.default_value("3")))]
+pub(crate) struct Options {
+    #[command(flatten)]
+    pub(super) load: LoadOptions,
+    /// Number of holds in the cluster before the baseline is measured.
+    #[arg(long, default_value_t = 500_000, default_value_if("quick", "true", "1000"))]
+    holds: u64,
+}
+
+pub(super) fn run(options: &Options, binary: &Path) -> Report {
+    let mut cases = ["holds before the move", "holds during the move", "holds in its slowest interval"]
+        .map(|name| Case { name: name.to_owned(), rounds: Vec::new() });
+    let mut audits = Vec::new();
+    for round in 1..=options.load.run.rounds() {
+        let mut shop =
+            Shop::start(format!("round {round}"), binary, options.load.topology(NODES, SHARDS), None);
+        let [before, during] = measure(&mut shop, options);
+        let slowest = during.iter().min_by(|one, other| one.rate().total_cmp(&other.rate())).unwrap();
+        for (case, round) in
+            cases.iter_mut().zip([Round::join(&before), Round::join(&during), slowest.clone()])
+        {
+            case.rounds.push(round);
+        }
+        let moved =
+            shop.wait_for_leaders().iter().filter(|shard| shard.members().any(|node| node == SPARE)).count();
+        assert_eq!(moved, usize::from(SHARDS * NODES / (NODES + 1)), "replicas on the new node");
+        audits.push(shop.finish());
+    }
+    let [before, during, slowest] = &cases;
+    let seconds @ [min, median, max] = min_median_max(&during.rounds, |round| round.seconds);
+    let moves = Report {
+        text: format!(
+            "The move took {median:.1} s ({min:.1} to {max:.1}). Its elections include leadership transfers."
+        ),
+        json: json!({ "move_seconds": seconds }),
+        rows: vec![during.rate_row(before, "at least 0.5"), slowest.rate_row(before, "")],
+    };
+    Report::join([case::report(&cases), moves].into_iter().chain(audits))
+}
+
+/// Returns the intervals before and during the move.
+fn measure(shop: &mut Shop, Options { load: options, holds }: &Options) -> [Vec<Round>; 2] {
+    let load = Load::batched_holds(shop, shop.create_products("plenty", SHARDS, PLENTY, 1));
+    shop.cluster.start_node(SPARE, &[]);
+    shop.wait_for_probe(SPARE, "healthz");
+    let (mut run, interval) = (load.connect(shop, options), options.run.round_duration());
+    while shop.granted() < *holds {
+        assert!(run(interval).attempts > 0, "the cluster grants no holds");
+    }
+    let before = (0..BASELINE_INTERVALS).map(|_| run(interval)).collect();
+    let (mut command, mut during) = (add_spare_node(shop), Vec::new());
+    let status = loop {
+        let round = run(interval);
+        let status = command.try_wait().unwrap();
+        // The move ended within the last interval, so that would flatter the result.
+        during.extend((status.is_none() || during.is_empty()).then_some(round));
+        if let Some(status) = status {
+            break status;
+        }
+    };
+    assert!(status.success(), "`cluster add-node` failed with {status}");
+    [before, during]
+}
+
+fn add_spare_node(shop: &Shop) -> Child {
+    let cluster = &shop.cluster;
+    Command::new(&cluster.binary)
+        .args(["cluster", "add-node", &format!("{}={}", SPARE + 1, cluster.peer_address(SPARE))])
+        .args([
+            "--url",
+            &format!("http://{}", cluster.address(0)),
+            "--within",
+            &format!("{}s", TIMEOUT.as_secs()),
+        ])
+        .env("FLASHSALE_TOKEN", &cluster.admin_token)
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap()
+}

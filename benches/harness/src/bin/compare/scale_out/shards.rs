@@ -1,0 +1,116 @@
+//! Measures three nodes with different numbers of shards, each of which has one product.
+//!
+//! Only one cluster runs at a time, because many idle shards would take CPU time from the others.
+
+use std::path::Path;
+use std::time::Instant;
+
+use clap::{Args, value_parser};
+use harness::min_median_max;
+use serde::Serialize;
+use serde_json::json;
+
+use super::LoadOptions;
+use super::case::{self, Case, Load, Round};
+use super::shop::{PLENTY, Shop};
+use crate::cluster::NODES;
+use crate::report::Report;
+
+#[derive(Args)]
+#[command(mut_arg("rounds", |arg| arg.default_value("3")), mut_arg("seconds", |arg| arg.default_value("3")))]
+pub(crate) struct Options {
+    #[command(flatten)]
+    pub(super) load: LoadOptions,
+    /// Numbers of shards. The others are compared with the first.
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "3,48,192",
+        default_value_if("quick", "true", "3,12")
+    )]
+    #[arg(value_parser = value_parser!(u16).range(1..=4_096))]
+    counts: Vec<u16>,
+}
+
+/// CPU and memory are means over the nodes.
+#[derive(Serialize)]
+struct Sample {
+    start_seconds: f64,
+    idle_percent_of_core: f64,
+    idle_mib: f64,
+    /// Elections before the leader is killed.
+    elections: u64,
+    /// Time from killing the leader of shard 0 until every shard has granted a hold.
+    failover_ms: f64,
+}
+
+pub(super) fn run(Options { load: options, counts }: &Options, binary: &Path) -> Report {
+    let case = |count| Case { name: format!("batched holds, {count} shards"), rounds: Vec::new() };
+    let (mut cases, mut samples): (Vec<Case>, Vec<Vec<Sample>>) =
+        counts.iter().map(|count| (case(count), Vec::new())).unzip();
+    let mut order = Vec::from_iter(0..counts.len());
+    for _ in 0..options.run.rounds() {
+        for &index in &order {
+            let (sample, round) = measure(options, binary, counts[index]);
+            // A larger count may be too much for the machine, and end the run.
+            eprintln!("{} shards: {:.0} holds/s, {}", counts[index], round.rate(), json!(sample));
+            cases[index].rounds.push(round);
+            samples[index].push(sample);
+        }
+        order.reverse();
+    }
+    let mut text = "| Shards | Start (s) | Idle CPU per node (% of a core) | Idle MiB per node | Elections | Failover (ms) |\n\
+                    |---|---|---|---|---|---|"
+        .to_owned();
+    for (count, samples) in counts.iter().zip(&samples) {
+        let median = |value: fn(&Sample) -> f64| min_median_max(samples, value)[1];
+        text += &format!(
+            "\n| {count} | {:.1} | {:.1} | {:.0} | {} | {:.0} |",
+            median(|sample| sample.start_seconds),
+            median(|sample| sample.idle_percent_of_core),
+            median(|sample| sample.idle_mib),
+            samples.iter().map(|sample| sample.elections).sum::<u64>(),
+            median(|sample| sample.failover_ms),
+        );
+    }
+    let results =
+        counts.iter().zip(&samples).map(|(count, samples)| json!({ "count": count, "rounds": samples }));
+    let rows = cases[1..].iter().map(|case| case.rate_row(&cases[0], "")).collect();
+    Report::join([
+        case::report(&cases),
+        Report { text, json: json!({ "shards": Vec::from_iter(results) }), rows },
+    ])
+}
+
+fn measure(options: &LoadOptions, binary: &Path, count: u16) -> (Sample, Round) {
+    let mut shop = Shop::start(format!("{count} shards"), binary, options.topology(NODES, count), None);
+    let (duration, nodes) = (options.run.round_duration(), f64::from(NODES));
+    let (cpu_before, idle_since) = (shop.cluster.cpu_seconds(), Instant::now());
+    std::thread::sleep(duration);
+    let idle_cores = (shop.cluster.cpu_seconds() - cpu_before) / idle_since.elapsed().as_secs_f64();
+
+    let load = Load::batched_holds(&shop, shop.create_products("plenty", count, PLENTY, 1));
+    let round = {
+        let mut run = load.connect(&shop, options);
+        // The first round is a warm-up.
+        run(duration);
+        run(duration)
+    };
+    assert!(round.attempts > 0, "{count} shards: no hold was granted");
+    shop.wait_until_idle();
+    let (elections, leader) = (shop.elections(), shop.wait_for_leaders()[0].leader());
+
+    let killed_at = Instant::now();
+    shop.kill(leader);
+    shop.hold_each(&load.products);
+    let failover_ms = killed_at.elapsed().as_secs_f64() * 1e3;
+    shop.audit();
+    let sample = Sample {
+        start_seconds: shop.start_time.as_secs_f64(),
+        idle_percent_of_core: 100.0 * idle_cores / nodes,
+        idle_mib: shop.idle_mib.iter().sum::<f64>() / nodes,
+        elections,
+        failover_ms,
+    };
+    (sample, round)
+}
