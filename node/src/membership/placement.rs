@@ -129,7 +129,8 @@ impl Planner {
             Assignment::new(voters.iter().enumerate().map(preferred).collect(), self.zones.len());
         for (shard, voters) in voters.iter().enumerate() {
             if placed.shards[shard].is_empty() {
-                let leader = voters.iter().min_by_key(|&&node| placed.loads[node]);
+                // Ties go to the lowest id. The order of `voters` depends on which replicas have just moved.
+                let leader = voters.iter().min_by_key(|&&node| (placed.loads[node], node));
                 placed.add(shard, *leader.expect("every shard has a voter"));
             }
         }
