@@ -10,6 +10,7 @@ use engine::codec;
 use raft::data_dir::DivergenceMarker;
 use raft::peer::Peers;
 use raft::process;
+use raft::types::Vote;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -59,21 +60,32 @@ async fn keep_checking(replica: Arc<Replica>, peers: &Peers, marker: &Divergence
     }
 }
 
-/// Compares the leader's match index for this node with the local log. Within one leader term, the log is
-/// never truncated below that index. Reads the Raft state directly, because the metrics may lag.
-pub(crate) async fn check(replica: &Replica, peers: &Peers) -> Option<LogLoss> {
+/// Compares the leader's match index for this node with the local log. Reads the Raft state directly, because
+/// the metrics may lag.
+async fn check(replica: &Replica, peers: &Peers) -> Option<LogLoss> {
     let leader = (*replica.leader.borrow()).filter(|leader| leader != replica.raft.node_id())?;
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let response = peers.call(leader, replica.shard.0, call::MATCH_INDEX, Vec::new().into(), deadline);
     let (leader_term, acked_index) = codec::decode::<MatchIndexResponse>(&response.await.ok()?).ok()??;
-    // A leader that has missed this node's removal still remembers what the deleted replica acknowledged.
-    if replica.tombstone.is_some_and(|tombstone| tombstone.covers(acked_index)) {
-        return None;
-    }
     let raft_state = replica
         .raft
         .with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().map(|last| last.index)));
     let (vote, last_index) = raft_state.await.ok()?;
+    find_loss(replica, (leader_term, acked_index), vote, last_index)
+}
+
+/// Returns the loss, if a log that ends at `last_index` lacks the acknowledged entry. Within one leader term,
+/// the log is never truncated below that entry.
+pub(crate) fn find_loss(
+    replica: &Replica,
+    (leader_term, acked_index): (LeaderTerm, u64),
+    vote: Vote,
+    last_index: Option<u64>,
+) -> Option<LogLoss> {
+    // A leader that has missed this node's removal still remembers what the deleted replica acknowledged.
+    if replica.tombstone.is_some_and(|tombstone| tombstone.covers(acked_index)) {
+        return None;
+    }
     let is_same_term = vote.committed && LeaderTerm::from(vote.leader_id) == leader_term;
     let log_len = last_index.map_or(0, |index| index + 1);
     (is_same_term && log_len <= acked_index).then_some(LogLoss { leader_term, log_len, acked_index })

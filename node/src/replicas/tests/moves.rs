@@ -208,9 +208,15 @@ async fn shard_moves_away_and_back_in_one_term() {
     cluster.set_voters(1, &[1, 2]).await;
     cluster.set_voters(1, &[1]).await;
     let acknowledged = cluster.nodes[&1].peers.match_index(2, SHARD.0).latest();
-    assert!(acknowledged.is_some(), "the leader remembers the deleted replica's entries");
+    let (leader, acked_index) = acknowledged.expect("the leader remembers the deleted replica's entries");
+    // The reopened replica is not a member and can close at any time, so nothing here needs it to be running.
     let reopened = cluster.reopen(2).await;
-    assert_eq!(log_loss_check::check(&reopened, &cluster.nodes[&2].peers).await, None);
+    let vote = Vote::new_committed(leader.term, leader.node_id);
+    let is_lost =
+        |index: u64| log_loss_check::find_loss(&reopened, (leader.into(), index), vote, None).is_some();
+    let last_deleted = reopened.tombstone.unwrap().last_log_id.unwrap().index;
+    assert!(!is_lost(acked_index) && !is_lost(last_deleted), "these entries were deleted on purpose");
+    assert!(is_lost(last_deleted + 1), "the tombstone does not excuse later entries");
     cluster.set_voters(1, &[1, 2]).await;
     cluster.set_voters(2, &[2]).await;
 
