@@ -46,7 +46,7 @@ async fn pause_succeeds_only_once_every_lane_has_it() {
         shop.admin_post(path, "pause").await.assert_detail(504, "outcome_unknown", &["every lane"]);
         shop.backend.set_failing_syncs(false);
         shop.admin_post(path, "pause").await.assert_status(200);
-        shop.attempt("shoe", "dora", "late", 1).await.assert_problem(409, "sale_paused");
+        shop.attempt("shoe", "dora", "late", 1).await.assert_problem(403, "sale_paused");
     }
 }
 
