@@ -49,6 +49,22 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/cluster/shards/{id}/capture": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["get_capture"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/cluster/shards/{id}/journal": {
         parameters: {
             query?: never;
@@ -815,6 +831,65 @@ export interface components {
              */
             pending: number;
         };
+        /**
+         * @description Parameters for changing the nodes of the cluster or the placement of its replicas.
+         * @example {
+         *       "dry_run": true,
+         *       "nodes": [
+         *         {
+         *           "id": 4,
+         *           "peer": "10.0.0.4:9080"
+         *         }
+         *       ],
+         *       "type": "add_nodes"
+         *     }
+         */
+        ClusterChange: {
+            /** @description Whether to only check the change and return its moves. */
+            dry_run?: boolean | null;
+            /**
+             * Format: int32
+             * @description The ID of the node to remove. Required for `remove_node`.
+             */
+            node?: number | null;
+            /** @description The nodes to add. Required for `add_nodes`. */
+            nodes?: components["schemas"]["NewNodeRequest"][] | null;
+            /**
+             * Format: int32
+             * @description The new number of replicas per shard: 1, 3, 5 or 7. Optional for `add_nodes` and `rebalance`.
+             */
+            replicas?: number | null;
+            /** @description The kind of change. */
+            type: components["schemas"]["ClusterChangeType"];
+        };
+        /** @description A cluster change and its progress. */
+        ClusterChangeStatus: {
+            /** @description Whether the change is complete. */
+            done: boolean;
+            /** @description The shards whose voters change. Empty once the change is complete. */
+            moves: components["schemas"]["ShardMove"][];
+            /**
+             * Format: int64
+             * @description The ID of the node being removed. Null unless `type` is `remove_node`.
+             */
+            node?: number | null;
+            /** @description The nodes being added. Empty unless `type` is `add_nodes`. */
+            nodes: components["schemas"]["NewNode"][];
+            /**
+             * Format: int32
+             * @description The requested number of replicas per shard. Null if the change keeps the number.
+             */
+            replicas?: number | null;
+            /** @description The kind of change. */
+            type: components["schemas"]["ClusterChangeType"];
+            /** @description The condition that the change as a whole is waiting for, if any. */
+            waiting?: string | null;
+        };
+        /**
+         * @description The kind of a cluster change.
+         * @enum {string}
+         */
+        ClusterChangeType: "add_nodes" | "remove_node" | "rebalance";
         /** @description The status of the cluster as seen by the responding node. */
         ClusterStatus: {
             /**
@@ -822,10 +897,16 @@ export interface components {
              * @description The ID of the responding node.
              */
             answered_by: number;
+            change?: components["schemas"]["ClusterChangeStatus"] | null;
             /** @description The name of the cluster. */
             name: string;
             /** @description The nodes of the cluster. */
             nodes: components["schemas"]["NodeStatus"][];
+            /**
+             * Format: int32
+             * @description The number of replicas per shard.
+             */
+            replicas: number;
             /** @description The shards of the cluster. */
             shards: components["schemas"]["ShardStatus"][];
         };
@@ -881,6 +962,21 @@ export interface components {
             postal_code?: string | null;
             /** @description Must be up to 255 characters of text without control characters, or null. */
             state?: string | null;
+        };
+        /** @description The shards that were captured together for a backup. */
+        Cut: {
+            /** @description The shards that have a lane of any product. */
+            shards: components["schemas"]["CutShard"][];
+        };
+        /** @description A shard of a cut. */
+        CutShard: {
+            /** @description The name under which the shard's snapshot can be downloaded. */
+            capture: string;
+            /**
+             * Format: int32
+             * @description The shard number.
+             */
+            id: number;
         };
         /** @description A buyer's claim, through their bank, against the payment of an order. */
         Dispute: {
@@ -1308,6 +1404,36 @@ export interface components {
             /** @description The member's role in the group. */
             role: components["schemas"]["MemberRole"];
         };
+        /**
+         * @description The stage of a shard's move.
+         * @enum {string}
+         */
+        MoveStage: "waiting" | "adding" | "catching_up" | "handing_over" | "swapping" | "done";
+        /** @description A node that a change adds. */
+        NewNode: {
+            /**
+             * Format: int64
+             * @description The ID of the node.
+             */
+            id: number;
+            /** @description The address that other nodes connect to. */
+            peer: string;
+        };
+        /** @description A node to add. It must be running with an empty data directory. */
+        NewNodeRequest: {
+            /**
+             * Format: int32
+             * @description An ID that the cluster has never used.
+             */
+            id: number;
+            /** @example 10.0.0.4:9080 */
+            peer: string;
+        };
+        /**
+         * @description The role of a node in the cluster.
+         * @enum {string}
+         */
+        NodeRole: "storage" | "gateway";
         /** @description The reservation and purchase requests that a node has answered since it started. */
         NodeStats: {
             /**
@@ -1345,6 +1471,10 @@ export interface components {
             pid?: number | null;
             /** @description Whether the responding node could reach this node. */
             reachable: boolean;
+            /** @description Whether the node can hold replicas. */
+            role: components["schemas"]["NodeRole"];
+            /** @description The node's zone, if it has one. */
+            zone?: string | null;
         };
         /** OfferEvent */
         OfferEvent: {
@@ -1787,7 +1917,10 @@ export interface components {
             hold_seconds: number;
             id: string;
             image_url?: string | null;
-            /** Format: int32 */
+            /**
+             * Format: int32
+             * @description The number of shards that share the stock.
+             */
             lanes: number;
             /** Format: int32 */
             max_per_buyer: number;
@@ -1918,7 +2051,7 @@ export interface components {
             image_url?: string | null;
             /**
              * Format: int64
-             * @description Must be 1 in this version, which does not support multiple lanes.
+             * @description The number of shards that share the stock, at most the cluster's number of shards. It cannot be changed.
              */
             lanes?: number | null;
             /**
@@ -2831,6 +2964,27 @@ export interface components {
              */
             shard: number;
         };
+        /** @description The move of one shard's replicas. */
+        ShardMove: {
+            /**
+             * Format: int64
+             * @description The number of log entries that a new replica is missing, if the stage is `catching_up` and it is known.
+             */
+            behind?: number | null;
+            /** @description The IDs of the voters before the move. */
+            from: number[];
+            /** @description The condition that the move is waiting for, if the stage is `waiting`. */
+            reason?: string | null;
+            /**
+             * Format: int32
+             * @description The shard number.
+             */
+            shard: number;
+            /** @description The current stage. */
+            stage: components["schemas"]["MoveStage"];
+            /** @description The IDs of the voters after the move. */
+            to: number[];
+        };
         /** @description The status of a shard. */
         ShardStatus: {
             /**
@@ -3179,6 +3333,19 @@ export interface operations {
                 file: string;
                 /** @description The log index of the snapshot that lists the file. */
                 log_index: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    get_capture: {
+        parameters: {
+            query: {
+                /** @description The capture's name. */
+                name: string;
             };
             header?: never;
             path?: never;
